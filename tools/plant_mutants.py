@@ -7,6 +7,7 @@ mutants --renew`, which writes the patches again from the copy.
 
 import difflib
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -50,6 +51,12 @@ def apply(patch, text):
     return planted, done.returncode == 0
 
 
+def is_switched(patch):
+    """Returns True if each hunk names a mutant. Any other hunk would change every run of the simulator."""
+    hunks = patch.read_text().split("\n@@")[1:]
+    return all(re.search(r"^\+.*(MUTANT|mutant)", hunk, re.MULTILINE) for hunk in hunks)
+
+
 def write(path, text):
     """Writes the file only if it differs, because ninja checks its modification time."""
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -80,7 +87,10 @@ def plant():
         print(
             f"Plant what is missing in {COPY.relative_to(ROOT)} by hand, and run: ./dev mutants --renew", file=sys.stderr
         )
-    return 1 if misfits else 0
+    unswitched = [patch for patch in patches.values() if not is_switched(patch)]
+    for patch in unswitched:
+        print(f"{patch.relative_to(ROOT)} has a change that no mutant switches on; remove this hunk", file=sys.stderr)
+    return 1 if misfits or unswitched else 0
 
 
 def renew():

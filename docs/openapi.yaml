@@ -708,6 +708,8 @@ components:
           match_index: {type: integer, minimum: 0, description: The last log entry that the member is known to have}
           log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log takes on average}
           data_bytes: {type: integer, minimum: 0, description: 'Memory of the member''s keys, values and history'}
+          disk_free_bytes: {type: integer, minimum: 0, description: 'Free on the member''s disk. If log and snapshots are on two disks, on the one with less to spare'}
+          disk_needed_bytes: {type: integer, minimum: 0, description: How much of that the log and two snapshots of the present state need}
           needs_snapshot: {type: boolean}
     Error:
       type: object

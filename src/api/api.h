@@ -61,7 +61,9 @@ struct api_host {
     int64_t lease_ttl_min_s; /* the shortest TTL that a lease is granted */
     uint64_t lease_ids;      /* counts the lease ids that this node has chosen */
     uint64_t member_ids;     /* counts the member ids that this node has chosen */
+    const struct member_config *member_config;
     struct member_figures member;
+    struct disk_space disk_space;
     struct replog_status log; /* if this member leads, log_peers has what it knows of its peers; see api.refresh_log */
     struct raft_peer_status log_peers[MEMBERS_MAX];
     uint32_t log_peer_count;

@@ -82,6 +82,10 @@ static void write_member(struct buffer *out, const struct api *api, const struct
         json_append_format(out, ",'log_sync_us':%" PRIu64 ",'data_bytes':%" PRIu64, report.log_sync_us,
                            report.data_bytes);
     }
+    if (has_report && report.disk_needed_bytes > 0) {
+        json_append_format(out, ",'disk_free_bytes':%" PRIu64 ",'disk_needed_bytes':%" PRIu64, report.disk_free_bytes,
+                           report.disk_needed_bytes);
+    }
     buffer_append_byte(out, '}');
 }
 

@@ -35,12 +35,37 @@ static uint64_t certificate_days(const struct api_host *host)
     return first;
 }
 
+static uint64_t excess(uint64_t value, uint64_t over)
+{
+    return value > over ? value - over : 0;
+}
+
+struct disk_room api_disk_room(const struct api *api)
+{
+    const struct api_host *host = api->host;
+    const struct disk_space *space = &host->disk_space;
+    if (!space->is_known) return (struct disk_room){0};
+    const struct member_config *config = host->member_config;
+    uint64_t state_bytes = store_memory_bytes(kv_store(api->kv));
+    /* The log grows until a snapshot is due, keeps a tail for peers, and always needs room for the next segment. */
+    uint64_t due_bytes = state_bytes / 100 * config->snapshot_state_percent;
+    if (due_bytes < config->snapshot_log_bytes_min) due_bytes = config->snapshot_log_bytes_min;
+    uint64_t growth_bytes = excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
+    struct disk_room log = {space->log_free_bytes, growth_bytes + config->segment_bytes};
+    /* The old snapshot stays until the new one is complete. */
+    struct disk_room snapshots = {space->snapshot_free_bytes,
+                                  state_bytes + excess(state_bytes, host->member.snapshot_bytes)};
+    if (space->is_shared) return (struct disk_room){log.free_bytes, log.needed_bytes + snapshots.needed_bytes};
+    return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
+}
+
 static struct member_report own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
     const struct store *store = kv_store(api->kv);
     struct kv_status status;
     kv_status(api->kv, &status);
+    struct disk_room room = api_disk_room(api);
     return (struct member_report){
         .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
         .machine = host->machine,
@@ -48,6 +73,8 @@ static struct member_report own_report(const struct api *api)
         .data_bytes = store_memory_bytes(store),
         .quota_bytes = host->quota_bytes,
         .quota_used_bytes = store_memory_bytes(store) - store_history_bytes(store),
+        .disk_free_bytes = room.free_bytes,
+        .disk_needed_bytes = room.needed_bytes,
         .open_files = host->open_files,
         .open_files_max = host->open_files_max,
         .certificate_days = certificate_days(host),

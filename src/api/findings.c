@@ -99,6 +99,15 @@ static void check_disk(const struct member_state *state, struct findings *out)
         struct finding *finding = add(out, FINDING_BAD, "The disk of %s is full", name_of(state));
         WHY(finding, "The member can't store writes until there is room. In its data directory you may only delete "
                      "*.damaged-<n>.");
+    } else if (report->disk_free_bytes < report->disk_needed_bytes) {
+        struct finding *finding =
+            add(out, FINDING_WARNING, "The disk of %s has %llu MB free, and the member needs %llu MB", name_of(state),
+                (unsigned long long)(report->disk_free_bytes / 1000000),
+                (unsigned long long)(report->disk_needed_bytes / 1000000 + 1));
+        WHY(finding, "Its log and two snapshots of its state must fit, or it will stop storing writes. Remove files of "
+                     "other programs, enlarge the disk, or delete keys. In its data directory you may only delete "
+                     "*.damaged-<n>.");
+        COMMAND(finding, "df -h");
     }
     if (report->log_sync_us >= SLOW_SYNC_US) {
         struct finding *finding = add(out, FINDING_WARNING, "The disk of %s is slow: a sync takes %llu ms",

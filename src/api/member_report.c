@@ -4,7 +4,7 @@
 
 #include "base/protobuf.h"
 
-/* The fields in the message. All are uint64_t. The numbers 7 and 8 aren't used. */
+/* The fields in the message. All are uint64_t. */
 static const struct {
     uint32_t number;
     size_t offset;
@@ -12,6 +12,7 @@ static const struct {
     {1, offsetof(struct member_report, clock_ms)},           {2, offsetof(struct member_report, machine)},
     {3, offsetof(struct member_report, log_sync_us)},        {4, offsetof(struct member_report, data_bytes)},
     {5, offsetof(struct member_report, quota_bytes)},        {6, offsetof(struct member_report, quota_used_bytes)},
+    {7, offsetof(struct member_report, disk_needed_bytes)},  {8, offsetof(struct member_report, disk_free_bytes)},
     {9, offsetof(struct member_report, open_files)},         {10, offsetof(struct member_report, open_files_max)},
     {11, offsetof(struct member_report, certificate_days)},  {12, offsetof(struct member_report, exposed_ports)},
     {13, offsetof(struct member_report, early_compactions)}, {14, offsetof(struct member_report, backup_s)},

@@ -5,6 +5,7 @@
  */
 #include <inttypes.h>
 
+#include "api/cluster_health.h"
 #include "api/etcd/etcd.h"
 #include "api/etcd/watch.h"
 #include "api/handlers.h"
@@ -188,8 +189,9 @@ static void write_watches(struct buffer *out, const struct api *api)
     gauge(out, "coracle_watch_bytes", "Memory that watchers take, estimated.", etcd_watch_memory_bytes(api));
 }
 
-static void write_disk(struct buffer *out, const struct api_host *host)
+static void write_disk(struct buffer *out, const struct api *api)
 {
+    const struct api_host *host = api->host;
     /* A change only has to reach the log. So the time to write and sync the log corresponds to both of etcd's
        metrics. */
     histogram(out, "etcd_disk_wal_fsync_duration_seconds", "How long it took to write and sync a batch of the log.",
@@ -201,6 +203,13 @@ static void write_disk(struct buffer *out, const struct api_host *host)
               &host->member.state_sync);
     gauge(out, "coracle_log_bytes", "Bytes of the log's files.", host->member.log_bytes);
     gauge(out, "coracle_snapshot_bytes", "Bytes of the last snapshot.", host->member.snapshot_bytes);
+    struct disk_room room = api_disk_room(api);
+    if (room.needed_bytes > 0) {
+        gauge(out, "coracle_disk_free_bytes", "Free bytes on the disk of log or snapshots that has less to spare.",
+              room.free_bytes);
+        gauge(out, "coracle_disk_needed_bytes", "Free bytes that the log and two snapshots need on that disk.",
+              room.needed_bytes);
+    }
     counter(out, "coracle_snapshots_made_total", "Snapshots that this member made.", host->member.snapshots_made);
     counter(out, "coracle_snapshots_installed_total", "Snapshots of a leader that this member installed.",
             host->member.snapshots_installed);
@@ -428,7 +437,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     } else {
         write_has_leader(&body, false);
     }
-    write_disk(&body, api->host);
+    write_disk(&body, api);
     write_damage(&body, api->host);
     write_quota(&body, api->host->quota_bytes);
     write_busy(&body, api->host);

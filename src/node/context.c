@@ -249,6 +249,7 @@ static void context_refresh_host(void *user, struct api_host *host)
     host->virtual_bytes = usage.virtual_bytes;
     host->open_files = usage.open_files;
     host->machine = usage.machine;
+    if (context->disk_queue != NULL) host->disk_space = os_disk_queue_space(context->disk_queue);
     host->cpu_seconds = (double)usage.cpu_time / (double)TIME_NS_PER_S;
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) host->open_files_max = files.rlim_cur;
 }
@@ -320,9 +321,12 @@ static enum error start_disk_queue(void *user, char text[static ERROR_TEXT_BYTES
 {
     struct context *context = user;
     context->disk_queue = os_disk_queue_new(context->loop, &context->writer_disk);
-    if (context->disk_queue != NULL) return ERR_OK;
-    free_disk_queue(context);
-    return threads_are_refused(text);
+    if (context->disk_queue == NULL) {
+        free_disk_queue(context);
+        return threads_are_refused(text);
+    }
+    os_disk_queue_watch_space(context->disk_queue, context->config->log_directory, context->config->snapshot_directory);
+    return ERR_OK;
 }
 
 static enum error stop_disk_queue(void *user, char text[static ERROR_TEXT_BYTES])

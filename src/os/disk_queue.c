@@ -1,11 +1,15 @@
 #include "os/disk_queue.h"
 
 #include <pthread.h>
+#include <sys/stat.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "os/background_write.h"
+#include "os/clock.h"
 #include "os/thread.h"
+
+#define MEASURE_INTERVAL (2 * TIME_NS_PER_S)
 
 struct job_list {
     struct disk_job *first;
@@ -30,6 +34,9 @@ struct os_disk_queue {
     struct job_list finished;
     bool writer_waits; /* so that submitting to a busy writer needs no system call */
     bool stopping;
+    const char *log_directory, *snapshot_directory; /* NULL if nobody asks for the free space */
+    time_ns measure_at;
+    struct disk_space space;
 };
 
 static void list_init(struct job_list *list)
@@ -55,18 +62,48 @@ static struct disk_job *list_take_first(struct job_list *list)
     return job;
 }
 
+/* The caller holds the mutex. It is released meanwhile, because a file system may never answer. */
+static void measure_space(struct os_disk_queue *queue)
+{
+    const char *log = queue->log_directory, *snapshots = queue->snapshot_directory;
+    pthread_mutex_unlock(&queue->mutex);
+    struct disk *disk = &queue->disk->port;
+    struct disk_space space = {0};
+    struct stat of_log, of_snapshots;
+    space.is_known = disk_free_space(disk, log, &space.log_free_bytes) == ERR_OK &&
+                     disk_free_space(disk, snapshots, &space.snapshot_free_bytes) == ERR_OK &&
+                     stat(log, &of_log) == 0 && stat(snapshots, &of_snapshots) == 0;
+    space.is_shared = space.is_known && of_log.st_dev == of_snapshots.st_dev;
+    pthread_mutex_lock(&queue->mutex);
+    queue->space = space;
+    queue->measure_at = clock_now() + MEASURE_INTERVAL;
+}
+
+/* Waits for a job, or until the next measurement is due. The caller holds the mutex. */
+static void wait_for_work(struct os_disk_queue *queue)
+{
+    queue->writer_waits = true;
+    if (queue->log_directory == NULL) {
+        pthread_cond_wait(&queue->submitted, &queue->mutex);
+    } else {
+        struct timespec end = {.tv_sec = queue->measure_at / TIME_NS_PER_S,
+                               .tv_nsec = queue->measure_at % TIME_NS_PER_S};
+        pthread_cond_timedwait(&queue->submitted, &queue->mutex, &end);
+    }
+    queue->writer_waits = false;
+}
+
 static void *write_until_stopped(void *user)
 {
     struct os_disk_queue *queue = user;
     pthread_mutex_lock(&queue->mutex);
     for (;;) {
+        if (queue->log_directory != NULL && clock_now() >= queue->measure_at) measure_space(queue);
         struct disk_job *job = list_take_first(&queue->urgent);
         if (job == NULL) job = list_take_first(&queue->ordinary);
         if (job == NULL) {
             if (queue->stopping) break;
-            queue->writer_waits = true;
-            pthread_cond_wait(&queue->submitted, &queue->mutex);
-            queue->writer_waits = false;
+            wait_for_work(queue);
             continue;
         }
         pthread_mutex_unlock(&queue->mutex);
@@ -175,7 +212,10 @@ struct os_disk_queue *os_disk_queue_new(struct os_loop *loop, struct os_disk *di
     list_init(&queue->finished);
     list_init(&queue->after_writing);
     CHECK(pthread_mutex_init(&queue->mutex, NULL) == 0);
-    CHECK(pthread_cond_init(&queue->submitted, NULL) == 0);
+    pthread_condattr_t monotonic;
+    CHECK(pthread_condattr_init(&monotonic) == 0 && pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC) == 0);
+    CHECK(pthread_cond_init(&queue->submitted, &monotonic) == 0);
+    pthread_condattr_destroy(&monotonic);
     if (!os_thread_start("disk", write_until_stopped, queue, &queue->writer)) {
         mem_free(queue);
         return NULL;
@@ -189,6 +229,23 @@ struct os_disk_queue *os_disk_queue_new(struct os_loop *loop, struct os_disk *di
 struct disk_queue *os_disk_queue_port(struct os_disk_queue *queue)
 {
     return &queue->port;
+}
+
+void os_disk_queue_watch_space(struct os_disk_queue *queue, const char *log_directory, const char *snapshot_directory)
+{
+    pthread_mutex_lock(&queue->mutex);
+    queue->log_directory = log_directory;
+    queue->snapshot_directory = snapshot_directory;
+    pthread_mutex_unlock(&queue->mutex);
+    pthread_cond_signal(&queue->submitted);
+}
+
+struct disk_space os_disk_queue_space(struct os_disk_queue *queue)
+{
+    pthread_mutex_lock(&queue->mutex);
+    struct disk_space space = queue->space;
+    pthread_mutex_unlock(&queue->mutex);
+    return space;
 }
 
 static void async_closed(uv_handle_t *handle)

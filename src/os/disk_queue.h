@@ -22,6 +22,12 @@ struct os_disk_queue *os_disk_queue_new(struct os_loop *loop, struct os_disk *di
 /* Returns the port, which lives as long as the queue. Jobs are submitted on the core thread. */
 struct disk_queue *os_disk_queue_port(struct os_disk_queue *queue);
 
+/* From now on the writer measures the free space of both directories every two seconds, also while it has no jobs. The
+   paths are borrowed until os_disk_queue_free has returned. */
+void os_disk_queue_watch_space(struct os_disk_queue *queue, const char *log_directory, const char *snapshot_directory);
+/* Returns the last measurement. Never waits for the disk, so the numbers grow old if the disk hangs. */
+struct disk_space os_disk_queue_space(struct os_disk_queue *queue);
+
 /*
  * Runs all submitted jobs, including those that a `done` submits, calls every `done`, and then ends the thread. Must
  * not be called in a `done`.

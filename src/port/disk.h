@@ -207,4 +207,11 @@ static inline void disk_submit(struct disk_queue *queue, struct disk_job *job)
     queue->operations->submit(queue, job);
 }
 
+/* The free space where a node has its log and its snapshots. */
+struct disk_space {
+    bool is_known;
+    bool is_shared; /* both are on one file system */
+    uint64_t log_free_bytes, snapshot_free_bytes;
+};
+
 #endif

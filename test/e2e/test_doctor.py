@@ -1,7 +1,9 @@
 """Tests `coracle doctor`: what it finds, and that a bug report has no keys, values or secrets."""
 
 import json
+import pathlib
 import tarfile
+import unittest
 
 import cluster as e2e
 import test_cli
@@ -33,6 +35,27 @@ class DoctorTest(test_cli.CommandLine):
         alone.kill()
         self.run_failing(4, "Start a node, or name others with --endpoints.", "doctor")
         self.run_failing(2, "need --bundle", "doctor", "--log=/dev/null")
+
+    @unittest.skipUnless(e2e.mounts_work(), "nothing can be mounted")
+    def test_a_disk_that_fills_while_the_node_is_idle(self):
+        cluster = self.cluster(2)
+        small, other = cluster.nodes
+        small.data.mkdir(parents=True)
+        small.prefix = ["unshare", "--mount", "sh", "-c", f'mount -t tmpfs -o size=200m none "{small.data}" && exec "$@"', "sh"]
+        cluster.start().wait_until_writable()
+
+        def warns():
+            return f"warning  The disk of {small.name} has" in e2e.coracle("doctor", f"--endpoints={other.endpoint()}").stdout
+
+        e2e.wait_until(lambda: all("disk_free_bytes" in member for member in other.cluster()["members"]), "all have measured")
+        self.assertFalse(warns())
+        filler = pathlib.Path(f"/proc/{small.process.pid}/root{small.data}/filler")
+        filler.write_bytes(bytes(80 << 20))
+        e2e.wait_until(warns, "a warning")
+        metrics = small.metrics()
+        self.assertLess(metrics["coracle_disk_free_bytes"], min(120 << 20, metrics["coracle_disk_needed_bytes"]))
+        filler.unlink()
+        e2e.wait_until(lambda: not warns(), "no warning")
 
     def test_a_bug_report_has_no_secrets(self):
         self.begin(2)

@@ -137,6 +137,43 @@ static void test_follower_without_leader(void **state)
         "}]}");
 }
 
+/* Asks for the cluster, and returns a number of the member at `index`, or -1 if it is missing. */
+static json_int_t shown(size_t index, const char *name)
+{
+    fixture_ask(&fixture, "GET /v1/cluster", NULL);
+    json_t *object = json_loads(fixture_body(&fixture), 0, NULL);
+    json_t *value = json_object_get(json_array_get(json_object_get(object, "members"), index), name);
+    json_int_t number = value != NULL ? json_integer_value(value) : -1;
+    json_decref(object);
+    return number;
+}
+
+static void test_disk_room(void **state)
+{
+    (void)state;
+    assert_int_equal(shown(0, "disk_free_bytes"), -1);
+    struct member_config config = {.segment_bytes = 100, .snapshot_log_bytes_min = 5000, .log_tail_bytes = 2000};
+    fixture.host.member_config = &config;
+    fixture.host.member.log_bytes = 1000;
+    fixture.host.disk_space = (struct disk_space){.is_known = true, .is_shared = true, .log_free_bytes = 70};
+    json_int_t data = shown(0, "data_bytes");
+    assert_true(data > 0);
+    assert_int_equal(shown(0, "disk_free_bytes"), 70);
+    assert_int_equal(shown(0, "disk_needed_bytes"), 6100 + 2 * data);
+    /* The files that exist have their room already. */
+    fixture.host.member.log_bytes = 9000;
+    fixture.host.member.snapshot_bytes = (uint64_t)data;
+    assert_int_equal(shown(0, "disk_needed_bytes"), 100 + data);
+    /* With two disks, the one with less to spare counts. */
+    fixture.host.disk_space.is_shared = false;
+    fixture.host.disk_space.snapshot_free_bytes = (uint64_t)data;
+    assert_int_equal(shown(0, "disk_free_bytes"), 70);
+    assert_int_equal(shown(0, "disk_needed_bytes"), 100);
+    fixture.host.disk_space.log_free_bytes = 101;
+    assert_int_equal(shown(0, "disk_free_bytes"), data);
+    assert_int_equal(shown(0, "disk_needed_bytes"), data);
+}
+
 static void test_names_are_escaped(void **state)
 {
     (void)state;
@@ -158,6 +195,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_follower_without_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_disk_room, setup, teardown),
         cmocka_unit_test_setup_teardown(test_names_are_escaped, setup, teardown),
     };
     return cmocka_run_group_tests_name("cluster", tests, NULL, NULL);

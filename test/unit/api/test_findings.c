@@ -113,6 +113,12 @@ static void test_limits(void **state)
     scene->cluster.is_over_quota = true;
     assert_finds(scene, "The only member serves. Writes are refused.", FINDING_BAD,
                  "The quota was used up, so puts are refused");
+    scene = scene_new(3);
+    scene->reports[1].disk_free_bytes = scene->reports[1].disk_needed_bytes = 300500000;
+    assert_finds(scene, "All 3 members serve.", FINDING_NOTE, "");
+    scene->reports[1].disk_free_bytes = 0;
+    assert_finds(scene, "All 3 members serve.", FINDING_WARNING,
+                 "The disk of node-2 has 0 MB free, and the member needs 301 MB");
     scene = scene_new(1);
     scene->reports[0].open_files_max = 1024;
     scene->reports[0].open_files = 1000;

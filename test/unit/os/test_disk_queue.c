@@ -460,6 +460,39 @@ static void a_failed_write_says_what_failed(void **state)
     assert_non_null(strstr(writes.failure.text, "File too large"));
 }
 
+static sem_t space_asked, space_gate;
+
+static enum error hanging_free_space(struct disk *disk, const char *path, uint64_t *out)
+{
+    (void)disk;
+    CHECK(!pthread_equal(pthread_self(), test.core));
+    *out = strlen(path);
+    if (strcmp(path, ".") != 0) return ERR_OK;
+    sem_post(&space_asked);
+    while (sem_wait(&space_gate) != 0) {}
+    return ERR_OK;
+}
+
+static void an_idle_writer_measures_the_space_and_nobody_waits_for_it(void **state)
+{
+    (void)state;
+    static const struct disk_operations hanging = {.free_space = hanging_free_space};
+    test.disk.port.operations = &hanging;
+    sem_init(&space_asked, 0, 0);
+    sem_init(&space_gate, 0, 0);
+    os_disk_queue_watch_space(test.queue, ".", "/proc");
+    while (sem_wait(&space_asked) != 0) {}
+    assert_false(os_disk_queue_space(test.queue).is_known);
+    sem_post(&space_gate);
+    while (sem_wait(&space_asked) != 0) {} /* the second measurement hangs, and the first one is still there */
+    struct disk_space space = os_disk_queue_space(test.queue);
+    assert_true(space.is_known && !space.is_shared);
+    assert_int_equal(space.log_free_bytes, 1);
+    assert_int_equal(space.snapshot_free_bytes, 5);
+    for (int i = 0; i < 100; i++) sem_post(&space_gate);
+    finish();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -470,6 +503,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(freeing_runs_all_without_the_loop, begin, end),
         cmocka_unit_test_setup_teardown(freeing_an_unused_queue_is_fine, begin, end),
         cmocka_unit_test_setup_teardown(a_chain_makes_progress_from_completion_to_completion, begin, end),
+        cmocka_unit_test_setup_teardown(an_idle_writer_measures_the_space_and_nobody_waits_for_it, begin, end),
         cmocka_unit_test_setup_teardown(the_writer_takes_no_signals, begin, end),
         cmocka_unit_test_setup_teardown(writes_go_past_the_writer_where_the_system_does_them, begin_writes, end_writes),
         cmocka_unit_test_setup_teardown(jobs_wait_for_a_write, begin_writes, end_writes),

@@ -704,7 +704,8 @@ components:
           learner: {type: boolean, description: The member has no vote until it is promoted}
           joining: {const: true, description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}
-          round_trip_us: {type: integer, minimum: 0}
+          round_trip_us: {type: integer, minimum: 0, description: 'From the leader to the member and back, as the leader last reported it'}
+          entries_behind: {type: integer, minimum: 0, description: 'Committed entries that the member lacked when the leader last reported'}
           match_index: {type: integer, minimum: 0, description: The last log entry that the member is known to have}
           log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log takes on average}
           data_bytes: {type: integer, minimum: 0, description: 'Memory of the member''s keys, values and history'}

@@ -68,8 +68,10 @@ static void write_member(struct buffer *out, const struct api *api, const struct
     json_append_format(out, ",'reachable':%hhd,'is_leader':%hhd,'learner':%hhd", is_reachable, leads, learns);
     if (member->role == MEMBER_JOINING) json_append_format(out, ",'joining':true");
     if (member->replaces != 0) json_append_format(out, ",'replaces':'%016" PRIx64 "'", member->replaces);
-    if (peer != NULL && peer->round_trip > 0) {
-        json_append_format(out, ",'round_trip_us':%" PRId64, peer->round_trip / 1000);
+    struct member_progress progress;
+    if (api->kv != NULL && api_find_progress(api, member->id, &progress)) {
+        if (progress.round_trip_us > 0) json_append_format(out, ",'round_trip_us':%" PRIu64, progress.round_trip_us);
+        json_append_format(out, ",'entries_behind':%" PRIu64, progress.entries_behind);
     }
     struct member_report report;
     bool has_report = api->kv != NULL && api_find_report(api, member->id, &report);

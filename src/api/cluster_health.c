@@ -59,6 +59,21 @@ struct disk_room api_disk_room(const struct api *api)
     return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
 }
 
+/* Both sides of each difference are taken at one moment, so the result means something also in a report that is old. */
+static void report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
+{
+    const struct raft_status *raft = &host->log.raft;
+    out[0] =
+        (struct member_progress){.id = host->log.self, .entries_behind = excess(raft->commit, raft->durable_index)};
+    for (uint32_t i = 0; i < host->log_peer_count && i + 1 < MEMBERS_MAX; i++) {
+        const struct raft_peer_status *status = &host->log_peers[i];
+        const struct peer_figures *peer = api_find_peer(host, status->id);
+        out[i + 1] = (struct member_progress){.id = status->id,
+                                              .entries_behind = excess(raft->commit, status->match),
+                                              .round_trip_us = peer != NULL ? (uint64_t)peer->round_trip / 1000 : 0};
+    }
+}
+
 static struct member_report own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
@@ -66,7 +81,7 @@ static struct member_report own_report(const struct api *api)
     struct kv_status status;
     kv_status(api->kv, &status);
     struct disk_room room = api_disk_room(api);
-    return (struct member_report){
+    struct member_report report = {
         .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
         .machine = host->machine,
         .log_sync_us = log_sync_us(&host->member.log_sync),
@@ -86,6 +101,8 @@ static struct member_report own_report(const struct api *api)
         .is_disk_full = host->log.disk_full,
         .durable_index = host->log.raft.durable_index,
     };
+    if (host->log.raft.role == RAFT_LEADER) report_progress(host, report.progress);
+    return report;
 }
 
 void api_report_member(struct api *api, struct buffer *out)
@@ -104,6 +121,17 @@ bool api_find_report(const struct api *api, member_id id, struct member_report *
     }
     const struct peer_figures *peer = api_find_peer(api->host, id);
     return peer != NULL && peer->reachable && peer->report.size > 0 && member_report_decode(peer->report, out);
+}
+
+bool api_find_progress(const struct api *api, member_id id, struct member_progress *out)
+{
+    struct member_report report;
+    if (!api_find_report(api, api->host->log.raft.leader, &report)) return false;
+    for (size_t i = 0; i < MEMBERS_MAX; i++) {
+        *out = report.progress[i];
+        if (out->id == id) return true;
+    }
+    return false;
 }
 
 /* ---- GET /v1/findings ---- */
@@ -129,10 +157,9 @@ static void describe(struct api *api, struct cluster_state *state, struct member
                                      .is_reachable = is_self || (peer != NULL && peer->reachable),
                                      .entries_behind = UINT64_MAX};
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
-        if (!api_find_report(api, member->id, &reports[i])) continue;
-        out->report = &reports[i];
-        out->entries_behind =
-            log->raft.commit > reports[i].durable_index ? log->raft.commit - reports[i].durable_index : 0;
+        if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
+        struct member_progress progress;
+        if (api_find_progress(api, member->id, &progress)) out->entries_behind = progress.entries_behind;
     }
 }
 

@@ -29,4 +29,8 @@ struct disk_room api_disk_room(const struct api *api);
    api.refresh_host and api.refresh_log before. */
 bool api_find_report(const struct api *api, member_id id, struct member_report *out);
 
+/* Finds the leader's view of a member. A follower has it from the leader's last report. Returns false if there is no
+   leader, or if it hasn't reported since it was elected. */
+bool api_find_progress(const struct api *api, member_id id, struct member_progress *out);
+
 #endif

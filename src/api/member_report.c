@@ -20,6 +20,30 @@ static const struct {
     {17, offsetof(struct member_report, durable_index)},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
+/* A repeated message with the fields of struct member_progress, numbered from 1. */
+#define PROGRESS_FIELD 18
+
+static void encode_progress(const struct member_progress *progress, struct buffer *out)
+{
+    struct buffer message = {0};
+    protobuf_append_number(&message, 1, progress->id);
+    protobuf_append_number(&message, 2, progress->entries_behind);
+    protobuf_append_number(&message, 3, progress->round_trip_us);
+    protobuf_append_bytes(out, PROGRESS_FIELD, buffer_bytes(&message));
+    buffer_free(&message);
+}
+
+static bool decode_progress(struct bytes data, struct member_progress *out)
+{
+    struct protobuf_reader reader = protobuf_reader_of(data);
+    struct protobuf_field field;
+    while (protobuf_next(&reader, &field)) {
+        if (field.tag == PROTOBUF_TAG(1, PROTOBUF_VARINT)) out->id = field.value;
+        if (field.tag == PROTOBUF_TAG(2, PROTOBUF_VARINT)) out->entries_behind = field.value;
+        if (field.tag == PROTOBUF_TAG(3, PROTOBUF_VARINT)) out->round_trip_us = field.value;
+    }
+    return !reader.failed;
+}
 
 void member_report_encode(const struct member_report *report, struct buffer *out)
 {
@@ -28,14 +52,19 @@ void member_report_encode(const struct member_report *report, struct buffer *out
         memcpy(&value, (const char *)report + fields[i].offset, sizeof value);
         protobuf_append_number(out, fields[i].number, value);
     }
+    for (size_t i = 0; i < MEMBERS_MAX && report->progress[i].id != 0; i++) encode_progress(&report->progress[i], out);
 }
 
 bool member_report_decode(struct bytes data, struct member_report *out)
 {
     struct protobuf_reader reader = protobuf_reader_of(data);
     struct protobuf_field field;
+    size_t progress_count = 0;
     *out = (struct member_report){0};
     while (protobuf_next(&reader, &field)) {
+        if (field.tag == PROTOBUF_TAG(PROGRESS_FIELD, PROTOBUF_BYTES) && progress_count < MEMBERS_MAX) {
+            if (!decode_progress(field.bytes, &out->progress[progress_count++])) return false;
+        }
         for (size_t i = 0; i < FIELD_COUNT; i++) {
             if (field.tag != PROTOBUF_TAG(fields[i].number, PROTOBUF_VARINT)) continue;
             memcpy((char *)out + fields[i].offset, &field.value, sizeof field.value);

@@ -8,6 +8,14 @@
 #define CORACLE_API_MEMBER_REPORT_H
 
 #include "base/bytes.h"
+#include "base/types.h"
+
+/* The leader's view of one member, which may be the leader itself. */
+struct member_progress {
+    member_id id;            /* 0 if the place is unused */
+    uint64_t entries_behind; /* committed entries that aren't known to be on the member's disk */
+    uint64_t round_trip_us;  /* from the leader and back; 0 if unknown */
+};
 
 struct member_report {
     uint64_t clock_ms;          /* the member's clock, since 1970 */
@@ -27,6 +35,7 @@ struct member_report {
     uint64_t durable_index;     /* the last entry of the log that is on the disk */
     uint64_t is_recovering;     /* doesn't count for a quorum */
     uint64_t is_disk_full;
+    struct member_progress progress[MEMBERS_MAX]; /* only a leader fills it in */
 };
 
 void member_report_encode(const struct member_report *report, struct buffer *out);

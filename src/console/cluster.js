@@ -99,7 +99,6 @@ function finding({ level, what, why, command }) {
 
 function memberRow(member, cluster) {
   const role = !member.reachable ? "unreachable" : member.is_leader ? "leader" : member.joining ? "joining" : member.learner ? "learner" : "follower";
-  const behind = member.is_leader ? 0 : member.match_index == null ? null : Math.max(0, cluster.last_index - member.match_index);
   const self = member.member_id === cluster.member_id;
   const dash = (value, format) => (value == null ? "–" : format(value));
   return row(
@@ -108,7 +107,7 @@ function memberRow(member, cluster) {
       ["role", role],
       ["mono wide", self ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
       ["n", dash(member.round_trip_us, (us) => milliseconds(us / 1e6))],
-      ["n", dash(behind, number)],
+      ["n", dash(member.entries_behind, number)],
       ["n wide", dash(member.log_sync_us, (us) => milliseconds(us / 1e6))],
       ["n wide", dash(member.data_bytes, bytes)],
       ["wide", member.version ?? "–"],

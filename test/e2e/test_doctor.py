@@ -36,6 +36,22 @@ class DoctorTest(test_cli.CommandLine):
         self.run_failing(4, "Start a node, or name others with --endpoints.", "doctor")
         self.run_failing(2, "need --bundle", "doctor", "--log=/dev/null")
 
+    def test_a_follower_has_the_view_of_the_leader(self):
+        self.begin(3)
+        leader = self.nodes.wait_for_leader()
+        follower, away = self.nodes.followers()
+
+        def seen(field):
+            return {member["node_id"]: member.get(field) for member in follower.cluster()["members"]}
+
+        e2e.wait_until(lambda: set(seen("entries_behind").values()) == {0}, "nobody is behind")
+        e2e.wait_until(lambda: sum(map(bool, seen("round_trip_us").values())) == 2, "the round trips of both followers")
+        away.kill()
+        for i in range(20):
+            leader.request("PUT", f"/v1/data/{i}", b"x")
+        e2e.wait_until(lambda: (seen("entries_behind")[away.name] or 0) >= 20, "the lost member is behind")
+        e2e.wait_until(lambda: seen("entries_behind")[follower.name] == 0, "the follower isn't")
+
     @unittest.skipUnless(e2e.mounts_work(), "nothing can be mounted")
     def test_a_disk_that_fills_while_the_node_is_idle(self):
         cluster = self.cluster(2)

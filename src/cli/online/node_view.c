@@ -41,6 +41,8 @@ static void read_member(const struct json_value *row, struct member_view *out)
     out->learns = json_get_flag(row, "learner") || json_get_flag(row, "joining");
     out->match_known = json_get(row, "match_index") != NULL;
     out->match_index = read_number(row, "match_index");
+    out->behind_known = json_get(row, "entries_behind") != NULL;
+    out->entries_behind = read_number(row, "entries_behind");
 }
 
 bool node_view_read(const char *text, struct node_view *out)

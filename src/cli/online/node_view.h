@@ -16,6 +16,8 @@ struct member_view {
     bool leads, learns;
     bool match_known;
     raft_index match_index;
+    bool behind_known; /* the leader has reported entries_behind */
+    uint64_t entries_behind;
 };
 
 struct node_view {

@@ -85,7 +85,9 @@ static void print_members(const struct node_view *view, const struct node_view s
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct member_view *member = &view->members[i];
         char behind[32] = "-";
-        if (member->match_known) {
+        if (member->behind_known) {
+            snprintf(behind, sizeof behind, "%" PRIu64, member->entries_behind);
+        } else if (member->match_known) { /* an older node, or a leader that hasn't reported yet */
             uint64_t entries = view->commit_index > member->match_index ? view->commit_index - member->match_index : 0;
             snprintf(behind, sizeof behind, "%" PRIu64, entries);
         }

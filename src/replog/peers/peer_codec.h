@@ -28,7 +28,7 @@
 #define PEER_FRAME_HEADER_BYTES 16u
 #define PEER_FRAME_BYTES_MAX (66u * 1024 * 1024)
 /* The longest report in a greeting. */
-#define PEER_REPORT_BYTES_MAX 256u
+#define PEER_REPORT_BYTES_MAX 768u
 #define PEER_PROTOBUF_BYTES_MAX (32u * 1024)
 #define PEER_PRODUCT_BYTES 32u
 

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <jansson.h>
 
+#include "api/member_report.h"
 #include "fixture.h"
 #include "json/json.h"
 
@@ -95,14 +96,14 @@ static void test_leader(void **state)
         "\"alarms\":[],\"unencrypted_ports\":[],\"members\":["
         "{\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"version\":\"1.2.3\",\"reachable\":true,\"is_leader\":true,\"learner\":false,"
-        "\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",
+        "\"entries_behind\":0,\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",
         "},"
         "{\"node_id\":\"node-2\",\"member_id\":\"0000000000000022\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"reachable\":true,\"is_leader\":false,\"learner\":false,"
-        "\"round_trip_us\":250,\"match_index\":98,\"needs_snapshot\":false},"
+        "\"round_trip_us\":250,\"entries_behind\":2,\"match_index\":98,\"needs_snapshot\":false},"
         "{\"node_id\":\"node-3\",\"member_id\":\"0000000000000033\",\"rpc_address\":\"[::1]:1\","
         "\"api_address\":\"host:2\",\"reachable\":false,\"is_leader\":false,\"learner\":false,"
-        "\"match_index\":0,\"needs_snapshot\":true}]}");
+        "\"entries_behind\":100,\"match_index\":0,\"needs_snapshot\":true}]}");
     assert_int_equal(fixture.refreshed, 1);
 }
 
@@ -146,6 +147,31 @@ static json_int_t shown(size_t index, const char *name)
     json_int_t number = value != NULL ? json_integer_value(value) : -1;
     json_decref(object);
     return number;
+}
+
+/* The reports are so old that the members seem 50,000 entries behind this follower. */
+static void test_follower_shows_the_view_of_the_leader(void **state)
+{
+    (void)state;
+    fixture.host.log.raft.role = RAFT_FOLLOWER;
+    fixture.host.log.raft.leader = 0x22;
+    fixture.host.log.raft.commit = fixture.host.log.raft.durable_index = 50100;
+    assert_int_equal(shown(0, "entries_behind"), -1);
+    assert_int_equal(shown(1, "round_trip_us"), -1); /* was measured when this member led */
+
+    struct member_report report = {.durable_index = 100, .progress = {{0x22, 0, 0}, {0x11, 3, 400}, {0x33, 70, 900}}};
+    struct buffer encoded = {0};
+    member_report_encode(&report, &encoded);
+    fixture.host.member.peers[0].report = buffer_bytes(&encoded);
+    static const json_int_t behind[] = {3, 0, 70}, round_trips[] = {400, -1, 900};
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(shown(i, "entries_behind"), behind[i]);
+        assert_int_equal(shown(i, "round_trip_us"), round_trips[i]);
+    }
+    fixture_ask(&fixture, "GET /v1/findings", NULL);
+    assert_int_equal(fixture_status(&fixture), 200);
+    assert_null(strstr(fixture_body(&fixture), "entries behind"));
+    buffer_free(&encoded);
 }
 
 static void test_disk_room(void **state)
@@ -195,6 +221,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_follower_without_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_follower_shows_the_view_of_the_leader, setup, teardown),
         cmocka_unit_test_setup_teardown(test_disk_room, setup, teardown),
         cmocka_unit_test_setup_teardown(test_names_are_escaped, setup, teardown),
     };

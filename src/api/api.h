@@ -30,7 +30,8 @@ struct api_method_calls {
 
 /* One of the node's two ports, as far as TLS is concerned. */
 struct api_encryption {
-    bool is_exposed; /* other machines can connect to the port without TLS */
+    bool is_exposed;   /* other machines can connect to the port without TLS */
+    bool is_unguarded; /* other machines need neither a certificate nor the cluster's secret there */
     bool has_certificate;
     double certificate_days_left;
     uint64_t certificates_refused; /* how often changed certificate files were refused */

@@ -95,6 +95,8 @@ static struct member_report own_report(const struct api *api)
         .certificate_days = certificate_days(host),
         .exposed_ports = (host->encryption[API_CLIENT_PORT].is_exposed ? 1u : 0u) |
                          (host->encryption[API_MEMBER_PORT].is_exposed ? 2u : 0u),
+        .unguarded_ports = (host->encryption[API_CLIENT_PORT].is_unguarded ? 1u : 0u) |
+                           (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
         .early_compactions = status.early_compactions,
         .backup_s = (uint64_t)(host->last_backup / TIME_NS_PER_S),
         .is_recovering = host->log.raft.recovering,

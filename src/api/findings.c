@@ -158,15 +158,24 @@ static void check_certificate(const struct member_state *state, struct findings 
 
 static void check_access(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
 {
-    if ((state->report->exposed_ports & 1) == 0) return;
+    bool is_plain = (state->report->exposed_ports & 1) != 0;
+    uint64_t unguarded = state->report->unguarded_ports;
     struct finding *finding;
-    if (!cluster->has_authentication) {
-        finding = add(out, FINDING_WARNING, "Everybody who reaches %s may read and change all keys", name_of(state));
-        WHY(finding, "Its port for clients is open to other machines, without TLS and without users.");
-        COMMAND(finding, "coracle auth enable");
-    } else {
+    if (cluster->has_authentication) {
+        if (!is_plain) return;
         finding = add(out, FINDING_NOTE, "%s talks to clients without TLS", name_of(state));
         WHY(finding, "Passwords and data cross the network as plain text.");
+    } else if (is_plain || (unguarded & 1) != 0) {
+        finding = add(out, FINDING_WARNING, "Everybody who reaches %s may read and change all keys", name_of(state));
+        WHY(finding, "Its port for clients is open to other machines, without %s and without users.",
+            is_plain ? "TLS" : "certificates for clients");
+        COMMAND(finding, "coracle auth enable");
+    }
+    if (!cluster->has_authentication && (unguarded & 2) != 0) {
+        finding = add(out, FINDING_WARNING, "Every node that reaches %s may join the cluster", name_of(state));
+        WHY(finding, "Its port for members is open to other machines, and a member gets all keys. Give all nodes the "
+                     "same --cluster-secret-file, or switch authentication on.");
+        COMMAND(finding, "coracle auth enable");
     }
 }
 

@@ -30,6 +30,7 @@ struct member_report {
     uint64_t open_files_max;    /* its limit */
     uint64_t certificate_days;  /* until the first certificate of the node ends, plus 1; 0 if there is none */
     uint64_t exposed_ports;     /* ports that others can reach without TLS: bit 0 clients, bit 1 members */
+    uint64_t unguarded_ports;   /* ports where others need neither a certificate nor the secret; the same bits */
     uint64_t early_compactions; /* how often the history was compacted early, since the start */
     uint64_t backup_s;          /* when a client last fetched a whole snapshot here, since 1970; 0 if never */
     uint64_t durable_index;     /* the last entry of the log that is on the disk */

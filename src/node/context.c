@@ -204,6 +204,17 @@ static bool is_exposed(const struct member_urls *listen, bool all_encrypted)
     return false;
 }
 
+/* Returns true if other machines can connect without showing a certificate. */
+static bool admits_anybody(const struct config *config, enum encryption_port port, const struct member_urls *listen,
+                           bool all_encrypted)
+{
+    if (encryption_requires_certificates(config, port)) return is_exposed(listen, all_encrypted);
+    for (uint32_t i = 0; i < listen->count; i++) {
+        if (!join_host_is_loopback(listen->items[i].host)) return true;
+    }
+    return false;
+}
+
 static void refresh_encryption(const struct member_urls *listen, const struct os_tls *tls, bool all_encrypted,
                                struct api_encryption *out)
 {
@@ -243,6 +254,11 @@ static void context_refresh_host(void *user, struct api_host *host)
     refresh_encryption(&server->listen, context->client_tls, false, &host->encryption[API_CLIENT_PORT]);
     refresh_encryption(&server->member.listen, context->member_tls, context->member_tls != NULL,
                        &host->encryption[API_MEMBER_PORT]);
+    host->encryption[API_CLIENT_PORT].is_unguarded =
+        admits_anybody(context->config, ENCRYPTION_OF_CLIENTS, &server->listen, false);
+    host->encryption[API_MEMBER_PORT].is_unguarded =
+        server->member.secret == NULL &&
+        admits_anybody(context->config, ENCRYPTION_OF_MEMBERS, &server->member.listen, context->member_tls != NULL);
     struct os_usage usage = os_usage();
     struct rlimit files;
     host->resident_bytes = usage.resident_bytes;

@@ -36,6 +36,19 @@ class DoctorTest(test_cli.CommandLine):
         self.run_failing(4, "Start a node, or name others with --endpoints.", "doctor")
         self.run_failing(2, "need --bundle", "doctor", "--log=/dev/null")
 
+    def test_a_port_for_members_that_lets_everybody_in(self):
+        secret = self.directory() / "secret"
+        secret.write_text("0123456789abcdef" * 4)
+        secret.chmod(0o600)
+        for flags, is_open in (([], True), ([f"--cluster-secret-file={secret}"], False)):
+            cluster = self.cluster(1)
+            (node,) = cluster.nodes
+            node.flags = [*node.flags, "--listen-host=0.0.0.0", *flags]
+            cluster.start().wait_until_writable()
+            said = e2e.coracle("doctor", f"--endpoints={node.endpoint()}").stdout
+            self.assertIn("The only member serves.", said)
+            self.assertEqual("may join the cluster" in said, is_open, said)
+
     def test_a_follower_has_the_view_of_the_leader(self):
         self.begin(3)
         leader = self.nodes.wait_for_leader()

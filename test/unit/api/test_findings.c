@@ -89,6 +89,8 @@ static void test_one_problem_each(void **state)
         CASE(certificate_days, 1, BAD, "A certificate of node-2 ends within a day, or has ended"),
         CASE(certificate_days, 200, NOTE, ""),
         CASE(exposed_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
+        CASE(unguarded_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
+        CASE(unguarded_ports, 2, WARNING, "Every node that reaches node-2 may join the cluster"),
         CASE(early_compactions, 2, NOTE, "node-2 has shortened the history 2 times"),
         CASE(is_recovering, 1, WARNING, "node-2 is recovering, and doesn't vote"),
         CASE(is_disk_full, 1, BAD, "The disk of node-2 is full"),

@@ -148,6 +148,7 @@ static void describe(struct api *api, struct cluster_state *state, struct member
         .is_over_quota = alarms_any(alarms, ALARM_NO_SPACE),
         .is_corrupt = alarms_any(alarms, ALARM_CORRUPT) || log->diverged,
         .has_authentication = kv_users(api->kv)->enabled,
+        .report_interval_ms = (uint64_t)(api->host->member_config->rpc_timeout / 2 / TIME_NS_PER_MS),
         .now_ms = api->host->wall_clock / TIME_NS_PER_MS,
     };
     for (uint32_t i = 0; i < state->member_count; i++) {

@@ -8,7 +8,7 @@
 #define ENTRIES_BEHIND 10000u
 /* A log on a disk that syncs more slowly makes every write slow. */
 #define SLOW_SYNC_US 100000u
-/* Leases and certificates depend on clocks that agree. The reports themselves are up to a second old. */
+/* Leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
 
 static void write_text(char *out, size_t size, const char *format, va_list arguments)
@@ -183,7 +183,7 @@ static void check_clock(const struct cluster_state *cluster, const struct member
 {
     int64_t ahead_ms = (int64_t)state->report->clock_ms - cluster->now_ms;
     uint64_t difference_ms = (uint64_t)(ahead_ms < 0 ? -ahead_ms : ahead_ms);
-    if (difference_ms < CLOCK_DIFFERENCE_MS) return;
+    if (difference_ms < CLOCK_DIFFERENCE_MS + (ahead_ms < 0 ? cluster->report_interval_ms : 0)) return;
     struct finding *finding = add(out, FINDING_WARNING, "The clock of %s is %llu s %s the one here", name_of(state),
                                   (unsigned long long)(difference_ms / 1000), ahead_ms > 0 ? "ahead of" : "behind");
     WHY(finding, "Certificates, tokens and times in logs depend on it.");

@@ -154,7 +154,9 @@ void fixture_open(struct fixture *fixture)
 {
     *fixture = (struct fixture){0};
     open_log(fixture);
+    static const struct member_config member_config = {.rpc_timeout = TIME_NS_PER_S};
     fixture->host = (struct api_host){
+        .member_config = &member_config,
         .version = "1.2.3",
         .node_id = "node-1",
         .value_bytes_max = API_VALUE_BYTES_MAX_DEFAULT,

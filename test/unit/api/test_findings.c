@@ -125,6 +125,10 @@ static void test_limits(void **state)
     scene->reports[0].open_files_max = 1024;
     scene->reports[0].open_files = 1000;
     assert_finds(scene, "The only member serves.", FINDING_WARNING, "node-1 has 1000 open files, and may have 1024");
+    scene = scene_new(3);
+    scene->cluster.report_interval_ms = 15000;
+    scene->reports[1].clock_ms = NOW_MS - 14000;
+    assert_finds(scene, "All 3 members serve.", FINDING_NOTE, "");
     scene = scene_new(2);
     scene->cluster.members[1].version = "0.5.0";
     assert_finds(scene, "All 2 members serve.", FINDING_NOTE, "The members run 0.4.0 and 0.5.0");

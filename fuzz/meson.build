@@ -12,6 +12,7 @@ fuzz_targets = {
     'http2': [http_dep],
     'json_body': [api_dep, jansson],
     'log': [cli_dep],
+    'member_report': [api_dep],
     'members': [kv_dep],
     'peer_frame': [kv_dep],
     'protobuf': [json_dep],

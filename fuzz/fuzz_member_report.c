@@ -1,0 +1,22 @@
+/*
+ * The report of another member. If it can be read, it can be written again, fits into a greeting, and stays the same.
+ */
+#include "api/member_report.h"
+#include "base/check.h"
+#include "replog/peers/peer_codec.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct member_report report;
+    if (!member_report_decode(bytes_of(data, size), &report)) return 0;
+    struct buffer first = {0}, second = {0};
+    member_report_encode(&report, &first);
+    CHECK(first.size <= PEER_REPORT_BYTES_MAX && member_report_decode(buffer_bytes(&first), &report));
+    member_report_encode(&report, &second);
+    CHECK(bytes_equal(buffer_bytes(&first), buffer_bytes(&second)));
+    buffer_free(&first);
+    buffer_free(&second);
+    return 0;
+}

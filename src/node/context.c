@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "node/admission.h"
 #include "node/auth_token.h"
+#include "node/cut_switch.h"
 #include "node/encryption.h"
 #include "node/join.h"
 #include "node/lifecycle.h"
@@ -44,6 +45,8 @@ struct context {
     struct os_disk writer_disk;
     struct os_disk_queue *disk_queue;
     struct os_net *net;
+    struct net *member_net;
+    struct cut_switch *cut_switch;          /* NULL unless `coracle cluster` started the node */
     struct os_tls *client_tls, *member_tls; /* NULL if the port isn't encrypted */
     struct os_passwords *passwords;
     struct os_signer *signer; /* for users' tokens; NULL if there is none */
@@ -379,10 +382,18 @@ static enum error stop_net(void *user, char text[static ERROR_TEXT_BYTES])
 {
     (void)text;
     struct context *context = user;
+    cut_switch_free(context->cut_switch);
+    context->cut_switch = NULL;
     os_net_free(context->net);
     context->net = NULL;
     free_tls(context);
     return ERR_OK;
+}
+
+/* Returns a new port, which is encrypted unless `tls` is NULL. */
+static struct net *new_port(struct context *context, struct os_tls *tls)
+{
+    return os_net_secured_port(context->net, tls != NULL ? os_tls_security(tls) : NULL);
 }
 
 static enum error start_net(void *user, char text[static ERROR_TEXT_BYTES])
@@ -396,6 +407,8 @@ static enum error start_net(void *user, char text[static ERROR_TEXT_BYTES])
     warn_of_exposure(context);
     warn_of_strangers(context);
     context->net = os_net_new(context->loop, context->logger);
+    context->member_net = new_port(context, context->member_tls);
+    context->cut_switch = cut_switch_new(context->loop, context->member_net, context->logger);
     return ERR_OK;
 }
 
@@ -457,11 +470,6 @@ static void free_server(struct context *context)
     context->server = NULL;
 }
 
-static struct net *secured_port(struct context *context, struct os_tls *tls)
-{
-    return os_net_secured_port(context->net, os_tls_security(tls));
-}
-
 static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
@@ -482,9 +490,9 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
     struct server_ports ports = {
         .disk = &context->bootstrap_disk.port,
         .disk_queue = os_disk_queue_port(context->disk_queue),
-        .net = context->member_tls != NULL ? secured_port(context, context->member_tls) : os_net_port(context->net),
+        .net = context->member_net,
         .client_net = os_net_port(context->net),
-        .secured_client_net = context->client_tls != NULL ? secured_port(context, context->client_tls) : NULL,
+        .secured_client_net = context->client_tls != NULL ? new_port(context, context->client_tls) : NULL,
         .loop = os_loop_port(context->loop),
         .keys = &os_keys,
         .logger = context->logger,

@@ -5,6 +5,7 @@ node_sources = files(
     'config_check.c',
     'config_read.c',
     'context.c',
+    'cut_switch.c',
     'encryption.c',
     'join.c',
     'join_k8s.c',

@@ -158,6 +158,40 @@ static void hear_signals(struct os_loop *loop)
     }
 }
 
+struct os_signal {
+    uv_signal_t handle;
+    struct os_loop *loop;
+    void (*arrived)(void *user, int signal_number);
+    void *user;
+};
+
+static void os_signal_arrived(uv_signal_t *handle, int signal_number)
+{
+    struct os_signal *heard = handle->data;
+    os_loop_note_event(heard->loop);
+    heard->arrived(heard->user, signal_number);
+}
+
+struct os_signal *os_signal_new(struct os_loop *loop, int signal_number, void (*arrived)(void *user, int signal_number),
+                                void *user)
+{
+    struct os_signal *heard = mem_alloc(sizeof *heard);
+    *heard = (struct os_signal){.handle.data = heard, .loop = loop, .arrived = arrived, .user = user};
+    CHECK(uv_signal_init(&loop->uv, &heard->handle) == 0);
+    CHECK(uv_signal_start(&heard->handle, os_signal_arrived, signal_number) == 0);
+    return heard;
+}
+
+static void os_signal_closed(uv_handle_t *handle)
+{
+    mem_free(handle->data);
+}
+
+void os_signal_free(struct os_signal *heard)
+{
+    uv_close((uv_handle_t *)&heard->handle, os_signal_closed);
+}
+
 struct loop *os_loop_port(struct os_loop *loop)
 {
     return &loop->port;

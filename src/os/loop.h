@@ -44,6 +44,12 @@ void os_loop_run(struct os_loop *loop);
  */
 void os_loop_free(struct os_loop *loop);
 
+/* Calls `arrived` on the loop for each signal with this number, until os_signal_free. Free it before the loop. */
+struct os_signal;
+struct os_signal *os_signal_new(struct os_loop *loop, int signal_number, void (*arrived)(void *user, int signal_number),
+                                void *user);
+void os_signal_free(struct os_signal *heard);
+
 /* For the other parts of src/os: */
 
 uv_loop_t *os_loop_uv(struct os_loop *loop);

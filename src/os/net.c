@@ -50,7 +50,7 @@ struct attempt {
 
 struct net_stream {
     struct os_net *net;
-    struct net *port;                         /* the port through which it was dialled */
+    struct net *port;                         /* the port through which it was dialled or accepted */
     const struct net_stream_handler *handler; /* NULL before net_attach, and after the user has closed the stream */
     void *user;
     struct net_stream *previous, *next; /* in net->streams, until GONE */
@@ -61,6 +61,7 @@ struct net_stream {
     bool poll_exists; /* from uv_poll_init until libuv has released it */
     bool resolving;
     bool paused;
+    bool cut;             /* its port was cut off; its task resets it */
     bool closing;         /* the user has closed the stream; queued bytes are still sent */
     bool broken;          /* a send failed, or the socket has an error: `received` may still come, then `closed` */
     bool reset;           /* the failed send has consumed the socket's error, so recv would report an orderly end */
@@ -79,9 +80,9 @@ struct net_stream {
 
 struct net_listener {
     struct os_net *net;
+    struct os_port *port;
     struct listener *socket;
     const struct net_listener_handler *handler;
-    struct connection_security *security; /* NULL if streams aren't secured */
     void *user;
     LIST_ENTRY(net_listener) in_net;
 };
@@ -90,6 +91,7 @@ struct os_port {
     struct net port;
     struct os_net *net;
     struct connection_security *security; /* NULL if streams aren't secured */
+    bool cut;
     struct os_port *next;
 };
 
@@ -127,11 +129,12 @@ static void net_unref(struct os_net *net)
 
 static void net_run_stream_task(struct os_task *task);
 
-static struct net_stream *stream_new(struct os_net *net, enum stream_state state)
+static struct net_stream *stream_new(struct os_port *port, enum stream_state state)
 {
+    struct os_net *net = port->net;
     struct net_stream *stream = mem_alloc_zero(sizeof *stream);
     stream->net = net;
-    stream->port = &net->plain.port;
+    stream->port = &port->port;
     stream->connection.fd = -1;
     stream->state = state;
     stream->task.run = net_run_stream_task;
@@ -209,6 +212,12 @@ static void stream_reset(struct net_stream *stream)
 {
     if (stream->connection.fd >= 0) connection_reset_when_closed(stream->connection.fd);
     stream_end(stream);
+}
+
+static void cut_stream(struct net_stream *stream)
+{
+    stream->cut = true;
+    os_loop_defer(stream->net->loop, &stream->task);
 }
 
 static size_t queued_bytes(const struct net_stream *stream)
@@ -599,8 +608,7 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
 {
     struct os_port *own = (struct os_port *)port;
     struct os_net *net = own->net;
-    struct net_stream *stream = stream_new(net, CONNECTING);
-    stream->port = port;
+    struct net_stream *stream = stream_new(own, CONNECTING);
     stream->handler = handler;
     stream->user = user;
     struct attempt *attempt = stream->attempt = mem_alloc_zero(sizeof *attempt);
@@ -609,6 +617,10 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
     attempt->port = tcp_port;
     attempt->failure = NET_NO_ADDRESS;
     attempt->request.data = stream;
+    if (own->cut) {
+        cut_stream(stream);
+        return stream;
+    }
     bool is_numeric = os_addresses_numeric(host, tcp_port, &attempt->addresses);
     if ((!is_numeric || own->security != NULL) && !os_thread_start_pool(os_loop_uv(net->loop))) {
         attempt->failure = NET_UNSECURED;
@@ -719,7 +731,10 @@ static void stream_connected(struct net_stream *stream)
 static void net_run_stream_task(struct os_task *task)
 {
     struct net_stream *stream = (struct net_stream *)((char *)task - offsetof(struct net_stream, task));
-    if (stream->state == CONNECTING) {
+    if (stream->cut && stream->state != GONE) {
+        if (stream->connection.fd >= 0) connection_reset_when_closed(stream->connection.fd);
+        stream_over(stream, stream->state == CONNECTING ? NET_CONNECT_FAILED : NET_RESET);
+    } else if (stream->state == CONNECTING) {
         stream_over(stream, stream->attempt->failure);
     } else if (stream->state == OPEN && stream->broken) {
         read_to_end(stream);
@@ -783,7 +798,7 @@ static void net_port_pause(struct net_stream *stream, bool paused)
 /* The callback may close and free the listener. */
 static void accept_connection(struct net_listener *listener, struct connection connection, const char *peer)
 {
-    struct net_stream *stream = stream_new(listener->net, OPEN);
+    struct net_stream *stream = stream_new(listener->port, OPEN);
     if (!adopt_connection(stream, connection)) {
         stream_end(stream);
         free_if_unused(stream);
@@ -801,10 +816,13 @@ static void accepted_handshake_done(void *user, const struct handshake_outcome *
 static void socket_accepted(void *user, int fd, const char *peer)
 {
     struct net_listener *listener = user;
-    if (listener->security == NULL) {
+    struct connection_security *security = listener->port->security;
+    if (listener->port->cut) {
+        connection_reset_when_closed(fd);
+        close(fd);
+    } else if (security == NULL) {
         accept_connection(listener, connection_plain(fd), peer);
     } else {
-        struct connection_security *security = listener->security;
         struct connection connection = security->secure(security, fd, NULL);
         handshakes_begin(handshakes_of(listener->net), connection, security->failure_event, peer,
                          accepted_handshake_done, listener);
@@ -823,7 +841,7 @@ static void net_port_stop_listening(struct net_listener *listener)
 static enum error net_port_listen(struct net *port, const char *host, uint16_t tcp_port,
                                   const struct net_listener_handler *handler, void *user, struct net_listener **out)
 {
-    const struct os_port *own = (const struct os_port *)port;
+    struct os_port *own = (struct os_port *)port;
     struct net_listener *listener = mem_alloc_zero(sizeof *listener);
     enum error error = listener_open(own->net->sockets, host, tcp_port, handler->reserved_fds, socket_accepted,
                                      listener, &listener->socket, port->error_text);
@@ -832,7 +850,7 @@ static enum error net_port_listen(struct net *port, const char *host, uint16_t t
         return error;
     }
     listener->net = own->net;
-    listener->security = own->security;
+    listener->port = own;
     listener->handler = handler;
     listener->user = user;
     LIST_INSERT_HEAD(&own->net->listeners, listener, in_net);
@@ -883,10 +901,28 @@ struct net *os_net_port(struct os_net *net)
 struct net *os_net_secured_port(struct os_net *net, struct connection_security *security)
 {
     struct os_port *port = mem_alloc(sizeof *port);
-    *port = (struct os_port){
-        .port.operations = &operations, .port.secured = true, .net = net, .security = security, .next = net->secured};
+    *port = (struct os_port){.port.operations = &operations,
+                             .port.secured = security != NULL,
+                             .net = net,
+                             .security = security,
+                             .next = net->secured};
     net->secured = port;
     return &port->port;
+}
+
+void os_net_set_cut(struct net *port, bool cut)
+{
+    struct os_port *own = (struct os_port *)port;
+    struct os_net *net = own->net;
+    own->cut = cut;
+    if (!cut) return;
+    for (struct net_stream *stream = net->streams; stream != NULL; stream = stream->next) {
+        if (stream->port == port) cut_stream(stream);
+    }
+    struct net_listener *listener;
+    LIST_FOREACH (listener, &net->listeners, in_net) {
+        if (listener->port == own && net->handshakes != NULL) handshakes_cancel_all(net->handshakes, listener);
+    }
 }
 
 size_t os_net_stream_count(const struct os_net *net)

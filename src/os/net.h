@@ -45,8 +45,12 @@ struct os_net *os_net_new(struct os_loop *loop, struct logger *logger);
 struct net *os_net_port(struct os_net *net);
 
 /* Returns another port, which lives until os_net_free. Its listeners and streams are secured with `security`, for
-   example by os/tls.h. `security` is borrowed until the loop is freed. */
+   example by os/tls.h, unless that is NULL. `security` is borrowed until the loop is freed. */
 struct net *os_net_secured_port(struct os_net *net, struct connection_security *security);
+
+/* Cuts a port off, or joins it again. Its streams are reset, and get `closed` later. While it is cut off, it dials
+   nobody, and its listeners reset each new connection. Other ports aren't affected. */
+void os_net_set_cut(struct net *port, bool cut);
 
 /* Returns the number of open streams, closing ones included. For tests. */
 size_t os_net_stream_count(const struct os_net *net);

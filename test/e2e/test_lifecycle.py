@@ -620,11 +620,11 @@ class CommandsTest(e2e.TestCase):
             self.assertIn(said, result.stderr)
         self.run_ok("put", "k", "v", f"--endpoints={all_bad},{node.endpoint()}", "--timeout=30000")
 
-    def local_cluster(self):
+    def local_cluster(self, *more):
         place = self.directory()
         api, rpc = e2e.free_ports(6)[::3]  # three consecutive ports each
         flags = [f"--cluster-dir={place}/c", "--cluster-size=3", f"--api-port-start={api}", f"--rpc-port-start={rpc}", "--node-prefix=n"]
-        self.assertIn("n-3", self.run_ok("cluster", "init", *flags))
+        self.assertIn("n-3", self.run_ok("cluster", "init", *flags, *more))
         directory = f"--cluster-dir={place}/c"
         self.addCleanup(e2e.coracle, "cluster", "down", directory)
         return place / "c", directory, f"127.0.0.1:{api},127.0.0.1:{api + 1},127.0.0.1:{api + 2}"
@@ -685,6 +685,57 @@ class CommandsTest(e2e.TestCase):
         self.run_failing(4, "cluster", "kill", "leader", directory)
         self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\nstarted n-2\n")
         self.run_ok("cluster", "status", directory)
+
+    def test_a_node_is_cut_off_and_joined_again(self):
+        place, directory, endpoints = self.local_cluster()
+        rows = lambda: {row["node_id"]: row for row in json.loads(self.run_ok("cluster", "status", directory, "--json"))}
+        self.run_ok("cluster", "up", directory, "--detach")
+        self.run_ok("put", "k", "before", f"--endpoints={endpoints}")
+        before = rows()
+        cut, leads = self.run_ok("cluster", "cut", "leader", directory).splitlines()
+        name = re.fullmatch("cut off (n-.), which led", cut)[1]
+        self.assertNotEqual(re.fullmatch(r"(n-\d) leads now, \d+ ms later", leads)[1], name)
+        alone = endpoints.split(",")[int(name[-1]) - 1]
+        self.run_ok("put", "k", "after", f"--endpoints={alone},{endpoints}")  # the client finds the majority
+
+        # The same process answers, but learns nothing of the others, and neither writes nor serves an old value.
+        self.assertNotEqual(rows()[name]["status"]["role"], "leader")
+        self.run_failing(4, "put", "lost", "v", f"--endpoints={alone}", "--timeout=1000")
+        self.run_failing(4, "get", "k", f"--endpoints={alone}", "--timeout=1000")
+        now = rows()
+        self.assertEqual({n: (row["pid"], row["cut_off"]) for n, row in now.items()}, {n: (row["pid"], n == name) for n, row in before.items()})
+        for n, row in now.items():
+            reached = {member["node_id"] for member in row["status"]["members"] if member["reachable"]} | {n}
+            self.assertEqual(reached, {name} if n == name else set(now) - {name})
+        self.assertRegex(self.run_ok("cluster", "status", directory), f"(?m)^{name} .* cut off ")
+        self.assertIn("already", self.run_failing(1, "cluster", "cut", name, directory).stderr)
+
+        self.assertEqual(self.run_ok("cluster", "start", name, directory), f"joined {name} again\n")
+        self.assertEqual(self.run_ok("get", "k", f"--endpoints={alone}"), "after\n")
+        self.assertEqual((rows()[name]["pid"], rows()[name]["cut_off"]), (before[name]["pid"], False))
+        log = lambda: (place / name / "server.log").read_text()
+        e2e.wait_until(lambda: log().count("cut off from the other members") == 2, "both changes are logged")
+
+    def test_cuts_in_an_encrypted_cluster(self):
+        _, directory, _ = self.local_cluster("--secure")
+        self.run_ok("cluster", "up", directory, "--detach")
+        self.assertIn("leads now", self.run_ok("cluster", "cut", "leader", directory))
+        self.assertIn("joined", self.run_ok("cluster", "start", directory))
+        self.run_ok("cluster", "cut", "n-1", directory)
+        self.assertIn("nothing is written", self.run_ok("cluster", "cut", "n-2", directory))
+        self.run_ok("cluster", "kill", "n-1", directory)  # a cut ends with its process
+        self.run_failing(1, "cluster", "cut", "n-1", directory)
+        self.assertEqual(self.run_ok("cluster", "start", directory), "started n-1\njoined n-2 again\n")
+        self.assertNotIn("cut off", self.run_ok("cluster", "status", directory))
+        self.run_ok("cluster", "cut", "n-3", directory)
+        self.assertEqual(self.run_ok("cluster", "down", directory), "stopped 3\n")
+
+    def test_other_nodes_can_not_be_cut_off(self):
+        cluster = self.cluster(3).start()
+        cluster.wait_until_writable()
+        for node in cluster.nodes:
+            node.process.send_signal(signal.SIGURG)
+        self.run_ok("put", "k", "v", f"--endpoints={cluster.endpoints()}")
 
     def test_cluster_up_with_a_node_that_fails(self):
         place, directory, endpoints = self.local_cluster()

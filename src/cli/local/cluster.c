@@ -1,5 +1,5 @@
 /*
- * cluster.c - `coracle cluster init`, `up`, `kill`, `start`, `down` and `status`: a cluster on this machine.
+ * cluster.c - `coracle cluster init`, `up`, `kill`, `cut`, `start`, `down` and `status`: a cluster on this machine.
  */
 #define _GNU_SOURCE 1
 #include "cli/cli.h"
@@ -219,7 +219,7 @@ static bool read_view(const struct local_cluster *cluster, uint32_t i, const str
     return answer->error == ERR_OK && node_view_read(answer->text, view) && is_owner(&cluster->nodes[i], view);
 }
 
-/* Asks the nodes that this process started, all at once. Returns true if each one answers and knows the leader.
+/* Asks the nodes that this process started or joined again, all at once. Returns true if each one answers and knows the leader.
    `leader` gets the leader's name, or an empty text if only users may know it. */
 static bool all_take_part(const struct local_cluster *cluster, const struct remote_options *options, char *leader,
                           size_t capacity)
@@ -232,10 +232,12 @@ static bool all_take_part(const struct local_cluster *cluster, const struct remo
     bool good = count > 0 && probe_count == count;
     for (uint32_t i = 0; good && i < count; i++) {
         struct node_view view = {0};
-        if (!cluster->nodes[i].is_child) continue;
+        if (!cluster->nodes[i].is_child && !cluster->nodes[i].rejoins) continue;
         good = error_http_status(views[i].error) == 401
                    ? probes[i].error == ERR_OK
                    : read_view(cluster, i, &views[i], &view) && view.leader[0] != '\0';
+        /* A node that was cut off may still name the leader that it knew before. */
+        if (cluster->nodes[i].rejoins && probes[i].error != ERR_OK) good = false;
         if (good) snprintf(leader, capacity, "%s", view.leader);
     }
     node_answers_free(views, count);
@@ -432,7 +434,7 @@ static int up_command(int argument_count, char **arguments)
     return exit_code;
 }
 
-/* ---- kill and start ---- */
+/* ---- kill, cut and start ---- */
 
 /* Reads the flags and the node's name, and opens the cluster. Returns false if the command has to end with *exit_code. */
 static bool open_for_node(const struct option_table *table, int argument_count, char **arguments,
@@ -453,7 +455,7 @@ static uint32_t find_node(const struct local_cluster *cluster, const char *name)
     return i;
 }
 
-/* Asks the running nodes who leads. `leader` gets "" if none knows. */
+/* Asks the nodes who leads, except those that are cut off. `leader` gets "" if none knows. */
 static void find_leader(const struct local_cluster *cluster, struct remote_options *options,
                         char leader[NODE_ID_BYTES_MAX + 1])
 {
@@ -462,14 +464,33 @@ static void find_leader(const struct local_cluster *cluster, struct remote_optio
     leader[0] = '\0';
     for (uint32_t i = 0; i < count; i++) {
         struct node_view view;
-        bool leads = read_view(cluster, i, &answers[i], &view) && strcmp(view.role, "leader") == 0;
+        bool leads =
+            !cluster->nodes[i].is_cut && read_view(cluster, i, &answers[i], &view) && strcmp(view.role, "leader") == 0;
         if (leads) memcpy(leader, view.leader, sizeof view.leader);
     }
     node_answers_free(answers, count);
 }
 
-/* Kills the node, and waits for the next leader if it led. */
-static int kill_node(struct local_cluster *cluster, struct remote_options *options, const char *name)
+/* A leader that is cut off takes writes until it misses its majority, and their outcome is unknown. So this function
+   waits until node i names no leader, or doesn't tell. */
+static void wait_until_alone(const struct local_cluster *cluster, const struct remote_options *options, uint32_t i)
+{
+    time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
+    for (bool names_leader = true; names_leader && clock_now() < end;) {
+        struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+        struct node_view view;
+        nanosleep(&(struct timespec){.tv_nsec = LEADER_POLL_MS * 1000000}, NULL);
+        uint32_t count = ask_nodes(options, NODE_VIEW_PATH, answers);
+        names_leader = i < count && read_view(cluster, i, &answers[i], &view) && view.leader[0] != '\0';
+        node_answers_free(answers, count);
+    }
+}
+
+enum fault { FAULT_KILL, FAULT_CUT };
+
+/* Kills the node or cuts it off, and waits for the next leader if it led. */
+static int take_node_out(struct local_cluster *cluster, struct remote_options *options, const char *name,
+                         enum fault fault)
 {
     char leader[NODE_ID_BYTES_MAX + 1], next[NODE_ID_BYTES_MAX + 1] = "";
     find_leader(cluster, options, leader);
@@ -478,13 +499,17 @@ static int kill_node(struct local_cluster *cluster, struct remote_options *optio
     uint32_t i = find_node(cluster, name);
     if (i == cluster->members.count) return CLI_NOT_FOUND;
     if (cluster->nodes[i].pid == 0) return cli_fail(CLI_FAILED, "%s isn't running", name);
+    bool cuts = fault == FAULT_CUT;
+    if (cuts && cluster->nodes[i].is_cut) {
+        return cli_fail(CLI_FAILED, "%s is cut off already; `coracle cluster start %s` joins it again", name, name);
+    }
     time_ns begin = clock_now();
-    if (!local_cluster_kill_node(cluster, i)) return CLI_FAILED;
+    if (!(cuts ? local_cluster_set_cut(cluster, i, true) : local_cluster_kill_node(cluster, i))) return CLI_FAILED;
     bool led = strcmp(name, leader) == 0;
-    printf("killed %s%s\n", name, led ? ", which led" : "");
-    uint32_t running = local_cluster_running_count(cluster), quorum = cluster->members.count / 2 + 1;
-    if (running < quorum) {
-        printf("%u of %u nodes run, and %u are needed: nothing is written until you start one\n", running,
+    printf("%s %s%s\n", cuts ? "cut off" : "killed", name, led ? ", which led" : "");
+    uint32_t connected = local_cluster_connected_count(cluster), quorum = cluster->members.count / 2 + 1;
+    if (connected < quorum) {
+        printf("%u of %u nodes take part, and %u are needed: nothing is written until you start one\n", connected,
                cluster->members.count, quorum);
         return CLI_OK;
     }
@@ -494,40 +519,61 @@ static int kill_node(struct local_cluster *cluster, struct remote_options *optio
     if (led && next[0] == '\0') return cli_fail(CLI_UNAVAILABLE, "there is no leader after %d s", LEADER_WAIT_S);
     if (led)
         printf("%s leads now, %llu ms later\n", next, (unsigned long long)((clock_now() - begin) / TIME_NS_PER_MS));
+    fflush(stdout);
+    if (cuts && cluster->members.count > 1) wait_until_alone(cluster, options, i);
     return CLI_OK;
 }
 
-static int kill_command(int argument_count, char **arguments)
+/* `table` has the command's texts. */
+static int fault_command(struct option_table table, enum fault fault, int argument_count, char **arguments)
 {
     const char *directory = default_directory(), *name;
     struct remote_options options = remote_options_default();
     options.timeout_ms = 1000;
     const struct option_row rows[] = {DIRECTORY_ROW(&directory), CREDENTIALS_ROWS(&options.credentials)};
-    const struct option_table table = {
-        .usage = "coracle cluster kill leader|NODE [flags]",
-        .description =
-            "Kills a node of a cluster on this machine (SIGKILL), and says which node leads then. The others go\n"
-            "on. `coracle cluster start NODE` brings it back.\n",
-        .environment = REMOTE_FLAGS_TEXT,
-        .examples = "  coracle cluster kill leader\n"
-                    "  coracle cluster kill node-2\n",
-        .positional_min = 1,
-        .positional_max = 1,
-        .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
-    };
+    table.environment = REMOTE_FLAGS_TEXT;
+    table.positional_min = table.positional_max = 1;
+    table.rows = rows;
+    table.row_count = ARRAY_COUNT(rows);
     struct local_cluster cluster;
     int exit_code;
     if (!open_for_node(&table, argument_count, arguments, &directory, &name, &cluster, &exit_code)) return exit_code;
     struct buffer endpoints = {0};
     set_access(&cluster, &endpoints, &options);
-    exit_code = kill_node(&cluster, &options, name);
+    exit_code = take_node_out(&cluster, &options, name, fault);
     buffer_free(&endpoints);
     local_cluster_close(&cluster);
     return exit_code;
 }
 
-/* `name` may be NULL, which means all nodes that don't run. */
+static int kill_command(int argument_count, char **arguments)
+{
+    const struct option_table table = {
+        .usage = "coracle cluster kill leader|NODE [flags]",
+        .description =
+            "Kills a node of a cluster on this machine (SIGKILL), and says which node leads then. The others go\n"
+            "on. `coracle cluster start NODE` brings it back.\n",
+        .examples = "  coracle cluster kill leader\n"
+                    "  coracle cluster kill node-2\n",
+    };
+    return fault_command(table, FAULT_KILL, argument_count, arguments);
+}
+
+static int cut_command(int argument_count, char **arguments)
+{
+    const struct option_table table = {
+        .usage = "coracle cluster cut leader|NODE [flags]",
+        .description =
+            "Cuts a node of a cluster on this machine off from the others, and says which node leads then. The\n"
+            "node resets its connections to them, and makes and takes no new ones. Its clients still reach it,\n"
+            "but it can't write. The others go on. `coracle cluster start NODE` joins it again.\n",
+        .examples = "  coracle cluster cut leader\n"
+                    "  coracle cluster cut node-2\n",
+    };
+    return fault_command(table, FAULT_CUT, argument_count, arguments);
+}
+
+/* `name` may be NULL, which means all nodes that don't run or are cut off. */
 static int start_nodes(struct local_cluster *cluster, const char *name)
 {
     char leader[NODE_ID_BYTES_MAX + 1];
@@ -535,14 +581,21 @@ static int start_nodes(struct local_cluster *cluster, const char *name)
     sigemptyset(&none);
     uint32_t only = name != NULL ? find_node(cluster, name) : 0;
     if (only == cluster->members.count) return CLI_NOT_FOUND;
-    if (name != NULL && cluster->nodes[only].pid != 0) return cli_fail(CLI_FAILED, "%s is running already", name);
+    if (name != NULL && cluster->nodes[only].pid != 0 && !cluster->nodes[only].is_cut) {
+        return cli_fail(CLI_FAILED, "%s is running already", name);
+    }
     for (uint32_t i = 0; i < cluster->members.count; i++) {
-        if (cluster->nodes[i].pid != 0 || (name != NULL && i != only)) continue;
-        if (!local_cluster_start_node(cluster, i, false)) return CLI_FAILED;
-        printf("started %s\n", cluster->members.items[i].node_id);
+        if (name != NULL && i != only) continue;
+        if (cluster->nodes[i].pid == 0) {
+            if (!local_cluster_start_node(cluster, i, false)) return CLI_FAILED;
+            printf("started %s\n", cluster->members.items[i].node_id);
+        } else if (cluster->nodes[i].is_cut) {
+            if (!local_cluster_set_cut(cluster, i, false)) return CLI_FAILED;
+            printf("joined %s again\n", cluster->members.items[i].node_id);
+        }
     }
     fflush(stdout);
-    if (local_cluster_running_count(cluster) <= cluster->members.count / 2) return CLI_OK; /* without a leader */
+    if (local_cluster_connected_count(cluster) <= cluster->members.count / 2) return CLI_OK; /* without a leader */
     enum leader_wait outcome = wait_for_leader(cluster, &none, leader, sizeof leader);
     if (outcome == LEADER_THERE) return CLI_OK;
     if (outcome == LEADER_NODE_ENDED) report_ended(cluster);
@@ -556,8 +609,8 @@ static int start_command(int argument_count, char **arguments)
     const struct option_table table = {
         .usage = "coracle cluster start [NODE] [flags]",
         .description =
-            "Starts a node of a cluster on this machine again, or all that don't run. Waits until they take part.\n"
-            "`coracle cluster down` stops them.\n",
+            "Starts a node of a cluster on this machine again, or joins it again if it is cut off. Without NODE,\n"
+            "does so for all that need it. Waits until they take part. `coracle cluster down` stops them.\n",
         .examples = "  coracle cluster start\n"
                     "  coracle cluster start node-2\n",
         .positional_max = 1,
@@ -614,10 +667,12 @@ static void print_row(const struct local_cluster *cluster, uint32_t i, const str
     if (cluster->nodes[i].pid != 0) snprintf(pid, sizeof pid, "%d", (int)cluster->nodes[i].pid);
     if (read_view(cluster, i, answer, &view)) {
         printf("%-*s  %-8s %-14s %-11s %-*s  %6" PRIu64 " %10" PRIu64 " %10" PRIu64 "  %s\n", width, node_id, pid,
-               view.role, node_view_health(&view), width, view.leader[0] != '\0' ? view.leader : "-", view.term,
-               view.commit_index, view.applied_index, view.apply_hash);
+               view.role, cluster->nodes[i].is_cut ? "cut off" : node_view_health(&view), width,
+               view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
+               view.apply_hash);
     } else if (error_http_status(answer->error) == 401) {
-        printf("%-*s  %-8s %-14s authentication is on; give --user and its password\n", width, node_id, pid, "-");
+        printf("%-*s  %-8s %-14s %sauthentication is on; give --user and its password\n", width, node_id, pid, "-",
+               cluster->nodes[i].is_cut ? "cut off; " : "");
     } else {
         bool runs = cluster->nodes[i].pid != 0, is_taken = answer->error != ERR_NETWORK;
         printf("%-*s  %-8s %-14s %s%s\n", width, node_id, pid, "-", runs ? "no answer" : "not running",
@@ -631,7 +686,7 @@ static void append_row(const struct local_cluster *cluster, uint32_t i, const st
     struct node_view view;
     json_append_format(out, ", {'node_id': %s, 'pid': ", cluster->members.items[i].node_id);
     buffer_append_format(out, cluster->nodes[i].pid != 0 ? "%d" : "null", (int)cluster->nodes[i].pid);
-    buffer_append_string(out, ", \"status\": ");
+    buffer_append_format(out, ", \"cut_off\": %s, \"status\": ", cluster->nodes[i].is_cut ? "true" : "false");
     if (!read_view(cluster, i, answer, &view) || !node_view_json(answer->text, answer->endpoint, out)) {
         buffer_append_string(out, "null");
     }
@@ -703,7 +758,8 @@ int cluster_command(int argument_count, char **arguments)
         {"init", init_command, "make its directories and configuration; with --dry-run print what it would make"},
         {"up", up_command, "start its nodes, and stay until Ctrl-C (or --detach); with --dry-run print the commands"},
         {"kill", kill_command, "kill one of its nodes, or its leader, and see the others go on (has no --dry-run)"},
-        {"start", start_command, "start one of its nodes again, or all that don't run (has no --dry-run)"},
+        {"cut", cut_command, "cut one of its nodes, or its leader, off from the others (has no --dry-run)"},
+        {"start", start_command, "bring back one node that was killed or cut off, or all of them (has no --dry-run)"},
         {"down", down_command, "stop its nodes (has no --dry-run)"},
         {"status", cluster_status_command, "print the state of each node (has no --dry-run, since it changes nothing)"},
     };

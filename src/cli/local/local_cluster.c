@@ -16,11 +16,13 @@
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "cli/local/cert_files.h"
+#include "node/cut_switch.h"
 #include "node/join_static.h"
 #include "os/net_address.h"
 #include "json/json.h"
 
 #define POLL_MS 10u
+#define CUT_PATIENCE_MS 10000u
 #define CERTIFICATES "certs"
 #define COMMAND_LINE_BYTES_MAX 8192
 
@@ -318,6 +320,7 @@ bool local_cluster_open(const char *directory, struct local_cluster *out)
         out->nodes[i].config_file = local_cluster_path(out->directory, node_id, "config.json");
         out->nodes[i].log_file = local_cluster_path(out->directory, node_id, "server.log");
         out->nodes[i].pid_file = local_cluster_path(out->directory, node_id, "pid");
+        out->nodes[i].cut_file = local_cluster_path(out->directory, node_id, "cut");
         out->nodes[i].data = local_cluster_path(out->directory, node_id, "data");
     }
     if (local_cluster_is_secure(&out->members)) {
@@ -335,6 +338,7 @@ void local_cluster_close(struct local_cluster *cluster)
         mem_free(cluster->nodes[i].config_file);
         mem_free(cluster->nodes[i].log_file);
         mem_free(cluster->nodes[i].pid_file);
+        mem_free(cluster->nodes[i].cut_file);
         mem_free(cluster->nodes[i].data);
     }
     mem_free(cluster->authority);
@@ -375,6 +379,7 @@ void local_cluster_look(struct local_cluster *cluster)
         struct local_node *node = &cluster->nodes[i];
         pid_t pid = read_pid(node->pid_file);
         node->pid = pid > 0 && is_node(pid, node->config_file) ? pid : 0;
+        node->is_cut = node->pid != 0 && access(node->cut_file, F_OK) == 0;
     }
 }
 
@@ -382,6 +387,15 @@ uint32_t local_cluster_running_count(const struct local_cluster *cluster)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < cluster->members.count; i++) count += cluster->nodes[i].pid != 0;
+    return count;
+}
+
+uint32_t local_cluster_connected_count(const struct local_cluster *cluster)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        count += cluster->nodes[i].pid != 0 && !cluster->nodes[i].is_cut;
+    }
     return count;
 }
 
@@ -409,6 +423,7 @@ static _Noreturn void become_node(const char *program, const struct local_node *
     }
     if (null > 2) close(null);
     if (log > 2) close(log);
+    setenv(CUT_SWITCH_VARIABLE, node->cut_file, 1);
     execl(program, "coracle", "serve", "--config-file", node->config_file, api, rpc, (char *)NULL);
     perror(program);
     _exit(CLI_FAILED);
@@ -419,6 +434,7 @@ bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bo
     struct local_node *node = &cluster->nodes[i];
     char *program = cli_program_path();
     pid_t parent = getpid();
+    unlink(node->cut_file); /* a cut ends with its process */
     fflush(NULL);
     pid_t pid = fork();
     if (pid == 0) become_node(program, node, &cluster->members.items[i], bound, parent);
@@ -441,7 +457,9 @@ static bool signal_node(const struct local_cluster *cluster, uint32_t i, int sig
 {
     pid_t pid = cluster->nodes[i].pid;
     if (pid == 0 || kill(pid, signal_number) == 0 || errno == ESRCH) return true;
-    cli_fail(CLI_FAILED, "can't stop %s, process %d: %s", cluster->members.items[i].node_id, (int)pid, strerror(errno));
+    cli_fail(CLI_FAILED, "can't %s %s, process %d: %s",
+             signal_number == SIGTERM || signal_number == SIGKILL ? "stop" : "signal",
+             cluster->members.items[i].node_id, (int)pid, strerror(errno));
     return false;
 }
 
@@ -473,6 +491,25 @@ bool local_cluster_kill_node(struct local_cluster *cluster, uint32_t i)
         nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
         local_cluster_notice_ended(cluster);
     }
+    return true;
+}
+
+bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut)
+{
+    struct local_node *node = &cluster->nodes[i];
+    for (uint64_t waited_ms = 0; node->is_cut != cut; waited_ms += POLL_MS) {
+        if (node->pid == 0 || waited_ms >= CUT_PATIENCE_MS) {
+            cli_fail(CLI_FAILED, "%s hasn't confirmed that it is %s; see its log, %s",
+                     cluster->members.items[i].node_id, cut ? "cut off" : "joined again", node->log_file);
+            return false;
+        }
+        /* The signal is repeated, since a node that is still starting ignores it. */
+        if (!signal_node(cluster, i, cut ? CUT_SWITCH_CUT_SIGNAL : CUT_SWITCH_JOIN_SIGNAL)) return false;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
+        local_cluster_notice_ended(cluster);
+        node->is_cut = access(node->cut_file, F_OK) == 0;
+    }
+    node->rejoins = !cut;
     return true;
 }
 

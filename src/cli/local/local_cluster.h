@@ -7,6 +7,7 @@
  *     DIR/<node>/data/           its data; delete it to simulate a wiped disk
  *     DIR/<node>/server.log      its log messages
  *     DIR/<node>/pid             the id of the running process
+ *     DIR/<node>/cut             the node has made it if it is cut off from the others (node/cut_switch.h)
  */
 #ifndef CORACLE_CLI_LOCAL_LOCAL_CLUSTER_H
 #define CORACLE_CLI_LOCAL_LOCAL_CLUSTER_H
@@ -19,9 +20,12 @@ struct local_node {
     char *config_file; /* owned; absolute, since it also identifies the node's process */
     char *log_file;
     char *pid_file;
+    char *cut_file;
     char *data;    /* the node's data directory */
     pid_t pid;     /* 0 if the node isn't running */
     bool is_child; /* local_cluster_start_node started it, in this process */
+    bool is_cut;   /* it runs, and is cut off from the others */
+    bool rejoins;  /* this process has ended its cut */
 };
 
 struct local_cluster {
@@ -62,6 +66,8 @@ void local_cluster_look(struct local_cluster *cluster);
    files. */
 void local_cluster_notice_ended(struct local_cluster *cluster);
 uint32_t local_cluster_running_count(const struct local_cluster *cluster);
+/* Returns the number of nodes that run and aren't cut off. */
+uint32_t local_cluster_connected_count(const struct local_cluster *cluster);
 
 /* Starts node i in a session of its own, so that a terminal's signals don't reach it. With `bound`, the node is stopped
    (SIGTERM) when this process ends. Returns false after printing the reason. */
@@ -69,6 +75,10 @@ bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bo
 
 /* Sends SIGKILL to node i, and waits until it has ended. Returns false after printing the reason. */
 bool local_cluster_kill_node(struct local_cluster *cluster, uint32_t i);
+
+/* Cuts running node i off from the others, or joins it again, and waits until it has done so. Returns false after
+   printing the reason. */
+bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut);
 
 /* Sends SIGTERM to all running nodes and waits. Sends SIGKILL after `patience_ms`, and then returns false. Also returns
    false after printing which node belongs to another user and still runs. */

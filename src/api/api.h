@@ -122,6 +122,7 @@ struct api {
     /* Updates resident_bytes and similar figures. Called before /metrics and /v1/cluster. */
     void (*refresh_host)(void *user);
     void (*refresh_member)(void *user); /* updates only host->member, which is quick */
+    bool (*reaches_quorum)(void *user); /* see member_reaches_quorum; may be NULL, which means true */
     /* Updates host->log and log_peers. Called before each answer that shows them, if there is a log. */
     void (*refresh_log)(void *user);
     void *user;

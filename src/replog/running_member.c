@@ -663,12 +663,17 @@ static const struct peers_handler peers_handler = {.greeting = member_on_greetin
                                                    .lost = member_on_peer_lost,
                                                    .message = member_on_peer_message};
 
+bool member_reaches_quorum(const struct member *member)
+{
+    const struct configuration *members = replog_members(member->log);
+    member_set self = configuration_set_of(members, member->state.member);
+    return configuration_is_quorum(members, peers_connected(member->peers, members) | self);
+}
+
 bool member_can_hand_over(const struct member *member)
 {
     const struct configuration *members = replog_members(member->log);
-    member_set others = peers_connected(member->peers, members);
-    member_set self = configuration_set_of(members, member->state.member);
-    return configuration_votes(members, others) > 0 && configuration_is_quorum(members, others | self);
+    return configuration_votes(members, peers_connected(member->peers, members)) > 0 && member_reaches_quorum(member);
 }
 
 /* ---- the end of a turn ---- */

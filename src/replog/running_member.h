@@ -86,6 +86,8 @@ void member_hand_over(struct member *member);
 /* Returns true if the connected members can elect another leader, with this member's vote. Call it only if member_log
    isn't NULL. */
 bool member_can_hand_over(const struct member *member);
+/* Returns true if this member and those that it is connected to are a quorum. The member must have its replog. */
+bool member_reaches_quorum(const struct member *member);
 /* Says goodbye to the other members, and begins no more work. */
 void member_close(struct member *member);
 /* Returns true once the files durably say that the member stopped in order. Call it after member_close. */

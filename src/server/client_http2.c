@@ -436,11 +436,14 @@ static void open_stream(struct client_call *call)
 }
 
 /* Returns true if calls that need a leader are refused. At the beginning of an election they aren't refused, because a
-   client that has lost its member together with the leader connects to another member at once. */
+   client that has lost its member together with the leader connects to another member at once. A member that
+   reaches no quorum can't expect an election, so its clients should try another member without delay. */
 static bool lacks_a_leader(const struct clients *clients)
 {
-    const struct replog *replog = clients->api->replog;
-    return replog == NULL || (replog_moment(replog)->leader == 0 && clients->leader_is_away);
+    const struct api *api = clients->api;
+    if (api->replog == NULL) return true;
+    if (replog_moment(api->replog)->leader != 0) return false;
+    return clients->leader_is_away || (api->reaches_quorum != NULL && !api->reaches_quorum(api->user));
 }
 
 static void note_owner(const struct client_call *call)

@@ -429,6 +429,12 @@ static const struct loop_handler loop_handler = {.timer = server_on_timer, .turn
 
 /* ---- creation, start and stop ---- */
 
+static bool server_reaches_quorum(void *user)
+{
+    const struct server *server = user;
+    return member_reaches_quorum(server->member);
+}
+
 static void server_refresh_member(void *user)
 {
     struct server *server = user;
@@ -507,6 +513,7 @@ struct server *server_new(const struct server_config *config, const struct serve
         .host = &server->host,
         .refresh_host = server_refresh_host,
         .refresh_member = server_refresh_member,
+        .reaches_quorum = server_reaches_quorum,
         .refresh_log = refresh_log,
         .entropy = server_entropy,
         .make_token = server_make_token,

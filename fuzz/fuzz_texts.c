@@ -1,6 +1,6 @@
 /*
  * fuzz_texts.c - reads any bytes as each kind of text that users write: settings (including etcd's), lists of members,
- * endpoints, transactions and seeds.
+ * endpoints, times, transactions and seeds.
  *
  * If a reader rejects a text, it must give a reason.
  */
@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "cli/calls/txn_text.h"
 #include "cli/etcd/etcd_config_file.h"
+#include "cli/past/moment.h"
 #include "client/endpoints.h"
 #include "node/config_read.h"
 #include "node/join_k8s.h"
@@ -62,7 +63,7 @@ static void read_etcd_file(struct bytes text, struct buffer *problems)
     etcd_config_file_free(values);
 }
 
-static void read_endpoints(struct bytes text, struct buffer *problems)
+static void read_arguments(struct bytes text, struct buffer *problems)
 {
     struct buffer copy = {0};
     if (text.size > 0) buffer_append(&copy, text.data, text.size);
@@ -71,6 +72,8 @@ static void read_endpoints(struct bytes text, struct buffer *problems)
     uint32_t count = client_endpoints_parse((const char *)copy.data, CLIENT_PORT_DEFAULT, endpoints, problems);
     CHECK(count <= CLIENT_ENDPOINTS_MAX);
     check_verdict(count > 0, problems);
+    int64_t seconds;
+    check_verdict(moment_read((const char *)copy.data, INT32_MAX, &seconds, problems), problems);
     buffer_free(&copy);
 }
 
@@ -80,7 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer problems = {0};
     read_settings(text, &problems);
     read_members(text, &problems);
-    read_endpoints(text, &problems);
+    read_arguments(text, &problems);
     read_etcd_file(text, &problems);
 
     struct arena arena = {0};

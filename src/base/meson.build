@@ -1,6 +1,7 @@
 base_sources = files(
     'arena.c',
     'bytes.c',
+    'calendar.c',
     'check.c',
     'crc32c.c',
     'duration_histogram.c',

@@ -70,6 +70,7 @@ cli_sources = files(
     'online/snapshot_download.c',
     'online/status.c',
     'password.c',
+    'past/moment.c',
     'program.c',
     'terminal.c',
 )

@@ -1,6 +1,7 @@
 base_tests = [
     'arena',
     'bytes',
+    'calendar',
     'crc32c',
     'error',
     'logger',

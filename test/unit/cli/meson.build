@@ -9,6 +9,7 @@ cli_tests = [
     'histogram',
     'local_cluster',
     'member',
+    'moment',
     'refusal',
     'restore',
     'txn_text',

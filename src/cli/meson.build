@@ -1,4 +1,7 @@
 cli_sources = files(
+    'archive/directory.c',
+    'archive/storage.c',
+    'archive/target.c',
     'calls/call.c',
     'calls/call_arguments.c',
     'calls/call_table.c',

@@ -78,6 +78,7 @@ struct api_host {
     uint64_t machine;    /* the same for all processes of one machine; 0 if unknown */
     time_ns last_backup; /* when a client had fetched a whole snapshot, since 1970; 0 if never */
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
+    uint64_t thread_room; /* the threads that the process may still start, plus 1; 0 if there is no limit */
     double cpu_seconds;
     uint64_t client_bytes_sent, client_bytes_received;
     uint64_t requests_total, requests_failed;

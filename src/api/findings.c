@@ -8,6 +8,8 @@
 #define ENTRIES_BEHIND 10000u
 /* A log on a disk that syncs more slowly makes every write slow. */
 #define SLOW_SYNC_US 100000u
+/* A node has this many threads, and starts some of them only when it needs them. */
+#define THREADS_NEEDED 8u
 /* Leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
 
@@ -134,6 +136,13 @@ static void check_limits(const struct member_state *state, struct findings *out)
             add(out, FINDING_WARNING, "%s has %llu open files, and may have %llu", name_of(state),
                 (unsigned long long)report->open_files, (unsigned long long)report->open_files_max);
         WHY(finding, "Raise LimitNOFILE= of the service, or let fewer clients connect.");
+        COMMAND(finding, "systemctl edit coracle");
+    }
+    if (report->thread_room > 0 && report->thread_room <= THREADS_NEEDED) {
+        struct finding *finding = add(out, FINDING_WARNING, "%s may start only %llu more thread%s", name_of(state),
+                                      (unsigned long long)(report->thread_room - 1), plural(report->thread_room - 1));
+        WHY(finding, "Without threads it can't check passwords or look up names, and may fail to start again. Raise "
+                     "TasksMax= or LimitNPROC= of the service, or the container's limit of pids.");
         COMMAND(finding, "systemctl edit coracle");
     }
     if (report->early_compactions > 0) {

@@ -18,6 +18,7 @@ static const struct {
     {13, offsetof(struct member_report, early_compactions)}, {14, offsetof(struct member_report, backup_s)},
     {15, offsetof(struct member_report, is_recovering)},     {16, offsetof(struct member_report, is_disk_full)},
     {17, offsetof(struct member_report, durable_index)},     {19, offsetof(struct member_report, unguarded_ports)},
+    {20, offsetof(struct member_report, thread_room)},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 /* A repeated message with the fields of struct member_progress, numbered from 1. */

@@ -28,6 +28,7 @@ struct member_report {
     uint64_t disk_needed_bytes; /* 0 if the free space is unknown */
     uint64_t open_files;        /* of the process */
     uint64_t open_files_max;    /* its limit */
+    uint64_t thread_room;       /* the threads that it may still start, plus 1; 0 if there is no limit */
     uint64_t certificate_days;  /* until the first certificate of the node ends, plus 1; 0 if there is none */
     uint64_t exposed_ports;     /* ports that others can reach without TLS: bit 0 clients, bit 1 members */
     uint64_t unguarded_ports;   /* ports where others need neither a certificate nor the secret; the same bits */

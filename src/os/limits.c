@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -70,9 +71,17 @@ static uint64_t read_memory_v1(const char *directory)
     return read_limit(directory, "memory.limit_in_bytes");
 }
 
+/* Both versions have the same files. */
+static uint64_t read_threads_left(const char *directory)
+{
+    uint64_t limit = read_limit(directory, "pids.max");
+    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - least(limit, read_limit(directory, "pids.current"));
+}
+
+typedef uint64_t group_reader(const char *directory);
+
 /* Returns the lowest limit from the group up to the root of its hierarchy. Changes `group`. */
-static uint64_t least_limit(const char *root, const char *hierarchy, char *group,
-                            uint64_t (*read)(const char *directory))
+static uint64_t least_limit(const char *root, const char *hierarchy, char *group, group_reader *read)
 {
     uint64_t found = OS_NO_LIMIT;
     for (;;) {
@@ -101,7 +110,9 @@ static bool names(const char *controllers, size_t size, const char *name)
     return false;
 }
 
-uint64_t os_memory_limit_at(const char *membership, const char *root)
+/* Returns the lowest number that the readers find for the process, in the hierarchies that have this controller. */
+static uint64_t least_of_groups(const char *membership, const char *root, const char *controller, group_reader *read_v2,
+                                group_reader *read_v1)
 {
     FILE *file = fopen(membership, "re");
     if (file == NULL) return OS_NO_LIMIT;
@@ -121,14 +132,35 @@ uint64_t os_memory_limit_at(const char *membership, const char *root)
 
         uint64_t limit = OS_NO_LIMIT;
         if (controllers_size == 0 && line[0] == '0') {
-            limit = least_limit(root, "", group, read_memory_v2);
-        } else if (names(controllers, controllers_size, "memory")) {
-            limit = least_limit(root, "memory", group, read_memory_v1);
+            limit = least_limit(root, "", group, read_v2);
+        } else if (names(controllers, controllers_size, controller)) {
+            limit = least_limit(root, controller, group, read_v1);
         }
         found = least(found, limit);
     }
     fclose(file);
     return found;
+}
+
+uint64_t os_memory_limit_at(const char *membership, const char *root)
+{
+    return least_of_groups(membership, root, "memory", read_memory_v2, read_memory_v1);
+}
+
+uint64_t os_threads_left_at(const char *membership, const char *root)
+{
+    return least_of_groups(membership, root, "pids", read_threads_left, read_threads_left);
+}
+
+/* RLIMIT_NPROC counts all threads of the user, but only those of this process are known here. Root has no such limit. */
+static uint64_t threads_left_to_user(void)
+{
+    struct rlimit limit;
+    struct stat tasks;
+    if (getuid() == 0 || getrlimit(RLIMIT_NPROC, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return OS_NO_LIMIT;
+    /* Each thread is a directory, and so a link to its parent. */
+    if (stat("/proc/self/task", &tasks) != 0 || tasks.st_nlink < 2) return OS_NO_LIMIT;
+    return limit.rlim_cur - least(limit.rlim_cur, tasks.st_nlink - 2);
 }
 
 static uint64_t machine_memory(void)
@@ -179,6 +211,7 @@ static uint64_t machine_number(void)
 struct os_usage os_usage(void)
 {
     struct os_usage usage = {.open_files = open_files(), .machine = machine_number()};
+    usage.threads_left = least(os_threads_left_at(MEMBERSHIP, CGROUPS), threads_left_to_user());
     read_memory(&usage);
     struct timespec cpu;
     if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) == 0) {

@@ -26,10 +26,13 @@ uint64_t os_memory_limit(void);
  * from the root to the group count.
  */
 uint64_t os_memory_limit_at(const char *membership, const char *root);
+/* Returns how many more threads cgroups let the process start, or OS_NO_LIMIT. The parameters are the same. */
+uint64_t os_threads_left_at(const char *membership, const char *root);
 
 struct os_usage {
     uint64_t resident_bytes, virtual_bytes;
     uint64_t open_files;
+    uint64_t threads_left; /* by cgroups and RLIMIT_NPROC; OS_NO_LIMIT if neither sets a limit */
     uint64_t machine; /* a number that all processes of this machine find, also in containers, until it starts again */
     time_ns cpu_time; /* user and system time of all threads since the start */
 };

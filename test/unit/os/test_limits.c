@@ -174,6 +174,28 @@ static void usage_follows_what_the_process_does(void **state)
     mem_free(memory);
 }
 
+static void the_group_with_the_least_room_limits_threads(void **state)
+{
+    (void)state;
+    char membership[400], directory[400];
+    snprintf(membership, sizeof membership, "%s/pids/membership", root);
+    snprintf(directory, sizeof directory, "%s/pids", root);
+    make_file("pids/membership", "0::/a/b\n");
+    make_file("pids/a/b/pids.max", "max\n");
+    assert_int_equal(os_threads_left_at(membership, directory), OS_NO_LIMIT);
+    make_file("pids/a/b/pids.max", "50\n");
+    make_file("pids/a/b/pids.current", "8\n");
+    assert_int_equal(os_threads_left_at(membership, directory), 42);
+    make_file("pids/a/pids.max", "1000\n");
+    make_file("pids/a/pids.current", "997\n");
+    assert_int_equal(os_threads_left_at(membership, directory), 3);
+    /* Version 1, with a limit that was lowered below the number of threads. */
+    make_file("pids/membership", "4:pids:/c\n");
+    make_file("pids/pids/c/pids.max", "5\n");
+    make_file("pids/pids/c/pids.current", "8\n");
+    assert_int_equal(os_threads_left_at(membership, directory), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +204,7 @@ int main(void)
         cmocka_unit_test(nobody_may_use_more_than_the_machine_has),
         cmocka_unit_test(version_1_reads_the_memory_hierarchy),
         cmocka_unit_test(what_does_not_tell_a_limit_is_none),
+        cmocka_unit_test(the_group_with_the_least_room_limits_threads),
         cmocka_unit_test(open_files_limit_is_raised_to_the_hard_one),
         cmocka_unit_test(usage_follows_what_the_process_does),
     };

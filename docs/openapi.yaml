@@ -707,7 +707,7 @@ components:
           round_trip_us: {type: integer, minimum: 0, description: 'From the leader to the member and back, as the leader last reported it'}
           entries_behind: {type: integer, minimum: 0, description: 'Committed entries that the member lacked when the leader last reported'}
           match_index: {type: integer, minimum: 0, description: The last log entry that the member is known to have}
-          log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log takes on average}
+          log_sync_us: {type: integer, minimum: 0, description: How long a write of the member's log took on average in the last three minutes. 0 if there was none}
           data_bytes: {type: integer, minimum: 0, description: 'Memory of the member''s keys, values and history'}
           disk_free_bytes: {type: integer, minimum: 0, description: 'Free on the member''s disk. If log and snapshots are on two disks, on the one with less to spare'}
           disk_needed_bytes: {type: integer, minimum: 0, description: How much of that the log and two snapshots of the present state need}

@@ -15,12 +15,6 @@ const struct peer_figures *api_find_peer(const struct api_host *host, member_id 
     return NULL;
 }
 
-/* Returns the duration of an average write of the log. */
-static uint64_t log_sync_us(const struct duration_histogram *syncs)
-{
-    return syncs->count == 0 ? 0 : (uint64_t)(syncs->sum_seconds * 1e6 / (double)syncs->count);
-}
-
 /* Returns the days until the first certificate of the node ends, plus 1. Returns 0 if there is none. */
 static uint64_t certificate_days(const struct api_host *host)
 {
@@ -84,7 +78,7 @@ static struct member_report own_report(const struct api *api)
     struct member_report report = {
         .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
         .machine = host->machine,
-        .log_sync_us = log_sync_us(&host->member.log_sync),
+        .log_sync_us = (uint64_t)host->member.log_sync_lately / 1000,
         .data_bytes = store_memory_bytes(store),
         .quota_bytes = host->quota_bytes,
         .quota_used_bytes = store_memory_bytes(store) - store_history_bytes(store),

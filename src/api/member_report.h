@@ -20,7 +20,7 @@ struct member_progress {
 struct member_report {
     uint64_t clock_ms;          /* the member's clock, since 1970 */
     uint64_t machine;           /* the same for members on one machine; 0 if unknown */
-    uint64_t log_sync_us;       /* how long a write of the log takes, on average */
+    uint64_t log_sync_us;       /* the mean of the log's writes in the last minutes; 0 if there was none */
     uint64_t data_bytes;        /* of keys, values and history, in memory */
     uint64_t quota_bytes;       /* 0 means no limit */
     uint64_t quota_used_bytes;  /* of quota_bytes */

@@ -108,7 +108,7 @@ function memberRow(member, cluster) {
       ["mono wide", self ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
       ["n", dash(member.round_trip_us, (us) => milliseconds(us / 1e6))],
       ["n", dash(member.entries_behind, number)],
-      ["n wide", dash(member.log_sync_us, (us) => milliseconds(us / 1e6))],
+      ["n wide", dash(member.log_sync_us || null, (us) => milliseconds(us / 1e6))],
       ["n wide", dash(member.data_bytes, bytes)],
       ["wide", member.version ?? "–"],
     ],

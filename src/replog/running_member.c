@@ -142,6 +142,7 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t file_byt
     struct member *member = user;
     time_ns duration = now_of(member) - member->write_began;
     duration_histogram_add(&member->figures.log_sync, duration);
+    recent_durations_add(&member->figures.recent_log_syncs, now_of(member), duration);
     warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
     member->write_number = 0;
     if (member->failed || member->log == NULL) return;
@@ -977,6 +978,7 @@ bool member_is_closed(struct member *member)
 void member_report(const struct member *member, struct member_figures *out)
 {
     *out = member->figures;
+    out->log_sync_lately = recent_durations_mean(&out->recent_log_syncs, now_of(member));
     out->peer_count = peers_report(member->peers, out->peers);
     out->log_bytes = log_manager_bytes(member->log_files);
     out->snapshot_bytes = snapshot_handler_current(member->snapshots)->size_bytes;

@@ -105,6 +105,8 @@ struct member_figures {
     time_ns last_scrub; /* when the last pass ended, since 1970; 0 if there is none */
     struct damage_counts damage;
     struct duration_histogram log_sync, state_sync;
+    struct recent_durations recent_log_syncs;
+    time_ns log_sync_lately;  /* their mean */
     uint64_t slow_applies;    /* steps that took 100 ms or more, as etcd counts them */
     uint64_t late_heartbeats; /* steps of a leader that took longer than the heartbeat interval */
 };

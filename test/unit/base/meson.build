@@ -3,6 +3,7 @@ base_tests = [
     'bytes',
     'calendar',
     'crc32c',
+    'duration_histogram',
     'error',
     'logger',
     'mem',

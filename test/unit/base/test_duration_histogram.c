@@ -1,0 +1,28 @@
+#include "base/duration_histogram.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+static void a_good_day_does_not_hide_slow_minutes(void **state)
+{
+    (void)state;
+    struct recent_durations recent = {0};
+    time_ns now = 0;
+    assert_int_equal(recent_durations_mean(&recent, now), 0);
+    for (; now < 86400 * TIME_NS_PER_S; now += TIME_NS_PER_S) recent_durations_add(&recent, now, 1000);
+    assert_int_equal(recent_durations_mean(&recent, now), 1000);
+    for (int i = 0; i < 60; i++, now += TIME_NS_PER_S) recent_durations_add(&recent, now, 5000);
+    assert_int_equal(recent_durations_mean(&recent, now), 3000);
+    assert_int_equal(recent_durations_mean(&recent, now + 60 * TIME_NS_PER_S), 5000);
+    assert_int_equal(recent_durations_mean(&recent, now + 120 * TIME_NS_PER_S), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_good_day_does_not_hide_slow_minutes)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

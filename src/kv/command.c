@@ -1,5 +1,6 @@
 #include "kv/command.h"
 
+#include "base/calendar.h"
 #include "base/check.h"
 #include "kv/txn_format.h"
 #include "store/store.h"
@@ -38,6 +39,8 @@ const char *command_kind_name(enum command_kind kind)
         return "txn";
     case COMMAND_HISTORY_BUDGET:
         return "history_budget";
+    case COMMAND_CLOCK:
+        return "clock";
     case COMMAND_LEASE_GRANT:
         return "lease_grant";
     case COMMAND_LEASE_REVOKE:
@@ -93,6 +96,8 @@ static struct parts parts_of(const struct command *command, uint8_t numbers[stat
         return (struct parts){.argument = (uint64_t)command->compact};
     case COMMAND_HISTORY_BUDGET:
         return (struct parts){.argument = command->history_budget};
+    case COMMAND_CLOCK:
+        return (struct parts){.argument = (uint64_t)command->clock_s};
     case COMMAND_TXN:
         return (struct parts){0};
     case COMMAND_LEASE_GRANT:
@@ -200,6 +205,9 @@ static enum error decode_parts(const struct parts *parts, struct arena *arena, s
     case COMMAND_HISTORY_BUDGET:
         out->history_budget = parts->argument;
         return good_if(fits(parts, HAS_ARGUMENT, 0) && parts->argument != 0);
+    case COMMAND_CLOCK:
+        out->clock_s = (int64_t)parts->argument;
+        return good_if(fits(parts, HAS_ARGUMENT, 0) && out->clock_s > 0 && out->clock_s <= CALENDAR_SECONDS_MAX);
     case COMMAND_TXN:
         if (!fits(parts, HAS_VALUE, 0)) return ERR_DAMAGED;
         arena_reset(arena);

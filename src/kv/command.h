@@ -20,6 +20,7 @@
  *     DELETE            0          key   range_end
  *     COMPACT           revision   none  none
  *     HISTORY_BUDGET    bytes      none  none
+ *     CLOCK             second     none  none
  *     TXN               0          none  a transaction (txn_format.h)
  *     LEASE_GRANT       id         none  i64 TTL in seconds, above 0
  *     LEASE_REVOKE      id         none  none
@@ -48,6 +49,7 @@ enum command_kind {
     COMMAND_COMPACT = 3, /* from a client, or proposed by the leader (retention.h) */
     COMMAND_TXN = 4,
     COMMAND_HISTORY_BUDGET = 5, /* proposed by the leader */
+    COMMAND_CLOCK = 6,          /* proposed by the leader (revision_times.h) */
     COMMAND_LEASE_GRANT = 64,
     COMMAND_LEASE_REVOKE = 65, /* from a client, or proposed by the leader if the lease has expired */
     COMMAND_LEASE_CHECKPOINT = 66,
@@ -69,6 +71,7 @@ struct command {
         struct txn txn;
         store_revision compact;  /* the revision that stays readable */
         uint64_t history_budget; /* bytes, at least 1 */
+        int64_t clock_s;         /* since 1970, from 1 to CALENDAR_SECONDS_MAX */
         struct {
             uint64_t id;
             int64_t ttl_s;

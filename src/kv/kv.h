@@ -12,6 +12,8 @@
 #include "kv/alarms.h"
 #include "kv/command.h"
 #include "kv/content_scrub.h"
+#include "kv/retention.h"
+#include "kv/revision_times.h"
 #include "replog/replog.h"
 #include "store/store.h"
 #include "store/store_leases.h"
@@ -46,6 +48,10 @@ struct kv;
 /* The store exists once the struct kv was passed to replog_new. The struct kv must outlive that log. */
 struct kv *kv_new(const struct kv_config *config, struct logger *logger);
 void kv_free(struct kv *kv);
+
+/* Tells the machine that the wall clock showed `wall_clock` at the time `now` of the log's events. The host repeats this
+   about each second, since the wall clock may be set. Without it, changes get no times. */
+void kv_set_clock(struct kv *kv, time_ns wall_clock, time_ns now);
 
 /* Its machine is a struct kv. */
 extern const struct replog_machine kv_machine;
@@ -120,6 +126,7 @@ const struct store *kv_view_store(const struct kv *kv, const struct kv_view *vie
 /* Needed for a lost view, too. */
 void kv_view_close(struct kv *kv, const struct kv_view *view);
 
+const struct revision_times *kv_times(const struct kv *kv);
 const struct alarms *kv_alarms(const struct kv *kv);
 /* Read-only for callers, except that rights.c notes denials there. Borrowed until the next step of the log. */
 struct users *kv_users(const struct kv *kv);

@@ -125,6 +125,12 @@ struct kv {
     uint64_t disarmed_at;   /* the store's change count when NO_SPACE was last disarmed; UINT64_MAX if it never was */
     struct users *users;
 
+    /* Times */
+    struct revision_times times;
+    time_ns wall_clock_offset; /* the wall clock minus the time of events; 0 if the host has no wall clock */
+    int64_t second_proposed;   /* the last one that this member has put into the log, in the term `second_term` */
+    raft_term second_term;
+
     struct command command; /* the command that was read last */
     struct arena command_arena;
 
@@ -146,6 +152,7 @@ struct kv {
     struct buffer snapshot_scrub;  /* the scrub's state at the snapshot's index */
     struct buffer snapshot_alarms; /* the alarms at that index */
     struct buffer snapshot_users;  /* the users at that index, as far as they aren't written yet */
+    struct buffer snapshot_times;  /* likewise */
     struct buffer snapshot_secret; /* the token secret at that index */
     struct buffer snapshot_scratch;
 
@@ -156,6 +163,7 @@ struct kv {
     bool load_scrub_seen;
     struct alarms load_alarms;
     struct buffer load_users_chunks;
+    struct revision_times load_times;
     struct buffer load_secret;
     struct users *load_users;
 };

@@ -40,11 +40,36 @@ void kv_free(struct kv *kv)
     }
     content_scrub_free(&kv->scrub);
     users_free(kv->users);
+    buffer_free(&kv->times.marks);
     kv_results_free(&kv->results);
     mem_free(kv);
 }
 
+void kv_set_clock(struct kv *kv, time_ns wall_clock, time_ns now)
+{
+    kv->wall_clock_offset = wall_clock - now;
+}
+
 /* ---- calls from the log ---- */
+
+/* Puts the time into the log if this is the first change of a second (revision_times.h). */
+static void kv_on_proposal(void *machine, struct replog_effects *effects)
+{
+    struct kv *kv = machine;
+    enum command_kind kind = kv->command.kind;
+    bool may_change =
+        kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_TXN || kind == COMMAND_LEASE_REVOKE;
+    int64_t second = (kv->moment->now + kv->wall_clock_offset) / TIME_NS_PER_S;
+    if (!may_change || kv->wall_clock_offset == 0 || second <= revision_times_last(&kv->times)) return;
+    uint32_t release = replog_members(kv->log)->release;
+    if (release != 0 && release < REVISION_TIMES_RELEASE) return;
+    struct raft_status status;
+    replog_consensus(kv->log, &status);
+    if (status.term == kv->second_term && second <= kv->second_proposed) return;
+    if (kv_propose(kv, &(struct command){COMMAND_CLOCK, .clock_s = second}, effects) != ERR_OK) return;
+    kv->second_proposed = second;
+    kv->second_term = status.term;
+}
 
 static void kv_on_answer(void *machine, const struct replog_answer *answer)
 {
@@ -158,6 +183,7 @@ static uint64_t state_bytes(const void *machine)
 const struct replog_machine kv_machine = {
     .attach = attach,
     .read = kv_on_read,
+    .precede = kv_on_proposal,
     .weigh = apply_weigh,
     .prefetch = apply_prefetch,
     .apply = apply_entry,

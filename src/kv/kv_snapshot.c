@@ -18,6 +18,8 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     alarms_encode(&kv->alarms, &kv->snapshot_alarms);
     buffer_clear(&kv->snapshot_users);
     if (kv->users->revision > 1) users_encode(kv->users, &kv->snapshot_users);
+    buffer_clear(&kv->snapshot_times);
+    buffer_append(&kv->snapshot_times, kv->times.marks.data, kv->times.marks.size);
     buffer_clear(&kv->snapshot_secret);
     buffer_append(&kv->snapshot_secret, kv->users->secret.data, kv->users->secret.size);
     store_snapshot_begin(kv->store, &kv->snapshot_writer);
@@ -38,13 +40,15 @@ static bool write_leases(struct kv *kv, struct snapshot_writer *writer, struct b
     return true;
 }
 
-static bool write_users(struct kv *kv, struct snapshot_writer *writer, struct buffer *out)
+_Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARK_BYTES == 0, "no mark is split");
+
+/* Writes the next slice of `left`, and removes it there. Returns false if nothing is left. */
+static bool write_slice(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left, struct buffer *out)
 {
-    size_t left = kv->snapshot_users.size;
-    size_t size = left < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? left : SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
+    size_t size = left->size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? left->size : SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
     if (size == 0) return false;
-    snapshot_write_chunk(writer, KV_CHUNK_USERS, bytes_of(kv->snapshot_users.data, size), out);
-    buffer_consume(&kv->snapshot_users, size);
+    snapshot_write_chunk(writer, type, bytes_of(left->data, size), out);
+    buffer_consume(left, size);
     return true;
 }
 
@@ -52,11 +56,9 @@ void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buff
 {
     struct kv *kv = machine;
     if (write_leases(kv, writer, out)) return;
-    if (kv->snapshot_alarms.size > 0) {
-        snapshot_write_chunk(writer, KV_CHUNK_ALARMS, buffer_bytes(&kv->snapshot_alarms), out);
-        buffer_clear(&kv->snapshot_alarms);
-    }
-    if (write_users(kv, writer, out)) return;
+    write_slice(writer, KV_CHUNK_ALARMS, &kv->snapshot_alarms, out);
+    if (write_slice(writer, KV_CHUNK_USERS, &kv->snapshot_users, out)) return;
+    if (write_slice(writer, KV_CHUNK_TIMES, &kv->snapshot_times, out)) return;
     if (kv->snapshot_scrub.size > 0) {
         snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&kv->snapshot_scrub), out);
         buffer_clear(&kv->snapshot_scrub);
@@ -86,6 +88,7 @@ void kv_snapshot_end(void *machine)
     buffer_free(&kv->snapshot_scrub);
     buffer_free(&kv->snapshot_alarms);
     buffer_free(&kv->snapshot_users);
+    buffer_free(&kv->snapshot_times);
     buffer_free(&kv->snapshot_secret);
 }
 
@@ -116,6 +119,7 @@ enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload)
     struct kv *kv = machine;
     if (type == KV_CHUNK_LEASES) return store_leases_decode(kv->load_store, payload);
     if (type == KV_CHUNK_ALARMS) return alarms_decode(&kv->load_alarms, payload);
+    if (type == KV_CHUNK_TIMES) return revision_times_decode(&kv->load_times, payload);
     if (type == KV_CHUNK_KEYS) return store_loader_feed(kv->loader, payload);
     if (type == KV_CHUNK_USERS) {
         buffer_append(&kv->load_users_chunks, payload.data, payload.size);
@@ -133,6 +137,7 @@ enum error kv_load_finish(void *machine)
     struct kv *kv = machine;
     enum error error = store_loader_finish(kv->loader);
     kv->loader = NULL;
+    revision_times_cut(&kv->load_times, store_current_revision(kv->load_store));
     if (kv->load_users_chunks.size == 0) {
         kv->load_users = users_new();
     } else if (error == ERR_OK) {
@@ -151,6 +156,7 @@ void kv_load_abandon(void *machine)
     store_free(kv->load_store);
     content_scrub_free(&kv->load_scrub);
     buffer_free(&kv->load_users_chunks);
+    buffer_free(&kv->load_times.marks);
     buffer_free(&kv->load_secret);
     users_free(kv->load_users);
     kv->load_users = NULL;
@@ -172,6 +178,9 @@ void kv_load_take(void *machine)
     shares_take(&kv->lease_shares, 0, store_lease_count(kv->store));
     kv->scrub = kv->load_scrub;
     kv->alarms = kv->load_alarms;
+    buffer_free(&kv->times.marks);
+    kv->times = kv->load_times;
+    kv->load_times = (struct revision_times){.marks = {0}};
     users_free(kv->users);
     kv->users = kv->load_users;
     kv->load_users = NULL;

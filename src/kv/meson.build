@@ -13,6 +13,7 @@ kv_sources = files(
     'lease_requests.c',
     'lessor.c',
     'retention.c',
+    'revision_times.c',
     'revision_view.c',
     'rights.c',
     'txn_format.c',

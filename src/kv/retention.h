@@ -16,7 +16,8 @@
  *
  * Each member measures ages by itself: it remembers which revision was the newest at which time. These notes stay valid
  * when the leader changes. A member that was behind, or has just started, takes revisions for younger than they are,
- * and so keeps them longer. No clocks are compared, and no times are replicated.
+ * and so keeps them longer. The times in the log (revision_times.h) aren't used here, since a
+ * clock that jumps must not delete history.
  */
 #ifndef CORACLE_KV_RETENTION_H
 #define CORACLE_KV_RETENTION_H
@@ -29,5 +30,8 @@
 #define RETENTION_BYTES_FREE (64ull * 1024 * 1024)
 /* The same interval as etcd's. */
 #define RETENTION_REVISIONS_INTERVAL (300 * TIME_NS_PER_S)
+
+/* For messages that say where the history ends. */
+#define RETENTION_ADVICE "The settings --auto-compaction-retention and --history-bytes keep more"
 
 #endif

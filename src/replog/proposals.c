@@ -93,6 +93,8 @@ static enum error propose_here(struct replog *log, struct entry *entry, uint64_t
         entry_unref(entry);
         return ERR_BAD_REQUEST;
     }
+    bool is_command = entry_type_of(entry) == ENTRY_COMMAND;
+    if (is_command && log->functions->precede != NULL) log->functions->precede(log->machine, effects);
     struct raft_event event = {.type = RAFT_PROPOSE, .entry = entry};
     replog_step_raft(log, &event, effects);
     return effects->raft.propose_error;

@@ -89,6 +89,9 @@ struct replog_machine {
     /* Reads a command and keeps the result for `weigh` and `apply`, which are called next or not at all. Returns false
        if no member can apply the command. Such a command is neither proposed nor applied. */
     bool (*read)(void *machine, const struct entry *entry);
+    /* Called on the leader before the last read command goes into the log. A command that the machine proposes now comes
+       before it. May be NULL. */
+    void (*precede)(void *machine, struct replog_effects *effects);
     /* Returns the work that the last read command takes, in units of replog_config.apply_work_max; at least 1. */
     uint64_t (*weigh)(const void *machine);
     /* Announces entries that are about to be read and applied, in this order, so that the machine can prefetch the

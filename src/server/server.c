@@ -419,6 +419,7 @@ static void server_on_timer(void *user)
     struct server *server = user;
     if (server->phase == SERVER_NEW || server->phase == SERVER_ENDED) return;
     time_ns now = now_of(server);
+    kv_set_clock(server->kv, loop_wall_clock(server->ports.loop), now);
     clients_tick(server->clients, now);
     member_tick(server->member);
     bool serves = server->api.replog != NULL && member_failure(server->member) == NULL;
@@ -438,13 +439,13 @@ static bool server_reaches_quorum(void *user)
 static void server_refresh_member(void *user)
 {
     struct server *server = user;
+    server->host.wall_clock = loop_wall_clock(server->ports.loop);
     member_report(server->member, &server->host.member);
 }
 
 static void server_refresh_host(void *user)
 {
     struct server *server = user;
-    server->host.wall_clock = loop_wall_clock(server->ports.loop);
     clients_report(server->clients, &server->host);
     server_refresh_member(server);
     if (server->ports.refresh_host == NULL || now_of(server) < server->refreshed + REFRESH_INTERVAL) return;
@@ -501,6 +502,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                            .history_revisions = config->history_revisions,
                            .content_scrub = config->content_scrub};
     server->kv = kv_new(&kv, ports->logger);
+    kv_set_clock(server->kv, loop_wall_clock(ports->loop), now_of(server));
     struct member_ports member_ports = {.disk = ports->disk,
                                         .disk_queue = ports->disk_queue,
                                         .net = ports->net,

@@ -341,6 +341,8 @@ static const char *chunk_type_name(uint8_t type)
         return "users";
     case KV_CHUNK_ALARMS:
         return "alarms";
+    case KV_CHUNK_TIMES:
+        return "times";
     case KV_CHUNK_KEYS:
         return "keys";
     case KV_CHUNK_CONTENT_SCRUB:

@@ -204,6 +204,8 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
         snapshot_write_end(&restore->writer, &restore->encoded);
     } else if (chunk->type == KV_CHUNK_USERS && (restore->what & RESTORE_WITHOUT_USERS) != 0) {
         return true;
+    } else if (chunk->type == KV_CHUNK_TIMES && (restore->what & RESTORE_HISTORY) == 0) {
+        return true;
     } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) { /* the one in a member's own file belongs to the old cluster */
         snapshot_write_chunk(&restore->writer, chunk->type, chunk->payload, &restore->encoded);
     }

@@ -8,6 +8,7 @@ kv_tests = [
     'many_leases',
     'outcomes',
     'retention',
+    'revision_times',
     'revision_view',
     'txn_format',
     'users',

@@ -41,6 +41,7 @@ paths:
         - {name: keys_only, in: query, description: Without the values, schema: {type: boolean, default: false}}
         - {name: separator, in: query, description: 'Lists one level of a tree, for example with "/". Keys that have the separator after the prefix are shown as one folder', schema: {type: string}}
         - $ref: '#/components/parameters/revision'
+        - $ref: '#/components/parameters/at'
       responses:
         '200':
           description: A page, which also ends when it has 1 MiB. If the revision is an old one, a page may have few keys or none, and still not be the last
@@ -124,6 +125,7 @@ paths:
       description: If the client accepts only `application/octet-stream`, the answer is the bare value. Caches store neither form. A client that has a value can use If-None-Match to ask whether it has changed.
       parameters:
         - $ref: '#/components/parameters/revision'
+        - $ref: '#/components/parameters/at'
         - {name: If-Match, in: header, description: Only if the key's ETag is in this list. `*` stands for any, schema: {type: string}}
         - {name: If-None-Match, in: header, description: Only if the key's ETag isn't in this list, schema: {type: string}}
       responses:
@@ -186,6 +188,51 @@ paths:
         '412': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
+  /v1/history:
+    get:
+      operationId: listChanges
+      summary: Lists the versions of a key, or the changes below a prefix, newest first, in pages
+      description: Needs one of `key` and `prefix`, and the right to read it. The list begins with the state that `revision` or `at` names.
+      parameters:
+        - {name: key, in: query, schema: {type: string, minLength: 1}}
+        - {name: prefix, in: query, description: May be empty, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: skip, in: query, description: Leaves out this many of the newest changes in the whole store. For `next`, schema: {type: integer, minimum: 1, maximum: 9223372036854775807}}
+        - $ref: '#/components/parameters/revision'
+        - $ref: '#/components/parameters/at'
+      responses:
+        '200':
+          description: A page. If few changes have the prefix, it may be short or empty, and still not be the last
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [revision, oldest_revision, changes]
+                additionalProperties: false
+                properties:
+                  revision: {$ref: '#/components/schemas/Revision'}
+                  oldest_revision: {$ref: '#/components/schemas/Revision'}
+                  oldest_time: {type: string, format: date-time, description: 'The first time that `at` may name. Missing if there is no such limit, or if no times are known yet'}
+                  changes:
+                    type: array
+                    items:
+                      type: object
+                      required: [revision, op]
+                      additionalProperties: false
+                      properties:
+                        k: {type: string}
+                        k_base64: {type: string}
+                        revision: {$ref: '#/components/schemas/Revision'}
+                        time: {type: string, format: date-time, description: Missing if it isn't known}
+                        op: {enum: [create, change, delete]}
+                        size: {type: integer, description: Of the value in bytes}
+                        lease: {type: string}
+                  next: {type: string, description: Path of the next page. The last page has none}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '410': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
   /v1/txn:
     post:
       operationId: transact
@@ -550,6 +597,11 @@ components:
       in: query
       description: Reads the state at this revision, if it isn't compacted yet
       schema: {type: integer, minimum: 1, maximum: 9223372036854775807}
+    at:
+      name: at
+      in: query
+      description: Reads the state at the begin of this second, by the leader's clock. A time of RFC 3339, or one before now, such as `-10m` or `-1h30m`. Not together with `revision`
+      schema: {type: string, examples: [-10m]}
     verbose:
       name: verbose
       in: query

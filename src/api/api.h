@@ -122,7 +122,7 @@ struct api {
     struct api_host *host;
     /* Updates resident_bytes and similar figures. Called before /metrics and /v1/cluster. */
     void (*refresh_host)(void *user);
-    void (*refresh_member)(void *user); /* updates only host->member, which is quick */
+    void (*refresh_member)(void *user); /* updates only host->member and wall_clock, which is quick */
     bool (*reaches_quorum)(void *user); /* see member_reaches_quorum; may be NULL, which means true */
     /* Updates host->log and log_peers. Called before each answer that shows them, if there is a log. */
     void (*refresh_log)(void *user);
@@ -239,6 +239,13 @@ struct api_condition {
     struct api_tag match, none_match;
 };
 
+/* The state that a REST request reads: that at a second (kv/revision_times.h), that of a revision, or the current one. */
+struct api_past {
+    bool has_time;
+    int64_t second;
+    store_revision revision; /* 0 if none is given */
+};
+
 struct api_call;
 /* Continues a call with the result that it waited for. Returns the same values as api_begin (api/routes.h). */
 typedef enum api_wait api_finisher(struct api_call *call, const struct kv_result *result);
@@ -265,7 +272,7 @@ struct api_call {
     int status;
     const char *content_type;
     struct api_condition condition;
-    store_revision revision;  /* the revision to read; 0 means the current one */
+    struct api_past past;
     struct rest_write *write; /* a write that takes more than one awaited request */
     struct buffer key;        /* kept between calls on a connection, so that a get allocates nothing */
 };

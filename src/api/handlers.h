@@ -23,6 +23,7 @@ typedef enum api_wait api_handler(struct api_call *call, const struct http1_requ
 api_handler api_put;                                  /* rest/put.c: POST /v1/data */
 api_handler api_list, api_delete_prefix;              /* rest/list.c: /v1/data */
 api_handler api_get_key, api_put_key, api_delete_key; /* rest/key.c: /v1/data/{key} */
+api_handler api_history;                              /* rest/history.c */
 api_handler api_txn;                                  /* rest/txn.c */
 api_handler api_watch;                                /* rest/watch.c */
 api_handler api_cluster, api_version;                 /* cluster.c */

@@ -35,6 +35,7 @@ api_sources = files(
     'metrics.c',
     'reply.c',
     'rest/body.c',
+    'rest/history.c',
     'rest/key.c',
     'rest/list.c',
     'rest/members.c',

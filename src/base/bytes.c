@@ -131,6 +131,20 @@ void buffer_append_quoted(struct buffer *buffer, struct bytes bytes)
     buffer_append_string(buffer, bytes.size > QUOTED_BYTES_MAX ? "…\"" : "\"");
 }
 
+void buffer_append_for_url(struct buffer *buffer, struct bytes bytes)
+{
+    for (size_t i = 0; i < bytes.size; i++) {
+        uint8_t byte = bytes.data[i];
+        bool is_plain = (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') || (byte >= '0' && byte <= '9') ||
+                        (byte != 0 && strchr("-._~/", byte) != NULL);
+        if (is_plain) {
+            buffer_append_byte(buffer, byte);
+        } else {
+            buffer_append_format(buffer, "%%%02X", byte);
+        }
+    }
+}
+
 void buffer_consume(struct buffer *buffer, size_t size)
 {
     CHECK(size <= buffer->size);

@@ -96,6 +96,8 @@ void buffer_append_vformat(struct buffer *buffer, const char *format, va_list ar
 void buffer_append_decimal(struct buffer *buffer, uint64_t number);
 /* Appends the bytes for people to read: in quotes, with unprintable bytes as \x.., and only the first hundred. */
 void buffer_append_quoted(struct buffer *buffer, struct bytes bytes);
+/* Appends the bytes percent-encoded (RFC 3986 §2.1), for a path or a query. Slashes stay. */
+void buffer_append_for_url(struct buffer *buffer, struct bytes bytes);
 /* Removes the first `size` bytes, moving the rest to the front. */
 void buffer_consume(struct buffer *buffer, size_t size);
 static inline void buffer_clear(struct buffer *buffer)

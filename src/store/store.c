@@ -278,7 +278,7 @@ enum error store_get(const struct store *store, struct bytes key, store_revision
 {
     if (revision > store->revision) return ERR_FUTURE_REVISION;
     if (revision > 0 && revision < store->compacted_revision) return ERR_COMPACTED;
-    const struct store_record *record = store_version_at(store, index_find(&store->index, key), revision);
+    const struct store_record *record = store_last_change(store, key, revision);
     if (!record || store_record_is_tombstone(record)) return ERR_NOT_FOUND;
     *out = record;
     return ERR_OK;
@@ -355,6 +355,21 @@ size_t store_history_next(const struct store *store, store_revision revision, ui
     }
     *position = sequence + 1;
     return count;
+}
+
+uint64_t store_history_end(const struct store *store, store_revision revision)
+{
+    return history_after(&store->history, revision);
+}
+
+const struct store_record *store_history_before(const struct store *store, uint64_t place)
+{
+    return place > store->history.compacted ? history_record(&store->history, place - 1) : NULL;
+}
+
+const struct store_record *store_last_change(const struct store *store, struct bytes key, store_revision revision)
+{
+    return store_version_at(store, index_find(&store->index, key), revision);
 }
 
 enum error store_compact(struct store *store, store_revision revision)

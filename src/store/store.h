@@ -107,6 +107,14 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
 size_t store_history_next(const struct store *store, store_revision revision, uint64_t *position,
                           const struct store_record **records, size_t max);
 
+/* These two walk backwards. store_history_end returns the place after the last change up to `revision`.
+   store_history_before returns the change before a place, borrowed, or NULL if that is compacted. The next place is one less. */
+uint64_t store_history_end(const struct store *store, store_revision revision);
+const struct store_record *store_history_before(const struct store *store, uint64_t place);
+/* Returns the key's last change up to `revision`, which must be readable: a version or a tombstone, borrowed. Returns NULL if
+   there is none. */
+const struct store_record *store_last_change(const struct store *store, struct bytes key, store_revision revision);
+
 /*
  * Compacts the history: from now on nothing below `revision` can be read, and the history starts at `revision`.
  * store_compact_step frees the memory of everything that no revision shows any more, in slices: versions that were

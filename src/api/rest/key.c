@@ -120,15 +120,19 @@ static enum api_wait finish_get(struct api_call *call, const struct kv_result *r
 {
     const struct store_record *record;
     struct bytes key = buffer_bytes(&call->key);
+    struct buffer why = {0};
+    store_revision revision = 0;
     enum error error = result->error;
     if (error == ERR_OK) {
         error = users_check_read(kv_users(call->api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
     }
-    if (error == ERR_OK) error = store_get(kv_store(call->api->kv), key, call->revision, &record);
+    bool is_past = call->past.has_time || call->past.revision != 0;
+    if (error == ERR_OK && is_past) error = rest_find_past(call->api, &call->past, &revision, &why);
+    if (error == ERR_OK) error = store_get(kv_store(call->api->kv), key, revision, &record);
     if (error == ERR_OK && call->condition.match.given && !names(&call->condition.match, record)) {
         error = ERR_PRECONDITION;
     }
-    if (error != ERR_OK) return api_fail(call, error, NULL);
+    if (error != ERR_OK) return api_fail(call, error, &why);
     reply_value(call, record);
     return API_DONE;
 }
@@ -137,9 +141,8 @@ enum api_wait api_get_key(struct api_call *call, const struct http1_request *req
 {
     struct buffer why = {0};
     if (!read_key(call, request)) return API_DONE;
-    call->revision = 0;
     if (!rest_read_condition(request, &call->condition, &why) ||
-        !rest_read_number(request->query, "revision", INT64_MAX, &call->revision, &why)) {
+        !rest_read_past(call, request->query, &call->past, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
     call->flags = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(RAW)) ? IS_RAW : 0;

@@ -4,7 +4,7 @@
  *     {"revision":12,"data":[{"k":"a/1","v":"x","revision":7},…],"next":"/v1/data?revision=12&prefix=a/&after=a/1"}
  *
  * `next` is the address of the next page, and is missing on the last page. All pages have the revision of the first
- * one, so together they show the data at one moment. A page ends at the client's limit, or when it has PAGE_BYTES_MAX.
+ * one, so together they show the data at one moment. A page ends at the client's limit, or when it has REST_PAGE_BYTES_MAX.
  * A page also ends if it takes long to find the keys of an old revision. Then it may have few items, or none.
  *
  * With a separator, the list shows one level of the tree. Keys that have the separator after the prefix are in folders,
@@ -19,16 +19,11 @@
 #include "json/json.h"
 
 #define LIMIT_DEFAULT 1000
-#define LIMIT_MAX 10000
-#define PAGE_BYTES_MAX (1024u * 1024)
 #define SLICE_RECORDS 64u
-/* A page ends early if finding its keys takes more work than this (base/work.h). */
-#define SEARCH_WORK_MAX (4u * WORK_SLICE_MAX)
 
 struct list {
     struct buffer prefix, after, separator;
     int64_t limit;
-    store_revision revision; /* 0 means the current one */
     bool keys_only;
 };
 
@@ -45,8 +40,7 @@ static bool read_list(struct bytes query, struct list *list, struct buffer *why)
     return rest_read_flag(query, "keys_only", &list->keys_only, why) &&
            rest_read_text(query, "prefix", &list->prefix, why) && rest_read_text(query, "after", &list->after, why) &&
            rest_read_text(query, "separator", &list->separator, why) &&
-           rest_read_number(query, "limit", LIMIT_MAX, &list->limit, why) &&
-           rest_read_number(query, "revision", INT64_MAX, &list->revision, why);
+           rest_read_number(query, "limit", REST_LIMIT_MAX, &list->limit, why);
 }
 
 /* ---- the answer ---- */
@@ -54,16 +48,7 @@ static bool read_list(struct bytes query, struct list *list, struct buffer *why)
 static void append_encoded(struct buffer *out, const char *name, struct bytes text)
 {
     buffer_append_string(out, name);
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t byte = text.data[i];
-        bool is_plain = (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') || (byte >= '0' && byte <= '9') ||
-                        (byte != 0 && strchr("-._~/", byte) != NULL);
-        if (is_plain) {
-            buffer_append_byte(out, byte);
-        } else {
-            buffer_append_format(out, "%%%02X", byte);
-        }
-    }
+    buffer_append_for_url(out, text);
 }
 
 static void append_next(struct buffer *body, const struct list *list, store_revision revision, struct bytes last)
@@ -149,13 +134,13 @@ static bool append_items(const struct store *store, const struct list *list, sto
     /* After the first key of a folder, the next keys are probably in the same folder. */
     size_t slice = list->separator.size > 0 ? 1 : SLICE_RECORDS;
     bool meets_folder = false;
-    while (!cursor.done && !page->is_full && !meets_folder && page->search_work < SEARCH_WORK_MAX) {
+    while (!cursor.done && !page->is_full && !meets_folder && page->search_work < REST_SEARCH_WORK_MAX) {
         const struct store_record *records[SLICE_RECORDS];
         uint64_t begun = work_done();
         size_t found = store_cursor_next(store, &cursor, records, slice);
         page->search_work += work_done() - begun;
         for (size_t i = 0; i < found && !meets_folder; i++) {
-            page->is_full = page->count == list->limit || page->body->size - page->begin > PAGE_BYTES_MAX;
+            page->is_full = page->count == list->limit || page->body->size - page->begin > REST_PAGE_BYTES_MAX;
             if (page->is_full) break;
             if (page->count++ > 0) buffer_append_byte(page->body, ',');
             struct bytes folder = folder_of(list, store_record_key(records[i]));
@@ -202,28 +187,24 @@ static enum api_wait finish_list(struct api_call *call, const struct kv_result *
     struct list list;
     struct buffer why = {0}, body = {0};
     const struct store *store = kv_store(call->api->kv);
-    store_revision current = store_current_revision(store);
+    store_revision revision = 0;
     read_list(buffer_bytes(&call->key), &list, &why); /* can't fail, because the query was checked before */
-    store_revision revision = list.revision == 0 ? current : list.revision;
-    enum error error = revision > current                           ? ERR_FUTURE_REVISION
-                       : revision < store_compacted_revision(store) ? ERR_COMPACTED
-                                                                    : ERR_OK;
-    enum error refused = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
-    if (refused != ERR_OK) error = refused;
+    enum error error = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
+    if (error == ERR_OK) error = rest_find_past(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) {
         buffer_append_format(&body, "{\"revision\":%lld,\"data\":[", (long long)revision);
         append_page(store, &list, revision, &body);
         buffer_append_byte(&body, '}');
     }
     list_free(&list);
-    return error == ERR_OK ? api_reply_json(call, &body) : api_fail(call, error, NULL);
+    return error == ERR_OK ? api_reply_json(call, &body) : api_fail(call, error, &why);
 }
 
 enum api_wait api_list(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
     struct list list;
-    bool good = read_list(request->query, &list, &why);
+    bool good = read_list(request->query, &list, &why) && rest_read_past(call, request->query, &call->past, &why);
     list_free(&list);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
     buffer_clear(&call->key);

@@ -6,12 +6,19 @@
  *     rest/list.c     GET, DELETE /v1/data   rest/write.c      writes with a condition or a TTL
  *     rest/txn.c      POST /v1/txn           rest/watch.c      GET /v1/watch
  *     rest/body.c     objects in JSON        rest/parameters.c refuses unknown parameters
+ *     rest/history.c  GET /v1/history, and reads of the past
  */
 #ifndef CORACLE_API_REST_REST_H
 #define CORACLE_API_REST_REST_H
 
 #include "api/handlers.h"
+#include "base/work.h"
 #include "json/json_reader.h"
+
+/* A page of a list ends at the client's limit, when it has these bytes, or after this work to find its items (base/work.h). */
+#define REST_LIMIT_MAX 10000
+#define REST_PAGE_BYTES_MAX (1024u * 1024)
+#define REST_SEARCH_WORK_MAX (4u * WORK_SLICE_MAX)
 
 /* Returns ERR_OK if the caller may read all keys with this prefix, else an error from kv/users.h. */
 enum error rest_check_read_prefix(const struct api_call *call, struct bytes prefix);
@@ -30,6 +37,10 @@ bool rest_read_text(struct bytes query, const char *name, struct buffer *out, st
 bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t *out, struct buffer *why);
 /* Reads "true" or "false". If the parameter is missing, *out is unchanged. */
 bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buffer *why);
+/* Reads "revision" or "at". */
+bool rest_read_past(const struct api_call *call, struct bytes query, struct api_past *out, struct buffer *why);
+/* Finds the revision that was asked for, after the read barrier. Errors: ERR_COMPACTED, ERR_FUTURE_REVISION. */
+enum error rest_find_past(const struct api *api, const struct api_past *past, store_revision *out, struct buffer *why);
 /* Reads If-Match and If-None-Match. An ETag is the revision of the key's last change. A write may name one ETag, and a
    get any number of them. */
 bool rest_read_condition(const struct http1_request *request, struct api_condition *out, struct buffer *why);

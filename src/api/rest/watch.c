@@ -222,7 +222,7 @@ static enum api_wait finish(struct api_call *call, const struct kv_result *resul
 {
     (void)result; /* without a leader, the request is judged by what this member knows */
     struct watch_request request = {.key = call->key,
-                                    .from = call->revision,
+                                    .from = call->past.revision,
                                     .is_prefix = call->flags & IS_PREFIX,
                                     .goes_on = call->flags & GOES_ON};
     if (request.is_prefix) range_append_prefix_end(buffer_bytes(&request.key), &request.range_end);
@@ -237,7 +237,7 @@ static enum api_wait begin_late(struct api_call *call, const struct watch_reques
 {
     call->finish = finish;
     call->flags = (request->is_prefix ? IS_PREFIX : 0) | (request->goes_on ? GOES_ON : 0);
-    call->revision = request->from;
+    call->past.revision = request->from;
     buffer_clear(&call->key);
     if (request->key.size > 0) buffer_append(&call->key, request->key.data, request->key.size);
     return API_READ;

@@ -1,0 +1,238 @@
+/*
+ * history.c - GET /v1/history: the versions of a key, or the changes below a prefix, newest first, in pages.
+ *
+ *     {"revision":12,"oldest_revision":5,"oldest_time":"2026-12-25T13:50:00Z","changes":[
+ *      {"k":"a/1","revision":12,"time":"2026-12-25T14:02:17Z","op":"delete"},
+ *      {"k":"a/1","revision":7,"time":"2026-12-25T14:01:03Z","op":"create","size":4,"lease":"7587"}],"next":"…"}
+ *
+ * A page ends at the client's limit, at a megabyte, or if it takes long to find changes with the prefix. Then it may
+ * have few changes, or none. One revision may have many changes, so the next page begins at `revision`, after `skip` of its
+ * changes.
+ *
+ * This file also finds the revision for the parameter `at`, which other reads have as well.
+ */
+#include "api/reply.h"
+#include "api/rest/rest.h"
+#include "base/calendar.h"
+#include "base/work.h"
+#include "json/json.h"
+
+#define LIMIT_DEFAULT 100
+/* By how much the clocks of members and clients may differ before a time counts as one of the future. */
+#define CLOCK_SLACK_S 60
+
+/* ---- the past by time ---- */
+
+static int64_t now_s_of(const struct api *api)
+{
+    api->refresh_member(api->user);
+    return api->host->wall_clock / TIME_NS_PER_S;
+}
+
+bool rest_read_past(const struct api_call *call, struct bytes query, struct api_past *out, struct buffer *why)
+{
+    *out = (struct api_past){.revision = 0};
+    if (!rest_read_number(query, "revision", INT64_MAX, &out->revision, why)) return false;
+    out->has_time = http1_query_parameter(query, "at").data != NULL;
+    if (!out->has_time) return true;
+    struct buffer text = {0};
+    if (out->revision != 0) {
+        buffer_append_string(why, "give only one of the parameters \"at\" and \"revision\"");
+    } else if (rest_read_text(query, "at", &text, why) &&
+               !calendar_read(buffer_bytes(&text), now_s_of(call->api), &out->second)) {
+        buffer_append_string(why, "the parameter \"at\" must be a time like 2026-12-25T14:02:00Z, or like -10m");
+    }
+    buffer_free(&text);
+    return why->size == 0;
+}
+
+static int64_t reach_of(const struct kv *kv)
+{
+    const struct store *store = kv_store(kv);
+    return revision_times_reach(kv_times(kv), store_compacted_revision(store), store_current_revision(store));
+}
+
+static enum error find_second(const struct api *api, int64_t second, store_revision *out, struct buffer *why)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    int64_t reach = reach_of(api->kv), now = now_s_of(api);
+    store_revision current = store_current_revision(kv_store(api->kv));
+    if (second > now + CLOCK_SLACK_S) {
+        buffer_append_format(why, "this time is in the future; the node's clock says %s", calendar_format(now, text));
+        return ERR_FUTURE_REVISION;
+    }
+    if (reach == REVISION_TIMES_UNKNOWN) {
+        buffer_append_string(why,
+                             "the cluster has no times of its changes yet: they begin with the first change after a "
+                             "restore, or after an upgrade is finished. Give a revision instead");
+        return ERR_COMPACTED;
+    }
+    if (second < reach) {
+        buffer_append_format(why, "the history reaches back only to %s. " RETENTION_ADVICE,
+                             calendar_format(reach, text));
+        return ERR_COMPACTED;
+    }
+    *out = revision_times_at(kv_times(api->kv), second, current);
+    /* After a clock has jumped ahead, all later changes have that time, and the answer would lack them. */
+    int64_t next = *out < current ? revision_times_of(kv_times(api->kv), *out + 1) : now;
+    if (next <= now + CLOCK_SLACK_S) return ERR_OK;
+    buffer_append_format(
+        why, "the times after revision %lld are unknown, because a leader's clock said %s. Give a revision instead",
+        (long long)*out, calendar_format(next, text));
+    return ERR_FUTURE_REVISION;
+}
+
+enum error rest_find_past(const struct api *api, const struct api_past *past, store_revision *out, struct buffer *why)
+{
+    const struct store *store = kv_store(api->kv);
+    if (past->has_time) return find_second(api, past->second, out, why);
+    *out = past->revision != 0 ? past->revision : store_current_revision(store);
+    if (*out > store_current_revision(store)) return ERR_FUTURE_REVISION;
+    return *out < store_compacted_revision(store) ? ERR_COMPACTED : ERR_OK;
+}
+
+/* ---- changes ---- */
+
+struct listing {
+    struct buffer key; /* or the prefix */
+    bool is_prefix;
+    int64_t limit, skip;
+    struct api_past past;
+
+    const struct kv *kv;
+    struct buffer body;
+    int64_t count;
+};
+
+static bool read_listing(const struct api_call *call, struct bytes query, struct listing *out, struct buffer *why)
+{
+    *out = (struct listing){.limit = LIMIT_DEFAULT, .kv = call->api->kv};
+    out->is_prefix = http1_query_parameter(query, "prefix").data != NULL;
+    if (!rest_read_text(query, out->is_prefix ? "prefix" : "key", &out->key, why)) return false;
+    if (out->is_prefix ? http1_query_parameter(query, "key").data != NULL : out->key.size == 0) {
+        buffer_append_string(why, "give one of the parameters \"key\" and \"prefix\"");
+        return false;
+    }
+    return rest_read_number(query, "limit", REST_LIMIT_MAX, &out->limit, why) &&
+           rest_read_number(query, "skip", INT64_MAX, &out->skip, why) && rest_read_past(call, query, &out->past, why);
+}
+
+static void append_time(struct buffer *body, const char *name, int64_t second)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    if (second != REVISION_TIMES_UNKNOWN) json_append_format(body, ",%s:%s", name, calendar_format(second, text));
+}
+
+static void append_change(struct listing *listing, const struct store_record *record)
+{
+    struct buffer *body = &listing->body;
+    struct api_field key = api_field("{\"k\":", "{\"k_base64\":", store_record_key(record));
+    if (listing->count++ > 0) buffer_append_byte(body, ',');
+    api_write_field(&key, body);
+    json_append_format(body, ",'revision':%ld", record->mod_revision);
+    append_time(body, "time", revision_times_of(kv_times(listing->kv), record->mod_revision));
+    int64_t version = store_record_version(record);
+    json_append_format(body, ",'op':%s", version == 0 ? "delete" : version == 1 ? "create" : "change");
+    if (version > 0) json_append_format(body, ",'size':%u", record->value_bytes);
+    if (store_record_lease(record) != 0)
+        json_append_format(body, ",'lease':'%ld'", (int64_t)store_record_lease(record));
+    buffer_append_byte(body, '}');
+    work_add(WORK_REQUEST / 4 + key.bytes.size * WORK_JSON_BYTE);
+}
+
+static bool is_full(const struct listing *listing)
+{
+    return listing->count >= listing->limit || listing->body.size > REST_PAGE_BYTES_MAX;
+}
+
+/* Ends the list of changes. `revision` is 0 if no page follows. */
+static void append_next(struct listing *listing, store_revision revision, uint64_t skip)
+{
+    buffer_append_byte(&listing->body, ']');
+    if (revision == 0) return;
+    buffer_append_format(&listing->body, ",\"next\":\"/v1/history?revision=%lld&limit=%lld", (long long)revision,
+                         (long long)listing->limit);
+    if (skip > 0) buffer_append_format(&listing->body, "&skip=%llu", (unsigned long long)skip);
+    buffer_append_string(&listing->body, listing->is_prefix ? "&prefix=" : "&key=");
+    buffer_append_for_url(&listing->body, buffer_bytes(&listing->key));
+    buffer_append_byte(&listing->body, '"');
+}
+
+/* The last version is the one that the compacted revision shows, however old it is. Older ones may still be in memory, but
+   not on all members alike. */
+static void append_versions(struct listing *listing, store_revision revision)
+{
+    const struct store *store = kv_store(listing->kv);
+    store_revision compacted = store_compacted_revision(store), next = 0;
+    const struct store_record *record = store_last_change(store, buffer_bytes(&listing->key), revision);
+    while (record != NULL && next == 0) {
+        bool is_last = record->mod_revision <= compacted;
+        if (!is_last || !store_record_is_tombstone(record)) append_change(listing, record);
+        const struct store_record *older = is_last ? NULL : store_record_previous(record);
+        if (older != NULL && older->mod_revision < record->mod_revision && is_full(listing))
+            next = record->mod_revision - 1;
+        record = older;
+    }
+    append_next(listing, next, 0);
+}
+
+static void append_changes(struct listing *listing, store_revision revision)
+{
+    const struct store *store = kv_store(listing->kv);
+    struct bytes prefix = buffer_bytes(&listing->key);
+    uint64_t begun = work_done(), end = store_history_end(store, revision);
+    uint64_t place = (uint64_t)listing->skip < end ? end - (uint64_t)listing->skip : 0;
+    const struct store_record *record;
+    while ((record = store_history_before(store, place)) != NULL) {
+        if (is_full(listing) || work_done() - begun > REST_SEARCH_WORK_MAX) break;
+        struct bytes key = store_record_key(record);
+        work_add(2 * WORK_LOOK + prefix.size / WORK_BYTES_PER_UNIT);
+        if (key.size >= prefix.size && bytes_equal(bytes_of(key.data, prefix.size), prefix))
+            append_change(listing, record);
+        place--;
+    }
+    store_revision next = record != NULL ? record->mod_revision : 0;
+    append_next(listing, next, next != 0 ? store_history_end(store, next) - place : 0);
+}
+
+static enum api_wait finish_history(struct api_call *call, const struct kv_result *result)
+{
+    struct listing listing;
+    struct buffer why = {0};
+    store_revision revision = 0;
+    read_listing(call, buffer_bytes(&call->key), &listing, &why); /* the query was checked before */
+    struct bytes key = buffer_bytes(&listing.key);
+    enum error error = result->error;
+    if (error == ERR_OK) {
+        error = listing.is_prefix
+                    ? rest_check_read_prefix(call, key)
+                    : users_check_read(kv_users(listing.kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
+    }
+    if (error == ERR_OK) error = rest_find_past(call->api, &listing.past, &revision, &why);
+    if (error == ERR_OK) {
+        store_revision compacted = store_compacted_revision(kv_store(listing.kv));
+        json_append_format(&listing.body, "{'revision':%ld,'oldest_revision':%ld", revision,
+                           compacted > 1 ? compacted : 1);
+        if (reach_of(listing.kv) != 0) append_time(&listing.body, "oldest_time", reach_of(listing.kv));
+        buffer_append_string(&listing.body, ",\"changes\":[");
+        (listing.is_prefix ? append_changes : append_versions)(&listing, revision);
+        buffer_append_byte(&listing.body, '}');
+    }
+    buffer_free(&listing.key);
+    if (error != ERR_OK) return api_fail(call, error, &why);
+    buffer_free(&why);
+    return api_reply_json(call, &listing.body);
+}
+
+enum api_wait api_history(struct api_call *call, const struct http1_request *request)
+{
+    struct listing listing;
+    struct buffer why = {0};
+    bool good = read_listing(call, request->query, &listing, &why);
+    buffer_free(&listing.key);
+    if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
+    buffer_clear(&call->key);
+    buffer_append(&call->key, request->query.data, request->query.size);
+    call->finish = finish_history;
+    return API_READ;
+}

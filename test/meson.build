@@ -40,6 +40,7 @@ if get_option('unit_tests')
             'lifecycle',
             'members',
             'old_disk',
+            'past',
             'ranges',
             'readme',
             'rescue',

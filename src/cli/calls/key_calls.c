@@ -10,6 +10,7 @@
 
 #include "cli/calls/key_requests.h"
 #include "cli/cli.h"
+#include "cli/past/past.h"
 #include "cli/terminal.h"
 #include "store/store_request.h"
 
@@ -25,7 +26,7 @@
 static struct get_options get_options;
 static struct put_options put_options;
 static struct del_options del_options;
-static const char *separator, *file;
+static const char *separator, *file, *at_time;
 static uint64_t ttl_s;
 static bool value_only, raw, all, is_range, physical, ignored;
 
@@ -255,7 +256,13 @@ static int get(struct call_run *run)
     }
     if (level) check_level(run);
     if (run->as_etcdctl) check_ctl_get(run);
+    if (at_time != NULL && get_options.revision != 0) call_refuse(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
     if (!call_begin(run, false)) return run->exit_code;
+    if (at_time != NULL) {
+        const struct json_value *page = past_ask_at(run, client_bytes(request->key), at_time);
+        if (page == NULL) return run->exit_code;
+        request->revision = json_get_integer(page, "revision");
+    }
     struct key_style style = call_key_style(run);
     style.raw = raw;
     if (get_options.keys_only && !run->as_etcdctl) {
@@ -362,6 +369,7 @@ static const struct option_row get_flags[] = {
 static const struct option_row own_get_flags[] = {
     OPT_TEXT("separator", &separator, "TEXT",
              "List one level of a tree: the keys that begin with KEY, up to the next separator, such as \"/\"."),
+    OPT_TEXT("at", &at_time, "TIME", "Read the state at the begin of this second: " MOMENT_EXAMPLES "."),
     OPT_SWITCH("raw", &raw, "Print the value's bytes and no newline after them."),
 };
 static const struct option_row ctl_get_flags[] = {OPT_SWITCH("stream", &ignored, NULL)};
@@ -395,6 +403,7 @@ const struct call key_calls[] = {
          "includes every write that was acknowledged before.\n\n"
          "With --separator it prints one level of a tree: the keys there, and the names of its folders.\n",
      .examples = "  coracle get greeting\n"
+                 "  coracle get greeting --at=14:02\n"
                  "  coracle get config/app --raw > app.json\n"
                  "  coracle get services/ --prefix --keys-only\n"
                  "  coracle get services/ --separator=/\n"

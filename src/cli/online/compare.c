@@ -14,19 +14,17 @@
 
 #include "base/mem.h"
 #include "base/types.h"
+#include "cli/online/key_pages.h"
 
-#define KEYS_AT_ONCE 500
 /* The most differences that are printed. */
 #define PRINTED_MAX 20u
+
+static bool values_only;
 
 struct side {
     const char *name;
     struct session *session;
     store_revision revision; /* its last one */
-    struct buffer next_key;
-    const Etcdserverpb__RangeResponse *page; /* valid until this session's next request */
-    size_t at;
-    bool ended;
 };
 
 struct comparison {
@@ -56,69 +54,34 @@ static bool failed(struct comparison *comparison, const struct side *side)
 
 /* ---- keys ---- */
 
-static bool load_page(struct comparison *comparison, struct side *side)
-{
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key.data = side->next_key.data;
-    request.key.len = side->next_key.size;
-    request.range_end.data = (uint8_t[]){0};
-    request.range_end.len = 1;
-    request.revision = comparison->revision;
-    request.limit = KEYS_AT_ONCE;
-    side->at = 0;
-    side->page = session_ask(side->session, ETCD_RANGE, &request.base, 0);
-    if (side->page == NULL) return failed(comparison, side);
-    side->ended = side->page->n_kvs == 0;
-    return true;
-}
-
-/* Stores the next key in *out, or NULL if there is none. Returns false if it can't be read. */
-static bool peek(struct comparison *comparison, struct side *side, const Mvccpb__KeyValue **out)
-{
-    bool is_read = side->page != NULL && side->at < side->page->n_kvs;
-    if (!side->ended && !is_read && !load_page(comparison, side)) return false;
-    *out = side->ended ? NULL : side->page->kvs[side->at];
-    return true;
-}
-
-static void step_over(struct side *side)
-{
-    const Mvccpb__KeyValue *last = side->page->kvs[side->at++];
-    if (side->at < side->page->n_kvs) return;
-    buffer_clear(&side->next_key);
-    buffer_append(&side->next_key, last->key.data, last->key.len);
-    buffer_append_byte(&side->next_key, 0);
-}
-
 static const char *difference_of(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
 {
     if (!bytes_equal(client_bytes(a->value), client_bytes(b->value))) return "the values differ";
-    if (a->create_revision != b->create_revision || a->mod_revision != b->mod_revision || a->version != b->version) {
-        return "the revisions differ";
-    }
+    bool same_revisions =
+        a->create_revision == b->create_revision && a->mod_revision == b->mod_revision && a->version == b->version;
+    if (!same_revisions && !values_only) return "the revisions differ";
     return a->lease != b->lease ? "the leases differ" : NULL;
 }
 
 static bool compare_keys(struct comparison *comparison)
 {
     struct side *sides = comparison->sides;
-    for (;;) {
-        const Mvccpb__KeyValue *a, *b;
-        if (!peek(comparison, &sides[0], &a) || !peek(comparison, &sides[1], &b)) return false;
-        if (a == NULL && b == NULL) return true;
-        int order = a == NULL ? 1 : b == NULL ? -1 : bytes_compare(client_bytes(a->key), client_bytes(b->key));
+    struct key_pages first = key_pages_of(sides[0].session, bytes_of(NULL, 0), comparison->revision);
+    struct key_pages second = key_pages_of(sides[1].session, bytes_of(NULL, 0), comparison->revision);
+    const Mvccpb__KeyValue *a, *b;
+    while (key_pages_next_pair(&first, &second, &a, &b)) {
+        const char *difference = b == NULL   ? "only in the first"
+                                 : a == NULL ? "only in the second"
+                                             : difference_of(a, b);
+        if (difference != NULL)
+            note_difference(comparison, "key", client_bytes(a != NULL ? a->key : b->key), difference);
         comparison->keys++;
-        if (order == 0) {
-            const char *difference = difference_of(a, b);
-            if (difference != NULL) note_difference(comparison, "key", client_bytes(a->key), difference);
-        } else {
-            bool first = order < 0;
-            note_difference(comparison, "key", client_bytes(first ? a->key : b->key),
-                            first ? "only in the first" : "only in the second");
-        }
-        if (order <= 0) step_over(&sides[0]);
-        if (order >= 0) step_over(&sides[1]);
     }
+    if (values_only) sides[0].revision = first.revision;
+    if (values_only) sides[1].revision = second.revision;
+    key_pages_free(&first);
+    key_pages_free(&second);
+    return (!first.failed && !second.failed) || failed(comparison, &sides[second.failed]);
 }
 
 /* ---- history: the changes since the last compaction, one by one ---- */
@@ -425,6 +388,11 @@ static void print_outcome(struct comparison *comparison)
                ", \"revisions\": [%" PRId64 ", %" PRId64 "]}\n",
                comparison->differences == 0 ? "true" : "false", comparison->differences, comparison->keys,
                comparison->leases, sides[0].revision, sides[1].revision);
+    } else if (values_only && comparison->differences == 0) {
+        printf("equal: %" PRIu64 " key%s with their values, users and roles\n", comparison->keys,
+               cli_plural(comparison->keys));
+    } else if (values_only) {
+        printf("%" PRIu64 " difference%s\n", comparison->differences, cli_plural(comparison->differences));
     } else if (comparison->differences == 0) {
         printf("equal: %" PRIu64 " key%s, %" PRIu64 " change%s since the last compaction, %" PRIu64
                " lease%s, users and roles, at revision %" PRId64 "\n",
@@ -450,24 +418,28 @@ static int compare(struct call_run *run)
     remotes[1].endpoints = run->arguments[0];
     bool good = true;
     for (unsigned i = 0; i < 2 && good; i++) {
-        buffer_append_byte(&comparison->sides[i].next_key, 0); /* before all other keys */
         comparison->sides[i].name = i == 0 ? "the first cluster" : "the second cluster";
         comparison->sides[i].session = session_new(&remotes[i], false);
         good = comparison->sides[i].session != NULL;
     }
     if (!good) {
         run->exit_code = CLI_USAGE;
-    } else if (compare_history(comparison) && compare_keys(comparison) && compare_leases(comparison) &&
+    } else if ((values_only || compare_history(comparison)) && compare_keys(comparison) && compare_leases(comparison) &&
                compare_names(comparison, true) && compare_names(comparison, false)) {
         print_outcome(comparison);
         if (comparison->differences > 0) run->exit_code = CLI_FAILED;
     }
     for (unsigned i = 0; i < 2; i++) {
         if (comparison->sides[i].session != NULL) session_free(comparison->sides[i].session);
-        buffer_free(&comparison->sides[i].next_key);
     }
     return run->exit_code;
 }
+
+static const struct option_row compare_flags[] = {
+    OPT_SWITCH("values-only", &values_only,
+               "Compare the present keys and values, whatever their revisions and older versions are: after an undo, "
+               "or with a mirror."),
+};
 
 const struct call compare_calls[] = {
     {.usage = "compare ENDPOINTS",
@@ -481,6 +453,7 @@ const struct call compare_calls[] = {
          "lease is no difference.\n"
          "Exit code 0: they are equal; 1: they differ, or one can't be read.\n",
      .examples = "  coracle compare 10.0.0.4:7777 --endpoints=10.0.0.1:2379\n",
+     .flags = CALL_FLAGS(compare_flags),
      .own_json = true,
      .run = compare},
     {0},

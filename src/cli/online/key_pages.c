@@ -1,0 +1,68 @@
+#include "cli/online/key_pages.h"
+
+#include "store/store_request.h"
+
+/* A page of the largest values that nodes take by default still fits into an answer. */
+#define PAGE_KEYS 512
+
+struct key_pages key_pages_of(struct session *session, struct bytes prefix, store_revision revision)
+{
+    struct key_pages pages = {.session = session, .revision = revision};
+    if (prefix.size > 0) buffer_append(&pages.next, prefix.data, prefix.size);
+    if (prefix.size == 0) buffer_append_byte(&pages.next, 0);
+    range_append_prefix_end(prefix, &pages.end);
+    return pages;
+}
+
+static void ask_for_page(struct key_pages *pages)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = client_binary(buffer_bytes(&pages->next));
+    request.range_end = client_binary(buffer_bytes(&pages->end));
+    request.revision = pages->revision;
+    request.limit = PAGE_KEYS;
+    const Etcdserverpb__RangeResponse *answer = session_ask(pages->session, ETCD_RANGE, &request.base, 0);
+    pages->failed = answer == NULL;
+    if (pages->failed) return;
+    /* The session's answer lasts only until its next request. */
+    struct buffer packed = {0};
+    client_pack(&answer->base, &packed);
+    arena_reset(&pages->arena);
+    pages->page = (const void *)client_unpack(answer->base.descriptor, buffer_bytes(&packed), &pages->arena);
+    pages->at = 0;
+    buffer_free(&packed);
+    if (pages->revision == 0 && answer->header != NULL) pages->revision = answer->header->revision;
+    if (answer->n_kvs == 0) return;
+    buffer_clear(&pages->next);
+    buffer_append(&pages->next, answer->kvs[answer->n_kvs - 1]->key.data, answer->kvs[answer->n_kvs - 1]->key.len);
+    buffer_append_byte(&pages->next, 0);
+}
+
+/* Returns the next key without taking it. Returns NULL at the end, or after a failure. */
+static const Mvccpb__KeyValue *peek(struct key_pages *pages)
+{
+    const Etcdserverpb__RangeResponse *page = pages->page;
+    if (page == NULL || (pages->at == page->n_kvs && page->more)) ask_for_page(pages);
+    return !pages->failed && pages->at < pages->page->n_kvs ? pages->page->kvs[pages->at] : NULL;
+}
+
+bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,
+                         const Mvccpb__KeyValue **b)
+{
+    *a = peek(first);
+    *b = first->failed ? NULL : peek(second);
+    if (first->failed || second->failed || (*a == NULL && *b == NULL)) return false;
+    int order = *a == NULL ? 1 : *b == NULL ? -1 : bytes_compare(client_bytes((*a)->key), client_bytes((*b)->key));
+    if (order > 0) *a = NULL;
+    if (order < 0) *b = NULL;
+    first->at += *a != NULL;
+    second->at += *b != NULL;
+    return true;
+}
+
+void key_pages_free(struct key_pages *pages)
+{
+    buffer_free(&pages->next);
+    buffer_free(&pages->end);
+    arena_free(&pages->arena);
+}

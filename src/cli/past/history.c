@@ -1,0 +1,117 @@
+/*
+ * history.c - `coracle history`: the versions of a key, or the changes below a prefix, newest first.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/past/past.h"
+
+#define PAGE_CHANGES 1000u
+
+static bool is_prefix;
+static uint64_t limit = 50;
+static const char *at;
+
+/* A key with escapes stays a JSON string, so that each change takes one line. */
+static void append_key(const struct json_value *change, struct buffer *out)
+{
+    const struct json_value *key = json_get(change, "k");
+    if (key == NULL) {
+        buffer_append_format(out, "%s (base64)", json_get_text(change, "k_base64"));
+    } else if (memchr(key->source.data, '\\', key->source.size) != NULL) {
+        buffer_append(out, key->source.data, key->source.size);
+    } else {
+        buffer_append_string(out, key->text);
+    }
+}
+
+#define COLUMNS "%9s  %-19s  %-6s  %8s  %-16s  "
+
+static void append_change(const struct json_value *change, struct buffer *out)
+{
+    char revision[24], time[CALENDAR_TEXT_BYTES], size[24] = "", lease[24] = "";
+    snprintf(revision, sizeof revision, "%" PRId64, json_get_integer(change, "revision"));
+    if (json_get(change, "size") != NULL) snprintf(size, sizeof size, "%" PRId64, json_get_integer(change, "size"));
+    if (json_get(change, "lease") != NULL) {
+        snprintf(lease, sizeof lease, "%016llx", strtoull(json_get_text(change, "lease"), NULL, 10));
+    }
+    const char *when = past_time_text(change, "time", time);
+    buffer_append_format(out, COLUMNS, revision, when != NULL ? when : "unknown", json_get_text(change, "op"), size,
+                         lease);
+    append_key(change, out);
+}
+
+/* Prints the changes of a page, as far as the limit allows. Returns true if some are left. */
+static bool print_page(const struct json_value *page, bool json, uint64_t *printed)
+{
+    struct buffer out = {0};
+    const struct json_value *change = json_get(page, "changes")->inside;
+    for (; change != NULL && (limit == 0 || *printed < limit); change = change->next, ++*printed) {
+        if (json) {
+            buffer_append(&out, change->source.data, change->source.size);
+        } else {
+            if (*printed == 0)
+                buffer_append_format(&out, COLUMNS "KEY\n", "REVISION", "TIME", "CHANGE", "BYTES", "LEASE");
+            append_change(change, &out);
+        }
+        buffer_append_byte(&out, '\n');
+    }
+    cli_print_and_free(&out);
+    return change != NULL;
+}
+
+static int history(struct call_run *run)
+{
+    struct bytes key = bytes_of_string(run->arguments[0]);
+    struct buffer path = {0}, note = {0};
+    struct arena arena = {0};
+    if (key.size == 0 && !is_prefix) call_refuse(run, CTL_BAD_ARGUMENTS, "KEY is empty; for all keys, add --prefix");
+    past_append_path(run, key, is_prefix, at, &path);
+    buffer_append_format(&path, "&limit=%" PRIu64, limit > 0 && limit < PAGE_CHANGES ? limit + 1 : PAGE_CHANGES);
+    uint64_t printed = 0;
+    bool is_cut = false;
+    const struct json_value *page;
+    do {
+        arena_reset(&arena);
+        page = past_ask(run, buffer_bytes(&path), &arena);
+        if (page != NULL) is_cut = print_page(page, run->remote.json, &printed);
+        buffer_clear(&path);
+        buffer_append_string(&path, json_get_text(page, "next"));
+    } while (path.size > 0 && !is_cut);
+    if (page != NULL && printed == 0) run->exit_code = CLI_NOT_FOUND;
+    if (page != NULL && !run->remote.json && cli_flush()) {
+        if (printed == 0)
+            buffer_append_string(&note, is_prefix ? "There are no changes below this prefix. "
+                                                  : "There is no version of this key; for a folder, add --prefix. ");
+        if (is_cut) buffer_append_string(&note, "There are older changes; --limit=0 prints all. ");
+        past_append_reach(page, &note);
+        fwrite(note.data, 1, note.size, stderr);
+    }
+    buffer_free(&note);
+    buffer_free(&path);
+    arena_free(&arena);
+    return run->exit_code;
+}
+
+static const struct option_row history_flags[] = {
+    OPT_SWITCH("prefix", &is_prefix, "Show the changes of all keys that begin with KEY."),
+    OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
+    OPT_TEXT("at", &at, "TIME", "Begin with the last change before this time: " MOMENT_EXAMPLES "."),
+};
+
+const struct call history_calls[] = {
+    {.usage = "history KEY",
+     .summary = "show when keys were changed, and by whom",
+     .description =
+         "Prints the versions of a key, or with --prefix the changes below a prefix, newest first. Times are those\n"
+         "of the leader's clock, in this machine's time zone. `coracle get KEY --rev=N` prints a version, and\n"
+         "`coracle undo` takes changes back. --json prints a line for each change.\n",
+     .examples = "  coracle history app/colour\n"
+                 "  coracle history app/ --prefix\n"
+                 "  coracle history \"\" --prefix --at=14:03 --limit=10\n",
+     .flags = CALL_FLAGS(history_flags),
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = history},
+    {0},
+};

@@ -1,0 +1,65 @@
+#include "cli/past/past.h"
+
+#include <inttypes.h>
+#include <time.h>
+
+#include "kv/retention.h"
+
+void past_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    int64_t second;
+    buffer_append_string(path, is_prefix ? "/v1/history?prefix=" : "/v1/history?key=");
+    buffer_append_for_url(path, key);
+    if (at == NULL || run->problem.size > 0 || !moment_read(at, time(NULL), &second, &run->problem)) return;
+    /* "Ten minutes ago" goes by the cluster's clock, which may differ from that of this machine. */
+    buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
+}
+
+const struct json_value *past_ask(struct call_run *run, struct bytes path, struct arena *arena)
+{
+    if (!call_begin(run, false)) return NULL;
+    char *terminated = memcpy(arena_alloc(arena, path.size + 1), path.data, path.size);
+    terminated[path.size] = '\0';
+    const char *text = session_ask_rest(run->session, "GET", terminated, "");
+    if (text == NULL) {
+        call_fail(run);
+        return NULL;
+    }
+    size_t size = strlen(text);
+    const struct json_value *page =
+        json_parse(bytes_of(memcpy(arena_alloc(arena, size), text, size), size), arena, NULL);
+    if (json_get(page, "changes") != NULL && json_get_integer(page, "revision") > 0) return page;
+    run->exit_code = cli_fail(CLI_FAILED, "the answer of %s can't be read", session_endpoint(run->session));
+    return NULL;
+}
+
+const struct json_value *past_ask_at(struct call_run *run, struct bytes key, const char *at)
+{
+    struct buffer path = {0};
+    past_append_path(run, key, false, at, &path);
+    buffer_append_string(&path, "&limit=1");
+    const struct json_value *page = past_ask(run, buffer_bytes(&path), &run->arena);
+    buffer_free(&path);
+    return page;
+}
+
+const char *past_time_text(const struct json_value *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
+{
+    int64_t second;
+    return calendar_read(bytes_of_string(json_get_text(object, name)), 0, &second) ? moment_format(second, out) : NULL;
+}
+
+void past_append_reach(const struct json_value *page, struct buffer *out)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    int64_t oldest = json_get_integer(page, "oldest_revision");
+    const char *since = past_time_text(page, "oldest_time", text);
+    if (oldest > 1) {
+        buffer_append_format(out, "The history reaches back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n",
+                             oldest, since != NULL ? ", and by time to " : "", since != NULL ? since : "");
+    } else {
+        buffer_append_format(out, "The history reaches back to the first change%s%s.\n",
+                             since != NULL ? ", and by time to " : "", since != NULL ? since : "");
+    }
+}

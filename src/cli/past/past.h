@@ -1,0 +1,26 @@
+/*
+ * past.h - finds the revision of a time, for commands that read the past. The etcd interface has no times, so this asks
+ * GET /v1/history.
+ */
+#ifndef CORACLE_CLI_PAST_PAST_H
+#define CORACLE_CLI_PAST_PAST_H
+
+#include "cli/calls/call.h"
+#include "cli/past/moment.h"
+#include "json/json_tree.h"
+
+/* Appends the path of the first page of changes: of a key, or below a prefix; up to the time `at` if that isn't NULL. Notes
+   a problem in `run` if the time can't be read. */
+void past_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path);
+/* Opens the session if necessary, and returns the page, which is in `arena`. Returns NULL after printing why there is
+   none. */
+const struct json_value *past_ask(struct call_run *run, struct bytes path, struct arena *arena);
+/* Does the same for a short page, whose "revision" is that at the time `at`. The user must be allowed to read `key`. */
+const struct json_value *past_ask_at(struct call_run *run, struct bytes key, const char *at);
+
+/* Writes the time that has this name in `object` as people read it, and returns it. Returns NULL if there is none. */
+const char *past_time_text(const struct json_value *object, const char *name, char out[static CALENDAR_TEXT_BYTES]);
+/* Appends a line that says how far back the history reaches, and which settings keep more. */
+void past_append_reach(const struct json_value *page, struct buffer *out);
+
+#endif

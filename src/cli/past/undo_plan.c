@@ -1,0 +1,201 @@
+#include "cli/past/undo_plan.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "cli/online/key_pages.h"
+
+/* Within the default limits of Coracle and etcd. A transaction that is refused as too large is halved. */
+#define TXN_STEPS_MAX 128u
+#define TXN_BYTES_MAX (512u * 1024)
+/* How often a transaction is sent if its outcome stays unknown. */
+#define TXN_TRIES 5
+
+/* ---- the plan ---- */
+
+static struct bytes keep(struct undo_plan *plan, ProtobufCBinaryData bytes)
+{
+    if (bytes.len == 0) return bytes_of(NULL, 0);
+    return bytes_of(memcpy(arena_alloc(&plan->arena, bytes.len), bytes.data, bytes.len), bytes.len);
+}
+
+/* One of the two versions may be NULL. */
+static void compare_versions(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+{
+    bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
+                   bytes_equal(client_bytes(then->value), client_bytes(now->value));
+    if (is_same || (now != NULL && plan->only_deleted)) {
+        plan->unchanged_count++;
+        return;
+    }
+    const Mvccpb__KeyValue *version = then != NULL ? then : now;
+    MEM_GROW(plan->steps, plan->count, plan->capacity);
+    plan->steps[plan->count++] = (struct undo_step){
+        .action = now == NULL    ? UNDO_PUT_BACK
+                  : then == NULL ? UNDO_DELETE
+                                 : UNDO_OVERWRITE,
+        .key = keep(plan, version->key),
+        .value = then != NULL ? keep(plan, then->value) : bytes_of(NULL, 0),
+        .lease = version->lease,
+        .revision = now != NULL ? now->mod_revision : 0,
+    };
+}
+
+static int by_lease(const void *a, const void *b)
+{
+    int64_t left = (*(struct undo_step *const *)a)->lease, right = (*(struct undo_step *const *)b)->lease;
+    return left < right ? -1 : left > right;
+}
+
+static void note_ended_lease(const struct undo_plan *plan, struct undo_step *step)
+{
+    if (plan->drops_leases) {
+        step->lease = 0;
+    } else {
+        step->action = UNDO_LEASE_ENDED;
+    }
+}
+
+/* Asks once for each lease that a key would get back. */
+static bool check_leases(struct undo_plan *plan, struct session *session)
+{
+    struct undo_step **leased = mem_alloc((plan->count + 1) * sizeof *leased);
+    size_t count = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        if (plan->steps[i].lease != 0 && plan->steps[i].action != UNDO_DELETE) leased[count++] = &plan->steps[i];
+    }
+    qsort(leased, count, sizeof *leased, by_lease);
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    const Etcdserverpb__LeaseTimeToLiveResponse *answer = NULL;
+    size_t i = 0;
+    for (; i < count; i++) {
+        if (request.id != leased[i]->lease) {
+            request.id = leased[i]->lease;
+            answer = session_ask(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
+        }
+        if (answer == NULL) break;
+        if (answer->ttl < 0) note_ended_lease(plan, leased[i]);
+    }
+    mem_free(leased);
+    return i == count;
+}
+
+bool undo_plan_make(struct undo_plan *plan, struct session *session)
+{
+    struct key_pages then = key_pages_of(session, plan->prefix, plan->then),
+                     now = key_pages_of(session, plan->prefix, 0);
+    const Mvccpb__KeyValue *old, *present;
+    while (key_pages_next_pair(&then, &now, &old, &present)) compare_versions(plan, old, present);
+    plan->now = now.revision;
+    bool good = !then.failed && !now.failed;
+    key_pages_free(&then);
+    key_pages_free(&now);
+    return good && check_leases(plan, session);
+}
+
+/* ---- transactions ---- */
+
+/* The parts of a transaction for one step. */
+struct step_messages {
+    Etcdserverpb__Compare compare;
+    Etcdserverpb__RequestOp op;
+    Etcdserverpb__PutRequest put;
+    Etcdserverpb__DeleteRangeRequest delete;
+};
+
+static void fill_messages(const struct undo_step *step, struct step_messages *out)
+{
+    *out = (struct step_messages){ETCDSERVERPB__COMPARE__INIT, ETCDSERVERPB__REQUEST_OP__INIT,
+                                  ETCDSERVERPB__PUT_REQUEST__INIT, ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT};
+    out->compare.key = out->put.key = out->delete.key = client_binary(step->key);
+    out->compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    out->compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    out->compare.mod_revision = step->revision;
+    out->put.value = client_binary(step->value);
+    out->put.lease = step->lease;
+    if (step->action == UNDO_DELETE) {
+        out->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        out->op.request_delete_range = &out->delete;
+    } else {
+        out->op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        out->op.request_put = &out->put;
+    }
+}
+
+/* Returns ERR_PRECONDITION if one of the keys has changed. */
+static enum error send_txn(struct session *session, struct undo_step *const *steps, size_t count)
+{
+    struct step_messages messages[TXN_STEPS_MAX];
+    Etcdserverpb__Compare *compares[TXN_STEPS_MAX];
+    Etcdserverpb__RequestOp *ops[TXN_STEPS_MAX];
+    for (size_t i = 0; i < count; i++) {
+        fill_messages(steps[i], &messages[i]);
+        compares[i] = &messages[i].compare;
+        ops[i] = &messages[i].op;
+    }
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.n_compare = request.n_success = count;
+    request.compare = compares;
+    request.success = ops;
+    for (int tries = 1;; tries++) {
+        const Etcdserverpb__TxnResponse *answer = session_ask(session, ETCD_TXN, &request.base, 0);
+        if (answer != NULL) return answer->succeeded ? ERR_OK : ERR_PRECONDITION;
+        enum error error = session_error(session);
+        if ((error != ERR_TIMEOUT && error != ERR_LEADER_CHANGED) || tries == TXN_TRIES) return error;
+    }
+}
+
+/* Looks at a key whose condition has failed. If it is as the step wants it, an earlier attempt has succeeded, or somebody
+   else has done the same. */
+static bool check_conflict(struct session *session, struct undo_step *step)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = client_binary(step->key);
+    const Etcdserverpb__RangeResponse *answer = session_ask(session, ETCD_RANGE, &request.base, 0);
+    if (answer == NULL) return false;
+    const Mvccpb__KeyValue *now = answer->n_kvs > 0 ? answer->kvs[0] : NULL;
+    bool has_version = now != NULL && now->lease == step->lease && bytes_equal(client_bytes(now->value), step->value);
+    if (step->action == UNDO_DELETE ? now != NULL : !has_version) step->action = UNDO_CONFLICT;
+    return true;
+}
+
+/* If the steps can't be carried out together, they are halved, until the key in the way is found. */
+static bool carry_out(struct undo_plan *plan, struct session *session, struct undo_step *const *steps, size_t count)
+{
+    enum error error = send_txn(session, steps, count);
+    if (error == ERR_OK) {
+        plan->done = (size_t)(steps[count - 1] - plan->steps) + 1;
+        return true;
+    }
+    bool may_halve =
+        error == ERR_PRECONDITION || error == ERR_LEASE_NOT_FOUND || error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST;
+    if (count > 1 && may_halve) {
+        return carry_out(plan, session, steps, count / 2) &&
+               carry_out(plan, session, steps + count / 2, count - count / 2);
+    }
+    if (error != ERR_LEASE_NOT_FOUND) return error == ERR_PRECONDITION && check_conflict(session, steps[0]);
+    note_ended_lease(plan, steps[0]);
+    return steps[0]->action == UNDO_LEASE_ENDED || carry_out(plan, session, steps, 1);
+}
+
+bool undo_plan_step(struct undo_plan *plan, struct session *session)
+{
+    struct undo_step *steps[TXN_STEPS_MAX];
+    size_t count = 0, bytes = 0, end = plan->done;
+    for (; end < plan->count && count < TXN_STEPS_MAX; end++) {
+        struct undo_step *step = &plan->steps[end];
+        if (step->action == UNDO_LEASE_ENDED) continue;
+        bytes += 2 * step->key.size + step->value.size;
+        if (count > 0 && bytes > TXN_BYTES_MAX) break;
+        steps[count++] = step;
+    }
+    if (count > 0 && !carry_out(plan, session, steps, count)) return false;
+    plan->done = end;
+    return true;
+}
+
+void undo_plan_free(struct undo_plan *plan)
+{
+    mem_free(plan->steps);
+    arena_free(&plan->arena);
+}

@@ -1,0 +1,51 @@
+/*
+ * undo_plan.h - what must change so that the keys below a prefix are as they were at a revision, and the transactions that
+ * do it. Uses only the etcd interface.
+ *
+ * Each step has a condition: its key must still be as it was when the plan was made. So no change that the plan doesn't
+ * show is lost, and a transaction whose answer was lost can be sent again.
+ */
+#ifndef CORACLE_CLI_PAST_UNDO_PLAN_H
+#define CORACLE_CLI_PAST_UNDO_PLAN_H
+
+#include "cli/online/session.h"
+
+enum undo_action {
+    UNDO_PUT_BACK,    /* the key was deleted since */
+    UNDO_OVERWRITE,   /* the key has another value or lease now */
+    UNDO_DELETE,      /* the key was created since */
+    UNDO_LEASE_ENDED, /* the old version's lease has ended, so the key is left as it is */
+    UNDO_CONFLICT,    /* somebody changed the key after the plan was made, so it is left as it is */
+    UNDO_ACTION_COUNT
+};
+
+struct undo_step {
+    enum undo_action action;
+    struct bytes key, value;
+    int64_t lease;           /* of the old version; for UNDO_DELETE, of the present one */
+    store_revision revision; /* of the key's present version; 0 if there is none */
+};
+
+struct undo_plan {
+    /* Set by the caller; everything else begins as zero. */
+    struct bytes prefix;
+    store_revision then;
+    bool only_deleted; /* keys that exist now stay as they are */
+    bool drops_leases; /* keys whose lease has ended are put back without a lease */
+
+    store_revision now;      /* at which the plan was made */
+    struct undo_step *steps; /* in the order of their keys */
+    size_t count, capacity;
+    uint64_t unchanged_count;
+    size_t done;        /* the steps before this one were carried out, or are left out */
+    struct arena arena; /* keys and values */
+};
+
+/* Both return false if a request has failed; session_error says why. */
+bool undo_plan_make(struct undo_plan *plan, struct session *session);
+/* Carries out the next steps, with about one transaction, and advances plan->done. */
+bool undo_plan_step(struct undo_plan *plan, struct session *session);
+
+void undo_plan_free(struct undo_plan *plan);
+
+#endif

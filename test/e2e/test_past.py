@@ -1,0 +1,241 @@
+"""Tests the times of changes, `coracle history`, reads by time, and `coracle undo`."""
+
+import datetime
+import json
+import os
+import pty
+import subprocess
+import threading
+import time
+
+import cluster as e2e
+
+
+def rfc_3339(second):
+    return datetime.datetime.fromtimestamp(second, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def next_second():
+    """Waits until a new second is well under way, and returns it. Everything before the call is before this second."""
+    second = int(time.time() + 0.2) + 1
+    time.sleep(second + 0.2 - time.time())
+    return second
+
+
+class Past(e2e.TestCase):
+    def begin(self, size=1, **settings):
+        self.all = self.cluster(size, settings).start()
+        self.node = self.all.wait_for_leader()
+        self.flags = []
+
+    def run_command(self, *words, code=0, **named):
+        done = e2e.coracle(*words, f"--endpoints={self.all.endpoints()}", *self.flags, **named)
+        self.assertEqual(done.returncode, code, done)
+        return done
+
+    def out(self, *words, **named):
+        return self.run_command(*words, **named).stdout
+
+    def changes(self, *words):
+        return [json.loads(line) for line in self.out("history", *words, "--json").splitlines()]
+
+    def contents(self, prefix):
+        return {item["k"]: item["v"] for item in map(json.loads, self.out("get", prefix, "--prefix", "--json").splitlines())}
+
+    def fill(self, prefix, count):
+        with self.node.client() as client:
+            for first in range(0, count, 20):
+                puts = [{"op": "put", "k": f"{prefix}{i:06}", "v": str(i)} for i in range(first, min(first + 20, count))]
+                self.assertEqual(client.request("POST", "/v1/txn", {"then": puts}).status, 200)
+
+
+class HistoryTest(Past):
+    def test_times_stay_through_a_new_leader_snapshots_and_restarts(self):
+        self.begin(3)
+        first = next_second()
+        self.out("put", "colour", "blue")
+        second = next_second()
+        self.node.kill()
+        self.all.wait_until_writable()
+        self.out("put", "colour", "green")
+        self.node.start()
+        third = next_second()
+        self.out("del", "colour")
+        changes = self.changes("colour")
+        self.assertEqual([(c["op"], c.get("size")) for c in changes], [("delete", None), ("change", 5), ("create", 4)])
+        for change, low, high in zip(changes, [third, second, first], [int(time.time()) + 1, third, second]):
+            self.assertTrue(rfc_3339(low) <= change["time"] < rfc_3339(high), (change, low, high))
+        e2e.wait_until(lambda: self.node.cluster(), "the old leader is back")
+        for node in self.all.nodes[:2]:  # the third one reads the times from its log
+            e2e.wait_until(lambda: node.request("POST", "/v1/snapshot").status == 200, "a snapshot")
+        for node in self.all.nodes:
+            node.kill()
+        self.all.start().wait_until_writable()
+        for node in self.all.nodes:
+            self.assertEqual(node.request("GET", "/v1/history?key=colour").json()["changes"], changes)
+            answers = [node.request("GET", f"/v1/data/colour?at={rfc_3339(at)}") for at in (first, second, third)]
+            self.assertEqual([answer.json().get("v") for answer in answers], [None, "blue", "green"])
+            listed = node.request("GET", f"/v1/data?prefix=col&at={rfc_3339(second)}").json()
+            self.assertEqual([item["v"] for item in listed["data"]], ["blue"])
+        local = datetime.datetime.fromtimestamp(third, datetime.timezone(datetime.timedelta(hours=9))).strftime("%H:%M:%S")
+        self.assertEqual(self.out("get", "colour", f"--at={local}", environment={"TZ": "JST-9"}), "green\n")
+        self.run_command("get", "colour", "--at=-1h", code=3)
+
+    def test_pages_have_each_change_once_also_within_one_revision(self):
+        self.begin()
+        self.fill("app/", 2500)
+        self.fill("other/", 300)
+        self.out("del", "app/", "--prefix")
+        for i in range(7):
+            self.out("put", "app/000001", i)
+        changes = self.changes("app/", "--prefix", "--limit=0")
+        keys = [f"app/{i:06}" for i in reversed(range(2500))]
+        self.assertEqual([change["k"] for change in changes], ["app/000001"] * 7 + keys + keys)
+        versions, path = [], "/v1/history?key=app/000001&limit=2"
+        while path:
+            page = self.node.request("GET", path).json()
+            versions, path = versions + page["changes"], page.get("next")
+        self.assertEqual(versions, [change for change in changes if change["k"] == "app/000001"])
+        done = self.run_command("history", "app/", "--prefix", "--limit=3")
+        self.assertRegex(done.stdout, r"^ REVISION +TIME .*KEY\n( +\d+  \d{4}-\d\d-\d\d \d\d:\d\d:\d\d  change +1 .*app/000001\n){3}$")
+        self.assertIn("There are older changes", done.stderr)
+
+    def test_the_end_of_the_history_is_named(self):
+        self.begin()
+        before = next_second()
+        self.out("put", "a", "1")
+        self.out("put", "a", "2")
+        after = next_second()
+        self.out("put", "a", "3")
+        self.out("compact", 3)
+        self.assertEqual([change["revision"] for change in self.changes("a")], [4, 3])
+        self.assertRegex(self.run_command("history", "a").stderr, "back to revision 3, and by time to .*--auto-compaction-retention")
+        self.assertEqual(self.out("get", "a", f"--at={rfc_3339(after)}"), "2\n")
+        for words in (["get", "a", f"--at={rfc_3339(before)}"], ["undo", "a", "--to=-1h"], ["undo", "a", "--rev=2"]):
+            self.assertRegex(self.run_command(*words, code=1).stderr, "(?s)reaches.*--auto-compaction-retention")
+        self.assertIn("in the future", self.run_command("get", "a", f"--at={rfc_3339(after + 3600)}", code=1).stderr)
+        self.assertIn("isn't a time", self.run_command("get", "a", "--at=noon", code=2).stderr)
+        for query in ("", "key=", "key=a&prefix=a", "key=a&at=14:02", "key=a&at=-1s&revision=3"):
+            self.assertEqual(self.node.request("GET", f"/v1/history?{query}").status, 400, query)
+
+    def test_history_needs_the_right_to_read(self):
+        self.begin()
+        self.out("put", "app/a", "1")
+        self.out("put", "secret", "1")
+        for words in ("user add root:r", "user grant-role root root", "user add ann:a", "role add app",
+                      "role grant-permission app readwrite app/ --prefix", "user grant-role ann app", "auth enable"):  # fmt: skip
+            e2e.coracle("etcdctl", *words.split(), f"--endpoints={self.node.endpoint()}").check_returncode()
+        self.assertEqual(self.node.request("GET", "/v1/history?key=app/a").status, 401)
+        self.flags = ["--user=ann:a"]
+        second = next_second()
+        self.out("del", "app/a")
+        self.assertEqual(len(self.changes("app/", "--prefix")), 2)
+        for words in (["history", "secret"], ["history", "", "--prefix"], ["undo", "--all", "--rev=2", "--yes"]):
+            self.assertEqual(self.run_command(*words, code=1).stdout, "")
+        self.out("undo", "app/", f"--to={rfc_3339(second)}", "--yes")
+        self.assertEqual(self.contents("app/"), {"app/a": "1"})
+
+
+class UndoTest(Past):
+    def ask(self, *words):
+        """Starts `coracle undo` on a terminal, and waits for its question. Returns the function that answers."""
+        keyboard, terminal = pty.openpty()
+        self.addCleanup(os.close, keyboard)
+        command = [e2e.BINARY, "undo", *words, f"--endpoints={self.all.endpoints()}"]
+        process = subprocess.Popen(command, stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        os.close(terminal)
+        self.assertEqual(process.stderr.read(15), "Do this? [y/N] ")
+
+        def answer(text):
+            os.write(keyboard, text)
+            return process.communicate(timeout=e2e.WAIT_S)[0], process.returncode
+
+        return answer
+
+    def test_the_plan_names_what_is_lost_and_can_be_undone(self):
+        self.begin()
+        ended, alive = (self.out("lease", "grant", "1000").split()[0] for _ in range(2))
+        for key in ("same", "changed", "deleted"):
+            self.out("put", f"app/{key}", "old")
+        self.out("put", "app/session", "old", f"--lease={ended}")
+        self.out("put", "app/leased", "old", f"--lease={alive}")
+        to = f"--to={rfc_3339(next_second())}"
+        self.out("lease", "revoke", ended)
+        for words in ("put app/changed new", "put app/new new", "del app/deleted", "del app/leased", "put apple new"):
+            self.out(*words.split())
+        present = self.contents("app")
+        plan = self.out("undo", "app/", to, "--dry-run")
+        self.assertRegex(plan, r"overwrite app/changed .*\nput back  app/deleted\nput back  app/leased\ndelete    app/new .*\n")
+        self.assertIn(f"app/session  (its lease {ended} has ended)", plan)
+        self.assertIn("2 to put back, 1 to overwrite, 1 to delete, 1 unchanged", plan)
+        self.assertIn("--yes", self.run_command("undo", "app/", to, code=2).stderr)
+        self.assertEqual(self.ask("app/", to)(b"\n")[1], 1)
+        self.assertEqual(self.contents("app"), present)
+
+        back = self.out("undo", "app/", to, "--yes").splitlines()[-1]
+        self.assertEqual(self.contents("app"), {"apple": "new"} | {f"app/{k}": "old" for k in ("same", "changed", "deleted", "leased")})
+        self.assertIn("app/leased", self.out("lease", "ttl", alive, "--keys"))
+        self.assertEqual(back, "To take this back: coracle undo --rev=12 'app/'")
+        self.out("undo", "--rev=12", "app/", "--yes")
+        self.assertEqual(self.contents("app"), present)
+
+        report = json.loads(self.out("undo", "app/", to, "--only-deleted", "--drop-leases", "--yes", "--json"))
+        self.assertEqual([(key["k"], key["action"]) for key in report["keys"]], [(f"app/{k}", "put_back") for k in ("deleted", "leased", "session")])
+        self.assertEqual(self.contents("app"), present | {f"app/{k}": "old" for k in ("deleted", "leased", "session")})
+
+    def test_what_happens_after_the_plan_is_kept_and_named(self):
+        self.begin(**{"max-txn-ops": 20})
+        lease = self.out("lease", "grant", "1000").split()[0]
+        self.fill("app/", 300)
+        self.out("put", "app/000200", "leased", f"--lease={lease}")
+        before = self.contents("app/")
+        self.out("del", "app/", "--prefix")
+        answer = self.ask("app/", f"--rev={self.changes('app/000200')[1]['revision']}")
+        self.out("put", "app/000100", "newer")
+        self.out("put", "app/000101", "101")  # the same as the plan wants
+        self.out("lease", "revoke", lease)
+        out, code = answer(b"y\n")
+        self.assertEqual(code, 1)
+        self.assertRegex(out, r"leave +app/000100 .*changed.*\nleave +app/000200 .*ended.\nDone: 298 put back, .* 2 left as they are")
+        del before["app/000200"]
+        self.assertEqual(self.contents("app/"), before | {"app/000100": "newer"})
+
+    def test_many_keys_come_back_under_load_while_the_leader_is_killed(self):
+        self.begin(3)
+        self.fill("app/", 100_000)
+        backup, copy = self.all.directory / "copy.snap", self.cluster(1).nodes[0]
+        self.out("backup", backup)
+        e2e.coracle("restore", backup, "--keep-revisions", *copy.command()[2:]).check_returncode()
+        copy.start()
+        to, written, stop = rfc_3339(next_second()), [], threading.Event()
+
+        def write(node):
+            while not stop.is_set():
+                key = f"{('app/new', 'load/')[len(written) % 2]}{len(written)}"
+                if node.request("PUT", f"/v1/data/{key}", b"load").status == 200:
+                    written.append(key)
+
+        def kill_leader(follower):
+            e2e.wait_until(lambda: stop.is_set() or follower.request("GET", "/v1/data/app/000500").status == 200, "the undo has begun")
+            self.node.kill()
+
+        follower = self.all.followers()[0]
+        threads = [threading.Thread(target=target, args=[follower]) for target in (write, kill_leader)]
+        try:
+            threads[0].start()
+            self.out("del", "app/0", "--prefix")
+            threads[1].start()
+            self.assertIn("Done: 100000 put back", self.out("undo", "app/", f"--to={to}", "--only-deleted", "--yes", "--timeout=30000"))
+        finally:
+            stop.set()
+            for thread in threads:
+                thread.join()
+        self.assertGreater(len(written), 0)
+        self.assertLessEqual(set(written), set(self.contents("app/new") | self.contents("load/")))
+        self.out("del", "app/new", "--prefix")
+        self.out("del", "load/", "--prefix")
+        self.assertRegex(self.out("compare", copy.endpoint(), "--values-only"), "^equal: 100000 keys")
+
+
+if __name__ == "__main__":
+    e2e.main()

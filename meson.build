@@ -80,6 +80,8 @@ yaml = dependency('yaml-0.1')
 openssl = dependency('openssl', version: '>=3.0')
 protobuf_c = dependency('libprotobuf-c')
 libcrypt = dependency('libcrypt')
+# The library is only loaded if an archive is in S3: src/cli/archive/s3_client.h.
+libcurl_headers = dependency('libcurl', version: '>=7.87').partial_dependency(compile_args: true, includes: true)
 cmocka = dependency('cmocka', required: get_option('unit_tests'))
 # Only tests use these two: they hold our JSON and our HTTP/2 against them.
 jansson = dependency('jansson', required: get_option('unit_tests') or get_option('fuzz'))

@@ -16,6 +16,7 @@ fuzz_targets = {
     'members': [kv_dep],
     'peer_frame': [kv_dep],
     'protobuf': [json_dep],
+    's3_xml': [cli_dep],
     'slots': [cli_dep],
     'snapshot': [cli_dep],
     'snapshot_parts': [kv_dep],

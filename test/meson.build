@@ -11,6 +11,7 @@ if get_option('unit_tests')
     subdir('porcupine')
     subdir('etcd')
     subdir('grpc')
+    subdir('s3')
 
     # test/FOLDER/test_NAME.py, or chaos/test_NAME.py. ./dev test tells them which programs to run.
     python_tests = {
@@ -19,6 +20,7 @@ if get_option('unit_tests')
         'console': ['console'],
         'etcd': ['differential', 'etcdctl', 'migration', 'place', 'suite', 'users', 'wire'],
         'grpc': ['grpc'],
+        's3': ['target'],
         'sim': ['mutants', 'runner', 'seeds', 'sweeps'],
         'openapi': ['openapi'],
         'e2e': [

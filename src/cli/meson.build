@@ -1,5 +1,9 @@
 cli_sources = files(
+    'archive/bucket.c',
     'archive/directory.c',
+    'archive/encrypted.c',
+    'archive/s3_client.c',
+    'archive/s3_xml.c',
     'archive/storage.c',
     'archive/target.c',
     'calls/call.c',
@@ -88,4 +92,4 @@ foreach name : ['bash', 'zsh', 'fish', 'etcdctl.bash', 'etcdctl.zsh', 'etcdctl.f
     completion.set_quoted('COMPLETION_' + name.underscorify().to_upper(), script)
 endforeach
 cli_sources += configure_file(configuration: completion, output: 'completion.h')
-cli_dependencies = [nettle, yaml, math]
+cli_dependencies = [nettle, yaml, math, libcurl_headers]

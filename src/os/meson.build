@@ -1,4 +1,5 @@
 os_sources = files(
+    'aead.c',
     'background_write.c',
     'certificate.c',
     'connection.c',

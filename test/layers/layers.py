@@ -71,6 +71,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^nettle/"): {"etcd_files", "os", "server", "cli"},
     re.compile(r"^protobuf-c/"): {"json", "api"},
     re.compile(r"^uv\.h$"): {"os", "embed"},
+    re.compile(r"^curl/"): {"cli"},
     re.compile(r"^openssl/"): {"os"},
 }
 # Headers generated from proto/*.proto. "peer" is the protocol between members. replog/peers/peer_codec.c implements it by hand,

@@ -6,6 +6,18 @@
 
 #include "base/mem.h"
 
+static enum error memory_read(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text)
+{
+    (void)text;
+    if (size > 0) memcpy(data, ((struct storage_memory *)source)->data + offset, size);
+    return ERR_OK;
+}
+
+struct storage_memory storage_memory_of(struct bytes content)
+{
+    return (struct storage_memory){.source = {content.size, memory_read}, .data = content.data};
+}
+
 bool storage_name_matches(const char *name, const char *prefix, const char *after)
 {
     size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.");

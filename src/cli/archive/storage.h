@@ -7,7 +7,9 @@
 #ifndef CORACLE_CLI_ARCHIVE_STORAGE_H
 #define CORACLE_CLI_ARCHIVE_STORAGE_H
 
-#include "cli/archive/target.h"
+#include "base/bytes.h"
+#include "base/error.h"
+#include "cli/archive/target_listing.h"
 
 #define STORAGE_PIECE_BYTES 65536u
 
@@ -16,6 +18,13 @@ struct storage_source {
     uint64_t size_bytes;
     enum error (*read)(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text);
 };
+
+/* A source that borrows its bytes. */
+struct storage_memory {
+    struct storage_source source;
+    const uint8_t *data;
+};
+struct storage_memory storage_memory_of(struct bytes content);
 
 /* Takes a file's content, in order. An error ends the reading, which returns that error. */
 struct storage_sink {

@@ -8,11 +8,14 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "cli/archive/bucket.h"
 #include "cli/archive/directory.h"
+#include "cli/archive/encrypted.h"
 
 struct target {
     char *place;
     struct storage *storage;
+    bool has_key;
 };
 
 /* Puts the target and the file in front of the cause. `name` may be NULL. */
@@ -32,13 +35,16 @@ enum error target_open(const char *place, const struct target_options *options, 
     struct target *target = mem_alloc_zero(sizeof *target);
     target->place = mem_copy_string(place);
     enum error error = ERR_OK;
-    if (options->key_file != NULL) {
-        error = storage_fail(text, ERR_CONFIG, "encryption isn't supported");
+    if (strncmp(place, "s3://", 5) == 0) {
+        error = bucket_open(place + 5, &target->storage, text);
     } else if (place[0] == '\0' || strstr(place, "://") != NULL) {
-        error = storage_fail(text, ERR_CONFIG, "this kind of target isn't supported; name a directory");
+        error = storage_fail(text, ERR_CONFIG,
+                             "this kind of target isn't supported; name a directory or s3://BUCKET/PREFIX");
     } else {
         error = directory_open(place, options->writes, &target->storage, text);
     }
+    target->has_key = options->key_file != NULL;
+    if (error == ERR_OK && target->has_key) error = encrypted_open(options->key_file, &target->storage, text);
     if (error != ERR_OK) target_close(target);
     *out = error == ERR_OK ? target : NULL;
     return explain(place, "open", NULL, error, text);
@@ -67,6 +73,12 @@ enum error target_list(struct target *target, const char *prefix, const char *af
         *out = (struct target_listing){0};
     }
     if (out->count > 0) qsort(out->files, out->count, sizeof out->files[0], compare_files);
+    size_t kept = 0;
+    for (size_t i = 0; i < out->count; i++) {
+        const char *previous = kept > 0 ? out->files[kept - 1].name : after;
+        if (storage_name_matches(out->files[i].name, prefix, previous)) out->files[kept++] = out->files[i];
+    }
+    out->count = kept;
     return explain(target->place, "list", NULL, error, text);
 }
 
@@ -76,11 +88,19 @@ struct download {
     struct buffer *buffer;
     int fd;
     uint64_t size_bytes, bytes_max;
+    bool lacks_key;
+    uint8_t start[ENCRYPTED_MAGIC_BYTES];
 };
 
 static enum error download_write(struct storage_sink *sink, struct bytes piece, char *text)
 {
     struct download *download = (struct download *)sink;
+    for (size_t i = 0; i < piece.size && download->size_bytes + i < sizeof download->start; i++) {
+        download->start[download->size_bytes + i] = piece.data[i];
+    }
+    if (download->lacks_key && memcmp(download->start, ENCRYPTED_MAGIC, sizeof download->start) == 0) {
+        return storage_fail(text, ERR_CONFIG, "the file is encrypted; name the archive's key with --key-file");
+    }
     if (piece.size > download->bytes_max - download->size_bytes) {
         return storage_fail(text, ERR_DAMAGED, "the file is larger than such a file can be; it was replaced");
     }
@@ -96,6 +116,7 @@ static enum error download_write(struct storage_sink *sink, struct bytes piece, 
 static enum error read_file(struct target *target, const char *name, struct download *download, char *text)
 {
     CHECK(storage_name_matches(name, "", ""));
+    download->lacks_key = !target->has_key;
     return target->storage->read(target->storage, name, &download->sink, text);
 }
 
@@ -116,18 +137,16 @@ enum error target_read_to_fd(struct target *target, const char *name, int fd, ch
     return explain(target->place, "read", name, error, text);
 }
 
-/* Where a new file's content comes from: from `fd`, or from `data` if that is -1. */
+/* A source that is a local file. */
 struct upload {
     struct storage_source source;
-    const uint8_t *data;
     int fd;
 };
 
 static enum error upload_read(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text)
 {
     struct upload *upload = (struct upload *)source;
-    if (upload->fd < 0 && size > 0) memcpy(data, upload->data + offset, size);
-    for (size_t done = 0; upload->fd >= 0 && done < size;) {
+    for (size_t done = 0; done < size;) {
         ssize_t count = pread(upload->fd, data + done, size - done, (off_t)(offset + done));
         if (count == 0) errno = ENODATA;
         if (count <= 0 && errno != EINTR) return storage_fail_system(text, "reading the local copy");
@@ -136,17 +155,17 @@ static enum error upload_read(struct storage_source *source, uint64_t offset, ui
     return ERR_OK;
 }
 
-static enum error create_file(struct target *target, const char *name, struct upload *upload, char *text)
+static enum error create_file(struct target *target, const char *name, struct storage_source *source, char *text)
 {
     CHECK(storage_name_matches(name, "", ""));
-    return target->storage->create(target->storage, name, &upload->source, text);
+    return target->storage->create(target->storage, name, source, text);
 }
 
 enum error target_create(struct target *target, const char *name, struct bytes content,
                          char text[static ERROR_TEXT_BYTES])
 {
-    struct upload upload = {.source = {content.size, upload_read}, .data = content.data, .fd = -1};
-    return explain(target->place, "create", name, create_file(target, name, &upload, text), text);
+    struct storage_memory memory = storage_memory_of(content);
+    return explain(target->place, "create", name, create_file(target, name, &memory.source, text), text);
 }
 
 enum error target_create_from_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])
@@ -155,7 +174,7 @@ enum error target_create_from_fd(struct target *target, const char *name, int fd
     enum error error = fstat(fd, &status) == 0 ? ERR_OK : storage_fail_system(text, "reading the local copy");
     if (error == ERR_OK) {
         struct upload upload = {.source = {(uint64_t)status.st_size, upload_read}, .fd = fd};
-        error = create_file(target, name, &upload, text);
+        error = create_file(target, name, &upload.source, text);
     }
     return explain(target->place, "create", name, error, text);
 }

@@ -20,25 +20,13 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-
-#define TARGET_NAME_BYTES 128u
+#include "cli/archive/target_listing.h"
 
 struct target;
 
 struct target_options {
     const char *key_file; /* NULL if the files aren't encrypted */
     bool writes;          /* the caller creates files: a missing directory is made */
-};
-
-struct target_file {
-    char name[TARGET_NAME_BYTES];
-    uint64_t size_bytes; /* of the plain content */
-};
-
-/* The caller frees `files` with mem_free. */
-struct target_listing {
-    struct target_file *files;
-    size_t count, capacity;
 };
 
 /* Borrows the arguments for the call. Uses no network. The caller closes `out`. ERR_NO_FILE if the directory is missing

@@ -12,5 +12,6 @@ cli_tests = [
     'moment',
     'refusal',
     'restore',
+    'target',
     'txn_text',
 ]

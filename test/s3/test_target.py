@@ -1,0 +1,170 @@
+"""An archive's target in S3, call by call, against a real server and a failing one. e2e/test_archive_s3.py has the archiver."""
+
+# needs: go
+
+import concurrent.futures
+import os
+import pathlib
+import random
+import subprocess
+import unittest
+
+import s3_servers
+from s3_servers import e2e
+
+TOOL = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", e2e.REPOSITORY / "build/debug")) / "test/s3/target_tool"
+
+
+class Target(e2e.TestCase):
+    def setUp(self):
+        self.server = s3_servers.Server(self)
+        self.front = s3_servers.FailingServer(self, self.server)
+        self.environment = dict(self.front.environment)
+        self.place, self.key_file = "s3://backups/of/prod", ""
+        self.objects = self.server.bucket / "of/prod"
+
+    def attempt(self, *arguments):
+        command = [TOOL, self.place, self.key_file, *arguments]
+        done = subprocess.run(command, env={**os.environ, **self.environment}, capture_output=True, text=True, timeout=e2e.WAIT_S)
+        self.assertNotIn(s3_servers.SECRET, done.stderr)
+        return done
+
+    def call(self, *arguments, fails=None):
+        done = self.attempt(*arguments)
+        self.assertEqual(done.returncode, 1 if fails else 0, done.stderr)
+        self.assertRegex(done.stderr, fails or "^$")
+        return done.stdout
+
+    def file(self, content):
+        path = self.directory() / "file"
+        path.write_bytes(content)
+        return path
+
+    def create(self, name, content, fails=None):
+        self.call("create", name, self.file(content), fails=fails)
+
+    def assert_content(self, name, content):
+        path = self.file(b"what was there before")
+        self.call("read", name, path)
+        self.assertTrue(path.read_bytes() == content, name)
+
+    def test_files_are_created_once(self):
+        self.environment = self.server.environment
+        for name, content in (("empty", b""), ("small", b"one"), ("large", random.randbytes(3_000_000))):
+            self.create(name, content)
+            self.create(name, content, fails=f"^exists: can't create {name} in the archive s3://backups/of/prod")
+            self.create(name, b"another", fails="^exists")
+            self.assert_content(name, content)
+        self.assertEqual(self.call("list", "", ""), "empty 0\nlarge 3000000\nsmall 3\n")
+        for _ in range(2):
+            self.call("remove", "small", "")
+        self.call("read", "small", self.file(b""), fails="^no_file")
+        self.place = "s3://backups"  # doesn't see what is below a prefix
+        self.create("top", b"1")
+        self.assertEqual(self.call("list", "", ""), "top 1\n")
+
+    def test_one_of_several_writers_wins(self):
+        self.environment = self.server.environment
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            outcomes = list(pool.map(lambda i: self.attempt("create", "one", self.file(b"%d" % i)).stderr[:6], range(4)))
+        self.assertEqual(sorted(outcomes), ["", "exists", "exists", "exists"])
+        self.assert_content("one", b"%d" % outcomes.index(""))
+
+    def test_listing_has_pages(self):
+        self.objects.mkdir(parents=True)
+        names = [f"{kind}-{i:04}" for kind in "ab" for i in range(1100)]
+        for name in [*names, "a-0500 & <foreign>"]:
+            (self.objects / name).write_bytes(b"12")
+        left = self.front.plan(None, "too short", "cut answer", None, "503")
+        self.assertEqual(self.call("list", "", "").split()[::2], names)
+        self.assertEqual(left, [])
+        self.assertEqual(self.call("list", "a-", "a-0009").split()[::2], names[10:1100])
+        self.assertEqual(self.call("list", "b-", "a-0009").split()[::2], names[1100:])
+        self.assertEqual(self.call("list", "a-", "b-0009"), "")
+
+    def test_passing_faults_are_overcome(self):
+        self.key_file = self.file(b"5a" * 32)
+        content = b"readable " * 30_000
+        for number, fault in enumerate(s3_servers.PASSING_FAULTS):
+            with self.subTest(fault):
+                name = f"file-{number}"
+                left = self.front.plan(fault, fault, part=name)
+                self.create(name, content)
+                self.assertLess(len(left), 2)
+                self.assertNotIn(b"readable", (self.objects / name).read_bytes())
+                self.front.plan(fault, fault)
+                self.assert_content(name, content)
+                self.front.plan(fault, fault)
+                self.assertEqual(self.call("list", name, ""), f"{name} {len(content)}\n")
+
+    def test_a_lost_refusal_is_no_success(self):
+        self.create("one", b"the same")
+        self.front.plan("lost answer", part="/one")
+        self.create("one", b"the same", fails="^exists")
+
+    def test_a_silent_server_is_left(self):
+        left = self.front.plan("silent", part="/one")
+        self.create("one", b"1")
+        self.assertEqual(left, [])
+
+    def test_lasting_faults_are_explained(self):
+        for fault, text in (
+            ("500", "^network: can't create one in the archive s3://.* answers 500 InternalError"),
+            ("cut upload", "^network"),
+            ("full", "^no_space: .*make room in the bucket"),
+            ("overwrites", "^config: .*ignores If-None-Match"),
+        ):
+            self.front.choose = lambda method, path: fault if fault == "overwrites" or "/one" in path else None
+            self.create("one", b"12345678", fails=text)
+            self.assertEqual(self.call("list", "", ""), "")
+
+    def test_large_files_go_in_parts(self):
+        content = random.randbytes(1 << 20) * 65 + b"end"
+        faults = {"partNumber=2": ["cut upload"], "large?uploadId": ["late error", "lost answer"]}
+        self.front.choose = lambda _, path: next((left.pop(0) for part, left in faults.items() if part in path and left), None)
+        self.create("large", content)
+        self.assertEqual(list(faults.values()), [[], []])
+        self.environment = self.server.environment
+        self.create("large", content[1:], fails="^exists")
+        self.assert_content("large", content)
+
+    def test_wrong_settings_are_named(self):
+        for name, value, text in (
+            ("AWS_SECRET_ACCESS_KEY", "wrong", "^no_permission: .*check AWS_SECRET_ACCESS_KEY"),
+            ("AWS_SECRET_ACCESS_KEY", "", "^config: .*no credentials"),
+            ("AWS_ACCESS_KEY_ID", "nobody", "^no_permission: .*check AWS_ACCESS_KEY_ID"),
+            ("AWS_REGION", "us-west-2", "^config: .*set AWS_REGION"),
+            ("AWS_ENDPOINT_URL_S3", "localhost", "^config: .*must have the form"),
+            ("AWS_ENDPOINT_URL_S3", f"http://127.0.0.1:{e2e.free_ports(1)[0]}", "^network: .*check the server"),
+        ):
+            self.environment = {**self.server.environment, name: value}
+            self.call("list", "", "", fails=text)
+        self.environment, self.place = self.server.environment, "s3://missing/prefix"
+        self.call("list", "", "", fails="^config: .*create the bucket")
+
+    def test_the_session_token_is_signed(self):
+        self.environment["AWS_SESSION_TOKEN"] = "for/an+hour="
+        self.assertNotIn("an+hour", self.attempt("list", "", "").stderr)
+        self.assertEqual(self.front.last_headers["x-amz-security-token"], "for/an+hour=")
+        self.assertIn("x-amz-security-token", self.front.last_headers["authorization"])
+
+    def test_certificates_are_checked(self):
+        certs = self.make_certificates()
+        flags = [f"--cert={certs}/node-1.crt", f"--key={certs}/node-1.key"]
+        self.environment = s3_servers.Server(self, flags, "https").environment
+        self.create("one", b"1", fails="^config: .*AWS_CA_BUNDLE")
+        self.environment["AWS_CA_BUNDLE"] = str(certs / "ca.crt")
+        self.create("one", b"1")
+
+    def test_libcurl_is_only_loaded_for_s3(self):
+        self.assertNotIn("curl", e2e.run("ldd", e2e.BINARY))
+        broken = self.directory()
+        (broken / "libcurl.so.4").touch()
+        self.environment["LD_LIBRARY_PATH"] = str(broken)
+        self.call("list", "", "", fails="^config: .*install the package libcurl4")
+        self.place = self.directory()
+        self.create("one", b"1")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -11,6 +11,7 @@ int etcdctl_command(int argument_count, char **arguments);
 int cluster_command(int argument_count, char **arguments);
 int cert_command(int argument_count, char **arguments);
 int bench_command(int argument_count, char **arguments);
+int archive_command(int argument_count, char **arguments);
 int restore_command(int argument_count, char **arguments);
 int etcdutl_command(int argument_count, char **arguments);
 /* `coracle restore` with etcd's flags. */

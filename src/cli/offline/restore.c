@@ -28,10 +28,13 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/release.h"
+#include "cli/archive/archive.h"
+#include "cli/archive/archive_state.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/offline/slots_file.h"
 #include "cli/offline/snapshot_file.h"
+#include "cli/past/moment.h"
 #include "kv/kv_chunks.h"
 #include "node/config.h"
 #include "node/config_check.h"
@@ -57,11 +60,20 @@ static const char usage[] =
     "`etcdctl snapshot save`, or is the data directory of a stopped etcd. Do this for every member of the new\n"
     "cluster, with the same FILE and the same cluster configuration; then start them. They form a new cluster,\n"
     "which refuses members and logs of the old one.\n\n"
+    "FILE may also be the TARGET of `coracle archive`. Then the cluster is as it was at the moment that --at or\n"
+    "--revision names, or at the newest one. Give the same moment for all members.\n\n"
     "Revisions jump far ahead, so that clients notice that the data may be older, and read them anew. With\n"
     "--keep-revisions, clients go on where they were: use it only if nothing was written after FILE was saved.\n\n"
     "If you restore the same FILE again, give all members a new --initial-cluster-token. Otherwise a\n"
     "member of the first attempt that is still running is taken for one of the second, and stops it.\n\n"
     "Flags, besides those that the node will be started with (`coracle serve --help`):\n"
+    "  --at=TIME\n"
+    "      Restore an archive with the changes that were made before this second:\n"
+    "      " MOMENT_EXAMPLES ".\n"
+    "  --revision=N\n"
+    "      Restore an archive with the changes up to this revision.\n"
+    "  --key-file=PATH\n"
+    "      The key with which the archive is encrypted. Beside the node's --cert-file, call it --archive-key-file.\n"
     "  --keep-revisions\n"
     "      Keep the revisions and the older versions of keys, so that watches resume and conditions on revisions\n"
     "      still hold. Give it for all members alike.\n"
@@ -71,11 +83,13 @@ static const char usage[] =
     "Examples:\n"
     "  coracle restore monday.snap --id=one --data-dir=one.coracle\n"
     "  coracle restore monday.snap --config-file=/etc/coracle/coracle.json\n"
+    "  coracle restore s3://backups/coracle --at=14:02:17 --config-file=/etc/coracle/coracle.json\n"
     "  etcdctl snapshot save last.db && coracle restore last.db --keep-revisions --id=one --data-dir=one.coracle\n";
 
 struct restore {
     const struct config *config;
     struct configuration *cluster;
+    struct archive_state *archived; /* NULL if the data come from a file */
     struct disk *disk;
     struct disk_file *file; /* the new snapshot */
     uint64_t size_bytes;
@@ -222,7 +236,8 @@ static enum error write_snapshot(struct restore *restore, const char *backup, co
     struct disk *disk = restore->disk;
     enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &restore->file);
     if (error == ERR_OK) {
-        error = snapshot_file_read(backup, rewrite_chunk, restore, summary, text);
+        error = restore->archived != NULL ? archive_state_write(restore->archived, rewrite_chunk, restore, summary)
+                                          : snapshot_file_read(backup, rewrite_chunk, restore, summary, text);
         if (error == ERR_OK) error = disk_sync(disk, restore->file);
         disk_close(disk, restore->file);
     }
@@ -339,11 +354,13 @@ static void print_result(const struct restore *restore, const char *backup, cons
     }
 }
 
-int restore_node(const char *backup, unsigned what, const struct config *config, struct configuration *cluster)
+static int restore_from(const char *backup, struct archive_state *archived, unsigned what, const struct config *config,
+                        struct configuration *cluster)
 {
     struct os_disk disk;
     struct snapshot_summary summary;
-    struct restore restore = {.config = config, .cluster = cluster, .disk = &disk.port, .what = what};
+    struct restore restore = {
+        .config = config, .cluster = cluster, .archived = archived, .disk = &disk.port, .what = what};
     char text[ERROR_TEXT_BYTES] = "", name[SNAPSHOT_NAME_BYTES];
     os_disk_init(&disk);
     char *unfinished = places_unfinished_marker(config);
@@ -369,6 +386,69 @@ int restore_node(const char *backup, unsigned what, const struct config *config,
     if (error != ERR_OK) return cli_fail(CLI_FAILED, "%s", text);
     print_result(&restore, backup, &summary);
     return CLI_OK;
+}
+
+int restore_node(const char *backup, unsigned what, const struct config *config, struct configuration *cluster)
+{
+    return restore_from(backup, NULL, what, config, cluster);
+}
+
+/* The flags for an archive; NULL if they aren't given. */
+struct archive_flags {
+    const char *at, *revision, *key_file;
+};
+
+static void read_moment(const struct archive_flags *flags, struct archive_moment *out, struct buffer *problems)
+{
+    uint64_t revision = 0;
+    if (flags->at != NULL && flags->revision != NULL) {
+        buffer_append_string(problems, "give only one of --at and --revision\n");
+    } else if (flags->at != NULL && !moment_read(flags->at, time(NULL), &out->time_s, problems)) {
+        buffer_append_string(problems, " (--at)\n");
+    } else if (flags->revision != NULL &&
+               (!options_read_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
+        buffer_append_format(problems, "--revision: \"%s\" isn't a number above 0\n", flags->revision);
+    }
+    if (flags->at != NULL && out->time_s == 0) out->time_s = 1; /* 0 would mean the newest moment */
+    out->revision = (store_revision)revision;
+}
+
+static int restore_archive(const char *place, const char *key_file, struct archive_moment moment, unsigned what,
+                           const struct config *config, struct configuration *cluster)
+{
+    struct archive_state *state = archive_state_load(place, key_file, moment);
+    if (state == NULL) return CLI_FAILED;
+    store_revision revision = store_current_revision(archive_state_store(state));
+    int exit_code = restore_from(place, state, what, config, cluster);
+    archive_state_free(state);
+    if (exit_code != CLI_OK) return exit_code;
+    char text[CALENDAR_TEXT_BYTES];
+    printf("  it has the archive's changes up to revision %" PRId64 "\n", revision);
+    if (cluster->count > 1 && moment.time_s != 0) {
+        printf("  restore the other members with --at=%s\n", calendar_format(moment.time_s, text));
+    } else if (cluster->count > 1) {
+        printf("  restore the other members with --revision=%" PRId64 "\n", revision);
+    }
+    return CLI_OK;
+}
+
+/* Removes a flag and its value from the arguments. Returns the value, or NULL if the flag isn't there. */
+static const char *take_value(const char *name, int *argument_count, char **arguments)
+{
+    const char *value = NULL;
+    size_t size = strlen(name);
+    int kept = 0;
+    for (int i = 0; i < *argument_count; i++) {
+        if (strcmp(arguments[i], name) == 0) {
+            value = i + 1 < *argument_count ? arguments[++i] : "";
+        } else if (strncmp(arguments[i], name, size) == 0 && arguments[i][size] == '=') {
+            value = arguments[i] + size + 1;
+        } else {
+            arguments[kept++] = arguments[i];
+        }
+    }
+    *argument_count = kept;
+    return value;
 }
 
 /* Removes a switch from the arguments. The others are flags of serve. */
@@ -403,6 +483,19 @@ int restore_command(int argument_count, char **arguments)
     unsigned what = RESTORE_STATE;
     if (take_switch("--keep-revisions", &argument_count, arguments)) what |= RESTORE_HISTORY;
     if (take_switch("--without-users", &argument_count, arguments)) what |= RESTORE_WITHOUT_USERS;
+    struct archive_flags flags;
+    struct archive_moment moment = {0};
+    flags.at = take_value("--at", &argument_count, arguments);
+    flags.revision = take_value("--revision", &argument_count, arguments);
+    flags.key_file = take_value("--archive-key-file", &argument_count, arguments);
+    bool is_archive = flags.at != NULL || flags.revision != NULL || flags.key_file != NULL ||
+                      (argument_count > 0 && archive_is_at(arguments[0]));
+    bool has_certificate = false; /* then --key-file is the node's */
+    for (int i = 0; i < argument_count; i++) has_certificate |= strncmp(arguments[i], "--cert-file", 11) == 0;
+    if (is_archive && flags.key_file == NULL && !has_certificate) {
+        flags.key_file = take_value("--key-file", &argument_count, arguments);
+    }
+    read_moment(&flags, &moment, &problems);
     bool has_file = argument_count > 0 && arguments[0][0] != '-';
     config_load(&config, argument_count - has_file, arguments + has_file, environ, &problems);
     if (!config.help && !has_file) {
@@ -424,6 +517,8 @@ int restore_command(int argument_count, char **arguments)
         fputs(usage, stdout);
     } else if (problems.size > 0) {
         cli_print_error(buffer_bytes(&problems));
+    } else if (is_archive) {
+        exit_code = restore_archive(arguments[0], flags.key_file, moment, what, &config, &cluster);
     } else {
         exit_code = restore_node(arguments[0], what, &config, &cluster);
     }

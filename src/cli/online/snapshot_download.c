@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "cli/cli.h"
-#include "cli/offline/new_file.h"
 
 #define PROGRESS_INTERVAL (200 * TIME_NS_PER_MS)
 /* The longest silence of a node, which sends nothing while it writes its whole state and reads it back. */
@@ -13,7 +12,7 @@
 
 struct saving {
     struct session *session;
-    bool json;
+    bool shows_progress;
     struct new_file *file;
     struct sha256_ctx sha, before; /* of all pieces, and of all but the last one */
     uint8_t last[SHA256_DIGEST_SIZE];
@@ -26,7 +25,7 @@ struct saving {
 static void show_progress(struct saving *saving, uint64_t left_bytes, bool last)
 {
     time_ns now = session_now(saving->session);
-    if (saving->json || !isatty(STDERR_FILENO)) return;
+    if (!saving->shows_progress || !isatty(STDERR_FILENO)) return;
     if (!last && now < saving->shown + PROGRESS_INTERVAL) return;
     saving->shown = now;
     double done = (double)saving->file->size_bytes, all = done + (double)left_bytes;
@@ -88,8 +87,16 @@ static int receive(void *user, struct new_file *file)
 
 int snapshot_download(struct session *session, bool json, const char *path, bool as_etcd, char *version)
 {
-    struct saving saving = {.session = session, .json = json, .as_etcd = as_etcd, .version = version};
+    struct saving saving = {.session = session, .shows_progress = !json, .as_etcd = as_etcd, .version = version};
     sha256_init(&saving.sha);
     version[0] = '\0';
     return new_file_make(path, json, receive, &saving);
+}
+
+int snapshot_download_into(struct session *session, struct new_file *file)
+{
+    char version[SNAPSHOT_VERSION_BYTES];
+    struct saving saving = {.session = session, .version = version};
+    sha256_init(&saving.sha);
+    return receive(&saving, file);
 }

@@ -1,0 +1,156 @@
+#include "cli/archive/archive_check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "cli/archive/archive.h"
+#include "cli/archive/archiver.h"
+#include "cli/cli.h"
+#include "json/json.h"
+
+#define DAMAGE_LINES_MAX 1000u
+
+/* Moments that can be restored: a whole copy, and the whole files after it. */
+struct span {
+    uint64_t first_revision, last_revision;
+    uint64_t from_ms, to_ms;
+    const char *gap; /* why the moments between the span before and this one can't be restored */
+};
+
+struct check {
+    struct archive *archive;
+    struct span spans[ARCHIVE_COPIES_MAX];
+    uint32_t span_count;
+    uint32_t next_copy; /* the first one that wasn't read yet */
+    bool is_open;       /* the next file may add to the last span */
+    const char *gap;    /* why the last span ended */
+    uint64_t file_count, size_bytes;
+    struct buffer damage; /* a line for each file */
+    uint64_t damage_count;
+};
+
+/* Returns the error, unless it is damage. */
+static enum error note(struct check *check, enum error error)
+{
+    if (error != ERR_DAMAGED) return error;
+    if (check->damage_count++ < DAMAGE_LINES_MAX) buffer_append_format(&check->damage, "%s\n", check->archive->text);
+    return ERR_OK;
+}
+
+static void end_span(struct check *check, const char *gap)
+{
+    if (check->is_open) check->gap = gap;
+    check->is_open = false;
+}
+
+/* Reads the copies whose changes begin with this file, or before it. */
+static enum error check_copies(struct check *check, uint64_t number)
+{
+    const struct change_head *newest = &check->archive->newest;
+    for (; check->next_copy < newest->copy_count; check->next_copy++) {
+        const struct archive_copy *copy = &newest->copies[check->next_copy];
+        if (copy->first_file > number) break;
+        enum error error = archive_read_copy(check->archive, copy, NULL, NULL);
+        if (note(check, error) != ERR_OK) return error;
+        if (error != ERR_OK) continue;
+        check->file_count++;
+        check->size_bytes += copy->size_bytes;
+        if (check->is_open) continue;
+        uint64_t from_ms = (copy->made_ms / 1000 + 1) * 1000;
+        check->spans[check->span_count++] = (struct span){copy->revision, copy->revision, from_ms, from_ms, check->gap};
+        check->is_open = true;
+        if (copy->first_file < number) end_span(check, "the changes are older than --keep says");
+    }
+    return ERR_OK;
+}
+
+static enum error check_files(struct check *check)
+{
+    struct archive *archive = check->archive;
+    const struct change_head *head = &archive->head;
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
+    bool has_previous = false;
+    for (uint64_t number = archive->newest.oldest; number <= archive->last_number; number++) {
+        archive_show_progress(archive, number);
+        enum error error = check_copies(check, number);
+        if (error == ERR_OK) error = archive_read(archive, number, has_previous ? previous : NULL);
+        if (note(check, error) != ERR_OK) return error;
+        has_previous = error == ERR_OK;
+        if (!has_previous) {
+            end_span(check, "a file is damaged or missing");
+            if (check->damage_count > DAMAGE_LINES_MAX && number >= archive->newest.number) break;
+            continue;
+        }
+        memcpy(previous, head->checksum, sizeof previous);
+        check->file_count++;
+        check->size_bytes += archive->content.size;
+        if (head->line == number) end_span(check, line_cause_text((enum line_cause)head->cause));
+        if (!check->is_open) continue;
+        struct span *span = &check->spans[check->span_count - 1];
+        if (head->position.revision > span->last_revision) span->last_revision = head->position.revision;
+        if (head->position.good_ms > span->to_ms) span->to_ms = head->position.good_ms;
+    }
+    return ERR_OK;
+}
+
+static void print_json(const struct check *check)
+{
+    struct buffer out = {0};
+    char from[CALENDAR_TEXT_BYTES], to[CALENDAR_TEXT_BYTES];
+    json_append_format(&out, "{'files':%lu,'size_bytes':%lu,'full_copies':%u,'stopped':%hhd,'spans':[",
+                       check->file_count, check->size_bytes, check->archive->newest.copy_count,
+                       check->archive->newest.is_last != 0);
+    for (uint32_t i = 0; i < check->span_count; i++) {
+        const struct span *span = &check->spans[i];
+        json_append_format(&out, ",{'from':%s,'to':%s,'first_revision':%lu,'last_revision':%lu,'gap_before':%s}",
+                           calendar_format((int64_t)(span->from_ms / 1000), from),
+                           calendar_format((int64_t)(span->to_ms / 1000), to), span->first_revision,
+                           span->last_revision, span->gap);
+    }
+    json_append_format(&out, "],'gap_after':%s,'damage':", check->is_open ? NULL : check->gap);
+    json_append_lines(&out, buffer_bytes(&check->damage));
+    buffer_append_string(&out, "}\n");
+    cli_print_and_free(&out);
+}
+
+static void print_text(const struct check *check)
+{
+    const struct change_head *newest = &check->archive->newest;
+    char from[CALENDAR_TEXT_BYTES], to[CALENDAR_TEXT_BYTES];
+    printf("%s: %" PRIu64 " whole file%s, %.1f MB, %u full cop%s\n", check->archive->place, check->file_count,
+           cli_plural(check->file_count), (double)check->size_bytes / 1e6, newest->copy_count,
+           newest->copy_count == 1 ? "y" : "ies");
+    puts(check->span_count > 0 ? "These moments can be restored:" : "Nothing can be restored: no full copy is whole.");
+    for (uint32_t i = 0; i < check->span_count; i++) {
+        const struct span *span = &check->spans[i];
+        if (span->gap != NULL) printf("    gap: %s\n", span->gap);
+        printf("  %s to %s   revisions %" PRIu64 " to %" PRIu64 "\n", archive_time(span->from_ms, from),
+               archive_time(span->to_ms, to), span->first_revision, span->last_revision);
+    }
+    if (!check->is_open && check->gap != NULL) printf("    gap: %s, and no whole full copy follows\n", check->gap);
+    archive_time(newest->position.cut_ms, to);
+    if (newest->is_last) {
+        printf("The archiver was stopped at %s.\n", to);
+    } else if (archive_now_ms() > newest->position.cut_ms + 2 * ARCHIVER_IDLE_MS) {
+        printf("No file is newer than %s: the archiver was killed or cut off, or newer files were removed.\n", to);
+    }
+    if (check->damage_count == 0) return;
+    printf("%" PRIu64 " file%s damaged or missing:\n%.*s", check->damage_count,
+           check->damage_count == 1 ? " is" : "s are", (int)check->damage.size, (const char *)check->damage.data);
+}
+
+int archive_check(const char *place, const char *key_file, bool json)
+{
+    struct check check = {.archive = archive_open_to_read(place, key_file)};
+    if (check.archive == NULL) return CLI_FAILED;
+    enum error error = check_files(&check);
+    if (error != ERR_OK) {
+        cli_fail_with(json, error, "%s", check.archive->text);
+    } else {
+        (json ? print_json : print_text)(&check);
+    }
+    buffer_free(&check.damage);
+    archive_close(check.archive);
+    return error == ERR_OK && check.damage_count == 0 && check.span_count > 0 ? CLI_OK : CLI_FAILED;
+}

@@ -1,0 +1,349 @@
+#include "cli/archive/archive_state.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "base/random.h"
+#include "cli/archive/archive.h"
+#include "cli/cli.h"
+#include "kv/kv_chunks.h"
+#include "store/store_leases.h"
+#include "store/store_snapshot.h"
+
+/* If the archiver didn't hear from the cluster for some time before the moment, changes of that time may be missing.
+   The first limit is what the archive promises; up to the second one, such as in an election, there is a warning. */
+#define UNSEEN_MS_EXACT 2000u
+#define UNSEEN_MS_MAX 10000u
+/* For a lease that had ended before the archiver could ask for its TTL. */
+#define LEASE_TTL_S_UNKNOWN 60
+#define COMPACTION_REVISIONS 4096u
+
+struct archive_state {
+    struct snapshot_header header;
+    struct store *store;
+    struct store_loader *loader;
+    struct store *later_leases; /* has no keys, only the TTLs of leases that changes named */
+    struct buffer sessions;     /* the payload of that chunk */
+    struct buffer others;       /* chunks between the leases and the keys: u8 type, u32 size, payload */
+    bool lacks_users;
+};
+
+/* Why the changes after a copy ended. */
+enum replay_end {
+    REPLAY_REACHED,
+    REPLAY_GAP,         /* the line ends, or the changes were removed on purpose */
+    REPLAY_ARCHIVE_END, /* there is no newer file */
+    REPLAY_DAMAGE,
+};
+
+struct replay {
+    struct archive *archive;
+    struct archive_state *state;
+    uint64_t revision_max, before_ms; /* the moment; UINT64_MAX if there is no such limit */
+    uint64_t revision;
+    uint64_t good_ms; /* the store has all changes that were made before this time */
+    uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
+    enum replay_end end;
+};
+
+/* ---- the full copy ---- */
+
+static bool load_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct archive_state *state = user;
+    switch (chunk->type) {
+    case SNAPSHOT_CHUNK_HEADER:
+        state->header = *header;
+        state->loader = store_loader_new(state->store, header->position, header->floor);
+        return true;
+    case SNAPSHOT_CHUNK_SESSIONS:
+        buffer_append(&state->sessions, chunk->payload.data, chunk->payload.size);
+        return true;
+    case KV_CHUNK_LEASES:
+        return store_leases_decode(state->store, chunk->payload) == ERR_OK;
+    case KV_CHUNK_KEYS:
+        return store_loader_feed(state->loader, chunk->payload) == ERR_OK;
+    case KV_CHUNK_USERS:
+    case KV_CHUNK_CONTENT_SCRUB:
+        state->lacks_users |= chunk->type == KV_CHUNK_USERS && chunk->payload.size == 0;
+        buffer_append_u8(&state->others, chunk->type);
+        buffer_append_u32(&state->others, (uint32_t)chunk->payload.size);
+        buffer_append(&state->others, chunk->payload.data, chunk->payload.size);
+        return true;
+    case SNAPSHOT_CHUNK_END: {
+        struct store_loader *loader = state->loader;
+        state->loader = NULL;
+        return store_loader_finish(loader) == ERR_OK;
+    }
+    default: /* alarms, and the times of revisions, were true only when the copy was made */
+        return true;
+    }
+}
+
+void archive_state_free(struct archive_state *state)
+{
+    if (state == NULL) return;
+    if (state->loader != NULL) store_loader_free(state->loader);
+    store_free(state->store);
+    store_free(state->later_leases);
+    buffer_free(&state->sessions);
+    buffer_free(&state->others);
+    mem_free(state);
+}
+
+/* ---- the changes ---- */
+
+static void forget_history(struct store *store)
+{
+    store_compact(store, store_current_revision(store));
+    while (store_compact_step(store, SIZE_MAX)) continue;
+}
+
+static void take_leases(struct archive_state *state, struct bytes records)
+{
+    struct protobuf_reader reader = protobuf_reader_of(records);
+    for (uint64_t id, ttl_s; change_next_lease(&reader, &id, &ttl_s);) {
+        store_lease_grant(state->later_leases, id, (int64_t)ttl_s);
+        store_lease_find(state->later_leases, id)->ttl_s = (int64_t)ttl_s;
+    }
+}
+
+/* Returns false if the key's version isn't the one that the cluster had. */
+static bool apply_change(struct archive_state *state, const struct archive_change *change)
+{
+    const struct store_record *previous;
+    if (change->key.size > STORE_KEY_BYTES_MAX) return false;
+    if (change->is_deletion) return store_delete(state->store, change->key, &previous);
+    if (change->lease != 0) store_lease_grant(state->store, change->lease, LEASE_TTL_S_UNKNOWN);
+    store_put(state->store, change->key, change->value, change->lease, &previous);
+    return change->version == (previous == NULL ? 0 : (uint64_t)store_record_version(previous)) + 1;
+}
+
+/* Applies the file that was read last. Returns false if it doesn't fit the state, which is then useless. */
+static bool apply_file(struct replay *replay)
+{
+    struct store *store = replay->state->store;
+    struct protobuf_reader reader = protobuf_reader_of(replay->archive->records);
+    struct archive_change change = {0};
+    take_leases(replay->state, replay->archive->records);
+    bool fits = replay->archive->head.revision_before <= replay->revision, more = change_next(&reader, &change);
+    while (more && change.revision <= replay->revision) more = change_next(&reader, &change);
+    while (fits && more && change.revision <= replay->revision_max && change.seen_ms < replay->before_ms) {
+        replay->revision++;
+        store_begin(store);
+        for (; fits && more && change.revision == replay->revision; more = change_next(&reader, &change)) {
+            fits = apply_change(replay->state, &change);
+        }
+        store_end(store);
+        if (replay->revision % COMPACTION_REVISIONS == 0) forget_history(store);
+    }
+    const struct archive_position *position = &replay->archive->head.position;
+    uint64_t good_ms = more ? change.after_ms : position->good_ms;
+    if (good_ms > replay->good_ms) replay->good_ms = good_ms;
+    replay->next_ms = more ? change.seen_ms : 0;
+    if (more || replay->revision == replay->revision_max || position->good_ms >= replay->before_ms) {
+        replay->end = REPLAY_REACHED;
+    }
+    return fits;
+}
+
+/* A lease ends unseen, and is renewed unseen. So each lease gets its whole TTL. Leases that came after the copy are only
+   known by their keys, and end with them. */
+static void settle_leases(struct archive_state *state)
+{
+    struct buffer ended = {0};
+    for (size_t i = 0; i < store_lease_count(state->store); i++) {
+        struct lease *lease = store_lease_at(state->store, i);
+        const struct lease *later = store_lease_find(state->later_leases, lease->id);
+        lease->remaining_s = 0;
+        if (later != NULL) lease->ttl_s = later->ttl_s;
+        if (lease->key_count == 0 && (later != NULL || lease->is_key_bound)) buffer_append_u64(&ended, lease->id);
+    }
+    for (uint64_t at = 0, deleted; at < ended.size; at += sizeof(uint64_t)) {
+        store_lease_revoke(state->store, get_u64(ended.data + at), &deleted);
+    }
+    buffer_free(&ended);
+}
+
+/* Goes from the copy towards the moment. Returns ERR_DAMAGED if the copy can't be used at all. */
+static enum error replay_from(struct replay *replay, const struct archive_copy *copy)
+{
+    struct archive *archive = replay->archive;
+    archive_state_free(replay->state);
+    struct archive_state *state = replay->state = mem_alloc_zero(sizeof *state);
+    state->store = store_new();
+    state->later_leases = store_new();
+    enum error error = archive_read_copy(archive, copy, load_chunk, state);
+    if (error != ERR_OK) return error;
+    replay->revision = (uint64_t)store_current_revision(state->store);
+    replay->good_ms = copy->began_ms;
+    replay->next_ms = 0;
+    replay->end = copy->first_file < archive->newest.oldest ? REPLAY_GAP : REPLAY_ARCHIVE_END;
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
+    for (uint64_t number = copy->first_file; number <= archive->last_number && replay->end == REPLAY_ARCHIVE_END;
+         number++) {
+        archive_show_progress(archive, number);
+        error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
+        if (error != ERR_OK && error != ERR_DAMAGED) return error;
+        memcpy(previous, archive->head.checksum, sizeof previous);
+        if (error == ERR_DAMAGED) {
+            replay->end = REPLAY_DAMAGE;
+        } else if (archive->head.line != copy->line) {
+            replay->end = REPLAY_GAP;
+        } else if (!apply_file(replay)) {
+            char name[TARGET_NAME_BYTES];
+            snprintf(archive->text, sizeof archive->text, "%.200s/%s: revision %" PRIu64 " doesn't fit the full copy",
+                     archive->place, archive_name(ARCHIVE_CHANGES, number, name), replay->revision);
+            return ERR_DAMAGED;
+        }
+    }
+    if (replay->revision == replay->revision_max) replay->end = REPLAY_REACHED;
+    if (replay->revision > copy->revision) forget_history(state->store);
+    settle_leases(state);
+    state->header.snapshot_id = random_mix(copy->id ^ random_mix(replay->revision)) | 1;
+    return ERR_OK;
+}
+
+/* ---- the moment ---- */
+
+/* Returns true if the replay may begin with this copy. A copy counts from the moment at which it was listed, so that one
+   whose upload ends between two restores doesn't change their result. The first copy of a line has no older one to
+   stand in for it. */
+static bool may_begin_with(const struct replay *replay, uint32_t place)
+{
+    const struct archive_copy *copy = &replay->archive->newest.copies[place];
+    if (place == 0 || copy[-1].line != copy->line || copy[-1].first_file < replay->archive->newest.oldest) {
+        return copy->revision <= replay->revision_max && copy->made_ms < replay->before_ms;
+    }
+    return copy->listed_revision <= replay->revision_max && copy->listed_ms < replay->before_ms;
+}
+
+/* Returns true if the replay has the moment. Otherwise appends the reason to `problem`. */
+static bool judge(const struct replay *replay, struct buffer *problem)
+{
+    const struct archive *archive = replay->archive;
+    char good[CALENDAR_TEXT_BYTES], next[CALENDAR_TEXT_BYTES];
+    bool by_time = replay->before_ms != UINT64_MAX, by_revision = replay->revision_max != UINT64_MAX;
+    uint64_t unseen_ms = replay->before_ms > replay->good_ms ? replay->before_ms - replay->good_ms : 0;
+    archive_time(replay->good_ms, good);
+    if (replay->end == REPLAY_DAMAGE) {
+        buffer_append_format(problem, "%s\n", archive->text);
+    } else if (replay->end == REPLAY_ARCHIVE_END &&
+               (by_revision || (by_time && archive->newest.position.cut_ms < replay->before_ms))) {
+        buffer_append_format(problem, "%s ends before that moment\n", archive->place);
+    } else if (by_time && unseen_ms > UNSEEN_MS_MAX && replay->next_ms != 0) {
+        buffer_append_format(problem,
+                             "no archiver saw the cluster from %s to %s. The archive has the changes of that time, "
+                             "but not their times; choose one with --revision\n",
+                             good, archive_time(replay->next_ms, next));
+    } else if (by_time ? unseen_ms > UNSEEN_MS_MAX : by_revision && replay->end == REPLAY_GAP) {
+        buffer_append_format(problem, "%s has a gap at that moment; `coracle archive check` lists what it has\n",
+                             archive->place);
+    } else {
+        if (by_time && unseen_ms > UNSEEN_MS_EXACT) {
+            fprintf(stderr, "warning: no archiver saw the cluster after %s, so later changes may be missing\n", good);
+        } else if (!by_time && replay->end == REPLAY_GAP) {
+            fprintf(stderr, "warning: the changes after %s can't be restored, since their full copy is missing\n",
+                    good);
+        }
+        return true;
+    }
+    buffer_append_format(problem, "the newest whole moment before it is %s: give --revision=%" PRIu64 "\n", good,
+                         replay->revision);
+    return false;
+}
+
+/* Tries the copies from the newest one. Returns false with the reason in `problem`. */
+static bool find_moment(struct replay *replay, struct buffer *problem)
+{
+    struct archive *archive = replay->archive;
+    const struct change_head *newest = &archive->newest;
+    struct buffer later_problems = {0};
+    uint64_t tried_line = 0;
+    bool found = false;
+    for (uint32_t i = newest->copy_count; i > 0 && !found; i--) {
+        const struct archive_copy *copy = &newest->copies[i - 1];
+        if (copy->line == tried_line || !may_begin_with(replay, i - 1)) continue;
+        enum error error = replay_from(replay, copy);
+        if (error == ERR_DAMAGED) {
+            fprintf(stderr, "warning: %s; looking for an older full copy, whose users may differ\n", archive->text);
+            continue;
+        }
+        if (error != ERR_OK) {
+            buffer_append_format(problem, "%s\n", archive->text);
+            break;
+        }
+        found = judge(replay, tried_line == 0 ? problem : &later_problems);
+        tried_line = copy->line;
+        /* Only a revision can be in an older line too, which is that of another cluster. */
+        if (replay->revision_max == UINT64_MAX || replay->end == REPLAY_DAMAGE) break;
+    }
+    buffer_free(&later_problems);
+    if (found || problem->size > 0) return found;
+    buffer_append_format(problem,
+                         "%s has no whole full copy from before that moment; `coracle archive check` lists "
+                         "what it has\n",
+                         archive->place);
+    return false;
+}
+
+struct archive_state *archive_state_load(const char *place, const char *key_file, struct archive_moment moment)
+{
+    struct replay replay = {
+        .archive = archive_open_to_read(place, key_file),
+        .revision_max = moment.revision > 0 ? (uint64_t)moment.revision : UINT64_MAX,
+        .before_ms = moment.time_s > 0 ? (uint64_t)moment.time_s * 1000 : UINT64_MAX,
+    };
+    if (replay.archive == NULL) return NULL;
+    struct buffer problem = {0};
+    if (!find_moment(&replay, &problem)) {
+        cli_print_error(buffer_bytes(&problem));
+        archive_state_free(replay.state);
+        replay.state = NULL;
+    }
+    buffer_free(&problem);
+    archive_close(replay.archive);
+    return replay.state;
+}
+
+const struct store *archive_state_store(const struct archive_state *state)
+{
+    return state->store;
+}
+
+/* ---- the state as a snapshot ---- */
+
+enum error archive_state_write(struct archive_state *state, snapshot_taker *take, void *user,
+                               struct snapshot_summary *out)
+{
+    struct snapshot_header *header = &state->header;
+    header->position = store_current_revision(state->store);
+    header->floor = store_compacted_revision(state->store);
+    *out = (struct snapshot_summary){
+        .header = *header, .key_count = store_key_count(state->store), .lacks_users = state->lacks_users};
+#define GIVE(kind, content) take(user, header, &(struct snapshot_chunk){.type = (kind), .payload = (content)})
+    bool taken =
+        GIVE(SNAPSHOT_CHUNK_HEADER, bytes_of("", 0)) && GIVE(SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&state->sessions));
+    struct buffer payload = {0};
+    store_leases_encode(state->store, &payload);
+    const size_t step = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES;
+    for (size_t at = 0; taken && at < payload.size; at += step) {
+        taken = GIVE(KV_CHUNK_LEASES, bytes_of(payload.data + at, payload.size - at < step ? payload.size - at : step));
+    }
+    for (struct reader others = reader_of(buffer_bytes(&state->others)); taken && reader_left(&others) > 0;) {
+        uint8_t type = reader_u8(&others);
+        taken = GIVE(type, reader_bytes(&others, reader_u32(&others)));
+    }
+    struct store_snapshot_writer writer = {0};
+    store_snapshot_begin(state->store, &writer);
+    while (taken && !writer.done) {
+        buffer_clear(&payload);
+        store_snapshot_next(state->store, &writer, SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, &payload);
+        taken = payload.size == 0 || GIVE(KV_CHUNK_KEYS, buffer_bytes(&payload));
+    }
+    store_snapshot_end(state->store, &writer);
+    buffer_free(&payload);
+    return taken && GIVE(SNAPSHOT_CHUNK_END, bytes_of("", 0)) ? ERR_OK : ERR_IO;
+#undef GIVE
+}

@@ -1,0 +1,33 @@
+/*
+ * archive_state.h - the keys, leases and users that an archive has for a moment: a full copy, and the changes after it.
+ *
+ * The same archive and moment give the same bytes, also after the archive has grown. So members that are restored one
+ * by one form one cluster.
+ */
+#ifndef CORACLE_CLI_ARCHIVE_ARCHIVE_STATE_H
+#define CORACLE_CLI_ARCHIVE_ARCHIVE_STATE_H
+
+#include "cli/offline/snapshot_file.h"
+#include "store/store.h"
+
+/* A revision, or a time in seconds since 1970 (cli/past/moment.h). If both are 0, the newest state is meant. */
+struct archive_moment {
+    store_revision revision;
+    int64_t time_s;
+};
+
+struct archive_state;
+
+/* Returns NULL after printing why the archive doesn't have this moment, and which one it has. Warns if the moment isn't
+   exact. `key_file` may be NULL. */
+struct archive_state *archive_state_load(const char *place, const char *key_file, struct archive_moment moment);
+/* Accepts NULL. */
+void archive_state_free(struct archive_state *state);
+
+/* Returns the keys, whose current revision is the moment's. The store lives as long as the state. */
+const struct store *archive_state_store(const struct archive_state *state);
+/* Passes the state to `take` as the chunks of a snapshot. Returns ERR_IO if `take` returned false. */
+enum error archive_state_write(struct archive_state *state, snapshot_taker *take, void *user,
+                               struct snapshot_summary *out);
+
+#endif

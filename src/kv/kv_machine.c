@@ -60,12 +60,13 @@ static void kv_on_proposal(void *machine, struct replog_effects *effects)
     bool may_change =
         kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_TXN || kind == COMMAND_LEASE_REVOKE;
     int64_t second = (kv->moment->now + kv->wall_clock_offset) / TIME_NS_PER_S;
-    if (!may_change || kv->wall_clock_offset == 0 || second <= revision_times_last(&kv->times)) return;
+    if (!may_change || kv->wall_clock_offset == 0) return;
+    if (!revision_times_accept(&kv->times, second, store_compacted_revision(kv->store))) return;
     uint32_t release = replog_members(kv->log)->release;
     if (release != 0 && release < REVISION_TIMES_RELEASE) return;
     struct raft_status status;
     replog_consensus(kv->log, &status);
-    if (status.term == kv->second_term && second <= kv->second_proposed) return;
+    if (status.term == kv->second_term && second == kv->second_proposed) return;
     if (kv_propose(kv, &(struct command){COMMAND_CLOCK, .clock_s = second}, effects) != ERR_OK) return;
     kv->second_proposed = second;
     kv->second_term = status.term;

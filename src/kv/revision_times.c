@@ -36,10 +36,23 @@ static void append(struct revision_times *times, int64_t second, store_revision 
     buffer_append_u64(&times->marks, (uint64_t)revision);
 }
 
-void revision_times_note(struct revision_times *times, int64_t second, store_revision current)
+static int64_t last_second(const struct revision_times *times)
 {
+    return count_of(times) > 0 ? get(times, count_of(times) - 1, SECOND) : 0;
+}
+
+bool revision_times_accept(const struct revision_times *times, int64_t second, store_revision compacted)
+{
+    if (second > last_second(times)) return true;
+    bool is_far_behind = second > 0 && second + REVISION_TIMES_SLACK_S < last_second(times);
+    return is_far_behind && get(times, count_of(times) - 1, REVISION) < compacted;
+}
+
+void revision_times_note(struct revision_times *times, int64_t second, store_revision compacted, store_revision current)
+{
+    if (!revision_times_accept(times, second, compacted)) return;
+    if (second < last_second(times)) buffer_clear(&times->marks);
     size_t count = count_of(times);
-    if (second <= revision_times_last(times)) return;
     if (count > 1 && get(times, count - 1, REVISION) == current) {
         times->marks.size -= REVISION_TIMES_MARK_BYTES; /* nothing was changed in the last second */
     } else if (count == REVISION_TIMES_MARKS_MAX) {
@@ -66,17 +79,12 @@ enum error revision_times_decode(struct revision_times *times, struct bytes payl
     while (reader_left(&reader) > 0) {
         size_t count = count_of(times);
         int64_t second = (int64_t)reader_u64(&reader), revision = (int64_t)reader_u64(&reader);
-        bool fits = second > revision_times_last(times) && second <= CALENDAR_SECONDS_MAX &&
+        bool fits = second > last_second(times) && second <= CALENDAR_SECONDS_MAX &&
                     revision >= (count > 0 ? get(times, count - 1, REVISION) : 1);
         if (reader.failed || !fits || count == REVISION_TIMES_MARKS_MAX) return ERR_DAMAGED;
         append(times, second, revision);
     }
     return ERR_OK;
-}
-
-int64_t revision_times_last(const struct revision_times *times)
-{
-    return count_of(times) > 0 ? get(times, count_of(times) - 1, SECOND) : 0;
 }
 
 int64_t revision_times_of(const struct revision_times *times, store_revision revision)

@@ -18,8 +18,6 @@
 #include "json/json.h"
 
 #define LIMIT_DEFAULT 100
-/* By how much the clocks of members and clients may differ before a time counts as one of the future. */
-#define CLOCK_SLACK_S 60
 
 /* ---- the past by time ---- */
 
@@ -57,7 +55,7 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     char text[CALENDAR_TEXT_BYTES];
     int64_t reach = reach_of(api->kv), now = now_s_of(api);
     store_revision current = store_current_revision(kv_store(api->kv));
-    if (second > now + CLOCK_SLACK_S) {
+    if (second > now + REVISION_TIMES_SLACK_S) {
         buffer_append_format(why, "this time is in the future; the node's clock says %s", calendar_format(now, text));
         return ERR_FUTURE_REVISION;
     }
@@ -75,7 +73,7 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     *out = revision_times_at(kv_times(api->kv), second, current);
     /* After a clock has jumped ahead, all later changes have that time, and the answer would lack them. */
     int64_t next = *out < current ? revision_times_of(kv_times(api->kv), *out + 1) : now;
-    if (next <= now + CLOCK_SLACK_S) return ERR_OK;
+    if (next <= now + REVISION_TIMES_SLACK_S) return ERR_OK;
     buffer_append_format(
         why, "the times after revision %lld are unknown, because a leader's clock said %s. Give a revision instead",
         (long long)*out, calendar_format(next, text));

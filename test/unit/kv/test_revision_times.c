@@ -23,7 +23,7 @@ static void marks_agree_with_a_time_for_each_revision(void **state)
     for (uint64_t step = 1; current + 1 < (store_revision)ARRAY_COUNT(made); step++) {
         uint64_t drawn = random_mix(step);
         now += drawn % 4 == 0 ? (int64_t)(drawn >> 8) % 3 : 0;
-        revision_times_note(&times, now, current);
+        revision_times_note(&times, now, compacted, current);
         if ((drawn >> 16) % 3 != 0) made[++current] = now; /* otherwise the command has changed nothing */
         if ((drawn >> 24) % 200 == 0) {
             compacted += (store_revision)((drawn >> 32) % (uint64_t)(current - compacted + 1));
@@ -48,7 +48,7 @@ static void marks_are_limited_and_checked_when_loaded(void **state)
     struct revision_times times = {.marks = {0}}, loaded = {.marks = {0}};
     store_revision current = 5; /* older revisions were made without times */
     assert_int_equal(revision_times_reach(&times, 0, current), REVISION_TIMES_UNKNOWN);
-    for (; current < REVISION_TIMES_MARKS_MAX + 10; current++) revision_times_note(&times, NOON + current, current);
+    for (; current < REVISION_TIMES_MARKS_MAX + 10; current++) revision_times_note(&times, NOON + current, 0, current);
     assert_int_equal(revision_times_reach(&times, 0, current), NOON + 5 + REVISION_TIMES_MARKS_MAX / 8);
     assert_int_equal(revision_times_of(&times, 6), REVISION_TIMES_UNKNOWN);
     assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.marks)), ERR_OK);
@@ -58,6 +58,22 @@ static void marks_are_limited_and_checked_when_loaded(void **state)
     assert_int_equal(revision_times_decode(&loaded, bytes_of(times.marks.data, 17)), ERR_DAMAGED);
     buffer_free(&times.marks);
     buffer_free(&loaded.marks);
+}
+
+static void times_begin_anew_once_those_of_a_wrong_clock_are_compacted(void **state)
+{
+    (void)state;
+    struct revision_times times = {.marks = {0}};
+    revision_times_note(&times, NOON, 0, 1);
+    revision_times_note(&times, 2 * (int64_t)NOON, 0, 5);
+    assert_false(revision_times_accept(&times, NOON + 9, 5));
+    assert_false(revision_times_accept(&times, 2 * (int64_t)NOON - REVISION_TIMES_SLACK_S, 6));
+    revision_times_compact(&times, 6);
+    revision_times_note(&times, NOON + 9, 6, 8);
+    assert_int_equal(revision_times_of(&times, 8), REVISION_TIMES_UNKNOWN);
+    assert_int_equal(revision_times_of(&times, 9), NOON + 9);
+    assert_int_equal(revision_times_reach(&times, 6, 9), NOON + 9);
+    buffer_free(&times.marks);
 }
 
 /* Puts `count` keys at once, and returns the number of entries that this took. */
@@ -101,6 +117,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(marks_agree_with_a_time_for_each_revision),
         cmocka_unit_test(marks_are_limited_and_checked_when_loaded),
+        cmocka_unit_test(times_begin_anew_once_those_of_a_wrong_clock_are_compacted),
         cmocka_unit_test(the_clock_is_logged_once_a_second_and_never_goes_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -349,6 +349,40 @@ paths:
         '403': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
+  /v1/usage:
+    get:
+      operationId: showUsage
+      summary: Says what fills the store, for the folders and keys right below a prefix
+      description: Needs the right to read the prefix. Writes go on meanwhile, and each key counts as it was when its turn came.
+      parameters:
+        - {name: prefix, in: query, schema: {type: string}}
+        - {name: separator, in: query, description: 'Ends the name of a folder. If it is empty, there are no folders', schema: {type: string, default: /}}
+        - {name: limit, in: query, description: 'The length of `largest`. It is shorter if the names exceed 256 KiB', schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
+      responses:
+        '200':
+          description: The figures of the whole prefix, and of its largest folders and keys
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: '#/components/schemas/Usage'}]
+                required: [changes_seconds, items, largest]
+                properties:
+                  changes_seconds: {type: integer, minimum: 0, description: 'How far back `changes` reach: five minutes, or less if the history is shorter'}
+                  items: {type: integer, minimum: 0, description: 'The number of folders and keys right below the prefix, with deleted ones that have history'}
+                  largest:
+                    description: Ordered by `bytes_with_history`
+                    type: array
+                    items:
+                      allOf: [{$ref: '#/components/schemas/Usage'}]
+                      properties:
+                        k: {$ref: '#/components/schemas/Key'}
+                        k_base64: {$ref: '#/components/schemas/Base64Key'}
+                        folder: {const: true}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
   /v1/findings:
     get:
       operationId: showFindings
@@ -577,9 +611,13 @@ paths:
     get:
       operationId: metrics
       summary: Returns metrics in Prometheus' text format
+      parameters:
+        - {name: folders, in: query, description: 'Needed for the metrics of the largest folders if there are users. The caller must be allowed to read all keys', schema: {const: true}}
       responses:
         '200': {description: The metrics, content: {text/plain: {}}}
         '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
 
 components:
   securitySchemes:
@@ -673,6 +711,14 @@ components:
         v_base64: {$ref: '#/components/schemas/Base64'}
         v_bytes: {type: integer, minimum: 0, description: 'Size of the value, with `keys_only`'}
         revision: {$ref: '#/components/schemas/Revision'}
+    Usage:
+      type: object
+      required: [keys, bytes, bytes_with_history, changes]
+      properties:
+        keys: {type: integer, minimum: 0}
+        bytes: {type: integer, minimum: 0, description: Of keys and values}
+        bytes_with_history: {type: integer, minimum: 0, description: With the old versions and deletions that aren't compacted}
+        changes: {type: integer, minimum: 0, description: Puts and deletions of the last minutes}
     Folder:
       description: Stands for all keys with this prefix
       type: object

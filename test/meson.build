@@ -52,6 +52,7 @@ if get_option('unit_tests')
             'snapshot',
             'tls',
             'upgrade',
+            'usage',
         ],
         'embed': ['counter'],
         'install': ['image', 'package', 'texts'],

@@ -133,6 +133,7 @@ struct api {
        user with this number, and returns false if this member can only check tokens. */
     void (*entropy)(void *user, void *data, size_t size);
     bool (*make_token)(void *user, uint64_t number, struct buffer *out);
+    struct largest_folders *largest_folders;  /* for /metrics (usage.h); NULL if the host scans none */
     struct shares watch_shares;               /* bytes that watchers take, by owner (etcd/watch.h) */
     struct etcd_watch_message *watch_message; /* the message that is being made (etcd/watch.h); NULL if there is none */
 };
@@ -274,6 +275,7 @@ struct api_call {
     struct api_condition condition;
     struct api_past past;
     struct rest_write *write; /* a write that takes more than one awaited request */
+    struct usage_scan *usage; /* of GET /v1/usage */
     struct buffer key;        /* kept between calls on a connection, so that a get allocates nothing */
 };
 

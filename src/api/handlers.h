@@ -33,6 +33,7 @@ api_handler api_upgrade;                              /* the same for /v1/cluste
 api_handler api_snapshot;                             /* rest/snapshot.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
 api_handler api_findings;                             /* cluster_health.c */
+api_handler api_usage;                                /* usage.c */
 api_handler api_console, api_root;                    /* console.c: /console/ and / */
 api_handler api_metrics;                              /* metrics.c */
 

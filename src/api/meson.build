@@ -48,4 +48,5 @@ api_sources = files(
     'rest/watch.c',
     'rest/write.c',
     'routes.c',
+    'usage.c',
 )

@@ -10,6 +10,7 @@
 #include "api/etcd/watch.h"
 #include "api/handlers.h"
 #include "api/reply.h"
+#include "api/usage.h"
 
 #define METRICS_TEXT "text/plain; version=0.0.4; charset=utf-8"
 
@@ -419,10 +420,11 @@ static void write_process(struct buffer *out, const struct api_host *host)
 enum api_wait api_metrics(struct api_call *call, const struct http1_request *request)
 {
     const struct api *api = call->api;
-    (void)request;
     api->refresh_host(api->user);
     struct buffer body = {0};
     if (api->kv != NULL) {
+        enum error error = api_write_folder_metrics(call, request, &body);
+        if (error != ERR_OK) return api_fail(call, error, NULL);
         write_consensus(&body, api_log(api));
         write_alarms(&body, api);
         write_store(&body, kv_store(api->kv));

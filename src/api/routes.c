@@ -4,6 +4,7 @@
 #include "api/handlers.h"
 #include "api/reply.h"
 #include "api/rest/rest.h"
+#include "api/usage.h"
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -43,6 +44,7 @@ static const struct route {
     {"/v1/history", READS, api_history, NEEDS_LOG | MAY_WAIT, {"key", "prefix", "limit", "revision", "skip", "at"}},
     {"/v1/txn", METHOD(HTTP1_POST), api_txn, NEEDS_LOG | MAY_WAIT, {NULL}},
     {"/v1/watch", READS, api_watch, MAY_WAIT, {"prefix", "key", "from_revision"}},
+    {"/v1/usage", READS, api_usage, NEEDS_LOG | MAY_WAIT, {"prefix", "separator", "limit"}},
     {"/v1/snapshot", METHOD(HTTP1_POST), api_snapshot, NEEDS_LOG | MAY_WAIT, {NULL}},
     {"/v1/cluster", READS, api_cluster, NEEDS_LOG, {NULL}},
     {"/v1/findings", READS, api_findings, NEEDS_LOG, {NULL}},
@@ -60,7 +62,7 @@ static const struct route {
     {"/console/", READS, api_console, 0, {NULL}},
     {"/console", READS, api_root, 0, {NULL}},
     {"/", READS, api_root, 0, {NULL}},
-    {"/metrics", READS, api_metrics, IS_CHECK, {NULL}},
+    {"/metrics", READS, api_metrics, IS_CHECK, {"folders"}},
 };
 
 /* Returns the first route that has the path and one of the methods, or NULL. */
@@ -173,6 +175,7 @@ enum api_wait api_finish(struct api_call *call, const struct kv_result *result, 
     call->finish = NULL;
     rest_write_free(call->write);
     call->write = NULL;
+    api_usage_end(call);
     if (call->key.capacity > KEY_CAPACITY_KEPT) buffer_free(&call->key);
     return wait;
 }
@@ -188,6 +191,7 @@ void api_refuse(struct api_call *call, enum error error, struct buffer *out)
 size_t api_call_memory_bytes(const struct api_call *call)
 {
     return call->key.capacity + rest_write_memory_bytes(call->write) +
+           (call->usage != NULL ? usage_scan_memory_bytes(call->usage) : 0) +
            (call->etcd != NULL ? etcd_call_memory_bytes(call->etcd) : 0);
 }
 
@@ -196,6 +200,7 @@ void api_call_free(struct api_call *call)
     api_drop_awaited_request(&call->awaited_request);
     rest_write_free(call->write);
     call->write = NULL;
+    api_usage_end(call);
     if (call->etcd != NULL) etcd_call_free(call->etcd);
     mem_free(call->etcd);
     call->etcd = NULL;

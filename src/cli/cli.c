@@ -208,3 +208,14 @@ int cli_run_subcommand(const char *command, const char *about, const struct cli_
     fprintf(out, "\nDetails: coracle %s %s --help\n", command, rows[0].name);
     return help ? CLI_OK : CLI_USAGE;
 }
+
+const char *cli_size(int64_t bytes, char out[static CLI_SIZE_TEXT_BYTES])
+{
+    static const char *const units[] = {"B", "kB", "MB", "GB", "TB", "PB", "EB"};
+    double value = (double)bytes;
+    size_t unit = 0;
+    for (; value >= 1000 && unit + 1 < ARRAY_COUNT(units); unit++) value /= 1000;
+    double rounded = (double)(int64_t)(value * 10 + 0.5) / 10;
+    snprintf(out, CLI_SIZE_TEXT_BYTES, rounded < 10 && unit > 0 ? "%.1f %s" : "%.0f %s", rounded, units[unit]);
+    return out;
+}

@@ -71,6 +71,10 @@ int cli_print_failure(bool json, enum error error, const char *where, const char
 /* Returns false after printing that output was lost and, if this is known, why. */
 bool cli_flush(void);
 
+#define CLI_SIZE_TEXT_BYTES 32
+/* Writes a size such as "2.1 GB", in units of a thousand. Returns `out`. */
+const char *cli_size(int64_t bytes, char out[static CLI_SIZE_TEXT_BYTES]);
+
 /* Prints problems to stderr, a line each. Each line gets the same beginning as those of cli_fail. */
 void cli_print_error(struct bytes lines);
 

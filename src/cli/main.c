@@ -43,6 +43,7 @@ static const struct cli_subcommand commands[] = {
     {"", NULL, "Cluster"},
     {.name = "status"},
     {.name = "doctor"},
+    {.name = "usage"},
     {.name = "member"},
     {.name = "alarm"},
     {"", NULL, "Users"},

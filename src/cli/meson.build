@@ -86,6 +86,7 @@ cli_sources = files(
     'online/session.c',
     'online/snapshot_download.c',
     'online/status.c',
+    'online/usage.c',
     'password.c',
     'past/history.c',
     'past/moment.c',

@@ -7,6 +7,7 @@
 #include "api/etcd/etcd.h"
 #include "api/jwt.h"
 #include "api/routes.h"
+#include "api/usage.h"
 #include "base/mem.h"
 #include "base/work.h"
 
@@ -362,7 +363,7 @@ bool identities_find_by_http(struct identities *identities, const struct http1_r
                              const char *common_name, const struct kv_result *result, struct caller *out,
                              struct awaited_request *awaited_request)
 {
-    if (api_is_check(request->path)) return true;
+    if (api_is_check(request->path) && !api_asks_for_folders(request)) return true;
     struct credentials credentials = credentials_of(http1_request_header(request, "authorization"));
     /* The gateway ignores certificates, as in etcd, whose gateway would show a certificate of its own. */
     if (etcd_is_json_path(request->path)) common_name = NULL;

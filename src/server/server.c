@@ -10,6 +10,7 @@
 
 #include "api/cluster_health.h"
 #include "api/etcd/watch.h"
+#include "api/usage.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
@@ -65,6 +66,7 @@ struct server {
     uint64_t logins_logged;  /* host.logins_refused at that time */
     struct api api;
     struct api_host host;
+    struct largest_folders largest_folders;
     uint64_t events_left; /* what is left of EVENTS_WORK_MAX in this turn */
 
     time_ns stop_deadline;
@@ -411,7 +413,8 @@ static void server_on_turn_end(void *user)
     server->events_left = EVENTS_WORK_MAX;
     bool clients_have_work = clients_turn_end(server->clients);
     bool watches_have_work = server->api.kv != NULL && watch_has_work(kv_watch_hub(server->kv));
-    set_timer(server, member_was_stepped(server->member) || clients_have_work || watches_have_work);
+    bool scan_has_work = api_scan_folders(&server->api);
+    set_timer(server, member_was_stepped(server->member) || clients_have_work || watches_have_work || scan_has_work);
 }
 
 static void server_on_timer(void *user)
@@ -513,6 +516,7 @@ struct server *server_new(const struct server_config *config, const struct serve
         member_new(&server->config.member, &member_ports, &kv_machine, server->kv, &member_handler, server);
     server->api = (struct api){
         .host = &server->host,
+        .largest_folders = &server->largest_folders,
         .refresh_host = server_refresh_host,
         .refresh_member = server_refresh_member,
         .reaches_quorum = server_reaches_quorum,
@@ -573,6 +577,7 @@ void server_free(struct server *server)
     server->phase = SERVER_ENDED;
     clients_free(server->clients);
     identities_free(server->identities);
+    largest_folders_free(&server->largest_folders);
     etcd_watch_pump_free(&server->api);
     snapshot_copies_free(server->api.snapshots_host);
     member_free(server->member);

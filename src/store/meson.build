@@ -1,5 +1,6 @@
 store_sources = files(
     'change_history.c',
+    'folder_usage.c',
     'key_hint.c',
     'key_index.c',
     'landmarks.c',

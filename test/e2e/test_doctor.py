@@ -91,7 +91,12 @@ class DoctorTest(test_cli.CommandLine):
         node = self.nodes.nodes[0]
         secrets = {name: f"{name}-{'x' * 20}" for name in ("key", "value", "denied", "root", "alice", "token")}
         passwords = {name: self.directory() / name for name in ("root", "alice")}
-        self.run_ok("put", secrets["key"], secrets["value"])
+        self.run_ok("put", secrets["key"] + "/in-a-folder", secrets["value"])
+        # Without users, the metrics name folders.
+        self.nodes.wait_until_equal()
+        self.assertIn(secrets["key"], "".join(node.metrics()))
+        self.run_ok("doctor", f"--bundle={passwords['root']}.tar")
+        self.assertNotIn(secrets["key"].encode(), pathlib.Path(f"{passwords['root']}.tar").read_bytes())
         for name, path in passwords.items():
             path.write_text(secrets[name])
             self.run_ok("user", "add", name, f"--new-user-password-file={path}")

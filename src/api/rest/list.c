@@ -10,11 +10,10 @@
  * With a separator, the list shows one level of the tree. Keys that have the separator after the prefix are in folders,
  * and each folder is one item, {"k":"a/b/","folder":true}. Only the first key of a folder is read.
  */
-#define _GNU_SOURCE 1 /* for memmem */
-
 #include "api/reply.h"
 #include "api/rest/rest.h"
 #include "base/work.h"
+#include "store/folder_usage.h"
 #include "store/store_request.h"
 #include "json/json.h"
 
@@ -76,16 +75,9 @@ struct page {
     struct buffer stop; /* where the next page continues, if it took too long to find the keys of an old revision */
 };
 
-/* Returns the part of `key` that names its folder, up to the separator after the prefix. Returns an empty text if the
-   key is in no folder. */
 static struct bytes folder_of(const struct list *list, struct bytes key)
 {
-    struct bytes separator = buffer_bytes(&list->separator);
-    if (separator.size == 0 || key.size < list->prefix.size) return bytes_of(NULL, 0);
-    const uint8_t *begin = key.data + list->prefix.size;
-    const uint8_t *found = memmem(begin, key.size - list->prefix.size, separator.data, separator.size);
-    if (found == NULL) return bytes_of(NULL, 0);
-    return bytes_of(key.data, (size_t)(found - key.data) + separator.size);
+    return folder_of_key(key, list->prefix.size, buffer_bytes(&list->separator));
 }
 
 /* Writes the first possible key after `last` to `first`. If `last` is in a folder, all keys of the folder are skipped.

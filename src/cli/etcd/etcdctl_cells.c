@@ -73,12 +73,8 @@ static void append_table(const struct ctl_cells *cells, size_t cell_count, struc
 
 void ctl_add_size(struct ctl_cells *cells, int64_t bytes)
 {
-    static const char *const units[] = {"B", "kB", "MB", "GB", "TB", "PB", "EB"};
-    double value = (double)bytes;
-    size_t unit = 0;
-    for (; value >= 1000 && unit + 1 < ARRAY_COUNT(units); unit++) value /= 1000;
-    double rounded = (double)(int64_t)(value * 10 + 0.5) / 10;
-    ctl_add_cell(cells, rounded < 10 && unit > 0 ? "%.1f %s" : "%.0f %s", rounded, units[unit]);
+    char text[CLI_SIZE_TEXT_BYTES];
+    ctl_add_cell(cells, "%s", cli_size(bytes, text));
 }
 
 void ctl_print_cells(struct ctl_cells *cells, bool as_table)

@@ -7,6 +7,7 @@
 #include <sys/utsname.h>
 #include <time.h>
 
+#include "api/usage.h"
 #include "cli/offline/new_file.h"
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
@@ -69,6 +70,17 @@ static void append_members(const struct remote_options *options, struct buffer *
     }
 }
 
+/* Leaves out the metrics that name folders, since these names are parts of keys. */
+static void append_without_folders(const char *answer, struct buffer *out)
+{
+    while (answer[0] != '\0') {
+        size_t size = strcspn(answer, "\n");
+        size += answer[size] == '\n';
+        if (strncmp(answer, USAGE_METRICS, strlen(USAGE_METRICS)) != 0) buffer_append(out, answer, size);
+        answer += size;
+    }
+}
+
 /* Adds what each node answers to `path`, or why it doesn't. */
 static bool append_answers(struct new_file *tar, const struct remote_options *options, const char *path,
                            const char *name)
@@ -80,7 +92,7 @@ static bool append_answers(struct new_file *tar, const struct remote_options *op
         const char *slash = strrchr(answers[i].endpoint, '/');
         struct buffer text = {0};
         if (answers[i].error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(answers[i].error));
-        buffer_append_string(&text, answers[i].text);
+        append_without_folders(answers[i].text, &text);
         good = append_file(tar, slash != NULL ? slash + 1 : answers[i].endpoint, name, buffer_bytes(&text));
         buffer_free(&text);
     }

@@ -234,6 +234,7 @@ static void append_rest(struct choices *choices, struct buffer *out)
                                         "GET /v1/data?prefix=b/&separator=9",
                                         "GET /v1/data/c?revision=5060",
                                         "GET /v1/data/a/00007",
+                                        "GET /v1/usage?limit=1000&separator=",
                                         "GET /metrics",
                                         "GET /v1/cluster",
                                         "GET /health",

@@ -1,4 +1,5 @@
 store_tests = [
+    'folder_usage',
     'key_index',
     'range_evaluation',
     'store',

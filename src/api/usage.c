@@ -1,0 +1,218 @@
+#include "api/usage.h"
+
+#include <inttypes.h>
+
+#include "api/reply.h"
+#include "api/rest/rest.h"
+#include "base/mem.h"
+#include "base/work.h"
+
+#define LIMIT_DEFAULT 20
+#define LIMIT_MAX 1000
+#define RECENT_S 300
+
+#define METRICS_FOLDERS 10
+#define METRICS_DEPTH_MAX 4
+/* Folders with longer names get no metrics. */
+#define METRICS_NAME_BYTES_MAX 256
+/* Between the scans for metrics lie this time, and a hundred times as long as the last ones took. */
+#define METRICS_PAUSE (60 * TIME_NS_PER_S)
+#define METRICS_PAUSE_FACTOR 100
+
+/* Finds the last revision that isn't recent. Returns for how many seconds the changes after it are known. */
+static int64_t find_recent(const struct api *api, store_revision *since)
+{
+    const struct store *store = kv_store(api->kv);
+    const struct revision_times *times = kv_times(api->kv);
+    api->refresh_member(api->user);
+    int64_t now = api->host->wall_clock / TIME_NS_PER_S, first = now - RECENT_S;
+    int64_t reach = revision_times_reach(times, store_compacted_revision(store), store_current_revision(store));
+    if (first < reach) first = reach;
+    *since = store_current_revision(store);
+    if (reach != REVISION_TIMES_UNKNOWN) *since = revision_times_at(times, first, *since);
+    return first < now ? now - first : 0;
+}
+
+/* ---- GET /v1/usage ---- */
+
+static void write_figures(const struct usage *usage, struct buffer *out)
+{
+    buffer_append_format(
+        out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"bytes_with_history\":%" PRIu64 ",\"changes\":%" PRIu64,
+        usage->keys, usage->bytes, usage->bytes + usage->history_bytes, usage->changes);
+}
+
+static enum api_wait reply_usage(struct api_call *call)
+{
+    const struct usage_scan *scan = call->usage;
+    struct buffer body = {0};
+    store_revision since;
+    buffer_append_byte(&body, '{');
+    write_figures(&scan->total, &body);
+    buffer_append_format(&body, ",\"changes_seconds\":%" PRId64 ",\"items\":%" PRIu64 ",\"largest\":[",
+                         find_recent(call->api, &since), scan->item_count);
+    for (uint32_t i = 0; i < scan->largest_count; i++) {
+        const struct usage_item *item = &scan->largest[i];
+        struct api_field name = api_field("{\"k\":", "{\"k_base64\":", buffer_bytes(&item->name));
+        /* Programs in C, such as `coracle usage`, can't read a string with a zero byte. */
+        if (memchr(name.bytes.data, 0, name.bytes.size) != NULL)
+            name = (struct api_field){"{\"k_base64\":", name.bytes, 0};
+        if (i > 0) buffer_append_byte(&body, ',');
+        api_write_field(&name, &body);
+        buffer_append_string(&body, item->is_folder ? ",\"folder\":true," : ",");
+        write_figures(&item->usage, &body);
+        buffer_append_byte(&body, '}');
+    }
+    buffer_append_string(&body, "]}");
+    work_add(body.size * WORK_JSON_BYTE);
+    return api_reply_json(call, &body);
+}
+
+/* Called after the read barrier, and then for each further slice. The right may be lost between two of them. */
+static enum api_wait continue_usage(struct api_call *call, const struct kv_result *result)
+{
+    struct usage_scan *scan = call->usage;
+    enum error error = result->error;
+    if (error == ERR_OK) error = rest_check_read_prefix(call, buffer_bytes(&scan->prefix));
+    if (error != ERR_OK) return api_fail(call, error, NULL);
+    if (scan->next.size == 0) find_recent(call->api, &scan->since);
+    return usage_scan_step(scan, kv_store(call->api->kv)) ? reply_usage(call) : API_YIELD;
+}
+
+enum api_wait api_usage(struct api_call *call, const struct http1_request *request)
+{
+    struct usage_scan *scan = call->usage = mem_alloc_zero(sizeof *scan);
+    struct buffer why = {0};
+    int64_t limit = LIMIT_DEFAULT;
+    if (!rest_read_text(request->query, "prefix", &scan->prefix, &why) ||
+        !rest_read_text(request->query, "separator", &scan->separator, &why) ||
+        !rest_read_number(request->query, "limit", LIMIT_MAX, &limit, &why)) {
+        api_usage_end(call);
+        return api_fail(call, ERR_BAD_REQUEST, &why);
+    }
+    if (http1_query_parameter(request->query, "separator").data == NULL) buffer_append_byte(&scan->separator, '/');
+    scan->limit = (uint32_t)limit;
+    call->finish = continue_usage;
+    return API_READ;
+}
+
+void api_usage_end(struct api_call *call)
+{
+    if (call->usage == NULL) return;
+    usage_scan_free(call->usage);
+    mem_free(call->usage);
+    call->usage = NULL;
+}
+
+/* ---- metrics ---- */
+
+static void begin_level(struct api *api, struct bytes prefix)
+{
+    struct largest_folders *folders = api->largest_folders;
+    folders->depth++;
+    folders->running = (struct usage_scan){.limit = METRICS_FOLDERS, .only_folders = true};
+    find_recent(api, &folders->running.since);
+    if (prefix.size > 0) buffer_append(&folders->running.prefix, prefix.data, prefix.size);
+    buffer_append_byte(&folders->running.separator, '/');
+}
+
+static void move_scan(struct usage_scan *from, struct usage_scan *to)
+{
+    usage_scan_free(to);
+    *to = *from;
+    *from = (struct usage_scan){0};
+}
+
+/* Goes on in the largest folder if it holds nine tenths of everything. A level without folders isn't shown. */
+static void end_level(struct api *api)
+{
+    struct largest_folders *folders = api->largest_folders;
+    const struct usage_scan *level = &folders->above;
+    if (folders->running.largest_count > 0) {
+        move_scan(&folders->running, &folders->above);
+        const struct usage *largest = &level->largest[0].usage;
+        bool holds_most =
+            largest->bytes + largest->history_bytes > (level->total.bytes + level->total.history_bytes) * 9 / 10;
+        if (holds_most && folders->depth < METRICS_DEPTH_MAX) {
+            begin_level(api, buffer_bytes(&level->largest[0].name));
+            return;
+        }
+    }
+    usage_scan_free(&folders->running);
+    move_scan(&folders->above, &folders->shown);
+    folders->depth = 0;
+    folders->ended = api->host->wall_clock;
+}
+
+bool api_scan_folders(struct api *api)
+{
+    struct largest_folders *folders = api->largest_folders;
+    uint64_t begun = work_done();
+    while (folders->depth > 0 && work_done() - begun < WORK_SLICE_MAX) {
+        if (usage_scan_step(&folders->running, kv_store(api->kv))) end_level(api);
+    }
+    folders->work += work_done() - begun;
+    return folders->depth > 0;
+}
+
+bool api_asks_for_folders(const struct http1_request *request)
+{
+    return bytes_equal(request->path, bytes_of_string("/metrics")) &&
+           http1_query_parameter(request->query, "folders").data != NULL;
+}
+
+static enum error check_metrics(const struct api_call *call, bool has_caller)
+{
+    struct users *users = kv_users(call->api->kv);
+    /* Certificates or a firewall may guard the port for clients, and not the one for metrics. */
+    if (call->only_checks || (users->enabled && !has_caller)) return ERR_DENIED;
+    return users_check_read_all(users, &call->awaited_request.caller);
+}
+
+static void write_metric(const struct usage_scan *scan, const char *name, size_t offset, const char *help,
+                         struct buffer *out)
+{
+    buffer_append_format(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
+    for (const struct usage_item *item = scan->largest; item < scan->largest + scan->largest_count; item++) {
+        if (item->name.size > METRICS_NAME_BYTES_MAX) continue;
+        uint64_t value;
+        memcpy(&value, (const char *)&item->usage + offset, sizeof value);
+        buffer_append_format(out, "%s{folder=\"", name);
+        buffer_append_for_url(out, buffer_bytes(&item->name));
+        buffer_append_format(out, "\"} %" PRIu64 "\n", value);
+    }
+}
+
+enum error api_write_folder_metrics(const struct api_call *call, const struct http1_request *request,
+                                    struct buffer *out)
+{
+    struct api *api = call->api;
+    struct largest_folders *folders = api->largest_folders;
+    if (folders == NULL) return ERR_OK;
+    enum error error = check_metrics(call, api_asks_for_folders(request));
+    if (error != ERR_OK) return api_asks_for_folders(request) ? error : ERR_OK;
+    time_ns age = api->host->wall_clock - folders->ended;
+    bool is_old = age < 0 || age >= METRICS_PAUSE + (time_ns)folders->work * METRICS_PAUSE_FACTOR;
+    if (folders->depth == 0 && is_old) {
+        folders->work = 0;
+        begin_level(api, bytes_of(NULL, 0));
+        api_scan_folders(api);
+    }
+    const struct usage_scan *scan = &folders->shown;
+    if (scan->largest_count == 0) return ERR_OK;
+    write_metric(scan, USAGE_METRICS "keys", offsetof(struct usage, keys), "Keys in each of the largest folders.", out);
+    write_metric(scan, USAGE_METRICS "bytes", offsetof(struct usage, bytes),
+                 "Bytes of keys and values in each of the largest folders.", out);
+    write_metric(scan, USAGE_METRICS "history_bytes", offsetof(struct usage, history_bytes),
+                 "Bytes of old versions in each of the largest folders.", out);
+    write_metric(scan, USAGE_METRICS "recent_changes", offsetof(struct usage, changes),
+                 "Changes within five minutes in each of the largest folders.", out);
+    return ERR_OK;
+}
+
+void largest_folders_free(struct largest_folders *folders)
+{
+    usage_scan_free(&folders->shown);
+    usage_scan_free(&folders->above);
+    usage_scan_free(&folders->running);
+}

@@ -1,0 +1,118 @@
+/*
+ * usage.c - `coracle usage`: says what fills the store. A node counts (GET /v1/usage), and this file prints the table.
+ */
+#include "cli/calls/call.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cli/cli.h"
+#include "json/base64.h"
+#include "json/json_tree.h"
+
+/* A busy node counts only between the requests of others. */
+#define USAGE_TIMEOUT_MS 60000u
+
+static const char *separator = "/";
+static uint64_t limit = 20;
+
+enum { KEYS, BYTES, BYTES_WITH_HISTORY, CHANGES, COLUMN_COUNT };
+static const char *const fields[COLUMN_COUNT] = {"keys", "bytes", "bytes_with_history", "changes"};
+
+static void append_figures(const int64_t figures[static COLUMN_COUNT], struct buffer *out)
+{
+    char bytes[CLI_SIZE_TEXT_BYTES], with_history[CLI_SIZE_TEXT_BYTES];
+    buffer_append_format(out, "%10" PRId64 "  %8s  %12s  %9" PRId64 "  ", figures[KEYS],
+                         cli_size(figures[BYTES], bytes), cli_size(figures[BYTES_WITH_HISTORY], with_history),
+                         figures[CHANGES]);
+}
+
+/* Names with anything unusual are quoted, so that none can pass for another line of the table. */
+static void append_name(const struct json_value *item, struct buffer *out)
+{
+    const struct json_value *text = json_get(item, "k");
+    struct buffer name = {0};
+    if (text == NULL) {
+        base64_decode_any(bytes_of_string(json_get_text(item, "k_base64")), &name);
+        buffer_append_quoted(out, buffer_bytes(&name));
+    } else if (memchr(text->source.data, '\\', text->source.size) != NULL || strchr(text->text, ' ') != NULL) {
+        buffer_append(out, text->source.data, text->source.size);
+    } else {
+        buffer_append_string(out, text->text);
+    }
+    buffer_free(&name);
+}
+
+static void print_table(const struct json_value *answer)
+{
+    struct buffer out = {0};
+    int64_t total[COLUMN_COUNT], rest[COLUMN_COUNT], figures[COLUMN_COUNT];
+    for (size_t i = 0; i < COLUMN_COUNT; i++) rest[i] = total[i] = json_get_integer(answer, fields[i]);
+    int64_t left = json_get_integer(answer, "items");
+    buffer_append_format(&out, "%10s  %8s  %12s  %9s  %s\n", "KEYS", "SIZE", "WITH HISTORY", "CHANGES", "NAME");
+    for (const struct json_value *item = json_get(answer, "largest")->inside; item != NULL; item = item->next, left--) {
+        for (size_t i = 0; i < COLUMN_COUNT; i++) {
+            figures[i] = json_get_integer(item, fields[i]);
+            rest[i] = (int64_t)((uint64_t)rest[i] - (uint64_t)figures[i]);
+        }
+        append_figures(figures, &out);
+        append_name(item, &out);
+        buffer_append_byte(&out, '\n');
+    }
+    if (left > 0) {
+        append_figures(rest, &out);
+        buffer_append_format(&out, "(%" PRId64 " more)\n", left);
+    }
+    append_figures(total, &out);
+    int64_t seconds = json_get_integer(answer, "changes_seconds");
+    buffer_append_format(&out, "(in all)\n\nChanges are those of the last %" PRId64 " %s.\n",
+                         seconds < 120 ? seconds : seconds / 60, seconds < 120 ? "s" : "minutes");
+    cli_print_and_free(&out);
+}
+
+static int show_usage(struct call_run *run)
+{
+    if (!call_begin(run, false)) return run->exit_code;
+    struct buffer path = {0};
+    buffer_append_format(&path, "/v1/usage?limit=%" PRIu64 "&separator=", limit);
+    buffer_append_for_url(&path, bytes_of_string(separator));
+    buffer_append_string(&path, "&prefix=");
+    if (run->argument_count > 0) buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
+    buffer_append_byte(&path, '\0');
+    const char *text = session_ask_rest(run->session, "GET", (const char *)path.data, "");
+    buffer_free(&path);
+    if (text == NULL) return session_fail(run->session, NULL);
+    const struct json_value *answer = json_parse(bytes_of_string(text), &run->arena, NULL);
+    if (json_get(answer, "largest") == NULL) {
+        return cli_fail(CLI_FAILED, "the answer of %s can't be read", session_endpoint(run->session));
+    }
+    if (run->remote.json) {
+        printf("%.*s\n", (int)answer->source.size, (const char *)answer->source.data);
+    } else {
+        print_table(answer);
+    }
+    return CLI_OK;
+}
+
+static const struct option_row usage_flags[] = {
+    OPT_TEXT("separator", &separator, "TEXT", "Ends the name of a folder. If it is empty, single keys are listed."),
+    OPT_NUMBER("limit", &limit, "N", "List the N largest folders and keys.", .low = 1, .high = 1000),
+};
+
+const struct call usage_calls[] = {
+    {.usage = "usage [PREFIX]",
+     .summary = "show what fills the store: keys, bytes and changes of each folder, the largest first",
+     .description =
+         "Shows the folders and keys right below PREFIX, the largest first: how many keys they have, the size\n"
+         "of keys and values without and with their history, and the changes of the last minutes. In memory,\n"
+         "each version takes about 100 bytes more. A deleted folder is listed while it has history.\n"
+         "Other clients go on meanwhile. You need the right to read PREFIX. --json prints the answer of\n"
+         "GET /v1/usage.\n",
+     .examples = "  coracle usage\n"
+                 "  coracle usage /registry/ --limit=5\n"
+                 "  coracle usage sessions: --separator=:\n",
+     .flags = CALL_FLAGS(usage_flags),
+     .rest_timeout_ms = USAGE_TIMEOUT_MS,
+     .run = show_usage},
+    {0},
+};

@@ -111,3 +111,19 @@ export function prefixEnd(prefix) {
   }
   return new Uint8Array(1); // all keys
 }
+
+// In addresses, keys are percent-encoded bytes, since a key needn't be text.
+
+export function toAddress(key) {
+  const plain = /[\w.~/-]/;
+  return Array.from(key, (byte) => {
+    const character = String.fromCharCode(byte);
+    return byte < 128 && plain.test(character) ? character : "%" + byte.toString(16).padStart(2, "0");
+  }).join("");
+}
+
+export function fromAddress(text) {
+  return Uint8Array.from(text.match(/%[0-9a-f]{2}|[^%]/gi) ?? [], (part) =>
+    part.length > 1 ? parseInt(part.slice(1), 16) : part.charCodeAt(0),
+  );
+}

@@ -1,6 +1,8 @@
 // Makes elements, and writes numbers and times for people. Texts from the cluster only ever become text nodes, so markup in a key or
 // value stays text.
 
+import { decode } from "./api.js";
+
 /** Makes an element. Properties that begin with "on" are listeners; `class`, `aria-…` and the like are attributes. */
 export function h(tag, properties, ...children) {
   const element = document.createElement(tag);
@@ -52,6 +54,28 @@ export function duration(seconds) {
 export const clock = (date) =>
   date.toLocaleTimeString("en-GB", { hour12: false }) + "." + String(date.getMilliseconds()).padStart(3, "0");
 
+/** Writes a time of the REST interface as "14:02:17", with the date unless it is today. Returns null if there is none. */
+export function moment(time) {
+  if (!time) return null;
+  const date = new Date(time);
+  const day = date.toDateString() === new Date().toDateString() ? "" : date.toLocaleDateString("en-GB", { dateStyle: "medium" }) + ", ";
+  return day + clock(date).slice(0, -4);
+}
+
+/** Makes characters visible that a page would hide, or that would change the order of others. */
+export function visible(text) {
+  return text.replace(/[\0-\x08\x0b-\x1f\x7f]|[\u200b-\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g, (character) => {
+    const code = character.charCodeAt(0);
+    return code < 32 ? String.fromCharCode(0x2400 + code) : code === 127 ? "␡" : `⟨U+${code.toString(16).toUpperCase()}⟩`;
+  });
+}
+
+/** Writes a key, which is bytes or a text. */
+export function keyText(key) {
+  const text = typeof key === "string" ? key : decode(key);
+  return visible(text ?? `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`);
+}
+
 /** Asks a question in a dialog. `fields` stay in the dialog; `actions` are [text, function] pairs. A function that returns false, or
  *  throws, keeps the dialog open; an error is shown in it. */
 export function ask(title, fields, actions) {
@@ -68,9 +92,12 @@ export function ask(title, fields, actions) {
   const buttons = actions.map(([text, action], i) =>
     h("button", { type: i === 0 ? "submit" : "button", class: i === 0 && "first", ...(i > 0 && { onclick: () => run(action) }) }, text),
   );
-  const submit = (event) => {
+  const submit = async (event) => {
     event.preventDefault();
-    run(actions[0][1]);
+    if (buttons[0].ariaDisabled) return; // it is under way; "disabled" would take the focus away
+    buttons[0].ariaDisabled = "true";
+    await run(actions[0][1]);
+    buttons[0].ariaDisabled = null;
   };
   dialog.append(h("form", { onsubmit: submit }, h("h2", {}, title), fields, problem, h("div", { class: "buttons" }, buttons)));
   document.body.append(dialog);

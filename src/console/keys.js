@@ -1,38 +1,17 @@
 // The page "Keys": one level of the tree, a key's value with its history, and changes that never overwrite somebody else's.
 
-import { call, decode, encode, fromBase64, get, prefixEnd, toBase64, user } from "./api.js";
-import { ask, button, bytes, duration, h, number, plural } from "./dom.js";
+import { call, decode, encode, fromAddress, fromBase64, get, prefixEnd, toAddress, toBase64, user } from "./api.js";
+import { ask, button, bytes, duration, h, keyText, moment, number, plural, row, visible } from "./dom.js";
+import { undo } from "./undo.js";
 
 const PAGE_KEYS = 100;
 const HISTORY_PAGE = 10;
 const SHOWN_BYTES = 65536;
-
-// In addresses, keys are percent-encoded bytes, since a key needn't be text.
-
-function toAddress(key) {
-  const plain = /[\w.~/-]/;
-  return Array.from(key, (byte) => {
-    const character = String.fromCharCode(byte);
-    return byte < 128 && plain.test(character) ? character : "%" + byte.toString(16).padStart(2, "0");
-  }).join("");
-}
-
-function fromAddress(text) {
-  return Uint8Array.from(text.match(/%[0-9a-f]{2}|[^%]/gi) ?? [], (part) =>
-    part.length > 1 ? parseInt(part.slice(1), 16) : part.charCodeAt(0),
-  );
-}
+const LARGEST_ROWS = 10;
+const DELETED_ROWS = 20;
 
 const folderAddress = (folder) => `#/keys/${toAddress(folder)}`;
 const keyAddress = (folder, key, after) => `${folderAddress(folder)}?key=${toAddress(key)}${after ? `&after=${after}` : ""}`;
-
-/** Makes characters visible that a page would hide, or that would change the order of others. */
-function visible(text) {
-  return text.replace(/[\0-\x08\x0b-\x1f\x7f]|[\u200b-\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g, (character) => {
-    const code = character.charCodeAt(0);
-    return code < 32 ? String.fromCharCode(0x2400 + code) : code === 127 ? "␡" : `⟨U+${code.toString(16).toUpperCase()}⟩`;
-  });
-}
 
 function hex(data) {
   const lines = [];
@@ -44,8 +23,6 @@ function hex(data) {
   }
   return lines.join("\n");
 }
-
-const keyText = (key) => visible(decode(key) ?? `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`);
 
 /** Indents JSON. Works on the text, so that large numbers and the order of fields stay as they are. Returns null for other texts. */
 function indented(text) {
@@ -99,6 +76,9 @@ function difference(before, after) {
   const around = from > 0 ? [h("div", {}, `  ${visible(a[from - 1])}`)] : [];
   return h("pre", { class: "difference" }, around, lines(a, "del", "−"), lines(b, "put", "+"));
 }
+
+/** Returns a function for a button that does `action`, and shows why if it fails. */
+const tell = (action) => () => action().catch((error) => ask("That didn't work", h("p", {}, error.message), [["Close", () => {}]]));
 
 async function read(key, revision, signal) {
   const { kvs } = await call("kv/range", { key: toBase64(key), revision: revision ?? 0 }, { signal });
@@ -183,42 +163,53 @@ async function removeFolder(folder, done) {
   ]);
 }
 
-/** Adds older versions, newest first, until the key was created or its history is compacted. */
-async function addHistory(list, key, now, newer, reload) {
-  let version = newer;
-  for (let i = 0; i < HISTORY_PAGE; i++) {
-    let older;
-    try {
-      older = version.version === "1" ? null : await read(key, BigInt(version.mod_revision) - 1n + "");
-    } catch (error) {
-      list.append(h("li", {}, h("span", {}, error.code === 11 || /compacted/.test(error.message) ? "older versions are compacted" : error.message)));
-      return;
-    }
-    if (!older) {
-      list.append(h("li", {}, h("span", {}, `created at revision ${number(version.create_revision)}`)));
-      return;
-    }
-    const texts = [decode(older.data), decode(now.data)];
-    const compare = () => ask(`Revision ${number(older.mod_revision)} and now`, texts.includes(null) ? valueView(older.data) : difference(...texts), [["Close", () => {}]]);
-    const back = () =>
-      ask("Put this value back?", valueView(older.data), [["Put back", () => write(key, older.data, now).then(reload)], ["Cancel", () => {}]]);
-    list.append(
-      h("li", {}, `revision ${number(older.mod_revision)}`, h("span", {}, visible(texts[0]?.slice(0, 60) ?? bytes(older.data.length))), button("Compare", compare, { class: "link" }), button("Put back", back, { class: "link" })),
-    );
-    version = older;
+/** Returns the line of an older version, or of a deletion. `now` is the present version, if the key exists. */
+function historyLine(key, now, change, oldest, reload) {
+  const when = h("time", { datetime: change.time }, moment(change.time) ?? "");
+  const revision = h("span", { class: "revision wide" }, `revision ${number(change.revision)}`);
+  if (change.op === "delete") return h("li", {}, when, revision, h("span", { class: "del" }, "deleted"));
+  const load = async () => (await read(key, Math.max(change.revision, oldest))).data;
+  const preview = h("span", {}, bytes(change.size));
+  if (change.size <= SHOWN_BYTES) load().then((data) => (preview.textContent = visible(decode(data)?.slice(0, 60) || preview.textContent)), () => {});
+  const compare = async () => {
+    const data = await load();
+    const texts = [decode(data), now ? decode(now.data) : null];
+    ask(`Revision ${number(change.revision)}${now ? " and now" : ""}`, texts.includes(null) ? valueView(data) : difference(...texts), [["Close", () => {}]]);
+  };
+  const back = async () => {
+    const data = await load();
+    const note = !now && change.lease && h("p", { class: "small" }, "The key comes back without its lease, and never expires.");
+    ask("Put this value back?", [valueView(data), note || null], [["Put back", () => write(key, data, now).then(reload)], ["Cancel", () => {}]]);
+  };
+  return h("li", {}, when, revision, preview, button(now ? "Compare" : "Show", tell(compare), { class: "link" }), button("Put back", tell(back), { class: "link" }));
+}
+
+/** Adds a page of older versions, newest first. */
+function addHistory(list, key, now, page, reload) {
+  const older = page.changes.filter((change) => !now || change.revision < now.mod_revision);
+  list.append(...older.map((change) => historyLine(key, now, change, page.oldest_revision, reload)));
+  const last = page.changes.at(-1);
+  if (page.next) {
+    const more = h("li", {}, button("Older versions", tell(async () => {
+      const next = await get(page.next);
+      if (!more.isConnected) return;
+      more.remove();
+      addHistory(list, key, now, next, reload);
+    }), { class: "link" }));
+    list.append(more);
+  } else if (page.oldest_revision > 1) {
+    list.append(h("li", {}, h("span", {}, `The history reaches back to ${moment(page.oldest_time) ?? `revision ${number(page.oldest_revision)}`}.`)));
+  } else if (last) {
+    list.append(h("li", {}, h("span", {}, `First written at ${moment(last.time) ?? `revision ${number(last.revision)}`}.`)));
   }
-  const more = h("li", {}, button("Older versions", () => {
-    more.remove();
-    addHistory(list, key, now, version, reload);
-  }, { class: "link" }));
-  list.append(more);
 }
 
 async function showKey(pane, folder, key, signal, refresh) {
-  const reload = () => showKey(pane, folder, key, signal, refresh);
-  const now = await read(key, null, signal);
+  const [now, page] = await Promise.all([read(key, null, signal), get(`/v1/history?key=${toAddress(key)}&limit=${HISTORY_PAGE}`, { signal })]);
+  const history = h("ul", { class: "history", "aria-label": "Older versions" });
+  addHistory(history, key, now, page, refresh);
   if (!now) {
-    pane.replaceChildren(h("p", { class: "line" }, `There is no key ${keyText(key)}.`));
+    pane.replaceChildren(h("p", { class: "line" }, `There is no key ${keyText(key)}.`), history);
     return;
   }
   let expires = "never";
@@ -227,19 +218,34 @@ async function showKey(pane, folder, key, signal, refresh) {
     expires = lease ? `in ${duration(Math.max(0, Number(lease.TTL)))}` : "with its lease";
   }
   const fact = (name, value, kind) => h("div", {}, h("dt", {}, name), h("dd", { class: kind }, value));
+  const changed = moment(page.changes.find((change) => change.revision === Number(now.mod_revision))?.time);
   const canEdit = editable(now.data) != null;
-  const history = h("ul", { class: "history", "aria-label": "Older versions" });
   pane.replaceChildren(
-    h("dl", {}, fact("Key", keyText(key), "mono"), fact("Revision", number(now.mod_revision)), fact("Changes", number(now.version)), fact("Size", bytes(now.data.length)), fact("Expires", expires)),
+    h("dl", {}, fact("Key", keyText(key), "mono"), fact("Revision", number(now.mod_revision)), changed && fact("Changed", changed), fact("Size", bytes(now.data.length)), fact("Expires", expires)),
     ...valueView(now.data),
     h("div", { class: "line" },
-      canEdit && button("Edit", () => edit(key, now, reload)),
+      canEdit && button("Edit", () => edit(key, now, refresh)),
       button("Copy", () => navigator.clipboard.writeText(decode(now.data) ?? hex(now.data))),
-      button("Delete", () => remove(key, now, () => { location.hash = folderAddress(folder); refresh(); })),
+      button("Delete", () => remove(key, now, refresh)),
     ),
     history,
   );
-  addHistory(history, key, now, now, reload);
+}
+
+/** Shows what fills the folder. `link` makes the link to one of its items. */
+function usageView(usage, link) {
+  const top = usage.largest.slice(0, LARGEST_ROWS);
+  const figures = (item) => [["n", number(item.keys)], ["n", bytes(item.bytes)], ["n wide", bytes(item.bytes_with_history)], ["n wide", number(item.changes)]];
+  const share = (item) => h("meter", { max: usage.bytes_with_history, value: item.bytes_with_history, "aria-label": "Share, with history" });
+  const more = usage.items > top.length ? `, with ${number(usage.items - top.length)} more` : "";
+  return [
+    h("table", { class: "usage" },
+      row(["Largest", ["n", "Keys"], ["n", "Size"], ["n wide", "With history"], ["n wide", "Changes"]], {}, "th"),
+      top.map((item) => row([h("div", {}, link(item), share(item)), ...figures(item)])),
+      row([`In all${more}`, ...figures(usage)], { class: "total" }),
+    ),
+    h("p", { class: "line small wide" }, `Sizes include the keys' names. Changes are those of the last ${duration(usage.changes_seconds)}.`),
+  ];
 }
 
 /** Says which keys the user may read, as links. */
@@ -266,6 +272,9 @@ async function countFolders(folders, signal) {
   return responses.map(({ response_range }) => response_range.count ?? 0);
 }
 
+// Counting takes a second with millions of keys, so the figures are kept while one goes from key to key.
+let counted = {};
+
 /** Shows the page until `signal` is aborted. `address` is what follows "#/keys/". */
 export async function show(page, address, signal) {
   const [place, query = ""] = address.split("?");
@@ -277,29 +286,50 @@ export async function show(page, address, signal) {
   const pane = h("div", { class: "frame" }, h("p", { class: "line" }, "Choose a key to see its value."));
   page.append(h("h1", { class: "hidden" }, "Keys"), h("div", { class: "keys" }, h("div", { class: "frame" }, path(folder), list, foot), pane));
 
-  const refresh = () => dispatchEvent(new Event("hashchange"));
+  const refresh = () => {
+    counted = {};
+    dispatchEvent(new Event("hashchange"));
+  };
   const open = (key) => {
     const parent = key.slice(0, key.lastIndexOf(47) + 1);
+    counted = {};
     location.hash = keyAddress(parent, key);
+  };
+  const withKey = (item) => ({ ...item, key: item.k_base64 ? fromBase64(item.k_base64) : encode(item.k) });
+  const link = (item, about) => {
+    const address = item.folder ? folderAddress(item.key) : keyAddress(folder, item.key, options.after);
+    const current = selected && toAddress(selected) === toAddress(item.key);
+    return h("a", { href: address, "aria-current": current && "true" }, keyText(item.key.slice(folder.length)) || "(this folder's own key)", about);
+  };
+  const line = (item, about) => h("li", { class: item.folder && "folder" }, link(item, about));
+  // Adds the sizes of folders, and what was deleted and still has history.
+  const addUsage = async (items, abouts) => {
+    if (counted.place !== place || !selected) counted = { place, usage: await get(`/v1/usage?prefix=${toAddress(folder)}&limit=1000`, { signal }) };
+    const usage = { ...counted.usage, largest: counted.usage.largest.map(withKey) };
+    const rest = new Map(usage.largest.map((item) => [toAddress(item.key), item]));
+    items.forEach((item, i) => {
+      const found = rest.get(toAddress(item.key));
+      if (found?.folder) abouts[i].append(h("b", {}, bytes(found.bytes)));
+      rest.delete(toAddress(item.key));
+    });
+    const deleted = options.after ? [] : [...rest.values()].filter((item) => item.keys === 0).slice(0, DELETED_ROWS);
+    list.append(...deleted.map((item) => line(item, h("span", { class: "gone" }, "deleted"))));
+    if (usage.keys > 0) foot.before(h("p", { class: "line small" }, `${plural(usage.keys, "key")} · ${bytes(usage.bytes)}`));
+    if (!selected && usage.items > 0) pane.replaceChildren(...usageView(usage, link));
   };
   try {
     const after = options.after ? `&after=${options.after}` : "";
     const { data, next } = await get(`/v1/data?prefix=${toAddress(folder)}&separator=/&keys_only=true&limit=${PAGE_KEYS}${after}`, { signal });
-    const items = data.map((item) => ({ ...item, key: item.k_base64 ? fromBase64(item.k_base64) : encode(item.k) }));
+    const items = data.map(withKey);
     const counts = await countFolders(items.filter((item) => item.folder).map((item) => item.key), signal);
-    const name = (item) => keyText(item.key.slice(folder.length)) || "(this folder's own key)";
-    list.append(
-      ...items.map((item) => {
-        const address = item.folder ? folderAddress(item.key) : keyAddress(folder, item.key, options.after);
-        const current = selected && toAddress(selected) === toAddress(item.key);
-        const about = item.folder ? plural(counts.shift(), "key") : item.v_bytes == null ? "" : bytes(item.v_bytes);
-        return h("li", { class: item.folder && "folder" }, h("a", { href: address, "aria-current": current && "true" }, name(item), h("span", {}, about)));
-      }),
-    );
+    const abouts = items.map((item) => h("span", {}, item.folder ? plural(counts.shift(), "key") : bytes(item.v_bytes)));
+    list.append(...items.map((item, i) => line(item, abouts[i])));
+    addUsage(items, abouts).catch((error) => foot.before(h("p", { class: "line small" }, `The sizes are missing: ${error.message}`)));
     if (items.length === 0) list.append(h("li", { class: "empty" }, folder.length > 0 ? "Nothing is here any more." : "There are no keys yet."));
     foot.append(
       button("New key", () => create(folder, open)),
-      folder.length > 0 && items.length > 0 ? button("Delete folder", () => removeFolder(folder, refresh)) : "",
+      folder.length > 0 && items.length > 0 ? button("Delete folder", tell(() => removeFolder(folder, refresh))) : "",
+      folder.length > 0 ? button("Undo…", tell(() => undo(folder, refresh))) : "",
       next ? h("a", { class: "next", href: `${folderAddress(folder)}?after=${/after=([^&]*)/.exec(next)[1]}` }, "Next page") : "",
     );
   } catch (error) {

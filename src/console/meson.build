@@ -9,6 +9,7 @@ console_sources = [custom_target(
         'keys.js',
         'live.js',
         'main.js',
+        'undo.js',
     ),
     output: 'console_files.c',
     command: [import('python').find_installation('python3'), files('pack.py'), '@OUTPUT@', '@INPUT@'],

@@ -9,6 +9,7 @@ import pathlib
 import sys
 import tempfile
 import threading
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
@@ -237,6 +238,114 @@ class Keys(Console):
             self.browser.click("Next page")
             e2e.wait_until(lambda: self.browser.text(".keys li") not in ("", first), "the next page")
         self.assertLess(self.browser.run("return performance.memory.usedJSHeapSize"), before + (20 << 20))
+
+
+class Past(Console):
+    def setUp(self):
+        super().setUp()
+        self.node = self.begin(1).nodes[0]
+
+    def contents(self, prefix):
+        return {item["k"]: item["v"] for item in self.node.request("GET", f"/v1/data?prefix={prefix}&limit=10000").json()["data"]}
+
+    def put_many(self, count):
+        for first in range(0, count, 125):
+            puts = [{"request_put": {"key": encode(b"app/%05d" % i), "value": encode(b"old")}} for i in range(first, min(first + 125, count))]
+            self.call(self.node, "kv/txn", {"success": puts})
+
+    def test_the_history_of_a_key_goes_across_a_deletion(self):
+        self.put(self.node, "app/colour", "first")
+        self.node.request("DELETE", "/v1/data/app/colour")
+        for i in range(10):
+            self.put(self.node, "app/colour", f"shade {i}")
+        self.node.request("DELETE", "/v1/data/app/colour")
+        self.open(self.node, "keys/app/")
+        self.browser.wait_for("deleted", ".keys ul")
+        self.browser.click("colour")
+        self.browser.wait_for("There is no key app/colour.")
+        self.browser.click("Older versions")
+        self.browser.wait_for("first", ".history")
+        changes = self.node.request("GET", "/v1/history?key=app/colour").json()["changes"]
+        shown = self.browser.run("return [...document.querySelectorAll('.history time')].map((time) => [time.dateTime, time.innerText.slice(-2)])")
+        self.assertEqual(shown, [[change["time"], change["time"][-3:-1]] for change in changes])
+        self.assertEqual(self.browser.text(".history").count("deleted"), 2)
+        self.browser.click("Put back")
+        self.browser.wait_for("first", "dialog")
+        self.browser.click("Put back")
+        self.browser.wait_for("Changed")
+        self.assertEqual(self.value(self.node, "app/colour"), "first")
+
+    def test_a_deleted_folder_comes_back_without_a_loss_for_others(self):
+        self.put_many(300)
+        markup = "<img src=x onerror=alert(1)>"
+        for lease, key in ((1, markup), (2, "ends later"), (3, "lives")):
+            self.call(self.node, "lease/grant", {"ID": lease, "TTL": 3600})
+            self.call(self.node, "kv/put", {"key": encode(f"app/{key}".encode()), "value": encode(b"old"), "lease": lease})
+        before = self.contents("app/")
+        self.node.request("DELETE", "/v1/data?prefix=app/")
+        self.call(self.node, "lease/revoke", {"ID": 1})
+        self.open(self.node, "keys")
+        self.browser.wait_for("deleted", ".keys ul")
+        self.browser.click("app/")
+        self.browser.wait_for("Nothing is here any more.")
+        self.browser.click("Undo…")
+        self.browser.wait_for("100 keys or more deleted", "dialog")
+        self.browser.click("Show what would change")
+        self.browser.wait_for(f"lease ended  app/{markup}", "dialog:last-of-type")
+        self.put(self.node, "app/00150", "newer")
+        self.call(self.node, "lease/revoke", {"ID": 2})
+        self.browser.click("Change 302 keys")
+        self.browser.wait_for("300 put back, 2 left alone because their lease has ended, 1 left alone because somebody", "dialog")
+        self.browser.wait_for("changed meanwhile  app/00150", "dialog")
+        del before[f"app/{markup}"], before["app/ends later"]
+        self.assertEqual(self.contents("app/"), {**before, "app/00150": "newer"})
+        self.assertEqual(self.call(self.node, "kv/range", {"key": encode(b"app/lives")})["kvs"][0]["lease"], "3")
+        self.browser.wait_for("301 keys · ")
+
+    def test_a_folder_goes_back_to_a_time(self):
+        for key in ("app/changed", "app/deleted", "app/same"):
+            self.put(self.node, key, "old")
+        before, second = self.contents("app/"), int(time.time()) + 1
+        e2e.wait_until(lambda: time.time() > second + 1, "a later second")
+        for key in ("app/changed", "app/new", "apple"):
+            self.put(self.node, key, "new")
+        self.node.request("DELETE", "/v1/data/app/deleted")
+        self.open(self.node, "keys/app/")
+        self.browser.click("Undo…")
+        self.browser.wait_for("app/deleted deleted", "dialog")
+        choose = "const field = document.querySelector('[type=datetime-local]'); field.value = arguments[0]; field.dispatchEvent(new Event('input'))"
+        self.browser.run(choose, time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(second + 86400)))
+        self.browser.click("Show what would change")
+        self.browser.wait_for("this time is in the future", "dialog .problem")
+        self.browser.run(choose, time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(second)))
+        self.browser.click("Show what would change")
+        self.browser.wait_for("Unchanged", "dialog:last-of-type")
+        plan = "Put back 1 Overwrite 1 Delete 1 Lease ended 0 Unchanged 1 delete app/new overwrite app/changed put back app/deleted"
+        self.assertIn(plan, " ".join(self.browser.text("dialog:last-of-type").split()))
+        changed = self.contents("app")
+        self.browser.click("Change 3 keys")
+        self.browser.wait_for("1 put back, 1 overwritten, 1 deleted.", "dialog")
+        self.assertEqual(self.contents("app"), {**before, "apple": "new"})
+        self.run_command()
+        self.assertEqual(self.contents("app"), changed)
+
+    def run_command(self):
+        """Runs the command that the dialog shows."""
+        program, *arguments = self.browser.text("dialog:last-of-type .command").split()
+        self.assertEqual((program, e2e.coracle(*arguments, "--yes", f"--endpoints={self.node.endpoint()}").returncode), ("coracle", 0))
+
+    def test_a_large_folder_is_left_to_the_command(self):
+        self.put_many(10_001)
+        self.open(self.node, "keys")
+        self.browser.wait_for("In all", ".usage")
+        self.assertIn("app/ 10,001 120 KB 120 KB 10,001", " ".join(self.browser.text(".usage").split()))
+        self.node.request("DELETE", "/v1/data?prefix=app/")
+        self.browser.click("app/")
+        self.browser.click("Undo…")
+        self.browser.click("Show what would change")
+        self.browser.wait_for("too large for the page", "dialog:last-of-type")
+        self.run_command()
+        self.assertEqual(self.node.request("GET", "/v1/usage?prefix=app/").json()["keys"], 10_001)
 
 
 class Live(Console):

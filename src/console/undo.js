@@ -1,0 +1,191 @@
+// Makes a folder as it was at some time, as `coracle undo` does. Each write has the condition that its key is still as the plan shows
+// it, so nobody's newer change is lost.
+
+import { call, decode, fromBase64, get, prefixEnd, toAddress, toBase64 } from "./api.js";
+import { ask, h, keyText, moment, number, plural } from "./dom.js";
+
+// The plan is in the page's memory. Larger folders are left to the command.
+const KEYS_MAX = 10000;
+const BYTES_MAX = 32e6;
+// Within the default limits of a node. A transaction that is refused is halved.
+const TXN_STEPS = 100;
+const TXN_CHARACTERS = 600000;
+const OFFERED_CHANGES = 5;
+const COUNTED_KEYS = 100;
+const SEARCHED_PAGES = 30;
+
+// For each action: the colour, and the words before and after it was done.
+const ACTIONS = {
+  back: ["put", "put back", "put back"],
+  overwrite: ["", "overwrite", "overwritten"],
+  delete: ["del", "delete", "deleted"],
+  ended: ["left", "lease ended", "left alone because their lease has ended"],
+  conflict: ["left", "changed meanwhile", "left alone because somebody changed them meanwhile"],
+};
+
+const nameOf = (change) => moment(change.time) ?? `revision ${number(change.revision)}`;
+const isToDo = (step) => ACTIONS[step.action][0] !== "left";
+const countOf = (steps, action) => steps.filter((step) => step.action === action).length;
+
+/** Returns the folder's last changes, one for each revision, and how far back the history reaches. */
+async function lastChanges(address) {
+  const found = [];
+  let page;
+  for (let next = address, i = 0; next && found.length < OFFERED_CHANGES && i < SEARCHED_PAGES; i++) {
+    page = await get(next);
+    next = page.next;
+    if (page.changes.length === 0) continue;
+    const [{ revision, time, op, k, k_base64 }] = page.changes;
+    if (revision <= page.oldest_revision) break;
+    const together = page.changes.filter((change) => change.revision === revision);
+    const keys = together.length > 1 ? plural(together.length, "key") + (together.length === COUNTED_KEYS ? " or more" : "") : keyText(k ?? fromBase64(k_base64));
+    found.push({ revision, time, what: `${keys} ${together.every((change) => change.op === op) ? op : "change"}d` });
+    next = `${address}&revision=${revision - 1}`;
+  }
+  return { found, oldest: page.oldest_time };
+}
+
+/** Returns the keys at a revision by their names in base64, or null if they are too large. */
+async function readAll(range, revision, limit) {
+  const all = new Map();
+  for (let { key } = range, size = 0; size < BYTES_MAX; ) {
+    const { kvs = [], more } = await call("kv/range", { ...range, key, revision, limit });
+    for (const kv of kvs) {
+      all.set(kv.key, kv);
+      size += (kv.key.length + (kv.value?.length ?? 0)) * 0.75;
+    }
+    if (!more) return all;
+    key = btoa(atob(kvs.at(-1).key) + "\0");
+  }
+  return null;
+}
+
+/** Returns the steps and the number of keys that stay, or null if the folder is too large. */
+async function makePlan(folder, revision, onlyDeleted) {
+  const range = { key: toBase64(folder), range_end: toBase64(prefixEnd(folder)) };
+  const counts = await Promise.all([0, revision].map((revision) => call("kv/range", { ...range, revision, count_only: true })));
+  if (counts.some(({ count }) => count > KEYS_MAX)) return null;
+  const usage = await get(`/v1/usage?prefix=${toAddress(folder)}&limit=1`);
+  const limit = usage.bytes_with_history > BYTES_MAX ? 16 : 1000;
+  const then = await readAll(range, revision, limit);
+  const now = then && (await readAll(range, counts[0].header.revision, limit));
+  if (!now) return null;
+  const keys = new Set([...then.keys(), ...now.keys()]);
+  const steps = [];
+  const leases = new Map();
+  for (const key of keys) {
+    const [old, present] = [then.get(key), now.get(key)];
+    if (present && (onlyDeleted || (old && old.value === present.value && old.lease === present.lease))) continue;
+    const { value, lease } = old ?? {};
+    if (lease && !leases.has(lease)) leases.set(lease, (await call("lease/timetolive", { ID: lease })).TTL !== "-1");
+    const action = lease && !leases.get(lease) ? "ended" : !present ? "back" : old ? "overwrite" : "delete";
+    steps.push({ action, key, value, lease, revision: present?.mod_revision ?? 0 });
+  }
+  return { steps, unchanged: keys.size - steps.length, revision: counts[0].header.revision };
+}
+
+/** If the steps can't be carried out together, they are halved, until the key in the way is found. */
+async function carryOut(steps) {
+  const compare = steps.map(({ key, revision }) => ({ key, target: "MOD", result: "EQUAL", mod_revision: revision }));
+  const success = steps.map(({ action, key, value, lease }) => (action === "delete" ? { request_delete_range: { key } } : { request_put: { key, value, lease } }));
+  let leaseHasEnded = false;
+  try {
+    if ((await call("kv/txn", { compare, success })).succeeded) return steps.forEach((step) => (step.done = true));
+  } catch (error) {
+    leaseHasEnded = error.status === 404;
+    if (!leaseHasEnded && !(steps.length > 1 && [400, 413].includes(error.status))) throw error;
+  }
+  if (steps.length > 1) {
+    await carryOut(steps.slice(0, steps.length >> 1));
+    return carryOut(steps.slice(steps.length >> 1));
+  }
+  // If the key is as it should be, the answer to an earlier attempt was lost, or somebody else has done the same.
+  const [step] = steps;
+  const present = (await call("kv/range", { key: step.key })).kvs?.[0];
+  step.done = step.action === "delete" ? !present : present != null && present.value === step.value && present.lease === step.lease;
+  if (!step.done) step.action = leaseHasEnded ? "ended" : "conflict";
+}
+
+function nextSteps(steps) {
+  let size = 0;
+  const open = steps.filter((step) => isToDo(step) && !step.done).slice(0, TXN_STEPS);
+  return open.filter((step, i) => (size += 2 * step.key.length + (step.value?.length ?? 0)) < TXN_CHARACTERS || i === 0);
+}
+
+/** Lists the steps. Those that lose something come first. */
+function listOf(steps) {
+  const groups = ["conflict", "ended", "delete", "overwrite", "back"].map((action) => {
+    const [kind, word] = ACTIONS[action];
+    const names = steps.filter((step) => step.action === action).map((step) => keyText(fromBase64(step.key)).slice(0, 300).replaceAll("\n", "␊"));
+    return h("div", { class: kind }, names.map((name) => `${word.padEnd(11)}  ${name}`).join("\n"));
+  });
+  return steps.length > 0 ? h("pre", { tabindex: 0, "aria-label": "Keys" }, groups) : "";
+}
+
+function commandFor(folder, revision, onlyDeleted) {
+  const plain = /^[\w.:/][\w.:/-]*$/.test(decode(folder) ?? "");
+  const prefix = plain ? decode(folder) : `-- $'${toAddress(folder).replaceAll("%", "\\x")}'`;
+  return h("pre", { tabindex: 0, class: "command" }, `coracle undo --rev=${revision}${onlyDeleted ? " --only-deleted" : ""} ${prefix}`);
+}
+
+function showOutcome(folder, plan, refresh) {
+  const done = plan.steps.filter((step) => step.done || !isToDo(step));
+  const parts = Object.keys(ACTIONS).filter((action) => countOf(done, action) > 0).map((action) => `${number(countOf(done, action))} ${ACTIONS[action][2]}`);
+  const left = plan.steps.length - done.length;
+  if (left > 0) parts.push(`${number(left)} not done`);
+  const fields = [h("p", {}, parts.join(", ") + "."), listOf(plan.steps.filter((step) => !isToDo(step))), h("p", { class: "small" }, "To take this back:"), commandFor(folder, plan.revision)];
+  ask(left > 0 ? "Stopped" : "Done", fields, [["Close", () => {}]]);
+  refresh();
+}
+
+function confirmPlan(folder, plan, when, chooser, refresh) {
+  const { steps } = plan;
+  const total = steps.filter(isToDo).length;
+  const figures = [["Put back", "back"], ["Overwrite", "overwrite"], ["Delete", "delete"], ["Lease ended", "ended"]].map(([name, action]) => [name, countOf(steps, action)]);
+  const facts = h("dl", {}, [...figures, ["Unchanged", plan.unchanged]].map(([name, count]) => h("div", {}, h("dt", {}, name), h("dd", {}, number(count)))));
+  const note = countOf(steps, "ended") > 0 && h("p", { class: "small" }, "Keys whose lease has ended are left alone. The command puts them back with --drop-leases.");
+  const progress = h("progress", { max: total, value: 0, hidden: true, "aria-label": "Keys done" });
+  let running;
+  const run = async () => {
+    chooser.close();
+    progress.hidden = false;
+    dialog.querySelector(".buttons").lastChild.textContent = "Stop";
+    for (let next; dialog.open && (next = nextSteps(steps)).length > 0; ) {
+      await carryOut(next);
+      progress.value = total - steps.filter((step) => isToDo(step) && !step.done).length;
+    }
+  };
+  const actions = [...(total > 0 ? [[`Change ${plural(total, "key")}`, () => (running = run())]] : []), ["Back", () => {}]];
+  const dialog = ask(total > 0 ? `Go back to ${when}?` : "There is nothing to undo", [facts, listOf(steps), note, progress], actions);
+  dialog.addEventListener("close", () => running?.catch(() => {}).then(() => showOutcome(folder, plan, refresh)));
+}
+
+/** Asks to which time the folder shall go back, shows what would change, and does it. */
+export async function undo(folder, refresh) {
+  const address = `/v1/history?prefix=${toAddress(folder)}&limit=${COUNTED_KEYS}`;
+  const { found, oldest } = await lastChanges(address);
+  const radio = (value, checked) => h("input", { type: "radio", name: "to", value, checked });
+  const other = radio("", found.length === 0);
+  const time = h("input", { type: "datetime-local", step: 1, "aria-label": "Time", oninput: () => (other.checked = true) });
+  time.valueAsNumber = Math.floor(Date.now() / 60000 - 10 - new Date().getTimezoneOffset()) * 60000;
+  const onlyDeleted = h("input", { type: "checkbox" });
+  const choice = (...parts) => h("label", { class: "choice" }, parts);
+  const choices = found.map((change, i) => choice(radio(i, i === 0), `before ${nameOf(change)}`, h("span", {}, change.what)));
+  const fields = [
+    h("fieldset", {}, h("legend", {}, "Make this folder as it was"), choices, choice(other, "at", time)),
+    choice(onlyDeleted, "Only put back deleted keys"),
+    oldest && h("p", { class: "small" }, `The history reaches back to ${moment(oldest)}. The settings --auto-compaction-retention and --history-bytes keep more.`),
+  ];
+  const review = async () => {
+    const change = found[chooser.querySelector("[name=to]:checked").value];
+    if (!change && !time.value) throw new Error("Choose a time.");
+    const at = !change && new Date(time.value).toISOString().replace(".000", "");
+    const revision = change ? change.revision - 1 : (await get(`${address}&at=${at}`)).revision;
+    const plan = await makePlan(folder, revision, onlyDeleted.checked);
+    if (!chooser.open) return false;
+    if (plan) confirmPlan(folder, plan, change ? `before ${nameOf(change)}` : moment(at), chooser, refresh);
+    else ask("This folder is too large for the page", [h("p", {}, "This command shows what would change, and asks before it does it:"), commandFor(folder, revision, onlyDeleted.checked)], [["Close", () => {}]]);
+    return false;
+  };
+  const chooser = ask(`Undo changes in ${keyText(folder)}`, fields, [["Show what would change", review], ["Cancel", () => {}]]);
+}

@@ -116,13 +116,21 @@ void history_prefetch(const struct history *history)
     if (record != NULL) __builtin_prefetch(store_record_previous(record), 1);
 }
 
+/* Makes no tombstones: each step of a search would copy the keys of another leaf, which may have 8 MiB. */
+static store_revision revision_of(const struct history *history, uint64_t sequence)
+{
+    uintptr_t slot = *slot_of(history, sequence);
+    return slot & LATE ? index_missing_revision((const struct index_leaf *)(slot - LATE))
+                       : ((const struct store_record *)slot)->mod_revision;
+}
+
 uint64_t history_after(const struct history *history, store_revision revision)
 {
     uint64_t low = history->begin;
     uint64_t high = history->end;
     while (low < high) {
         uint64_t middle = low + (high - low) / 2;
-        if (history_record(history, middle)->mod_revision <= revision) {
+        if (revision_of(history, middle) <= revision) {
             low = middle + 1;
         } else {
             high = middle;

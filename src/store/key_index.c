@@ -516,6 +516,11 @@ void index_make_tombstones(struct index_leaf *leaf)
     }
 }
 
+store_revision index_missing_revision(const struct index_leaf *leaf)
+{
+    return leaf->deletion.revision;
+}
+
 /* ---- shrinking ---- */
 
 void index_remove(struct index *index, struct index_path *path)

@@ -108,6 +108,8 @@ struct leaf_sum index_path_leaf_sum(const struct index_path *path, struct bytes 
 void index_delete_leaf(struct index *index, const struct index_path *path, const struct leaf_deletion *deletion);
 /* Makes the missing tombstones of the leaf. */
 void index_make_tombstones(struct index_leaf *leaf);
+/* Returns the revision of the leaf's missing tombstones, or 0 if none is missing. */
+store_revision index_missing_revision(const struct index_leaf *leaf);
 
 /* Prefetches a record that is a few slots ahead. For walks that change each key. */
 void index_path_prefetch(const struct index_path *path);

@@ -65,6 +65,7 @@ static struct store_record *make_tombstone(struct leaf_deletion *deletion, struc
     struct store_record_numbers numbers = {.mod_revision = deletion->revision,
                                            .sub_revision = deletion->sub_revision++};
     struct store_record *tombstone = record_make(store_record_key(record), bytes_of(NULL, 0), &numbers);
+    work_add(record->key_bytes / 2); /* more than a copy, since the memory is new */
     store_record_set_previous(tombstone, record);
     landmarks_add(&store->landmarks, tombstone);
     history_fill_late(&store->history, deletion->sequence++, tombstone, &deletion->cost);

@@ -289,6 +289,28 @@ static void counts_are_right_across_many_leaves(void **state)
     store_free(store);
 }
 
+static void deleted_long_keys_are_copied_only_when_they_are_read(void **state)
+{
+    (void)state;
+    enum { KEYS = 2000, KEY_BYTES = 4000 };
+    char key[KEY_BYTES + 1];
+    struct store *store = store_new();
+    for (int i = 0; i < KEYS; i++) {
+        snprintf(key, sizeof key, "%06d%0*d", i, KEY_BYTES - 6, 0);
+        put(store, key, "");
+    }
+    store_begin(store);
+    assert_int_equal(store_delete_range(store, TEXT("0"), TEXT("1")), KEYS);
+    store_end(store);
+    uint64_t begun = work_done(), end = store_history_end(store, KEYS + 2);
+    assert_int_equal(end - store_history_end(store, KEYS + 1), KEYS);
+    assert_true(work_done() - begun < KEY_BYTES);
+    assert_true(store_record_is_tombstone(store_history_before(store, end - KEYS / 2)));
+    assert_true(work_done() - begun > 16 * KEY_BYTES); /* so a caller that counts its work stops in time */
+    store_verify(store);
+    store_free(store);
+}
+
 /* ---- cursors ---- */
 
 static void a_cursor_looks_at_a_bounded_number_of_keys(void **state)
@@ -928,6 +950,7 @@ int main(void)
         cmocka_unit_test(a_put_may_take_its_bytes_from_the_store),
         cmocka_unit_test(ranges_follow_unsigned_key_order),
         cmocka_unit_test(counts_are_right_across_many_leaves),
+        cmocka_unit_test(deleted_long_keys_are_copied_only_when_they_are_read),
         cmocka_unit_test(a_cursor_looks_at_a_bounded_number_of_keys),
         cmocka_unit_test(a_cursor_of_now_passes_over_the_dead),
         cmocka_unit_test(a_cursor_goes_on_by_key),

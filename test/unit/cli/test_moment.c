@@ -27,16 +27,23 @@ static void times_are_local_unless_they_name_a_zone(void **state)
     assert_int_equal(read_time(text), NOW);
     assert_int_equal(read_time("15:02"), NOW - 17);
     assert_int_equal(read_time("2026-12-24 15:02"), NOW - 17 - 86400);
+    assert_int_equal(read_time("2026-12-24"), read_time("2026-12-23T23:00:00Z"));
     assert_int_equal(read_time("2026-12-25T14:02:17Z"), NOW);
     assert_int_equal(read_time("2026-07-01 02:00"), read_time("2026-07-01T00:00:00Z"));
 }
 
-static void a_time_that_is_still_to_come_today_is_yesterdays(void **state)
+static void a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer(void **state)
 {
     (void)state;
     assert_int_equal(read_time("15:02:17"), NOW);
-    assert_int_equal(read_time("15:02:18"), NOW + 1 - 86400);
-    assert_int_equal(read_time("2026-12-25 15:02:18"), NOW + 1);
+    assert_int_equal(read_time("15:03:17"), NOW + 60); /* clocks differ */
+    assert_int_equal(read_time("15:03:18"), -1);
+    assert_int_equal(read_time("01:02:17"), NOW - 14 * 3600);
+    assert_int_equal(read_time("2026-12-25 17:02:17"), NOW + 2 * 3600);
+    int64_t seconds, after_midnight = NOW + 9 * 3600;
+    struct buffer problem = {0};
+    assert_true(moment_read("23:02:17", after_midnight, &seconds, &problem));
+    assert_int_equal(seconds, after_midnight - 3600);
 }
 
 static void times_that_do_not_exist_are_refused(void **state)
@@ -54,7 +61,7 @@ int main(void)
     setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(times_are_local_unless_they_name_a_zone),
-        cmocka_unit_test(a_time_that_is_still_to_come_today_is_yesterdays),
+        cmocka_unit_test(a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer),
         cmocka_unit_test(times_that_do_not_exist_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

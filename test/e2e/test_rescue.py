@@ -64,7 +64,7 @@ class RescueTest(e2e.TestCase):
     def segment(self, mark):
         return next(path for path in (self.node.data / "log").glob("*.seg") if mark.encode() in path.read_bytes())
 
-    def rescue(self):
+    def rescue(self, *restore_flags):
         """Rescues the stopped node. Returns a new node with what is left, and the report about what is missing."""
         self.node.start()
         self.node.wait()
@@ -79,7 +79,7 @@ class RescueTest(e2e.TestCase):
         self.assertEqual(answer.returncode, 0, answer.stderr)
         self.assertEqual(contents(self.node.data), before)
         self.node.wipe()
-        restored = e2e.coracle("restore", saved, *self.node.command()[2:])
+        restored = e2e.coracle("restore", saved, *restore_flags, *self.node.command()[2:])
         self.assertEqual(restored.returncode, 0, restored.stderr)
         self.node.start()
         self.wait_until_ready()
@@ -175,6 +175,18 @@ class RescueTest(e2e.TestCase):
         self.assertEqual(lost, names[first : last + 1])
         self.assertEqual(report["missing"], [f'snapshot: keys after "{names[first - 1]}" and before "{names[last + 1]}"'])
         self.assertTrue(self.node.request("GET", "/v1/data/k004").json()["v"].startswith("newer"), "the log was applied")
+
+    def test_the_times_of_a_damaged_snapshot_are_unknown_rather_than_wrong(self):
+        self.put([f"k{i:03}" for i in range(400)])
+        snapshot = self.snapshot()
+        self.assertIn("time", self.node.request("GET", "/v1/history?key=k000").json()["changes"][0])
+        self.node.stop()
+        self.node.start()
+        e2e.wait_until_writable(self.node)
+        self.node.stop()
+        self.damage(snapshot, "value-k200")
+        self.rescue("--keep-revisions")
+        self.assertNotIn("time", self.node.request("GET", "/v1/history?key=k000").json()["changes"][0])
 
     def test_the_leases_of_the_snapshot(self):
         """The key stays, without its lease. Otherwise a later lease with the same id could delete it."""

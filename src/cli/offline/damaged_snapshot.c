@@ -304,6 +304,8 @@ static enum error mend_chunk(struct mending *mending, const struct snapshot_chun
         buffer_append(&mending->users, chunk->payload.data, chunk->payload.size);
         return ERR_OK;
     }
+    /* If some of the times were lost, their changes would count for an earlier second, and `undo` would keep them. */
+    if (chunk->type == KV_CHUNK_TIMES) return ERR_OK;
     if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) mending->has_sessions = true;
     if (chunk->type == KV_CHUNK_LEASES) {
         enum error error = store_leases_decode(mending->leases, chunk->payload);

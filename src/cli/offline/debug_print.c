@@ -1,6 +1,7 @@
 #include "cli/offline/debug_print.h"
 
 #include "base/arena.h"
+#include "base/calendar.h"
 #include "base/mem.h"
 #include "kv/command.h"
 #include "kv/kv_chunks.h"
@@ -198,6 +199,9 @@ static void print_command(struct debug_print *print, const struct entry *entry)
         break;
     case COMMAND_COMPACT:
         field_number(print, "revision", (uint64_t)command.compact);
+        break;
+    case COMMAND_CLOCK:
+        field_text(print, "time", calendar_format(command.clock_s, (char[CALENDAR_TEXT_BYTES]){0}));
         break;
     case COMMAND_LEASE_GRANT:
         field_number(print, "lease", command.grant.id);

@@ -118,13 +118,43 @@ class HistoryTest(Past):
         for query in ("", "key=", "key=a&prefix=a", "key=a&at=14:02", "key=a&at=-1s&revision=3"):
             self.assertEqual(self.node.request("GET", f"/v1/history?{query}").status, 400, query)
 
+    def test_keys_that_are_too_long_for_a_path(self):
+        self.begin()
+        key = "é" * 30000
+        self.out("put", key, "old")
+        second = next_second()
+        self.out("put", key, "new")
+        self.assertEqual(self.out("get", key, f"--at={rfc_3339(second)}"), "old\n")
+        self.out("undo", key, f"--to={rfc_3339(second)}", "--yes")
+        self.assertEqual(self.out("get", key), "old\n")
+        self.assertIn("give its beginning", self.run_command("history", key, code=2).stderr)
+        self.assertEqual([change["k"] for change in self.changes(key[:100], "--prefix")], [key] * 3)
+
+    def test_times_stay_through_a_backup_of_the_files_and_a_restore_that_keeps_revisions(self):
+        self.begin()
+        self.out("put", "a", "1")
+        self.assertEqual(self.node.request("POST", "/v1/snapshot").status, 200)
+        next_second()
+        self.out("put", "a", "2")
+        changes = self.changes("a")
+        self.node.stop()
+        log = "".join(e2e.coracle("debug", "log", path, "--entries").stdout for path in self.node.data.glob("log/log-*.seg"))
+        self.assertRegex(log, f"clock.*{changes[0]['time']}")
+        saved = self.directory() / "saved.snap"
+        e2e.coracle("backup", saved, f"--data-dir={self.node.data_dir}").check_returncode()
+        self.node.wipe()
+        e2e.coracle("restore", saved, "--keep-revisions", *self.node.command()[2:]).check_returncode()
+        self.all.start().wait_until_writable()
+        self.assertEqual(self.changes("a"), changes)
+
     def test_history_needs_the_right_to_read(self):
         self.begin()
         self.out("put", "app/a", "1")
         self.out("put", "secret", "1")
         for words in ("user add root:r", "user grant-role root root", "user add ann:a", "role add app",
                       "role grant-permission app readwrite app/ --prefix", "user grant-role ann app", "auth enable"):  # fmt: skip
-            e2e.coracle("etcdctl", *words.split(), f"--endpoints={self.node.endpoint()}").check_returncode()
+            flags = f"--endpoints={self.node.endpoint()}", f"--command-timeout={e2e.WAIT_S:.0f}s"  # passwords take long
+            e2e.coracle("etcdctl", *words.split(), *flags).check_returncode()
         self.assertEqual(self.node.request("GET", "/v1/history?key=app/a").status, 401)
         self.flags = ["--user=ann:a"]
         second = next_second()

@@ -5,12 +5,20 @@
 
 #include "kv/retention.h"
 
+/* The path is a header of HTTP/2, and a node takes 64 KiB of headers. The rest is for parameters and other headers. */
+#define PATH_BYTES_MAX (60u * 1024)
+/* A key of this size fits into a path, even if each of its bytes takes three. */
+#define KEY_BYTES_THAT_FIT (16u * 1024)
+
 void past_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path)
 {
     char text[CALENDAR_TEXT_BYTES];
     int64_t second;
     buffer_append_string(path, is_prefix ? "/v1/history?prefix=" : "/v1/history?key=");
     buffer_append_for_url(path, key);
+    if (path->size > PATH_BYTES_MAX) {
+        call_refuse(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; give its beginning, and add --prefix");
+    }
     if (at == NULL || run->problem.size > 0 || !moment_read(at, time(NULL), &second, &run->problem)) return;
     /* "Ten minutes ago" goes by the cluster's clock, which may differ from that of this machine. */
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
@@ -37,6 +45,7 @@ const struct json_value *past_ask(struct call_run *run, struct bytes path, struc
 const struct json_value *past_ask_at(struct call_run *run, struct bytes key, const char *at)
 {
     struct buffer path = {0};
+    if (key.size > KEY_BYTES_THAT_FIT) key.size = KEY_BYTES_THAT_FIT; /* the key matters only for the caller's rights */
     past_append_path(run, key, false, at, &path);
     buffer_append_string(&path, "&limit=1");
     const struct json_value *page = past_ask(run, buffer_bytes(&path), &run->arena);

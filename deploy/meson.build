@@ -1,8 +1,12 @@
 # Files that `meson install` installs in addition to the program and libreplog. The Debian packages (deploy/debian) contain them, too.
 
-install_data('systemd/coracle.service', install_dir: get_option('prefix') / 'lib/systemd/system')
+install_data(
+    'systemd/coracle.service',
+    'systemd/coracle-archive.service',
+    install_dir: get_option('prefix') / 'lib/systemd/system',
+)
 install_data('systemd/coracle.sysusers', rename: 'coracle.conf', install_dir: get_option('prefix') / 'lib/sysusers.d')
-install_data('../docs/OPERATIONS.md', '../docs/ETCD.md', install_dir: get_option('datadir') / 'doc/coracle')
+install_data('../docs/OPERATIONS.md', '../docs/ETCD.md', 'systemd/archive.env', install_dir: get_option('datadir') / 'doc/coracle')
 
 foreach shell, path : {
     'bash': 'bash-completion/completions/coracle',

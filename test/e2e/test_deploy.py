@@ -160,6 +160,10 @@ class ServiceTest(e2e.TestCase):
             shown = e2e.coracle("serve", f"--config-file={file}", "--print-config", environment=environment, cwd=place)
             self.assertEqual(json.loads(shown.stdout)["data_dir"]["value"], directory)
 
+    def test_the_archiver_is_hardened_like_the_node(self):
+        node, archiver = ((DEPLOY / f"systemd/{name}.service").read_text() for name in ("coracle", "coracle-archive"))
+        self.assertIn(node[node.index("CapabilityBoundingSet=") :], archiver)
+
     def test_restored_data_are_those_of_the_service(self):
         """`coracle restore` isn't run by systemd, so only the settings can tell it where the service has its data."""
         place = self.directory()

@@ -147,7 +147,10 @@ enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_T
     }
     unlink(name);
     snprintf(file->path, sizeof file->path, "/proc/self/fd/%d", file->fd);
-    return ERR_OK;
+    if (access(file->path, R_OK | W_OK) == 0) return ERR_OK;
+    snprintf(text, ERROR_TEXT_BYTES, "%s: %s; full copies need /proc, so mount it", file->path, strerror(errno));
+    close(file->fd);
+    return ERR_IO;
 }
 
 bool scratch_file_sum_up(const struct scratch_file *file, struct archive_copy *out)

@@ -23,6 +23,7 @@ static int check_command(int argument_count, char **arguments)
         .row_count = ARRAY_COUNT(rows),
         .positional_min = 1,
         .positional_max = 1,
+        .environment = TARGET_HELP,
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &place, NULL);
     return outcome == OPTIONS_OK ? archive_check(place, key_file, json) : cli_exit_of_options(outcome);
@@ -54,6 +55,8 @@ int archive_command(int argument_count, char **arguments)
             "Runs until it is stopped, and goes on where it was after any crash. If several archivers have\n"
             "the same TARGET, one writes and the others stand by. With authentication, the user needs the\n"
             "role root. A full copy passes through $TMPDIR or /var/tmp.\n\n"
+            "To encrypt a new archive, make a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
+            "give --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
             "`coracle archive check TARGET` says what can be restored, and `coracle restore TARGET` does it.\n",
         .examples = "  coracle archive /backup/coracle\n"
                     "  coracle archive s3://backups/coracle --keep=2d,14d,8w --endpoints=10.0.0.1:7777,10.0.0.2:7777\n",
@@ -61,7 +64,7 @@ int archive_command(int argument_count, char **arguments)
         .row_count = ARRAY_COUNT(rows),
         .positional_min = 1,
         .positional_max = 1,
-        .environment = REMOTE_FLAGS_TEXT,
+        .environment = TARGET_HELP "\n" REMOTE_FLAGS_TEXT,
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &options.place, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);

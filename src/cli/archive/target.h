@@ -22,6 +22,11 @@
 #include "base/error.h"
 #include "cli/archive/target_listing.h"
 
+/* A paragraph for --help. */
+#define TARGET_HELP                                                                                                    \
+    "For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and if they\n"               \
+    "are needed AWS_SESSION_TOKEN, AWS_ENDPOINT_URL (a server that isn't Amazon's) and AWS_CA_BUNDLE.\n"
+
 struct target;
 
 struct target_options {

@@ -24,6 +24,7 @@ if get_option('unit_tests')
         'sim': ['mutants', 'runner', 'seeds', 'sweeps'],
         'openapi': ['openapi'],
         'e2e': [
+            'archive_s3',
             'as_etcd',
             'auth',
             'budgets',
@@ -65,8 +66,8 @@ if get_option('unit_tests')
     # would build the same packages at the same time. The other tests mostly wait, and have their own ports and directories.
     alone = ['etcd/differential', 'etcd/users', 'kubernetes/control_plane', 'kubernetes/kubeadm']
     # The first run of the folder kubernetes builds Kubernetes, `etcd/suite` has a limit for each of its many functions, and
-    # `e2e/endurance` runs for a given number of hours.
-    without_timeout = ['kubernetes/control_plane', 'kubernetes/kubeadm', 'etcd/suite', 'e2e/endurance']
+    # `e2e/endurance` and `e2e/archive_s3` run for a given time.
+    without_timeout = ['kubernetes/control_plane', 'kubernetes/kubeadm', 'etcd/suite', 'e2e/endurance', 'e2e/archive_s3']
     python = find_program('python3')
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
     foreach folder, names : python_tests

@@ -223,6 +223,22 @@ static void every_change_of_an_encrypted_file_is_damage(void **state)
     assert_int_equal(try_read(KEY, "file"), ERR_OK);
 }
 
+/* Python's `cryptography` made this file, by the description in encrypted.h. */
+static void the_encrypted_format_stays(void **state)
+{
+    (void)state;
+    static const char stored[] = "CORAENC1thirty-two bytes that are a salt"
+                                 "\xd8\x35\x13\xc5\x77\x2f\x75\xe8\x5e\xca\x06\x4d\x7e\x9e\x20\x0f\x77\x80\xdc\x21"
+                                 "\xcb\xcf\x69\x78\x1a\x85\x97\x19\xf9\x6b\x4a\x68\x01\x81\x02\x61\x7d\x16\x09\x0c";
+    struct target *target = open_with(KEY);
+    struct buffer out = {0};
+    write_file("a/b/file", bytes_of(stored, sizeof stored - 1));
+    assert_int_equal(target_read(target, "file", 4, &out, text), ERR_OK);
+    assert_true(bytes_equal(buffer_bytes(&out), bytes_of_string("boat")));
+    buffer_free(&out);
+    target_close(target);
+}
+
 static void a_wrong_key_is_no_damage(void **state)
 {
     (void)state;
@@ -284,13 +300,10 @@ static void a_page_of_s3_counts_only_if_it_is_whole(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(files_of_all_sizes_come_back),
-        TEST(listings_are_sorted_and_leftovers_go),
-        TEST(one_of_several_writers_wins),
-        TEST(every_change_of_an_encrypted_file_is_damage),
-        TEST(a_wrong_key_is_no_damage),
-        TEST(bad_places_and_keys_are_refused),
-        TEST(a_page_of_s3_counts_only_if_it_is_whole),
+        TEST(files_of_all_sizes_come_back),    TEST(listings_are_sorted_and_leftovers_go),
+        TEST(one_of_several_writers_wins),     TEST(every_change_of_an_encrypted_file_is_damage),
+        TEST(the_encrypted_format_stays),      TEST(a_wrong_key_is_no_damage),
+        TEST(bad_places_and_keys_are_refused), TEST(a_page_of_s3_counts_only_if_it_is_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,276 @@
+#!/usr/bin/env python3
+"""`coracle archive` with a real S3 server, behind one that fails, while archiver, leader and server are killed.
+
+CORACLE_TEST_MINUTES=N  the length of the long version of the kill test; the default is 60
+"""
+
+# needs: go
+
+import bisect
+import collections
+import itertools
+import json
+import math
+import os
+import random
+import re
+import shutil
+import subprocess
+import sys
+import threading
+import time
+
+import cluster as e2e
+
+sys.path.insert(0, str(e2e.REPOSITORY / "test/s3"))
+
+import s3_servers  # noqa: E402
+
+TARGET = "s3://backups/prod"
+KILL_SECONDS = 15 if e2e.QUICK else 60 * float(os.environ.get("CORACLE_TEST_MINUTES", "60"))
+PROMISE_S = 2
+BATCH = 100  # puts with the same prefix
+
+Put = collections.namedtuple("Put", "key value revision sent answered")
+
+
+class Writer(threading.Thread):
+    """Puts new keys, one at a time, and deletes them some batches later. So any state has the last BATCH puts."""
+
+    def __init__(self, cluster):
+        super().__init__(daemon=True)
+        self.cluster, self.puts, self.stops = cluster, [], threading.Event()
+
+    def ask(self, *request):
+        try:
+            with random.choice(self.cluster.nodes).client(1.0) as client:
+                answer = client.request(*request)
+            return answer.json()["revision"] if answer.status == 200 else None
+        except e2e.Unavailable:
+            return None
+
+    def run(self):
+        for number in itertools.count():
+            if self.stops.wait(0.04):
+                return
+            batch, place = divmod(len(self.puts), BATCH)
+            key, value, sent = f"{batch}/{number}", random.randbytes(random.choice((4, 400))).hex(), time.time()
+            if revision := self.ask("POST", "/v1/data", {"k": key, "v": value}):
+                self.puts.append(Put(key, value, revision, sent, time.time()))
+            if place % 25 == 0:
+                self.ask("DELETE", f"/v1/data?prefix={batch - 2}/")
+
+    def stop(self):
+        self.stops.set()
+        self.join()
+
+    def first_after(self, revision):
+        """Returns the oldest acknowledged put that this revision lacks, or None."""
+        place = bisect.bisect(self.puts, revision, key=lambda put: put.revision)
+        return self.puts[place] if place < len(self.puts) else None
+
+
+class ArchiveTest(e2e.TestCase):
+    def setUp(self):
+        super().setUp()
+        self.place = self.directory()
+        self.server = s3_servers.Server(self)
+        self.front = s3_servers.FailingServer(self, self.server)
+        self.key = self.place / "key"
+        self.key.write_text(random.randbytes(32).hex() + "\n")
+        self.ports = e2e.free_ports(2)  # of restored nodes
+        self.log = self.place / "archiver.log"
+
+    def start_cluster(self, size):
+        self.source = self.cluster(size).start()
+        self.source.wait_until_writable()
+
+    def start_archiver(self, *flags):
+        command = [e2e.BINARY, "archive", TARGET, f"--key-file={self.key}", f"--endpoints={self.source.endpoints()}", *flags]
+        with open(self.log, "ab") as log:
+            self.archiver = subprocess.Popen(command, stderr=log, env={**e2e.clean_environment(), **self.front.environment})
+        e2e.ends_with_test(self.archiver)
+
+    def kill_archiver(self):
+        self.assertIsNone(self.archiver.poll(), self.log.read_text()[-4000:])
+        self.archiver.kill()
+        self.archiver.wait()
+
+    def tearDown(self):
+        self.archiver.kill()
+        self.archiver.wait()
+        self.assertNotRegex(self.log.read_text(), f"Sanitizer|runtime error|{re.escape(s3_servers.SECRET)}")
+
+    def restore(self, *flags, target=TARGET, through=None):
+        """Returns the restored revision, or 0, and the errors."""
+        shutil.rmtree(self.place / "restored", ignore_errors=True)
+        node = ("--id=restored", f"--data-dir={self.place}/restored/data", "--keep-revisions", f"--key-file={self.key}")
+        done = e2e.coracle("restore", target, *node, *flags, environment=(through or self.server).environment)
+        self.assertIn(done.returncode, (0, 1), done.stderr)
+        return 0 if done.returncode else int(re.search(r"changes up to revision (\d+)", done.stdout)[1]), done.stderr
+
+    def wait_until_safe(self, revision):
+        def is_safe():
+            self.assertIsNone(self.archiver.poll(), self.log.read_text()[-4000:])
+            return self.restore()[0] >= revision
+
+        try:
+            e2e.wait_until(is_safe, f"revision {revision} in the archive", interval=0.25)
+        except e2e.TimedOut as error:
+            self.fail(f"{error}\n{self.restore()[1]}{self.log.read_text()[-4000:]}")
+
+    def keys_of(self, node, revision):
+        def listed():
+            node.assert_alive()
+            try:
+                answer = node.request("GET", f"/v1/data?limit=10000&revision={revision}")
+            except e2e.Unavailable:
+                return None
+            return answer.status < 500 and answer
+
+        answer = e2e.wait_until(listed, f"the keys of {node.name}")
+        self.assertEqual(answer.status, 200, answer)
+        return answer.json()["data"]
+
+    def assert_restores(self, revision, through=None):
+        """A node that is restored to this revision has what the cluster had then. Returns the values by their keys."""
+        found, errors = self.restore(f"--revision={revision}", through=through)
+        self.assertEqual(found, revision, errors)
+        api, rpc = self.ports
+        flags = [f"--api-port={api}", f"--rpc-port={rpc}"]
+        node = e2e.Node("restored", self.place / "restored", ("127.0.0.1", api), ("127.0.0.1", rpc), flags)
+        node.start()
+        try:
+            keys = self.keys_of(node, revision)
+        finally:
+            node.end()
+        self.assertEqual(keys, self.keys_of(self.source.running()[0], revision))
+        return {record["k"]: record["v"] for record in keys}
+
+    def check(self, *flags):
+        return e2e.coracle("archive", "check", TARGET, *flags, environment=self.server.environment)
+
+    def assert_whole(self):
+        """The archive has no damage and no gap."""
+        done = self.check("--json", f"--key-file={self.key}")
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        spans = json.loads(done.stdout)["spans"]
+        self.assertEqual([span["gap_before"] for span in spans[1:] if "--keep" not in span["gap_before"]], [])
+
+    def put(self, key, value):
+        return self.source.nodes[0].request("POST", "/v1/data", {"k": key, "v": value}).json()["revision"]
+
+    def test_a_full_bucket_loses_nothing(self):
+        self.start_cluster(1)
+        self.start_archiver()
+        self.wait_until_safe(self.put("before", "nobody may read this"))
+        self.front.choose = lambda method, path: "full" if method == "PUT" else None
+        revision = self.put("meanwhile", "nobody may read this")
+        e2e.wait_until(lambda: "make room in the bucket" in self.log.read_text(), "a warning")
+        self.assertLess(self.restore()[0], revision)
+        self.front.plan()
+        self.wait_until_safe(revision)
+        self.assertIn("meanwhile", self.assert_restores(revision))
+        self.kill_archiver()
+        self.assert_whole()
+
+        for file in (self.server.bucket / "prod").glob("c*"):
+            self.assertNotIn(b"nobody may read", file.read_bytes())
+        self.assertIn("name the archive's key with --key-file", self.check().stderr)
+        (self.place / "other").write_text("77" * 32)
+        self.assertIn("encrypted with another key", self.check(f"--key-file={self.place}/other").stderr)
+        (copy,) = (self.server.bucket / "prod").glob("copy-*")
+        os.truncate(copy, copy.stat().st_size - 1)
+        self.assertRegex(self.check(f"--key-file={self.key}").stdout, f"{copy.name}.*was cut")
+
+    def check_puts(self, puts):
+        for first in range(0, len(puts), BATCH):
+            part = puts[first : first + BATCH]
+            for end in {random.randrange(len(part)), len(part) - 1}:
+                restored = self.assert_restores(part[end].revision, through=self.front)
+                for put in part[: end + 1]:
+                    self.assertEqual(restored.get(put.key), put.value, put)
+
+    def check_second(self, writer, second):
+        """Returns True if the archive has this second, with all that was acknowledged PROMISE_S before."""
+        revision, errors = self.restore(time.strftime("--at=%Y-%m-%dT%H:%M:%SZ", time.gmtime(second)))
+        if not revision:
+            self.assertIn("no archiver saw the cluster", errors)
+            return False
+        place = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
+        self.assertLess(writer.puts[place - 1].sent, second, "a change from after the moment")
+        lacked = writer.first_after(revision)
+        is_exact = lacked is None or lacked.answered >= second - PROMISE_S
+        self.assertTrue(is_exact or "later changes may be missing" in errors, f"{second} lacks {lacked} without a warning")
+        return is_exact
+
+    def kill(self, writer, victims):
+        """Kills them at once, and starts them again. Returns the age of the oldest change that the archive lacked."""
+        leader = self.source.wait_for_leader()
+        killed = time.time()
+        for victim in victims:
+            {"archiver": self.kill_archiver, "leader": leader.kill, "server": self.server.kill}[victim]()
+        lacked = None
+        if victims != ["leader"]:  # the archive stands still, and its objects are files
+            revision, errors = self.restore(target=self.server.bucket / "prod")
+            self.assertTrue(revision, errors)
+            lacked = writer.first_after(revision)
+        for victim in victims:
+            time.sleep(random.uniform(0, 1))
+            {"archiver": lambda: self.start_archiver(*self.flags), "leader": leader.start, "server": self.server.start}[victim]()
+        return max(0, killed - lacked.answered) if lacked else 0
+
+    def test_kills(self):
+        """Each acknowledged put is restored by revision, and each second by time. The promise of two seconds needs a machine
+        that keeps up, so only the long version fails if it is broken."""
+        self.start_cluster(3)
+        self.flags = ["--keep=2m", f"--copy-every={5 if e2e.QUICK else 30}s"]
+        self.start_archiver(*self.flags)
+        self.wait_until_safe(self.put("first", "1"))
+        self.front.choose = lambda *_: random.choice(s3_servers.PASSING_FAULTS) if random.random() < 0.04 else None
+        writer = Writer(self.source)
+        writer.start()
+        self.addCleanup(writer.stop)
+        e2e.wait_until(lambda: writer.puts, "a put")
+
+        everybody = ["archiver", "leader", "server"]
+        kills, losses, missed, away = collections.Counter(), [], [], set()
+        checked_count, first_second = 0, math.ceil(time.time()) + 1
+        second, end = first_second, time.monotonic() + KILL_SECONDS
+        for victim in itertools.cycle(everybody):
+            if len(kills) == len(everybody) and time.monotonic() > end:
+                break
+            time.sleep(random.uniform(0, 3))
+            began = time.time()
+            victims = [victim, *(other for other in everybody if other != victim and random.random() < 0.2)]
+            losses.append(self.kill(writer, victims))
+            if random.random() < 0.3:  # once more, while they recover
+                time.sleep(random.uniform(0, 0.5))
+                victims.append(random.choice(everybody))
+                self.kill(writer, victims[-1:])
+            kills.update(victims)
+
+            restarted = time.time()
+            e2e.wait_until(lambda: writer.puts[-1].sent > restarted, "a put after the kills")
+            puts = writer.puts[checked_count:]
+            self.wait_until_safe(puts[-1].revision)
+            if "archiver" in victims:  # it has a second to start
+                away.update(range(math.ceil(began), math.ceil(restarted) + 1))
+            self.check_puts(puts)
+            checked_count += len(puts)
+            while second <= puts[-1].sent:
+                if not self.check_second(writer, second) and second not in away:
+                    missed.append(f"{second - began:.1f} s after the kill of {victims}")
+                second += 1
+        self.kill_archiver()
+        self.assert_whole()
+
+        late = [round(loss, 2) for loss in losses if loss > PROMISE_S]
+        print(f"\nkills: {dict(kills)}; {checked_count} puts restored by revision; a kill lost {max(losses):.2f} s at most")
+        print(f"{second - first_second} seconds restored by time; {len(missed)} were inexact though the archiver ran")
+        if not e2e.QUICK:
+            self.assertEqual((late, missed), ([], []))
+
+
+if __name__ == "__main__":
+    e2e.main()

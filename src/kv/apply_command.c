@@ -218,10 +218,33 @@ bool apply_lease_is_over(const void *machine, uint64_t lease_id)
     return lease == NULL || !lease->is_ending;
 }
 
+/* Notes the state before the entry is applied. Returns false if no observer wants to know of the entry. */
+static bool begin_observing(const struct kv *kv, const struct replog_entry *entry, struct kv_applied *out)
+{
+    if (kv->observer.applied == NULL || entry->identity.origin != kv->log_settings->raft.self) return false;
+    const struct command *command = entry->has_command ? &kv->command : NULL;
+    bool revokes = command != NULL && command->kind == COMMAND_LEASE_REVOKE;
+    *out = (struct kv_applied){.entry = entry,
+                               .command = command,
+                               .change_count = store_change_count(kv->store),
+                               .is_of_this_life = entry->identity.incarnation == kv->log_settings->incarnation,
+                               .lease_was_ending = revokes && !apply_lease_is_over(kv, command->revoke)};
+    return command != NULL || entry->members != NULL;
+}
+
+static void end_observing(const struct kv *kv, struct kv_applied *applied, enum error error)
+{
+    applied->error = error;
+    applied->change_count = store_change_count(kv->store) - applied->change_count;
+    kv->observer.applied(kv->observer.user, applied);
+}
+
 uint64_t apply_entry(void *machine, struct replog_entry *entry)
 {
     struct kv *kv = machine;
     struct kv_result result = {.revision = store_current_revision(kv->store)};
+    struct kv_applied observed;
+    bool is_observed = begin_observing(kv, entry, &observed);
     if (entry->unreadable) result.error = ERR_DAMAGED;
     if (entry->has_command) {
         const struct command *command = &kv->command;
@@ -234,6 +257,7 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
             kv_add_result(kv, &result);
         }
     }
+    if (is_observed) end_observing(kv, &observed, result.error);
     uint64_t hash = fold(entry->hash, entry->chain, &result);
     if (!content_scrub_is_due(&kv->scrub, entry->index)) return hash;
     return random_mix(hash ^ content_scrub_slice(&kv->scrub, kv->store, replog_window_digest(kv->log)));

@@ -47,6 +47,11 @@ void kv_results_free(struct kv_results *results)
     *results = (struct kv_results){0};
 }
 
+void kv_observe(struct kv *kv, const struct kv_observer *observer)
+{
+    kv->observer = *observer;
+}
+
 /* ---- reading the state ---- */
 
 const struct store *kv_store(const struct kv *kv)

@@ -98,6 +98,28 @@ struct kv_results {
 void kv_take_results(struct kv *kv, struct kv_results *results);
 void kv_results_free(struct kv_results *results);
 
+/* ---- observing what this member has proposed ---- */
+
+struct kv_applied {
+    const struct replog_entry *entry;
+    const struct command *command; /* NULL for a change of the members */
+    enum error error;
+    uint64_t change_count; /* keys that were put or deleted; if there are any, they are the store's newest revision */
+    bool is_of_this_life;  /* the entry was proposed since the node has started */
+    bool lease_was_ending; /* a revoke goes on with a lease that has too many keys for one command */
+};
+
+/* Both functions are called within a step of the log, and may only read. */
+struct kv_observer {
+    /* An entry that this member has proposed was applied, whether somebody waits for it or not. */
+    void (*applied)(void *user, const struct kv_applied *applied);
+    /* The log answers a request with an error. */
+    void (*failed)(void *user, const struct replog_answer *answer);
+    void *user;
+};
+/* The observer is copied. */
+void kv_observe(struct kv *kv, const struct kv_observer *observer);
+
 /* ---- reading the state ---- */
 
 const struct store *kv_store(const struct kv *kv);

@@ -115,6 +115,7 @@ struct kv {
     const struct replog_moment *moment;       /* owned by the log */
     const struct replog_config *log_settings; /* owned by the log */
     struct kv_results results;
+    struct kv_observer observer; /* all zero if there is none */
 
     struct store *store;
     struct watch_hub *watch_hub; /* watches the store */

@@ -77,6 +77,7 @@ static void kv_on_answer(void *machine, const struct replog_answer *answer)
     struct kv *kv = machine;
     struct kv_result result = {
         .request = answer->request, .error = answer->error, .revision = answer->position, .index = answer->index};
+    if (answer->error != ERR_OK && kv->observer.failed != NULL) kv->observer.failed(kv->observer.user, answer);
     bool is_now = answer->error == ERR_OK && answer->index == 0;
     if (is_now) result.revision = store_current_revision(kv->store);
     kv_add_result(kv, &result);

@@ -18,6 +18,7 @@
 #include "base/error.h"
 #include "store/store.h"
 
+struct audit_call;
 struct lease;
 
 /* The name of a user and of a role. While authentication is on, this user always has this role, which may do
@@ -166,6 +167,8 @@ struct caller {
     /* The request had credentials, but this member believed that authentication was off, and may have missed a change.
        If so, the request is refused with ERR_NOT_READY, and is tried again. */
     bool unchecked;
+    /* The call's part in the audit log (api/audit/audit.h), or NULL. Borrowed while the call lasts. */
+    struct audit_call *audit;
 };
 
 /* Returns the owner of what the caller's requests take up (base/shares.h): the user, or the machine if there is no

@@ -57,6 +57,9 @@ static void apply(struct replog *log, const struct entry *entry, bool readable)
     struct replog_entry applying = {.index = entry_index(entry), .chain = entry_chain(entry), .hash = log->apply_hash};
     struct entry_identity identity = entry_identity(entry);
     bool is_change = entry_type_of(entry) == ENTRY_MEMBERSHIP && readable;
+    bool is_awaited_change = is_change && requests_awaited(log, &identity, &applying.request);
+    applying.identity = identity;
+    applying.members = is_change ? &log->members : NULL;
     if (entry_type_of(entry) == ENTRY_EMPTY) {
         requests_new_term(log, entry_term(entry));
     } else if (!readable) {
@@ -74,7 +77,7 @@ static void apply(struct replog *log, const struct entry *entry, bool readable)
         log->proposals_applied++;
     }
     log->apply_hash = log->functions->apply(log->machine, &applying);
-    if (is_change && requests_awaited(log, &identity, &applying.request)) replog_answer(log, applying.request, ERR_OK);
+    if (is_awaited_change) replog_answer(log, applying.request, ERR_OK);
     if (is_change || applying.has_command) requests_applied(log, &identity, applying.waits_for);
     log->moment.applied = applying.index;
     log->moment.applied_term = entry_term(entry);

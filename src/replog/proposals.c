@@ -55,6 +55,18 @@ static void fail(struct replog *log, struct pending_write *write, enum error err
     forget(log, write);
 }
 
+/* Fails a write that may be in a log. */
+static void give_up(struct replog *log, struct pending_write *write, enum error error)
+{
+    struct replog_answer answer = {.request = write->what.request,
+                                   .error = error,
+                                   .given_up = entry_identity(write->what.entry),
+                                   .term = write->term};
+    log->proposals_failed++;
+    if (answer.request != 0) log->functions->answer(log->machine, &answer);
+    forget(log, write);
+}
+
 static uint64_t take_sequence(struct replog *log)
 {
     /* A slot that is still in use belongs to a write that has been under way longer than REQUEST_SLOTS others. */
@@ -361,8 +373,14 @@ bool requests_awaited(const struct replog *log, const struct entry_identity *ide
 {
     if (identity->origin != log->config.raft.self || identity->incarnation != log->config.incarnation) return false;
     const struct pending_write *write = &log->writes[identity->sequence % REQUEST_SLOTS];
+    if (write->sequence != identity->sequence) return false;
     *request = write->what.request;
-    return write->sequence == identity->sequence;
+    return true;
+}
+
+bool replog_may_have_applied(const struct replog *log, const struct entry_identity *identity)
+{
+    return sessions_contains(&log->sessions, identity->origin, identity->incarnation, identity->sequence);
 }
 
 void requests_applied(struct replog *log, const struct entry_identity *identity, uint64_t waits_for)
@@ -438,7 +456,7 @@ void requests_expire(struct replog *log)
         struct pending_write *write = find(log, sequence);
         if (write == NULL) continue;
         if (write->expires <= log->moment.now) {
-            fail(log, write, ERR_TIMEOUT);
+            give_up(log, write, ERR_TIMEOUT);
         } else {
             expire_by(log, write->expires);
         }
@@ -463,7 +481,7 @@ void requests_after_install(struct replog *log)
         struct pending_write *write = find(log, sequence);
         if (write != NULL &&
             sessions_contains(&log->sessions, log->config.raft.self, log->config.incarnation, sequence)) {
-            fail(log, write, ERR_TIMEOUT);
+            give_up(log, write, ERR_TIMEOUT);
         }
     }
 }
@@ -472,7 +490,7 @@ void requests_disown(struct replog *log, enum error error)
 {
     for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
         struct pending_write *write = find(log, sequence);
-        if (write != NULL) fail(log, write, error);
+        if (write != NULL) give_up(log, write, error);
     }
 }
 

@@ -63,9 +63,11 @@ struct replog_entry {
     /* If this is set, `apply` applies the command that was read last. Otherwise the entry doesn't change the machine:
        it is a leader's first entry, a change of the members, a repeat, or unreadable. */
     bool has_command;
-    bool unreadable;  /* no member can read the entry, so it changes nothing */
-    bool awaited;     /* a request of this member waits for the answer */
-    uint64_t request; /* the number of that request */
+    bool unreadable;                     /* no member can read the entry, so it changes nothing */
+    bool awaited;                        /* a request of this member waits for the answer */
+    uint64_t request;                    /* the number of that request; also set for a change of the members; else 0 */
+    struct entry_identity identity;      /* who proposed the entry */
+    const struct configuration *members; /* the new members if the entry changes them, else NULL */
     /* `apply` sets this to a value other than 0 if the answer has to wait until is_over(waits_for). Then `answer` gives
        the answer. */
     uint64_t waits_for;
@@ -76,6 +78,10 @@ struct replog_answer {
     enum error error;
     raft_index index; /* of the wanted snapshot */
     int64_t position; /* the machine's position in that snapshot, as its header says */
+    /* Set if the request's command may still be applied: its identity, and the only term in which it can be in the log.
+       Else all zero. */
+    struct entry_identity given_up;
+    raft_term term;
 };
 
 /*
@@ -356,6 +362,9 @@ struct life replog_peer_life(const struct replog *log, member_id peer);
 uint32_t replog_applied_chain(const struct replog *log);
 /* For checkers. Works like raft_entry_at. */
 bool replog_entry_at(const struct replog *log, raft_index index, raft_term *term, uint32_t *chain);
+/* Returns true if the command was applied, also within a snapshot, or if it is too old to tell. Such a command won't be
+   applied from now on. */
+bool replog_may_have_applied(const struct replog *log, const struct entry_identity *identity);
 
 struct replog_status {
     struct raft_status raft;

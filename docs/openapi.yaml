@@ -540,6 +540,45 @@ paths:
         '409': {$ref: '#/components/responses/MemberConflict'}
         5XX: {$ref: '#/components/responses/Error'}
 
+  /v1/audit:
+    get:
+      operationId: recentWriters
+      summary: Says who made the newest revisions that were requested through this member. Only for root
+      description: A member with an audit log remembers up to 65,536 revisions since its start. Ask all members.
+      parameters:
+        - {name: from_revision, in: query, schema: {type: integer, format: int64, minimum: 1}}
+        - {name: to_revision, in: query, description: The last revision to show, schema: {type: integer, format: int64, minimum: 1}}
+      responses:
+        '200':
+          description: The revisions, oldest first
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [node, cluster_id, enabled, changes]
+                properties:
+                  cluster_id: {type: string}
+                  node: {type: string}
+                  enabled: {type: boolean, description: Whether the member has an audit log}
+                  next_revision: {type: integer, description: 'If there are more: the from_revision to go on with'}
+                  changes:
+                    type: array
+                    items:
+                      type: object
+                      required: [revision]
+                      additionalProperties: true
+                      properties:
+                        revision: {$ref: '#/components/schemas/Revision'}
+                        user: {type: string}
+                        certificate: {type: string}
+                        address: {type: string}
+                        method: {type: string}
+                        action: {type: string, description: 'Only for changes without a client: lease_expire or lease_revoke'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
   /v1/snapshot:
     post:
       operationId: makeSnapshot

@@ -26,6 +26,7 @@ if get_option('unit_tests')
         'e2e': [
             'archive_s3',
             'as_etcd',
+            'audit',
             'auth',
             'budgets',
             'cert',

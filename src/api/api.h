@@ -114,12 +114,15 @@ struct api_snapshots {
     void (*close)(struct snapshot_copy *copy);
 };
 
+struct audit;
+
 struct api {
     /* Read-only. NULL while a new or wiped node waits for the other members. Until then, only the health checks,
        /version, and the host's figures in /metrics are available. */
     const struct replog *replog;
     struct kv *kv; /* also NULL until then */
     struct api_host *host;
+    struct audit *audit; /* NULL if there is no audit log */
     /* Updates resident_bytes and similar figures. Called before /metrics and /v1/cluster. */
     void (*refresh_host)(void *user);
     void (*refresh_member)(void *user); /* updates only host->member and wall_clock, which is quick */

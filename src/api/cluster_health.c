@@ -1,5 +1,6 @@
 #include "api/cluster_health.h"
 
+#include "api/audit/audit.h"
 #include "api/findings.h"
 #include "api/handlers.h"
 #include "api/reply.h"
@@ -94,6 +95,7 @@ static struct member_report own_report(const struct api *api)
                            (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
         .early_compactions = status.early_compactions,
         .backup_s = (uint64_t)(host->last_backup / TIME_NS_PER_S),
+        .audit_lines_missing = api->audit != NULL ? audit_status(api->audit).sink.lines_missing : 0,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
         .durable_index = host->log.raft.durable_index,

@@ -116,6 +116,15 @@ static void check_disk(const struct member_state *state, struct findings *out)
                                       name_of(state), (unsigned long long)(report->log_sync_us / 1000));
         WHY(finding, "Each write waits for the disks of a majority. Look for other programs that use this disk.");
     }
+    if (report->audit_lines_missing > 0) {
+        struct finding *finding =
+            add(out, FINDING_WARNING, "The audit log of %s lacks %llu line%s", name_of(state),
+                (unsigned long long)report->audit_lines_missing, plural(report->audit_lines_missing));
+        WHY(finding,
+            "Its disk was full or too slow; the node's log has the cause. Lines with the action lines_missing mark "
+            "the gaps. This finding stays until the node is restarted.");
+        COMMAND(finding, "journalctl -u coracle -g 'audit log'");
+    }
     if (report->is_recovering != 0) {
         struct finding *finding = add(out, FINDING_WARNING, "%s is recovering, and doesn't vote", name_of(state));
         WHY(finding, "It may have lost data, and takes part again once it has everything. Keep the other members "

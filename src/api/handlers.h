@@ -25,6 +25,7 @@ api_handler api_list, api_delete_prefix;              /* rest/list.c: /v1/data *
 api_handler api_get_key, api_put_key, api_delete_key; /* rest/key.c: /v1/data/{key} */
 api_handler api_history;                              /* rest/history.c */
 api_handler api_txn;                                  /* rest/txn.c */
+api_handler api_audit;                                /* rest/audit.c */
 api_handler api_watch;                                /* rest/watch.c */
 api_handler api_cluster, api_version;                 /* cluster.c */
 api_handler api_members, api_member_add;              /* rest/members.c: /v1/cluster/members */

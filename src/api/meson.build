@@ -1,5 +1,8 @@
 api_sources = files(
     'api.c',
+    'audit/audit.c',
+    'audit/audit_fields.c',
+    'audit/recent_writers.c',
     'cluster.c',
     'cluster_health.c',
     'console.c',
@@ -34,6 +37,7 @@ api_sources = files(
     'member_report.c',
     'metrics.c',
     'reply.c',
+    'rest/audit.c',
     'rest/body.c',
     'rest/history.c',
     'rest/key.c',

@@ -5,6 +5,7 @@
  */
 #include <inttypes.h>
 
+#include "api/audit/audit.h"
 #include "api/cluster_health.h"
 #include "api/etcd/etcd.h"
 #include "api/etcd/watch.h"
@@ -417,6 +418,17 @@ static void write_process(struct buffer *out, const struct api_host *host)
     buffer_append_format(out, "coracle_build_info{version=\"%s\"} 1\n", host->version);
 }
 
+static void write_audit(struct buffer *body, const struct audit *audit)
+{
+    struct audit_status status = audit_status(audit);
+    counter(body, "coracle_audit_lines_total", "Lines that were written to the audit log.", status.sink.lines_written);
+    counter(body, "coracle_audit_lines_missing_total",
+            "Lines that the audit log lost, because its disk was slow or failed.", status.sink.lines_missing);
+    counter(body, "coracle_audit_refusals_left_out_total",
+            "Refused requests that the audit log only counted, because their sender made too many.",
+            status.refusals_left_out);
+}
+
 enum api_wait api_metrics(struct api_call *call, const struct http1_request *request)
 {
     const struct api *api = call->api;
@@ -439,6 +451,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     } else {
         write_has_leader(&body, false);
     }
+    if (api->audit != NULL) write_audit(&body, api->audit);
     write_disk(&body, api);
     write_damage(&body, api->host);
     write_quota(&body, api->host->quota_bytes);

@@ -1,5 +1,6 @@
 #include "api/reply.h"
 
+#include "api/audit/audit.h"
 #include "json/base64.h"
 #include "json/json.h"
 
@@ -72,6 +73,7 @@ static const char *advice_of(enum error error)
 
 static enum api_wait fail(const struct api_call *call, enum error error, const char *allow, struct buffer *why)
 {
+    audit_refused(call->awaited_request.caller.audit, error);
     int status = error_http_status(error);
     struct http_answer answer = {
         .status = status,

@@ -45,6 +45,7 @@ static const struct route {
     {"/v1/txn", METHOD(HTTP1_POST), api_txn, NEEDS_LOG | MAY_WAIT, {NULL}},
     {"/v1/watch", READS, api_watch, MAY_WAIT, {"prefix", "key", "from_revision"}},
     {"/v1/usage", READS, api_usage, NEEDS_LOG | MAY_WAIT, {"prefix", "separator", "limit"}},
+    {"/v1/audit", READS, api_audit, NEEDS_LOG, {"from_revision", "to_revision"}},
     {"/v1/snapshot", METHOD(HTTP1_POST), api_snapshot, NEEDS_LOG | MAY_WAIT, {NULL}},
     {"/v1/cluster", READS, api_cluster, NEEDS_LOG, {NULL}},
     {"/v1/findings", READS, api_findings, NEEDS_LOG, {NULL}},

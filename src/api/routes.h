@@ -12,6 +12,7 @@
  *     POST   /v1/txn             {"if":[…],"then":[…],"else":[…]}
  *                                -> {"succeeded":true,"revision":4,"results":[…]}
  *     GET    /v1/usage           ?prefix=&separator=&limit=                -> {"keys":9,"bytes":80,…,"largest":[…]}
+ *     GET    /v1/audit           who made the newest revisions through this node; ?from_revision=&to_revision=
  *     POST   /v1/snapshot        makes a snapshot on this node now; once it is complete -> {"index":9,"revision":7}
  *     GET    /v1/cluster         members, leader, term, indexes, who is reachable
  *     /v1/cluster/members        GET, POST; /{member}: PUT, DELETE; /{member}/promote: POST

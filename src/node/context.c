@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/admission.h"
+#include "node/audit_writer.h"
 #include "node/auth_token.h"
 #include "node/cut_switch.h"
 #include "node/encryption.h"
@@ -51,6 +52,7 @@ struct context {
     struct os_passwords *passwords;
     struct os_signer *signer; /* for users' tokens; NULL if there is none */
     struct admission admission;
+    struct audit_sink *audit; /* NULL if there is no audit log */
     struct server *server;
 
     bool asked; /* a signal asked to stop */
@@ -107,6 +109,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->connection_memory_max = config_number(config, SETTING_CONNECTION_MEMORY);
     out->idle_timeout = (time_ns)config_number(config, SETTING_IDLE_TIMEOUT) * TIME_NS_PER_MS;
     out->watch_progress_interval = (time_ns)config_number(config, SETTING_WATCH_PROGRESS) * TIME_NS_PER_MS;
+    out->audits_reads = config_number(config, SETTING_AUDIT_READS) != 0;
     out->has_console = config_number(config, SETTING_CONSOLE) != 0;
     out->slow_call = (time_ns)config_number(config, SETTING_SLOW_CALL) * TIME_NS_PER_MS;
     out->member.cluster_token = config_text(config, SETTING_CLUSTER_TOKEN);
@@ -469,6 +472,11 @@ static void free_server(struct context *context)
     context->signer = NULL;
     server_free(context->server);
     context->server = NULL;
+    if (!audit_writer_close(context->audit)) {
+        logger_warn(context->logger, "the audit log's last lines are missing, because writing hangs", "file=%s",
+                    config_text(context->config, SETTING_AUDIT_LOG));
+    }
+    context->audit = NULL;
 }
 
 static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
@@ -476,6 +484,7 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
     struct context *context = user;
     enum error error = auth_token_open(config_text(context->config, SETTING_AUTH_TOKEN), &context->signer, text);
     if (error == ERR_OK) error = admission_read(context->config, &context->admission, text);
+    if (error == ERR_OK) error = audit_writer_open(context->config, context->loop, &context->audit, text);
     if (error != ERR_OK) {
         free_server(context);
         return error;
@@ -499,6 +508,7 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
         .logger = context->logger,
         .passwords = os_passwords_port(context->passwords),
         .signer = context->signer != NULL ? os_signer_port(context->signer) : NULL,
+        .audit = context->audit,
         .refresh_host = context_refresh_host,
         .refresh_user = context,
     };

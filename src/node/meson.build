@@ -1,5 +1,6 @@
 node_sources = files(
     'admission.c',
+    'audit_writer.c',
     'auth_token.c',
     'config.c',
     'config_check.c',

@@ -268,6 +268,19 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_BCRYPT_COST] = {
         "bcrypt_cost", "bcrypt-cost", NULL, NULL, SETTING_IS_NUMBER, "10", PASSWORDS_COST_MIN, PASSWORDS_COST_MAX, NULL,
         "The cost of hashing a password. Each increase by 1 doubles the work."},
+    [SETTING_AUDIT_LOG] = {
+        "audit_log", "audit-log", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
+        "Write a line of JSON for each change and each refused request that this node gets: who, from where, and which key, but no value. "
+        "A file, or syslog, or syslog:SOCKET. Set it on all nodes. SIGUSR1 opens the file again."},
+    [SETTING_AUDIT_READS] = {
+        "audit_reads", "audit-reads", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
+        "The audit log also has reads, watches, logins, and other requests that change nothing."},
+    [SETTING_AUDIT_LOG_BYTES] = {
+        "audit_log_bytes", "audit-log-bytes", NULL, NULL, SETTING_IS_BYTES, "100MiB", 0, 1024 * GIB, NULL,
+        "At this size the audit log becomes FILE.1, and a new file begins. 0 means never."},
+    [SETTING_AUDIT_LOG_KEEP] = {
+        "audit_log_keep", "audit-log-keep", NULL, NULL, SETTING_IS_NUMBER, "9", 1, 1000, NULL,
+        "How many old files of the audit log are kept."},
     [SETTING_LOG_LEVEL] = {
         "log_level", "log-level", NULL, NULL, SETTING_IS_CHOICE, "info", 0, 0, "debug|info|warn|error",
         "The lowest level that is logged to stderr."},

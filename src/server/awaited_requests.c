@@ -1,5 +1,6 @@
 #include "server/awaited_requests.h"
 
+#include "api/audit/audit.h"
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -164,6 +165,7 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
     } else {
         result->error = requests->submit(requests->user, result->request, &request);
     }
+    if (result->error != ERR_OK) audit_not_proposed(requests->api->audit, result->request, result->error);
     return result->error != ERR_OK;
 }
 
@@ -193,7 +195,10 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.origin = pending->flow->origin;
+    own.caller.audit = NULL; /* the request may outlast its call */
+    if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
+    if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);
     if (request->wait == API_YIELD || now.error != ERR_OK) {
         scheduler_postpone(&requests->scheduler, pending->flow, &now);
     }

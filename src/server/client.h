@@ -13,6 +13,7 @@
 
 #include <sys/queue.h>
 
+#include "api/audit/audit.h"
 #include "base/shares.h"
 #include "http/grpc.h"
 #include "server/awaited_requests.h"
@@ -89,6 +90,7 @@ struct client_connection {
     TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests, or with an owner in ->owned, until it is dead */
     uint64_t owner;                          /* flow.owner, as clients->owners has counted it */
     struct net_stream *stream;
+    char *address;                      /* the client's, for the audit log; NULL if there is none */
     uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes, while they may still be HTTP/2's preface */
     uint8_t first_bytes;
     struct client_http1 *http1; /* one of these two, once the protocol is known */
@@ -166,6 +168,13 @@ static inline const char *client_common_name(const struct client_connection *cli
     const struct clients *clients = client->clients;
     bool has_name = clients->config->certificates_name_users && !client->dead;
     return has_name ? net_common_name(clients->ports->net, client->stream) : NULL;
+}
+
+/* Describes the client for the audit log. The result is borrowed from the client and from `authorization`. */
+static inline struct audit_client client_for_audit(const struct client_connection *client, struct bytes authorization)
+{
+    const char *name = client->dead ? NULL : net_common_name(client->clients->ports->net, client->stream);
+    return (struct audit_client){client->address, name, credentials_of(authorization)};
 }
 
 /* Returns true if a request over HTTP/1.1 waits for its answer, or for the rest of it. */

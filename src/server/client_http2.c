@@ -247,6 +247,7 @@ static void call_free(struct client_call *call)
     struct buffer message = call->etcd.message; /* kept for the next call */
     call->etcd.message = (struct buffer){0};
     etcd_call_free(&call->etcd);
+    audit_call_free(call->caller.audit);
     buffer_free(&call->token);
     give_back(call, message);
 }
@@ -332,6 +333,7 @@ static void client_http2_on_announce(void *user, uint64_t size_bytes)
 static void finish(struct client_call *call, enum grpc_status status, struct bytes text)
 {
     if (status != GRPC_OK) call->client->clients->failed++;
+    if (status != GRPC_OK) audit_refused_grpc(call->caller.audit, status, text);
     count_end(call, status);
     grpc_finish(call->http, status, text);
     notify_output(call->client);
@@ -423,6 +425,7 @@ static void answer(struct client_call *call, struct buffer *out)
         finish(call, call->etcd.status, bytes_of_string(call->etcd.text));
         return;
     }
+    audit_answered(call->caller.audit);
     call->calls->messages_sent++;
     count_end(call, GRPC_OK);
     grpc_answer(call->http, buffer_bytes(out));
@@ -452,6 +455,16 @@ static void note_owner(const struct client_call *call)
     identities_note_owner(call->client->clients->identities, &call->caller, &call->client->flow);
 }
 
+/* Call this once, when the call's user is known, or won't be looked for. */
+static void begin_audit(struct client_call *call, struct bytes token)
+{
+    struct audit *audit = call->client->clients->api->audit;
+    call->caller.origin = call->client->flow.origin;
+    if (audit == NULL || etcd_is_check(call->method)) return;
+    struct audit_client from = client_for_audit(call->client, token);
+    audit_begin_grpc(audit, &from, call->method->path, &call->caller);
+}
+
 /* Finds the call's user, and opens the stream if the method has one. `result` is for identities_find. Returns false if
    the call has to be held until the user is known. */
 static bool identify(struct client_call *call, struct bytes token, const struct kv_result *result)
@@ -465,12 +478,12 @@ static bool identify(struct client_call *call, struct bytes token, const struct 
         submit(call, &request, token.size);
         return false;
     }
+    begin_audit(call, token);
     enum error problem = call->caller.problem;
     if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* the user couldn't be found out */
         fail(call, etcd_error_of(problem));
         return true;
     }
-    call->caller.origin = client->flow.origin;
     call->etcd.awaited_request.caller = call->caller;
     if (call->method->stream != NULL) {
         open_stream(call);
@@ -485,6 +498,7 @@ static bool begin(struct client_call *call, struct bytes token)
 {
     const struct clients *clients = call->client->clients;
     if (call->needs_leader && lacks_a_leader(clients)) {
+        begin_audit(call, token);
         fail(call, ETCD_ERROR_NO_LEADER);
         return true;
     }

@@ -52,6 +52,7 @@ static void release(struct client_connection *client)
     scheduler_remove(&clients->awaited_requests.scheduler, &client->flow);
     buffer_free(&client->held);
     buffer_free(&client->out);
+    mem_free(client->address);
     mem_free(client);
 }
 
@@ -230,6 +231,7 @@ static void clients_on_accepted(void *user, struct net_stream *stream, const cha
     client->stream = stream;
     flow_init(&client->flow);
     client->flow.origin = origin;
+    if (clients->api->audit != NULL) client->address = mem_copy_string(address);
     client->resume = (struct pending){.flow = &client->flow, .answered = clients_on_resume};
     client->only_checks = listener->only_checks;
     TAILQ_INSERT_TAIL(&clients->guests, client, in_queue);

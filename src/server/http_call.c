@@ -4,10 +4,18 @@
 #include "base/mem.h"
 #include "server/client.h"
 
+static void end_audit(struct http_call *call)
+{
+    audit_call_free(call->api.awaited_request.caller.audit);
+    call->api.awaited_request.caller.audit = NULL;
+}
+
 /* Does what api_begin or api_finish returned. */
 static void proceed(struct http_call *call, enum api_wait wait, struct buffer *out)
 {
     if (wait == API_DONE) {
+        audit_answered(call->api.awaited_request.caller.audit);
+        end_audit(call);
         call->functions->answer(call, out);
     } else if (wait == API_STREAM) {
         call->functions->open_stream(call);
@@ -35,6 +43,10 @@ static void begin(struct http_call *call, const struct http1_request *request, c
     }
     if (!api_is_check(request->path)) identities_note_owner(clients->identities, caller, &client->flow);
     caller->origin = client->flow.origin;
+    if (clients->api->audit != NULL) {
+        struct audit_client from = client_for_audit(client, http1_request_header(request, "authorization"));
+        audit_begin_http(clients->api->audit, &from, request, caller);
+    }
     struct buffer *out = call->functions->out(call);
     proceed(call, api_begin(clients->api, &call->api, request, out), out);
 }
@@ -51,6 +63,7 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
 {
     struct clients *clients = call->client->clients;
     clients->requests_total++;
+    end_audit(call); /* of an answer in pieces before this request */
     call->began = client_now(call->client);
     call->waits_for_replog = api_lacks_replog(clients->api, request) && call->functions->hold(call, request);
     if (!call->waits_for_replog) begin(call, request, NULL);
@@ -80,6 +93,7 @@ void http_call_end_wait(struct http_call *call)
 void http_call_free(struct http_call *call)
 {
     api_stream_close(&call->api);
+    end_audit(call);
     api_call_free(&call->api);
     mem_free(call->held);
 }

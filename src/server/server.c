@@ -8,6 +8,7 @@
  */
 #include "server/server.h"
 
+#include "api/audit/audit.h"
 #include "api/cluster_health.h"
 #include "api/etcd/watch.h"
 #include "api/usage.h"
@@ -406,6 +407,7 @@ static void server_on_turn_end(void *user)
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_refusals(server);
+    if (server->api.audit != NULL) audit_turn_end(server->api.audit, server->api.replog, now_of(server));
     /* Watchers that are behind come last, because this may take milliseconds. */
     catch_up(server);
     if (go_on_stopping(server)) return;
@@ -526,6 +528,8 @@ struct server *server_new(const struct server_config *config, const struct serve
         .user = server,
         .snapshots = &snapshot_copies_functions,
         .snapshots_host = snapshot_copies_new(member_snapshots(server->member), ports->disk_queue, ports->logger)};
+    if (ports->audit != NULL)
+        server->api.audit = audit_new(ports->audit, server->kv, config->audits_reads, ports->logger);
     server->identities = identities_new(&server->api, ports->loop, ports->signer, config->token_ttl);
     server->clients =
         clients_new(&server->config, &server->client_ports, &server->api, server->identities, server_on_submit, server);
@@ -581,6 +585,7 @@ void server_free(struct server *server)
     etcd_watch_pump_free(&server->api);
     snapshot_copies_free(server->api.snapshots_host);
     member_free(server->member);
+    audit_free(server->api.audit);
     kv_results_free(&server->results);
     kv_free(server->kv);
     mem_free(server);

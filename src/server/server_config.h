@@ -6,6 +6,7 @@
 #define CORACLE_SERVER_SERVER_CONFIG_H
 
 #include "api/api.h"
+#include "base/audit_sink.h"
 #include "port/passwords.h"
 #include "port/signer.h"
 #include "replog/member_config.h"
@@ -39,6 +40,7 @@ struct server_config {
     bool has_console;  /* api_host */
     time_ns slow_call; /* gRPC calls that take this long are logged; 0 means none */
     time_ns token_ttl; /* how long a user's token is valid after its last use (identities.h) */
+    bool audits_reads; /* the audit log also has requests that change nothing */
 };
 
 /* Sets every default that doesn't depend on the node. */
@@ -63,6 +65,7 @@ struct server_ports {
     struct logger *logger;
     struct passwords *passwords; /* NULL: users with passwords can neither be created nor log in */
     struct signer *signer;       /* signs users' tokens; NULL means the cluster's own secret */
+    struct audit_sink *audit;    /* NULL if there is no audit log */
     /* Adds the figures of the operating system. May be NULL. */
     void (*refresh_host)(void *user, struct api_host *host);
     void *refresh_user;

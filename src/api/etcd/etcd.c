@@ -2,6 +2,7 @@
 
 #include "api/handlers.h"
 
+#include "api/audit/audit.h"
 #include "base/check.h"
 #include "kv/check_command.h"
 #include "json/protobuf_message.h"
@@ -158,6 +159,7 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     call->text = "";
     call->too_large = false;
     buffer_clear(&call->problem);
+    audit_note_message(call->awaited_request.caller.audit, method->request, message);
     if (api->kv == NULL) return etcd_fail(call, etcd_error_of(ERR_NOT_READY));
     if (!method->for_learners && etcd_is_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     call->begins_late = etcd_may_be_behind(api, method, &call->awaited_request.caller);

@@ -1,5 +1,6 @@
 #include "api/etcd/json.h"
 
+#include "api/audit/audit.h"
 #include "api/etcd/text_stream.h"
 #include "api/handlers.h"
 #include "api/reply.h"
@@ -15,6 +16,7 @@ static void reply_json(const struct api_call *call, int status, const struct buf
 static void reply_error(struct api_call *call, enum grpc_status status, struct bytes text)
 {
     struct buffer body = {0};
+    audit_refused_grpc(call->awaited_request.caller.audit, status, text);
     etcd_error_write_json(status, text, &body);
     reply_json(call, etcd_error_http_status(status), &body);
     buffer_free(&body);
@@ -22,6 +24,7 @@ static void reply_error(struct api_call *call, enum grpc_status status, struct b
 
 void etcd_json_refuse(struct api_call *call, enum error error)
 {
+    audit_refused(call->awaited_request.caller.audit, error);
     reply_error(call, (enum grpc_status)error_grpc_code(error), bytes_of_string(error_text(error)));
 }
 
@@ -100,10 +103,10 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
     struct buffer message = {0}, problem = {0}, answer = {0};
     size_t used;
     enum api_wait wait = API_DONE;
+    call->etcd->awaited_request.caller = call->awaited_request.caller;
     if (request->body.size > 0 && !transcode_from_json(method->request, request->body, &used, &message, &problem)) {
         reply_error(call, GRPC_INVALID_ARGUMENT, buffer_bytes(&problem));
     } else {
-        call->etcd->awaited_request.caller = call->awaited_request.caller;
         wait = etcd_begin(call->api, call->etcd, method, buffer_bytes(&message), &answer);
         if (wait == API_DONE) reply(call, &answer);
         if (wait == API_STREAM) reply_in_parts(call, method, buffer_bytes(&message));

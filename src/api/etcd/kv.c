@@ -1,4 +1,5 @@
 /* kv.c - the service KV. */
+#include "api/audit/audit.h"
 #include "api/etcd/etcd.h"
 #include "api/etcd/request.h"
 #include "api/etcd/stream.h"
@@ -172,6 +173,7 @@ static bool has_nested(const struct txn_op *ops, uint32_t count)
 static enum api_wait answer_read_only(struct etcd_call *call, const struct txn *txn, bool confirmed)
 {
     struct api *api = call->api;
+    audit_note_txn(call->awaited_request.caller.audit, txn);
     /* etcd writes a transaction with nested transactions to the log, whatever they do. So an alarm may refuse it. */
     if (has_nested(txn->success, txn->success_count) || has_nested(txn->failure, txn->failure_count)) {
         enum error alarm = alarms_check(kv_alarms(api->kv), &(struct command){.kind = COMMAND_TXN});

@@ -1,5 +1,6 @@
 #include "api/etcd/stream.h"
 
+#include "api/audit/audit.h"
 #include "base/check.h"
 #include "base/mem.h"
 
@@ -71,6 +72,7 @@ void etcd_stream_message(struct etcd_stream *stream, struct bytes message)
     bool one_request = stream->method->one_request;
     if (stream->finished || (stream->has_request && one_request)) return;
     stream->has_request = true;
+    audit_note_message(stream->caller.audit, stream->method->request, message);
     stream->begins_late = one_request && etcd_may_be_behind(stream->api, stream->method, &stream->caller);
     if (stream->begins_late) {
         if (message.size > 0) buffer_append(&stream->message, message.data, message.size);
@@ -133,6 +135,7 @@ struct buffer *etcd_stream_begin(struct etcd_stream *stream)
 
 void etcd_stream_sent(struct etcd_stream *stream)
 {
+    audit_answered(stream->caller.audit);
     stream->carrier->sent(stream->carrier_user);
 }
 
@@ -150,6 +153,7 @@ void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, con
 {
     if (stream->finished) return;
     stream->finished = true;
+    audit_refused_grpc(stream->caller.audit, status, bytes_of_string(text));
     stream->carrier->finish(stream->carrier_user, (int)status, bytes_of_string(text));
 }
 

@@ -1,5 +1,6 @@
 #include "api/etcd/watch.h"
 
+#include "api/audit/audit.h"
 #include "api/etcd/stream.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -339,6 +340,8 @@ static void on_create(struct watch_stream *stream, const Etcdserverpb__WatchCrea
         etcd_stream_submit(&stream->stream, &(struct awaited_request){.wait = API_READ});
         return;
     }
+    audit_watch(stream->stream.caller.audit, bytes_of(request->key.data, request->key.len),
+                bytes_of(request->range_end.data, request->range_end.len), refused);
     if (refused != ERR_OK && request->start_revision >= 0) {
         refuse(stream, ID_NONE, true, refused);
         return;

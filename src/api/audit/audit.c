@@ -1,0 +1,552 @@
+#include "api/audit/audit.h"
+
+#include <sys/queue.h>
+
+#include "api/audit/audit_fields.h"
+#include "api/audit/recent_writers.h"
+#include "api/etcd/error.h"
+#include "base/mem.h"
+#include "base/random.h"
+
+#define PROPOSAL_BUCKETS 8192u
+/* The memory for proposals that timed out. Above it, the oldest ones are logged as unknown. */
+#define LATE_BYTES_MAX (16u * 1024 * 1024)
+
+/* Users share these budgets for refusals by a hash, and so do the machines of strangers. A stranger can't use up the
+   budget of a user. */
+#define USER_BUDGETS 256u
+#define STRANGER_BUDGETS 32u
+#define BUDGET_BYTES_MAX (256u * 1024)
+#define BUDGET_BYTES_PER_SECOND 1024u
+
+#define SWEEP_INTERVAL TIME_NS_PER_S
+#define WARNING_INTERVAL (10 * TIME_NS_PER_S)
+
+enum call_state {
+    CALL_BEGUN,
+    CALL_ANSWERED,
+    CALL_LOGGED, /* it was refused, or its proposals have the lines */
+};
+
+struct audit_call {
+    struct audit *audit;
+    struct audit_call *next_spare;
+    enum call_state state;
+    uint32_t budget;
+    bool is_stranger;   /* authentication is on, and the call has no user */
+    const char *action; /* of a call that is logged although it proposes nothing; NULL for a read */
+    struct buffer who;  /* the fields from "user" to "method" */
+    struct buffer subject;
+};
+/* The memory of finished calls is used again, up to these limits. */
+#define SPARE_CALLS_MAX 1024u
+#define SPARE_BYTES_MAX 1024u
+
+struct proposal {
+    LIST_ENTRY(proposal) in_bucket;
+    TAILQ_ENTRY(proposal) in_late;
+    uint64_t request;               /* 0 once the proposal is late: its call was told that it timed out */
+    struct entry_identity identity; /* of a late one */
+    raft_term term;                 /* likewise */
+    uint32_t budget;
+    /* `text` has who asked, then what the command is, then the keys that a transaction names. These are their ends. */
+    uint32_t who_end, command_end, size;
+    uint8_t text[];
+};
+
+struct audit {
+    struct audit_sink *sink;
+    struct kv *kv;
+    struct logger *logger;
+    bool logs_reads;
+    struct buffer line;
+    struct arena arena;
+    struct audit_call *spares;
+    uint32_t spare_count;
+    struct recent_writers writers;
+
+    LIST_HEAD(proposal_bucket, proposal) buckets[PROPOSAL_BUCKETS]; /* by request; late ones by sequence */
+    TAILQ_HEAD(, proposal) late;                                    /* the oldest first */
+    size_t late_bytes;
+    uint64_t forgotten_sequence; /* the highest of those that were logged as unknown, but may still be applied */
+
+    uint32_t budget_used_bytes[USER_BUDGETS + STRANGER_BUDGETS];
+    uint64_t left_out, left_out_told;
+    time_ns swept_at, warns_at;
+    uint64_t missing_told;
+};
+
+/* ---- lines ---- */
+
+/* Begins a line with these fields. */
+static struct buffer *line_begin(struct audit *audit, const void *fields, size_t size)
+{
+    buffer_clear(&audit->line);
+    if (size > 0) buffer_append(&audit->line, fields, size);
+    return &audit->line;
+}
+
+static void append_word(struct buffer *line, const char *name, const char *word)
+{
+    audit_append_text(line, name, bytes_of_string(word));
+}
+
+static void write_ok(struct audit *audit, bool is_minor)
+{
+    buffer_append_string(&audit->line, ",\"outcome\":\"ok\"");
+    audit->sink->write(audit->sink, buffer_bytes(&audit->line), is_minor);
+}
+
+/* Returns false if the budget has no room for the line. */
+static bool spend(struct audit *audit, uint32_t budget)
+{
+    uint32_t *used = &audit->budget_used_bytes[budget];
+    bool has_room = *used < BUDGET_BYTES_MAX;
+    if (has_room) *used += (uint32_t)audit->line.size;
+    audit->left_out += !has_room;
+    return has_room;
+}
+
+static void write_refused(struct audit *audit, uint32_t budget, const char *reason)
+{
+    append_word(&audit->line, "outcome", "refused");
+    append_word(&audit->line, "reason", reason);
+    if (spend(audit, budget)) audit->sink->write(audit->sink, buffer_bytes(&audit->line), true);
+}
+
+static void tell_left_out(struct audit *audit)
+{
+    if (audit->left_out == audit->left_out_told) return;
+    struct buffer *line = line_begin(audit, NULL, 0);
+    append_word(line, "action", "refusals_left_out");
+    audit_append_number(line, "count", audit->left_out - audit->left_out_told);
+    audit->sink->write(audit->sink, buffer_bytes(line), true);
+    audit->left_out_told = audit->left_out;
+}
+
+/* ---- calls ---- */
+
+static void append_claimed_user(struct buffer *out, const struct credentials *credentials)
+{
+    struct buffer decoded = {0};
+    struct bytes name, password;
+    if (credentials->kind == CREDENTIALS_PASSWORD &&
+        credentials_decode(credentials->text, &decoded, &name, &password)) {
+        audit_append_text(out, "claimed_user", name);
+    }
+    buffer_free(&decoded);
+}
+
+static struct audit_call *call_new(struct audit *audit, const struct audit_client *client, const struct caller *caller)
+{
+    struct audit_call *call = audit->spares;
+    if (call != NULL) {
+        audit->spares = call->next_spare;
+        audit->spare_count--;
+    } else {
+        call = mem_alloc_zero(sizeof *call);
+    }
+    *call = (struct audit_call){.audit = audit, .who = call->who, .subject = call->subject};
+    const struct users *users = kv_users(audit->kv);
+    const struct user *user = caller->user != 0 ? users_find_number(users, caller->user) : NULL;
+    call->is_stranger = users->enabled && user == NULL;
+    call->budget = (uint32_t)(user != NULL ? user->number % USER_BUDGETS
+                                           : USER_BUDGETS + random_mix(caller->origin) % STRANGER_BUDGETS);
+    if (user != NULL) audit_append_text(&call->who, "user", buffer_bytes(&user->name));
+    if (call->is_stranger) append_claimed_user(&call->who, &client->credentials);
+    if (client->common_name != NULL) append_word(&call->who, "certificate", client->common_name);
+    append_word(&call->who, "address", client->address);
+    return call;
+}
+
+/* Returns the action of a request that matters although it changes no state, or NULL. */
+static const char *action_at(struct bytes path)
+{
+#define MAINTENANCE(method, json, action)                                                                              \
+    {"/etcdserverpb.Maintenance/" method, action},                                                                     \
+    {                                                                                                                  \
+        "/v3/maintenance/" json, action                                                                                \
+    }
+    static const struct {
+        const char *path, *action;
+    } actions[] = {{"/v1/snapshot", "snapshot"},
+                   MAINTENANCE("Snapshot", "snapshot", "backup"),
+                   MAINTENANCE("MoveLeader", "transfer-leadership", "move_leader"),
+                   MAINTENANCE("Defragment", "defragment", "defragment")};
+    for (size_t i = 0; i < ARRAY_COUNT(actions); i++) {
+        if (bytes_equal(path, bytes_of_string(actions[i].path))) return actions[i].action;
+    }
+    return NULL;
+}
+
+void audit_begin_http(struct audit *audit, const struct audit_client *client, const struct http1_request *request,
+                      struct caller *caller)
+{
+    struct bytes path = request->path;
+    if (path.size < 4 || (memcmp(path.data, "/v1/", 4) != 0 && memcmp(path.data, "/v3/", 4) != 0)) return;
+    struct audit_call *call = caller->audit = call_new(audit, client, caller);
+    audit_append_http(&call->who, &call->subject, request);
+    call->action = action_at(path);
+}
+
+void audit_begin_grpc(struct audit *audit, const struct audit_client *client, const char *path, struct caller *caller)
+{
+    struct audit_call *call = caller->audit = call_new(audit, client, caller);
+    append_word(&call->who, "method", path);
+    call->action = action_at(bytes_of_string(path));
+}
+
+static void call_destroy(struct audit_call *call)
+{
+    buffer_free(&call->who);
+    buffer_free(&call->subject);
+    mem_free(call);
+}
+
+void audit_call_free(struct audit_call *call)
+{
+    if (call == NULL) return;
+    struct audit *audit = call->audit;
+    if (audit->spare_count == SPARE_CALLS_MAX || call->who.capacity + call->subject.capacity > SPARE_BYTES_MAX) {
+        call_destroy(call);
+        return;
+    }
+    buffer_clear(&call->who);
+    buffer_clear(&call->subject);
+    call->next_spare = audit->spares;
+    audit->spares = call;
+    audit->spare_count++;
+}
+
+void audit_note_message(struct audit_call *call, const ProtobufCMessageDescriptor *type, struct bytes message)
+{
+    if (call != NULL && call->subject.size == 0 && type != NULL) audit_append_message(&call->subject, type, message);
+}
+
+void audit_note_txn(struct audit_call *call, const struct txn *txn)
+{
+    if (call != NULL && call->subject.size == 0) audit_append_txn(&call->subject, txn);
+}
+
+/* Logs the call with its subject. `reason` is NULL unless it was refused. */
+static void log_call(const struct audit_call *call, const char *action, const char *reason)
+{
+    struct audit *audit = call->audit;
+    bool is_minor = call->action == NULL;
+    if (reason == NULL && is_minor && !audit->logs_reads) return;
+    struct buffer *line = line_begin(audit, call->who.data, call->who.size);
+    if (action != NULL) append_word(line, "action", action);
+    if (call->subject.size > 0) buffer_append(line, call->subject.data, call->subject.size);
+    if (reason != NULL) {
+        write_refused(audit, call->budget, reason);
+    } else if (!call->is_stranger || spend(audit, call->budget)) {
+        write_ok(audit, is_minor);
+    }
+}
+
+void audit_answered(struct audit_call *call)
+{
+    if (call == NULL || call->state != CALL_BEGUN) return;
+    call->state = CALL_ANSWERED;
+    log_call(call, call->action != NULL ? call->action : "read", NULL);
+}
+
+static void refuse_call(struct audit_call *call, const char *reason, bool lacks_rights)
+{
+    if (call->state == CALL_LOGGED || (call->state == CALL_ANSWERED && !lacks_rights)) return;
+    call->state = CALL_LOGGED;
+    log_call(call, call->action, reason);
+}
+
+void audit_refused(struct audit_call *call, enum error error)
+{
+    if (call == NULL) return;
+    if (error == ERR_NOT_FOUND) { /* that a key doesn't exist is an answer */
+        audit_answered(call);
+        return;
+    }
+    refuse_call(call, error_code(error), error_http_status(error) == 401 || error_http_status(error) == 403);
+}
+
+void audit_refused_grpc(struct audit_call *call, enum grpc_status status, struct bytes text)
+{
+    /* These errors have the same reason in the log, whichever interface was used. */
+    static const enum error known[] = {
+        ERR_DENIED,     ERR_ANONYMOUS, ERR_BAD_TOKEN,       ERR_OLD_TOKEN,       ERR_BAD_PASSWORD,   ERR_TOO_LARGE,
+        ERR_OVERLOADED, ERR_EMPTY_KEY, ERR_COMPACTED,       ERR_NO_LEADER,       ERR_SHUTTING_DOWN,  ERR_TIMEOUT,
+        ERR_QUOTA,      ERR_CORRUPT,   ERR_FUTURE_REVISION, ERR_LEASE_NOT_FOUND, ERR_USER_NOT_FOUND, ERR_ROLE_NOT_FOUND,
+    };
+    if (call == NULL || status == GRPC_OK) return;
+    for (size_t i = 0; i < ARRAY_COUNT(known); i++) {
+        if (!bytes_equal(text, bytes_of_string(etcd_error_text(etcd_error_of(known[i]))))) continue;
+        audit_refused(call, known[i]);
+        return;
+    }
+    refuse_call(call, status == GRPC_INVALID_ARGUMENT ? error_code(ERR_BAD_REQUEST) : grpc_status_name(status), false);
+}
+
+void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_end, enum error error)
+{
+    if (call == NULL) return;
+    call->state = CALL_ANSWERED;
+    buffer_clear(&call->subject);
+    audit_append_range(&call->subject, key, range_end);
+    log_call(call, "watch", error != ERR_OK ? error_code(error) : NULL);
+}
+
+/* ---- proposals ---- */
+
+static struct proposal_bucket *bucket_of(struct audit *audit, uint64_t number)
+{
+    return &audit->buckets[random_mix(number) % PROPOSAL_BUCKETS];
+}
+
+static struct proposal *find_awaited(struct audit *audit, uint64_t request)
+{
+    struct proposal *proposal;
+    LIST_FOREACH (proposal, bucket_of(audit, request), in_bucket) {
+        if (proposal->request == request) break;
+    }
+    return proposal;
+}
+
+static struct proposal *find_late(struct audit *audit, const struct entry_identity *identity)
+{
+    struct proposal *proposal;
+    LIST_FOREACH (proposal, bucket_of(audit, identity->sequence), in_bucket) {
+        const struct entry_identity *own = &proposal->identity;
+        if (own->sequence == identity->sequence && own->incarnation == identity->incarnation) break;
+    }
+    return proposal;
+}
+
+static void forget(struct audit *audit, struct proposal *proposal)
+{
+    LIST_REMOVE(proposal, in_bucket);
+    if (proposal->request == 0) {
+        TAILQ_REMOVE(&audit->late, proposal, in_late);
+        audit->late_bytes -= sizeof *proposal + proposal->size;
+    }
+    mem_free(proposal);
+}
+
+static void end_refused(struct audit *audit, struct proposal *proposal, enum error error)
+{
+    line_begin(audit, proposal->text, proposal->size);
+    write_refused(audit, proposal->budget, error_code(error));
+    forget(audit, proposal);
+}
+
+static void end_unknown(struct audit *audit, struct proposal *proposal, const char *reason)
+{
+    struct buffer *line = line_begin(audit, proposal->text, proposal->size);
+    append_word(line, "outcome", "unknown");
+    append_word(line, "reason", reason);
+    audit->sink->write(audit->sink, buffer_bytes(line), false);
+    forget(audit, proposal);
+}
+
+void audit_proposed(struct audit_call *call, uint64_t request, const struct entry *entry)
+{
+    if (call == NULL) return;
+    struct audit *audit = call->audit;
+    struct buffer *text = line_begin(audit, call->who.data, call->who.size);
+    struct command command = {0};
+    if (entry_type_of(entry) == ENTRY_COMMAND) {
+        if (command_decode(entry, &audit->arena, &command) != ERR_OK || audit_action_of(&command) == NULL) return;
+        append_word(text, "action", audit_action_of(&command));
+        audit_append_command(text, &command);
+    } else {
+        audit_append_member_change(text, entry);
+    }
+    size_t command_end = text->size;
+    if (command.kind == COMMAND_TXN) audit_append_txn(text, &command.txn);
+    struct proposal *proposal = mem_alloc(sizeof *proposal + text->size);
+    *proposal = (struct proposal){.request = request,
+                                  .budget = call->budget,
+                                  .who_end = (uint32_t)call->who.size,
+                                  .command_end = (uint32_t)command_end,
+                                  .size = (uint32_t)text->size};
+    memcpy(proposal->text, text->data, text->size);
+    LIST_INSERT_HEAD(bucket_of(audit, request), proposal, in_bucket);
+    call->state = CALL_LOGGED;
+}
+
+void audit_not_proposed(struct audit *audit, uint64_t request, enum error error)
+{
+    struct proposal *proposal = audit != NULL ? find_awaited(audit, request) : NULL;
+    if (proposal != NULL) end_refused(audit, proposal, error);
+}
+
+static void audit_on_failed(void *user, const struct replog_answer *answer)
+{
+    struct audit *audit = user;
+    struct proposal *proposal = find_awaited(audit, answer->request);
+    if (proposal == NULL) return;
+    if (answer->given_up.sequence == 0) {
+        end_refused(audit, proposal, answer->error);
+        return;
+    }
+    LIST_REMOVE(proposal, in_bucket);
+    proposal->request = 0;
+    proposal->identity = answer->given_up;
+    proposal->term = answer->term;
+    LIST_INSERT_HEAD(bucket_of(audit, proposal->identity.sequence), proposal, in_bucket);
+    TAILQ_INSERT_TAIL(&audit->late, proposal, in_late);
+    audit->late_bytes += sizeof *proposal + proposal->size;
+    while (audit->late_bytes > LATE_BYTES_MAX) {
+        struct proposal *oldest = TAILQ_FIRST(&audit->late);
+        if (oldest->identity.sequence > audit->forgotten_sequence)
+            audit->forgotten_sequence = oldest->identity.sequence;
+        end_unknown(audit, oldest, error_code(ERR_TIMEOUT));
+    }
+}
+
+/* Ends the late proposals that won't be seen when entries are applied. */
+static void sweep_late(struct audit *audit, const struct replog *log)
+{
+    for (struct proposal *proposal = TAILQ_FIRST(&audit->late), *next; proposal != NULL; proposal = next) {
+        next = TAILQ_NEXT(proposal, in_late);
+        if (replog_may_have_applied(log, &proposal->identity)) {
+            end_unknown(audit, proposal, "not_seen");
+        } else if (replog_moment(log)->applied_term > proposal->term) { /* see replog/proposals.c */
+            end_refused(audit, proposal, ERR_LEADER_CHANGED);
+        }
+    }
+}
+
+/* Ends the line of a command that was applied. The line's first `who_end` bytes say who asked for it. */
+static void write_applied(struct audit *audit, const struct kv_applied *applied, size_t who_end)
+{
+    struct buffer *line = &audit->line;
+    if (applied->change_count > 0) {
+        const struct store *store = kv_store(audit->kv);
+        store_revision revision = store_current_revision(store);
+        enum command_kind kind = applied->command->kind;
+        recent_writers_add(&audit->writers, revision, bytes_of(line->data, who_end));
+        if (kind != COMMAND_PUT && kind != COMMAND_DELETE) audit_append_changes(line, store, revision - 1);
+        if (kind != COMMAND_PUT) audit_append_number(line, "count", applied->change_count);
+        audit_append_number(line, "revision", (uint64_t)revision);
+    }
+    write_ok(audit, false);
+}
+
+/* Logs an entry that this member has made without a request. */
+static void log_own(struct audit *audit, const struct kv_applied *applied)
+{
+    const struct command *command = applied->command;
+    struct buffer *line = line_begin(audit, NULL, 0);
+    if (command == NULL) {
+        const struct configuration *members = applied->entry->members;
+        buffer_append_string(line, ",\"action\":\"members_change\",\"members\":[");
+        for (uint32_t i = 0; i < members->count; i++) {
+            const struct configured_member *member = &members->items[i];
+            buffer_append_format(line, "%s{\"member\":\"%016llx\",\"votes\":%s", i > 0 ? "," : "",
+                                 (unsigned long long)member->id, member->role == MEMBER_VOTER ? "true" : "false");
+            append_word(line, "name", member->node_id);
+            buffer_append_byte(line, '}');
+        }
+        buffer_append_byte(line, ']');
+        write_ok(audit, false);
+    } else if (applied->error == ERR_OK && audit_action_of(command) != NULL) {
+        bool expires = command->kind == COMMAND_LEASE_REVOKE && !applied->lease_was_ending;
+        append_word(line, "action", expires ? "lease_expire" : audit_action_of(command));
+        size_t who_end = line->size;
+        audit_append_command(line, command);
+        write_applied(audit, applied, who_end);
+    }
+}
+
+static void audit_on_applied(void *user, const struct kv_applied *applied)
+{
+    struct audit *audit = user;
+    const struct replog_entry *entry = applied->entry;
+    struct proposal *proposal = entry->request != 0 ? find_awaited(audit, entry->request) : NULL;
+    if (proposal == NULL) proposal = find_late(audit, &entry->identity);
+    if (proposal == NULL) {
+        if (applied->is_of_this_life && entry->identity.sequence > audit->forgotten_sequence) log_own(audit, applied);
+        return;
+    }
+    if (applied->error != ERR_OK) {
+        end_refused(audit, proposal, applied->error);
+        return;
+    }
+    enum command_kind kind = applied->command != NULL ? applied->command->kind : 0;
+    if (applied->change_count > 0 || (kind != COMMAND_TXN && kind != COMMAND_DELETE)) {
+        line_begin(audit, proposal->text, proposal->command_end);
+        write_applied(audit, applied, proposal->who_end);
+    } else if (audit->logs_reads) {
+        audit_append_number(line_begin(audit, proposal->text, proposal->size), "count", 0);
+        write_ok(audit, true);
+    }
+    forget(audit, proposal);
+}
+
+/* ---- the audit ---- */
+
+struct audit *audit_new(struct audit_sink *sink, struct kv *kv, bool logs_reads, struct logger *logger)
+{
+    struct audit *audit = mem_alloc_zero(sizeof *audit);
+    audit->sink = sink;
+    audit->kv = kv;
+    audit->logs_reads = logs_reads;
+    audit->logger = logger;
+    TAILQ_INIT(&audit->late);
+    kv_observe(kv, &(struct kv_observer){.applied = audit_on_applied, .failed = audit_on_failed, .user = audit});
+    return audit;
+}
+
+void audit_free(struct audit *audit)
+{
+    if (audit == NULL) return;
+    for (size_t i = 0; i < PROPOSAL_BUCKETS; i++) {
+        while (!LIST_EMPTY(&audit->buckets[i])) {
+            end_unknown(audit, LIST_FIRST(&audit->buckets[i]), error_code(ERR_SHUTTING_DOWN));
+        }
+    }
+    tell_left_out(audit);
+    while (audit->spares != NULL) {
+        struct audit_call *call = audit->spares;
+        audit->spares = call->next_spare;
+        call_destroy(call);
+    }
+    recent_writers_free(&audit->writers);
+    arena_free(&audit->arena);
+    buffer_free(&audit->line);
+    mem_free(audit);
+}
+
+static void warn_of_missing(struct audit *audit, time_ns now)
+{
+    struct audit_sink_state state = audit->sink->state(audit->sink);
+    if ((state.lines_missing == audit->missing_told && state.problem[0] == '\0') || now < audit->warns_at) return;
+    logger_warn(audit->logger, "the audit log can't follow, and loses lines", "missing=%llu cause=\"%s\"",
+                (unsigned long long)(state.lines_missing - audit->missing_told),
+                state.problem[0] != '\0' ? state.problem : "writing is too slow");
+    audit->missing_told = state.lines_missing;
+    audit->warns_at = now + WARNING_INTERVAL;
+}
+
+void audit_turn_end(struct audit *audit, const struct replog *log, time_ns now)
+{
+    if (now < audit->swept_at + SWEEP_INTERVAL) return;
+    uint64_t earned = (uint64_t)((now - audit->swept_at) / TIME_NS_PER_S) * BUDGET_BYTES_PER_SECOND;
+    audit->swept_at = now;
+    for (size_t i = 0; i < ARRAY_COUNT(audit->budget_used_bytes); i++) {
+        uint32_t *used = &audit->budget_used_bytes[i];
+        *used = *used > earned ? *used - (uint32_t)earned : 0;
+    }
+    if (log != NULL) sweep_late(audit, log);
+    tell_left_out(audit);
+    warn_of_missing(audit, now);
+}
+
+struct audit_status audit_status(const struct audit *audit)
+{
+    return (struct audit_status){.sink = audit->sink->state(audit->sink), .refusals_left_out = audit->left_out};
+}
+
+void audit_append_writers(const struct audit *audit, store_revision from, store_revision to, struct buffer *out)
+{
+    recent_writers_append(&audit->writers, from, to, out);
+}

@@ -1,0 +1,291 @@
+#include "api/audit/audit_fields.h"
+
+#include "base/protobuf.h"
+#include "replog/running_member.h"
+#include "json/base64.h"
+#include "json/json.h"
+#include "json/utf8.h"
+
+#define KEYS_ROOT "/v1/data/"
+
+static void append_name(struct buffer *out, const char *name, const char *suffix)
+{
+    bool is_first = out->size > 0 && out->data[out->size - 1] == '{';
+    buffer_append_string(out, is_first ? "\"" : ",\"");
+    buffer_append_string(out, name);
+    buffer_append_string(out, suffix);
+}
+
+void audit_append_text(struct buffer *out, const char *name, struct bytes text)
+{
+    struct bytes shown = text;
+    if (text.size > AUDIT_TEXT_BYTES_MAX) {
+        shown.size = AUDIT_TEXT_BYTES_MAX;
+        for (int i = 0; i < 3 && (text.data[shown.size] & 0xc0) == 0x80; i++) shown.size--; /* within a character */
+    }
+    if (utf8_valid(shown)) {
+        append_name(out, name, "\":");
+        json_write_string(out, shown);
+    } else {
+        append_name(out, name, "_base64\":\"");
+        base64_encode(shown, out);
+        buffer_append_byte(out, '"');
+    }
+    if (shown.size == text.size) return;
+    append_name(out, name, "_bytes\":");
+    buffer_append_decimal(out, text.size);
+}
+
+void audit_append_range(struct buffer *out, struct bytes key, struct bytes range_end)
+{
+    audit_append_text(out, "key", key);
+    if (range_end.size > 0) audit_append_text(out, "range_end", range_end);
+}
+
+void audit_append_number(struct buffer *out, const char *name, uint64_t number)
+{
+    append_name(out, name, "\":");
+    buffer_append_decimal(out, number);
+}
+
+/* Ids are strings, because many readers of JSON lose digits of large numbers. */
+static void append_id(struct buffer *out, const char *name, uint64_t id)
+{
+    if (id != 0) buffer_append_format(out, ",\"%s\":\"%016llx\"", name, (unsigned long long)id);
+}
+
+/* ---- requests ---- */
+
+static void append_encoded(struct buffer *out, const char *name, struct bytes encoded, bool plus_is_space)
+{
+    struct buffer text = {0}, decoded = {0};
+    if (encoded.data == NULL) return;
+    buffer_append(&text, encoded.data, encoded.size);
+    for (size_t i = 0; plus_is_space && i < text.size; i++) {
+        if (text.data[i] == '+') text.data[i] = ' ';
+    }
+    bool good = http1_percent_decode(buffer_bytes(&text), &decoded);
+    audit_append_text(out, name, good ? buffer_bytes(&decoded) : encoded);
+    buffer_free(&text);
+    buffer_free(&decoded);
+}
+
+void audit_append_http(struct buffer *method, struct buffer *subject, const struct http1_request *request)
+{
+    static const char *const names[] = {[HTTP1_GET] = "GET ",
+                                        [HTTP1_HEAD] = "HEAD ",
+                                        [HTTP1_POST] = "POST ",
+                                        [HTTP1_PUT] = "PUT ",
+                                        [HTTP1_DELETE] = "DELETE "};
+    struct bytes path = request->path;
+    size_t root = strlen(KEYS_ROOT);
+    if (path.size >= root && memcmp(path.data, KEYS_ROOT, root) == 0) {
+        append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
+        path.size = root - 1;
+    } else if (request->query.size > 0) {
+        append_encoded(subject, "key", http1_query_parameter(request->query, "key"), true);
+        append_encoded(subject, "prefix", http1_query_parameter(request->query, "prefix"), true);
+    }
+    struct buffer text = {0};
+    bool is_known = (size_t)request->method < ARRAY_COUNT(names) && names[request->method] != NULL;
+    buffer_append_string(&text, is_known ? names[request->method] : "? ");
+    buffer_append(&text, path.data, path.size);
+    audit_append_text(method, "method", buffer_bytes(&text));
+    buffer_free(&text);
+}
+
+static bool has_text_field(const ProtobufCMessageDescriptor *type, unsigned number, const char *name)
+{
+    const ProtobufCFieldDescriptor *field = type->n_fields >= number ? &type->fields[number - 1] : NULL;
+    return field != NULL && field->id == number && strcmp(field->name, name) == 0 &&
+           (field->type == PROTOBUF_C_TYPE_BYTES || field->type == PROTOBUF_C_TYPE_STRING);
+}
+
+void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message)
+{
+    bool has_key = has_text_field(type, 1, "key");
+    if (!has_key && !has_text_field(type, 1, "name") && !has_text_field(type, 1, "user") &&
+        !has_text_field(type, 1, "role")) {
+        return;
+    }
+    bool has_end = has_key && has_text_field(type, 2, "range_end"); /* elsewhere this field is a value or a password */
+    struct bytes first = bytes_of("", 0), end = first;
+    struct protobuf_reader reader = protobuf_reader_of(message);
+    struct protobuf_field field;
+    while (protobuf_next(&reader, &field)) {
+        if (field.tag == PROTOBUF_TAG(1, PROTOBUF_BYTES)) first = field.bytes;
+        if (field.tag == PROTOBUF_TAG(2, PROTOBUF_BYTES) && has_end) end = field.bytes;
+    }
+    if (has_key) {
+        audit_append_range(out, first, end);
+    } else {
+        audit_append_text(out, "name", first);
+    }
+}
+
+/* ---- commands ---- */
+
+const char *audit_action_of(const struct command *command)
+{
+    static const char *const of_users[] = {
+        [USERS_ENABLE] = "auth_enable",
+        [USERS_DISABLE] = "auth_disable",
+        [USER_ADD] = "user_add",
+        [USER_DELETE] = "user_delete",
+        [USER_PASSWORD] = "user_password",
+        [USER_GRANT] = "user_grant_role",
+        [USER_REVOKE] = "user_revoke_role",
+        [ROLE_ADD] = "role_add",
+        [ROLE_DELETE] = "role_delete",
+        [ROLE_GRANT] = "role_grant_permission",
+        [ROLE_REVOKE] = "role_revoke_permission",
+    };
+    switch (command->kind) {
+    case COMMAND_PUT:
+    case COMMAND_DELETE:
+    case COMMAND_TXN:
+    case COMMAND_COMPACT:
+    case COMMAND_LEASE_GRANT:
+    case COMMAND_LEASE_REVOKE:
+        return command_kind_name(command->kind);
+    case COMMAND_ALARM:
+        return command->alarm_change.raised ? "alarm_raise" : "alarm_disarm";
+    case COMMAND_USERS:
+        return (size_t)command->users.kind < ARRAY_COUNT(of_users) ? of_users[command->users.kind] : NULL;
+    default:
+        return NULL;
+    }
+}
+
+static void append_users_change(struct buffer *out, const struct users_change *change)
+{
+    if (change->name.size > 0) audit_append_text(out, "name", change->name);
+    if (change->role.size > 0) audit_append_text(out, "role", change->role);
+    if (change->kind == ROLE_GRANT) {
+        enum permission_type type = change->permission.type;
+        const char *name = type == PERMISSION_READ ? "read" : type == PERMISSION_WRITE ? "write" : "readwrite";
+        audit_append_text(out, "permission", bytes_of_string(name));
+    }
+    if (change->kind == ROLE_GRANT || change->kind == ROLE_REVOKE) {
+        audit_append_range(out, change->permission.key, change->permission.range_end);
+    }
+}
+
+void audit_append_command(struct buffer *out, const struct command *command)
+{
+    switch (command->kind) {
+    case COMMAND_PUT:
+        audit_append_text(out, "key", command->put.key);
+        append_id(out, "lease", command->put.lease);
+        break;
+    case COMMAND_DELETE:
+        audit_append_range(out, command->delete.key, command->delete.range_end);
+        break;
+    case COMMAND_COMPACT:
+        audit_append_number(out, "to_revision", (uint64_t)command->compact);
+        break;
+    case COMMAND_LEASE_GRANT:
+        append_id(out, "lease", command->grant.id);
+        audit_append_number(out, "ttl", (uint64_t)command->grant.ttl_s);
+        break;
+    case COMMAND_LEASE_REVOKE:
+        append_id(out, "lease", command->revoke);
+        break;
+    case COMMAND_ALARM: {
+        struct alarm alarm = command->alarm_change.alarm;
+        const char *type = alarm.type == ALARM_NO_SPACE ? "NOSPACE" : alarm.type == ALARM_CORRUPT ? "CORRUPT" : "NONE";
+        audit_append_text(out, "alarm", bytes_of_string(type));
+        append_id(out, "member", alarm.member);
+        break;
+    }
+    case COMMAND_USERS:
+        append_users_change(out, &command->users);
+        break;
+    default:
+        break;
+    }
+}
+
+/* ---- lists of keys ---- */
+
+struct key_list {
+    struct buffer *out;
+    size_t begin; /* of the first item in `out` */
+    bool is_cut;
+};
+
+static struct key_list list_begin(struct buffer *out, const char *name)
+{
+    append_name(out, name, "\":[");
+    return (struct key_list){.out = out, .begin = out->size};
+}
+
+static void list_add(struct key_list *list, const char *action, struct bytes key, struct bytes range_end)
+{
+    struct buffer *out = list->out;
+    list->is_cut = out->size - list->begin >= AUDIT_LIST_BYTES_MAX;
+    if (list->is_cut) return;
+    buffer_append_string(out, out->size > list->begin ? ",{" : "{");
+    audit_append_text(out, "action", bytes_of_string(action));
+    audit_append_range(out, key, range_end);
+    buffer_append_byte(out, '}');
+}
+
+static void list_end(const struct key_list *list)
+{
+    buffer_append_string(list->out, list->is_cut ? "],\"more\":true" : "]");
+}
+
+static void list_txn(struct key_list *list, const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count && !list->is_cut; i++) {
+        const struct txn_op *op = i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        if (op->kind == TXN_RANGE) list_add(list, "read", op->range.key, op->range.range_end);
+        if (op->kind == TXN_PUT) list_add(list, "put", op->put.key, bytes_of(NULL, 0));
+        if (op->kind == TXN_DELETE) list_add(list, "delete", op->delete.key, op->delete.range_end);
+        if (op->kind == TXN_NESTED) list_txn(list, &op->nested);
+    }
+    for (uint32_t i = 0; i < txn->compare_count && !list->is_cut; i++) {
+        list_add(list, "compare", txn->compares[i].key, txn->compares[i].range_end);
+    }
+}
+
+void audit_append_txn(struct buffer *out, const struct txn *txn)
+{
+    struct key_list list = list_begin(out, "keys");
+    list_txn(&list, txn);
+    list_end(&list);
+}
+
+void audit_append_changes(struct buffer *out, const struct store *store, store_revision after)
+{
+    struct key_list list = list_begin(out, "changes");
+    const struct store_record *record;
+    uint64_t position = 0;
+    while (!list.is_cut && store_history_next(store, after, &position, &record, 1) == 1) {
+        list_add(&list, store_record_is_tombstone(record) ? "delete" : "put", store_record_key(record),
+                 bytes_of(NULL, 0));
+    }
+    list_end(&list);
+}
+
+void audit_append_member_change(struct buffer *out, const struct entry *entry)
+{
+    static const char *const actions[] = {[MEMBER_ADD] = "member_add",
+                                          [MEMBER_REMOVE] = "member_remove",
+                                          [MEMBER_UPDATE] = "member_update",
+                                          [MEMBER_PROMOTE] = "member_promote",
+                                          [MEMBERS_RAISE_RELEASE] = "upgrade"};
+    struct member_change change;
+    if (!member_change_read(entry, &change)) return;
+    audit_append_text(out, "action", bytes_of_string(actions[change.kind]));
+    append_id(out, "member", change.member.id);
+    if (change.member.node_id[0] != '\0') audit_append_text(out, "name", bytes_of_string(change.member.node_id));
+    if (change.member.peer_urls.count > 0) {
+        char address[ADDRESS_TEXT_BYTES];
+        const struct member_url *url = &change.member.peer_urls.items[0];
+        address_format(address, sizeof address, url->host, url->port);
+        audit_append_text(out, "peer", bytes_of_string(address));
+    }
+    if (change.forced) buffer_append_string(out, ",\"forced\":true");
+}

@@ -1,0 +1,40 @@
+/*
+ * audit_fields.h - describes requests and commands for the audit log, as members of a JSON object. Each member has a
+ * comma before it. No value, password or hash is ever written, and the size of each description is bounded.
+ */
+#ifndef CORACLE_API_AUDIT_AUDIT_FIELDS_H
+#define CORACLE_API_AUDIT_AUDIT_FIELDS_H
+
+#include <protobuf-c/protobuf-c.h>
+
+#include "http/http1.h"
+#include "kv/command.h"
+
+/* Longer keys and names are cut. */
+#define AUDIT_TEXT_BYTES_MAX 1024u
+/* A list of keys ends once it has this size. */
+#define AUDIT_LIST_BYTES_MAX 6000u
+
+/* Appends "NAME", or "NAME_base64" if the text isn't UTF-8. If the text was cut, "NAME_bytes" has its whole size. */
+void audit_append_text(struct buffer *out, const char *name, struct bytes text);
+/* Appends "key", and "range_end" if there is one. */
+void audit_append_range(struct buffer *out, struct bytes key, struct bytes range_end);
+void audit_append_number(struct buffer *out, const char *name, uint64_t number);
+
+/* Appends "method" to `method`, and the key or prefix of the URL to `subject`. */
+void audit_append_http(struct buffer *method, struct buffer *subject, const struct http1_request *request);
+/* Appends the key or name with which a request of the etcd interface begins, if it has one. */
+void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message);
+
+/* Returns the command's "action", or NULL if such commands are housekeeping that isn't logged. */
+const char *audit_action_of(const struct command *command);
+/* Appends what the command is about. Appends nothing for a transaction. */
+void audit_append_command(struct buffer *out, const struct command *command);
+/* Appends "keys": the keys and ranges that the transaction names, whether it uses them or not. */
+void audit_append_txn(struct buffer *out, const struct txn *txn);
+/* Appends "changes": the keys that were put or deleted after the revision. */
+void audit_append_changes(struct buffer *out, const struct store *store, store_revision after);
+/* Appends the action and the subject of a request to change the members. */
+void audit_append_member_change(struct buffer *out, const struct entry *entry);
+
+#endif

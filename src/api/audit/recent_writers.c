@@ -1,0 +1,80 @@
+#include "api/audit/recent_writers.h"
+
+#include "base/mem.h"
+
+/* Revisions that follow each other share their text if it is the same. */
+struct writer_text {
+    uint32_t refs, size;
+    uint8_t data[];
+};
+
+struct recent_writer {
+    store_revision revision;
+    struct writer_text *text;
+};
+
+static struct recent_writer *at(const struct recent_writers *writers, uint32_t place)
+{
+    return &writers->ring[(writers->first + place) % RECENT_WRITERS_COUNT_MAX];
+}
+
+static void forget_oldest(struct recent_writers *writers)
+{
+    struct writer_text *text = at(writers, 0)->text;
+    writers->first = (writers->first + 1) % RECENT_WRITERS_COUNT_MAX;
+    writers->count--;
+    if (--text->refs > 0) return;
+    writers->bytes -= text->size;
+    mem_free(text);
+}
+
+void recent_writers_add(struct recent_writers *writers, store_revision revision, struct bytes fields)
+{
+    if (writers->ring == NULL) writers->ring = mem_alloc(RECENT_WRITERS_COUNT_MAX * sizeof writers->ring[0]);
+    while (writers->count == RECENT_WRITERS_COUNT_MAX || writers->bytes > RECENT_WRITERS_BYTES_MAX) {
+        forget_oldest(writers);
+    }
+    struct writer_text *text = writers->count > 0 ? at(writers, writers->count - 1)->text : NULL;
+    if (text == NULL || !bytes_equal(bytes_of(text->data, text->size), fields)) {
+        text = mem_alloc(sizeof *text + fields.size);
+        *text = (struct writer_text){.size = (uint32_t)fields.size};
+        memcpy(text->data, fields.data, fields.size);
+        writers->bytes += fields.size;
+    }
+    text->refs++;
+    *at(writers, writers->count++) = (struct recent_writer){revision, text};
+}
+
+void recent_writers_append(const struct recent_writers *writers, store_revision from, store_revision to,
+                           struct buffer *out)
+{
+    uint32_t place = 0;
+    for (uint32_t high = writers->count; place < high;) {
+        uint32_t middle = place + (high - place) / 2;
+        if (at(writers, middle)->revision < from) {
+            place = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    buffer_append_string(out, ",\"changes\":[");
+    for (size_t begin = out->size; place < writers->count && at(writers, place)->revision <= to; place++) {
+        const struct recent_writer *writer = at(writers, place);
+        if (out->size - begin >= RECENT_WRITERS_ANSWER_BYTES) {
+            buffer_append_format(out, "],\"next_revision\":%lld", (long long)writer->revision);
+            return;
+        }
+        buffer_append_string(out, out->size > begin ? ",{\"revision\":" : "{\"revision\":");
+        buffer_append_decimal(out, (uint64_t)writer->revision);
+        buffer_append(out, writer->text->data, writer->text->size);
+        buffer_append_byte(out, '}');
+    }
+    buffer_append_byte(out, ']');
+}
+
+void recent_writers_free(struct recent_writers *writers)
+{
+    while (writers->count > 0) forget_oldest(writers);
+    mem_free(writers->ring);
+    writers->ring = NULL;
+}

@@ -1,0 +1,436 @@
+#define _GNU_SOURCE 1
+#include "node/audit_writer.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <syslog.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "os/thread.h"
+#include "json/json.h"
+
+/* There are two buffers of this size: the queue, and the lines that are being written. */
+#define QUEUE_BYTES_MAX (16u * 1024 * 1024)
+/* The thread doesn't wait for its next round if the queue holds this much. */
+#define WAKE_BYTES (1u * 1024 * 1024)
+#define ROUND_INTERVAL (250 * TIME_NS_PER_MS)
+/* How long a node that stops waits for a disk that hangs. */
+#define CLOSE_PATIENCE_S 3
+
+#define SYSLOG "syslog"
+#define SYSLOG_SOCKET "/dev/log"
+
+/* The beginning of a line, up to the node's name. It is formatted once a second. */
+struct line_head {
+    time_t second;
+    struct buffer text;
+};
+#define HEAD_MILLIS_AT (sizeof "{\"time\":\"2026-01-01T00:00:00." - 1)
+
+struct audit_writer {
+    struct audit_sink sink; /* the first field */
+    char *path;             /* of the file, or of syslog's socket */
+    char *node_id;
+    bool is_syslog;
+    uint64_t file_bytes_max; /* 0 means no limit */
+    unsigned old_files_max;
+    struct os_signal *signal;
+    pthread_t thread;
+    struct line_head head; /* for the core thread */
+
+    pthread_mutex_t mutex; /* protects the fields of this paragraph */
+    pthread_cond_t wake;
+    struct buffer queue;
+    struct audit_sink_state state;
+    uint64_t dropped; /* lines that found no room after those in the queue */
+    bool reopens, stops;
+
+    /* For the writer's thread: */
+    int fd; /* -1 if it isn't open */
+    bool is_regular;
+    bool is_torn; /* the file ends within a line */
+    bool is_unsynced;
+    uint64_t file_bytes;
+    uint64_t untold; /* missing lines that the log doesn't mention yet */
+    struct buffer batch;
+};
+
+static void append_head(struct line_head *head, const char *node_id, struct buffer *out)
+{
+    struct timespec now;
+    CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
+    if (head->text.size == 0 || head->second != now.tv_sec) {
+        struct tm parts;
+        char time[48];
+        strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S.000Z", gmtime_r(&now.tv_sec, &parts));
+        head->second = now.tv_sec;
+        buffer_clear(&head->text);
+        json_append_format(&head->text, "{'time':%s,'node':%s", time, node_id);
+    }
+    long millis = now.tv_nsec / 1000000;
+    for (size_t i = 3; i-- > 0; millis /= 10) head->text.data[HEAD_MILLIS_AT + i] = (uint8_t)('0' + millis % 10);
+    buffer_append(out, head->text.data, head->text.size);
+}
+
+/* ---- the file or socket; functions that return an int return 0 or an errno ---- */
+
+static int open_socket(struct audit_writer *writer)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    if (strlen(writer->path) >= sizeof address.sun_path) return ENAMETOOLONG;
+    strcpy(address.sun_path, writer->path);
+    writer->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    return writer->fd >= 0 && connect(writer->fd, (struct sockaddr *)&address, sizeof address) == 0 ? 0 : errno;
+}
+
+/* Returns true if a crash or a full disk has left the beginning of a line at the end of the file. */
+static bool ends_within_line(const char *path, off_t size)
+{
+    char last = '\n';
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return false;
+    bool is_torn = pread(fd, &last, 1, size - 1) == 1 && last != '\n';
+    close(fd);
+    return is_torn;
+}
+
+static int open_file(struct audit_writer *writer)
+{
+    struct stat status;
+    /* Without O_NONBLOCK, opening a pipe would wait for its reader. */
+    writer->fd = open(writer->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
+    if (writer->fd < 0 || fcntl(writer->fd, F_SETFL, O_APPEND) != 0 || fstat(writer->fd, &status) != 0) return errno;
+    writer->is_regular = S_ISREG(status.st_mode);
+    writer->file_bytes = (uint64_t)status.st_size;
+    writer->is_torn = writer->is_regular && status.st_size > 0 && ends_within_line(writer->path, status.st_size);
+    return 0;
+}
+
+static int sync_target(struct audit_writer *writer)
+{
+    bool syncs = writer->is_unsynced && writer->is_regular;
+    writer->is_unsynced = false;
+    return !syncs || fdatasync(writer->fd) == 0 ? 0 : errno;
+}
+
+static void close_target(struct audit_writer *writer)
+{
+    if (writer->fd < 0) return;
+    sync_target(writer);
+    close(writer->fd);
+    writer->fd = -1;
+}
+
+static int open_target(struct audit_writer *writer)
+{
+    if (writer->fd >= 0) return 0;
+    int error = writer->is_syslog ? open_socket(writer) : open_file(writer);
+    if (error != 0) close_target(writer);
+    return error;
+}
+
+/* Returns true if the path is the file's own name. A link, such as /dev/stdout, must not be renamed. */
+static bool may_rename(const char *path)
+{
+    struct stat status;
+    return lstat(path, &status) != 0 || S_ISREG(status.st_mode);
+}
+
+static int rotate(struct audit_writer *writer)
+{
+    struct buffer from = {0}, to = {0};
+    int error = 0;
+    close_target(writer);
+    for (unsigned number = writer->old_files_max; number > 0 && error == 0; number--) {
+        buffer_clear(&from);
+        buffer_clear(&to);
+        buffer_append_string(&from, writer->path);
+        if (number > 1) buffer_append_format(&from, ".%u", number - 1);
+        buffer_append_format(&to, "%s.%u", writer->path, number);
+        buffer_append_byte(&from, 0);
+        buffer_append_byte(&to, 0);
+        if (rename((char *)from.data, (char *)to.data) != 0 && errno != ENOENT) error = errno;
+    }
+    buffer_free(&from);
+    buffer_free(&to);
+    return error != 0 ? error : open_target(writer);
+}
+
+/* Returns the size of the whole lines within the first `size` bytes. */
+static size_t whole_lines_bytes(struct bytes lines, size_t size)
+{
+    const uint8_t *last = memrchr(lines.data, '\n', size);
+    return last != NULL ? (size_t)(last + 1 - lines.data) : 0;
+}
+
+static size_t first_line_bytes(struct bytes lines)
+{
+    return (size_t)((const uint8_t *)memchr(lines.data, '\n', lines.size) + 1 - lines.data);
+}
+
+/* Sends the first line as one message (RFC 3164). */
+static int send_line(struct audit_writer *writer, struct bytes lines, size_t *taken)
+{
+    char head[48];
+    int head_bytes = snprintf(head, sizeof head, "<%d>coracle-audit[%d]: ", LOG_AUTHPRIV | LOG_INFO, (int)getpid());
+    size_t size = first_line_bytes(lines);
+    struct iovec parts[] = {{head, (size_t)head_bytes}, {(void *)lines.data, size - 1}};
+    if (sendmsg(writer->fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, MSG_NOSIGNAL) < 0) return errno;
+    *taken = size;
+    return 0;
+}
+
+/* Appends as many lines as the file has room for. Sets *taken to the size of those that were written whole. */
+static int append_lines(struct audit_writer *writer, struct bytes lines, size_t *taken)
+{
+    size_t size = lines.size, done = 0;
+    uint64_t max = writer->file_bytes_max;
+    if (writer->is_regular && max > 0 && writer->file_bytes + size > max && may_rename(writer->path)) {
+        size = writer->file_bytes < max ? whole_lines_bytes(lines, max - writer->file_bytes) : 0;
+        if (size == 0 && writer->file_bytes > 0) return rotate(writer);
+        if (size == 0) size = first_line_bytes(lines);
+    }
+    if (writer->is_torn && write(writer->fd, "\n", 1) < 0) return errno;
+    writer->file_bytes += writer->is_torn;
+    writer->is_torn = false;
+    writer->is_unsynced = true;
+    int error = 0;
+    while (done < size && error == 0) {
+        ssize_t written = write(writer->fd, lines.data + done, size - done);
+        if (written <= 0) error = written < 0 ? errno : EIO;
+        if (written > 0) done += (size_t)written;
+    }
+    *taken = whole_lines_bytes(lines, done);
+    writer->file_bytes += *taken;
+    if (*taken < done) { /* removes the beginning of a line, if that is possible */
+        off_t end = lseek(writer->fd, 0, SEEK_END);
+        writer->is_torn = end < 0 || ftruncate(writer->fd, end - (off_t)(done - *taken)) != 0;
+    }
+    return error;
+}
+
+/* Leaves the lines that weren't written in *lines. */
+static int write_lines(struct audit_writer *writer, struct bytes *lines)
+{
+    int error = 0;
+    /* The second try is for a syslog that was restarted. */
+    for (unsigned tries = 0; lines->size > 0 && tries < 2;) {
+        size_t taken = 0;
+        error = open_target(writer);
+        if (error == 0) error = (writer->is_syslog ? send_line : append_lines)(writer, *lines, &taken);
+        *lines = bytes_of(lines->data + taken, lines->size - taken);
+        if (error == 0) continue;
+        close_target(writer);
+        tries++;
+    }
+    return error;
+}
+
+/* ---- the thread ---- */
+
+static uint64_t count_lines(struct bytes lines)
+{
+    uint64_t count = 0;
+    for (size_t at = 0; at < lines.size; count++) at += first_line_bytes(bytes_of(lines.data + at, lines.size - at));
+    return count;
+}
+
+static int tell_missing(struct audit_writer *writer)
+{
+    if (writer->untold == 0) return 0;
+    struct line_head head = {0};
+    struct buffer line = {0};
+    append_head(&head, writer->node_id, &line);
+    buffer_append_format(&line, ",\"action\":\"lines_missing\",\"count\":%llu}\n", (unsigned long long)writer->untold);
+    struct bytes left = buffer_bytes(&line);
+    int error = write_lines(writer, &left);
+    if (error == 0) writer->untold = 0;
+    buffer_free(&line);
+    buffer_free(&head.text);
+    return error;
+}
+
+/* Writes the batch, after which `dropped` lines are missing. Sets the figures of this round in *out. */
+static void write_batch(struct audit_writer *writer, uint64_t dropped, bool syncs, struct audit_sink_state *out)
+{
+    struct bytes left = buffer_bytes(&writer->batch);
+    int error = open_target(writer);
+    if (error == 0) error = tell_missing(writer);
+    if (error == 0) error = write_lines(writer, &left);
+    out->lines_missing = count_lines(left);
+    out->lines_written = count_lines(buffer_bytes(&writer->batch)) - out->lines_missing;
+    writer->untold += out->lines_missing + dropped;
+    if (error == 0) error = tell_missing(writer);
+    if (error == 0 && syncs) error = sync_target(writer);
+    snprintf(out->problem, sizeof out->problem, "%s", error != 0 ? strerror(error) : "");
+    buffer_clear(&writer->batch);
+}
+
+static time_ns monotonic_now(void)
+{
+    return (time_ns)uv_hrtime();
+}
+
+static void *audit_writer_run(void *user)
+{
+    struct audit_writer *writer = user;
+    time_ns due = 0;
+    pthread_mutex_lock(&writer->mutex);
+    for (bool stops = false; !stops;) {
+        struct timespec until = {.tv_sec = due / TIME_NS_PER_S, .tv_nsec = due % TIME_NS_PER_S};
+        if (!writer->stops && !writer->reopens && writer->queue.size < WAKE_BYTES) {
+            pthread_cond_timedwait(&writer->wake, &writer->mutex, &until);
+        }
+        struct buffer empty = writer->batch;
+        writer->batch = writer->queue;
+        writer->queue = empty;
+        uint64_t dropped = writer->dropped;
+        bool reopens = writer->reopens;
+        stops = writer->stops;
+        writer->dropped = 0;
+        writer->reopens = false;
+        pthread_mutex_unlock(&writer->mutex);
+
+        bool is_due = monotonic_now() >= due;
+        if (is_due) due = monotonic_now() + ROUND_INTERVAL;
+        if (reopens) close_target(writer);
+        struct audit_sink_state round;
+        write_batch(writer, dropped, is_due, &round);
+        if (stops) close_target(writer);
+
+        pthread_mutex_lock(&writer->mutex);
+        writer->state.lines_written += round.lines_written;
+        writer->state.lines_missing += round.lines_missing;
+        memcpy(writer->state.problem, round.problem, sizeof round.problem);
+    }
+    pthread_mutex_unlock(&writer->mutex);
+    return NULL;
+}
+
+/* ---- the core thread ---- */
+
+static void audit_writer_on_write(struct audit_sink *sink, struct bytes fields, bool is_minor)
+{
+    struct audit_writer *writer = (struct audit_writer *)sink;
+    pthread_mutex_lock(&writer->mutex);
+    size_t before = writer->queue.size;
+    if (before + writer->head.text.size + fields.size + 2 > (is_minor ? QUEUE_BYTES_MAX / 2 : QUEUE_BYTES_MAX)) {
+        writer->dropped++;
+        writer->state.lines_missing++;
+    } else {
+        append_head(&writer->head, writer->node_id, &writer->queue);
+        buffer_append(&writer->queue, fields.data, fields.size);
+        buffer_append(&writer->queue, "}\n", 2);
+    }
+    bool wakes = before < WAKE_BYTES && writer->queue.size >= WAKE_BYTES;
+    pthread_mutex_unlock(&writer->mutex);
+    if (wakes) pthread_cond_signal(&writer->wake);
+}
+
+static struct audit_sink_state audit_writer_on_state(struct audit_sink *sink)
+{
+    struct audit_writer *writer = (struct audit_writer *)sink;
+    pthread_mutex_lock(&writer->mutex);
+    struct audit_sink_state state = writer->state;
+    pthread_mutex_unlock(&writer->mutex);
+    return state;
+}
+
+static void ask_thread(struct audit_writer *writer, bool *flag)
+{
+    pthread_mutex_lock(&writer->mutex);
+    *flag = true;
+    pthread_cond_signal(&writer->wake);
+    pthread_mutex_unlock(&writer->mutex);
+}
+
+static void audit_writer_on_signal(void *user, int signal_number)
+{
+    struct audit_writer *writer = user;
+    (void)signal_number;
+    ask_thread(writer, &writer->reopens);
+}
+
+static struct audit_writer *writer_new(const struct config *config, const char *target)
+{
+    struct audit_writer *writer = mem_alloc_zero(sizeof *writer);
+    writer->sink = (struct audit_sink){.write = audit_writer_on_write, .state = audit_writer_on_state};
+    bool names_socket = strncmp(target, SYSLOG ":", sizeof SYSLOG) == 0;
+    writer->is_syslog = names_socket || strcmp(target, SYSLOG) == 0;
+    writer->path = mem_copy_string(names_socket ? target + sizeof SYSLOG : writer->is_syslog ? SYSLOG_SOCKET : target);
+    writer->node_id = mem_copy_string(config_text(config, SETTING_NODE_ID));
+    writer->file_bytes_max = config_number(config, SETTING_AUDIT_LOG_BYTES);
+    writer->old_files_max = (unsigned)config_number(config, SETTING_AUDIT_LOG_KEEP);
+    writer->fd = -1;
+    /* The core thread never has to copy a queue that grows. Pages that aren't used cost nothing. */
+    buffer_reserve(&writer->queue, QUEUE_BYTES_MAX);
+    buffer_reserve(&writer->batch, QUEUE_BYTES_MAX);
+    pthread_condattr_t attributes;
+    CHECK(pthread_condattr_init(&attributes) == 0 && pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC) == 0);
+    CHECK(pthread_cond_init(&writer->wake, &attributes) == 0 && pthread_mutex_init(&writer->mutex, NULL) == 0);
+    pthread_condattr_destroy(&attributes);
+    return writer;
+}
+
+static void writer_free(struct audit_writer *writer)
+{
+    close_target(writer);
+    pthread_cond_destroy(&writer->wake);
+    pthread_mutex_destroy(&writer->mutex);
+    buffer_free(&writer->queue);
+    buffer_free(&writer->batch);
+    buffer_free(&writer->head.text);
+    mem_free(writer->path);
+    mem_free(writer->node_id);
+    mem_free(writer);
+}
+
+enum error audit_writer_open(const struct config *config, struct os_loop *loop, struct audit_sink **out,
+                             char text[static ERROR_TEXT_BYTES])
+{
+    const char *target = config_text(config, SETTING_AUDIT_LOG);
+    *out = NULL;
+    signal(SIGUSR1, SIG_IGN); /* a forgotten rule of logrotate must not end a node that has no audit log */
+    if (target == NULL) return ERR_OK;
+    struct audit_writer *writer = writer_new(config, target);
+    int error = open_target(writer);
+    if (error != 0) {
+        snprintf(text, ERROR_TEXT_BYTES, "the audit log can't be written to %s: %s; %s", writer->path, strerror(error),
+                 writer->is_syslog ? "start a syslog daemon, or give a file as --audit-log"
+                                   : "give --audit-log a file in a directory that this user may write to");
+        writer_free(writer);
+        return ERR_CONFIG;
+    }
+    if (!os_thread_start("coracle-audit", audit_writer_run, writer, &writer->thread)) {
+        snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REFUSED);
+        writer_free(writer);
+        return ERR_OVERLOADED;
+    }
+    writer->signal = os_signal_new(loop, SIGUSR1, audit_writer_on_signal, writer);
+    *out = &writer->sink;
+    return ERR_OK;
+}
+
+bool audit_writer_close(struct audit_sink *sink)
+{
+    struct audit_writer *writer = (struct audit_writer *)sink;
+    if (writer == NULL) return true;
+    os_signal_free(writer->signal);
+    signal(SIGUSR1, SIG_IGN);
+    ask_thread(writer, &writer->stops);
+    struct timespec until = {.tv_sec = time(NULL) + CLOSE_PATIENCE_S + 1};
+    if (pthread_timedjoin_np(writer->thread, NULL, &until) != 0) {
+        pthread_detach(writer->thread); /* it keeps the writer until the process ends */
+        return false;
+    }
+    writer_free(writer);
+    return true;
+}

@@ -93,6 +93,7 @@ cli_sources = files(
     'past/past.c',
     'past/undo.c',
     'past/undo_plan.c',
+    'past/writers.c',
     'program.c',
     'terminal.c',
 )

@@ -6,12 +6,14 @@
 #include <stdlib.h>
 
 #include "cli/past/past.h"
+#include "cli/past/writers.h"
 
 #define PAGE_CHANGES 1000u
 
 static bool is_prefix;
 static uint64_t limit = 50;
 static const char *at;
+static const char *audit_files;
 
 /* A key with escapes stays a JSON string, so that each change takes one line. */
 static void append_key(const struct json_value *change, struct buffer *out)
@@ -28,7 +30,10 @@ static void append_key(const struct json_value *change, struct buffer *out)
 
 #define COLUMNS "%9s  %-19s  %-6s  %8s  %-16s  "
 
-static void append_change(const struct json_value *change, struct buffer *out)
+#define WHO_COLUMN "%-24s  "
+
+/* `who` is NULL if there is no such column. */
+static void append_change(const struct json_value *change, const char *who, struct buffer *out)
 {
     char revision[24], time[CALENDAR_TEXT_BYTES], size[24] = "", lease[24] = "";
     snprintf(revision, sizeof revision, "%" PRId64, json_get_integer(change, "revision"));
@@ -39,21 +44,29 @@ static void append_change(const struct json_value *change, struct buffer *out)
     const char *when = past_time_text(change, "time", time);
     buffer_append_format(out, COLUMNS, revision, when != NULL ? when : "unknown", json_get_text(change, "op"), size,
                          lease);
+    if (who != NULL) buffer_append_format(out, WHO_COLUMN, who);
     append_key(change, out);
 }
 
 /* Prints the changes of a page, as far as the limit allows. Returns true if some are left. */
-static bool print_page(const struct json_value *page, bool json, uint64_t *printed)
+static bool print_page(const struct json_value *page, bool json, struct writers *writers, uint64_t *printed)
 {
     struct buffer out = {0};
     const struct json_value *change = json_get(page, "changes")->inside;
+    bool has_who = writers_look_up(writers, json_get(page, "changes"));
     for (; change != NULL && (limit == 0 || *printed < limit); change = change->next, ++*printed) {
+        const struct writer *writer = writers_find(writers, json_get_integer(change, "revision"));
         if (json) {
-            buffer_append(&out, change->source.data, change->source.size);
+            buffer_append(&out, change->source.data, change->source.size - 1);
+            if (writer != NULL) buffer_append_format(&out, ",\"who\":%s", writer->json);
+            buffer_append_byte(&out, '}');
         } else {
-            if (*printed == 0)
-                buffer_append_format(&out, COLUMNS "KEY\n", "REVISION", "TIME", "CHANGE", "BYTES", "LEASE");
-            append_change(change, &out);
+            if (*printed == 0) {
+                buffer_append_format(&out, COLUMNS, "REVISION", "TIME", "CHANGE", "BYTES", "LEASE");
+                if (has_who) buffer_append_format(&out, WHO_COLUMN, "WHO");
+                buffer_append_string(&out, "KEY\n");
+            }
+            append_change(change, writer != NULL ? writer->text : has_who ? "unknown" : NULL, &out);
         }
         buffer_append_byte(&out, '\n');
     }
@@ -64,6 +77,8 @@ static bool print_page(const struct json_value *page, bool json, uint64_t *print
 static int history(struct call_run *run)
 {
     struct bytes key = bytes_of_string(run->arguments[0]);
+    struct writers *writers = writers_new(run, audit_files);
+    if (writers == NULL) return run->exit_code;
     struct buffer path = {0}, note = {0};
     struct arena arena = {0};
     if (key.size == 0 && !is_prefix) call_refuse(run, CTL_BAD_ARGUMENTS, "KEY is empty; for all keys, add --prefix");
@@ -75,7 +90,7 @@ static int history(struct call_run *run)
     do {
         arena_reset(&arena);
         page = past_ask(run, buffer_bytes(&path), &arena);
-        if (page != NULL) is_cut = print_page(page, run->remote.json, &printed);
+        if (page != NULL) is_cut = print_page(page, run->remote.json, writers, &printed);
         buffer_clear(&path);
         buffer_append_string(&path, json_get_text(page, "next"));
     } while (path.size > 0 && !is_cut);
@@ -86,8 +101,10 @@ static int history(struct call_run *run)
                                                   : "There is no version of this key; for a folder, add --prefix. ");
         if (is_cut) buffer_append_string(&note, "There are older changes; --limit=0 prints all. ");
         past_append_reach(page, &note);
+        writers_append_note(writers, &note);
         fwrite(note.data, 1, note.size, stderr);
     }
+    writers_free(writers);
     buffer_free(&note);
     buffer_free(&path);
     arena_free(&arena);
@@ -98,6 +115,8 @@ static const struct option_row history_flags[] = {
     OPT_SWITCH("prefix", &is_prefix, "Show the changes of all keys that begin with KEY."),
     OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
     OPT_TEXT("at", &at, "TIME", "Begin with the last change before this time: " MOMENT_EXAMPLES "."),
+    OPT_TEXT("audit-log", &audit_files, "FILE,…",
+             "Also look in these files of the nodes' audit logs for who made a change."),
 };
 
 const struct call history_calls[] = {
@@ -106,7 +125,10 @@ const struct call history_calls[] = {
      .description =
          "Prints the versions of a key, or with --prefix the changes below a prefix, newest first. Times are those\n"
          "of the leader's clock, in this machine's time zone. `coracle get KEY --rev=N` prints a version, and\n"
-         "`coracle undo` takes changes back. --json prints a line for each change.\n",
+         "`coracle undo` takes changes back. --json prints a line for each change.\n"
+         "\n"
+         "If the nodes have an audit log, root also sees who made each change. A node remembers that for up to\n"
+         "65536 changes since its start. For older ones, give --audit-log.\n",
      .examples = "  coracle history app/colour\n"
                  "  coracle history app/ --prefix\n"
                  "  coracle history \"\" --prefix --at=14:03 --limit=10\n",

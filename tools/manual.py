@@ -18,7 +18,7 @@ import sys
 
 SECTIONS = ["DESCRIPTION", "COMMANDS", "OPTIONS", "ENVIRONMENT", "EXIT STATUS", "EXAMPLES"]
 HEADINGS = {"Examples:": "EXAMPLES", "A first try:": "EXAMPLES"}
-GROUPS = ["Run:", "Keys:", "Cluster:", "Users:", "Copies:", "Tools:", "Rarely needed:"]  # of `coracle help --all`
+GROUPS = ["Run:", "Keys:", "The past:", "Cluster:", "Users:", "Copies:", "Tools:", "Rarely needed:"]  # of `coracle help --all`
 ETCD = ["etcd", "etcdctl", "etcdutl"]
 TERM = r"  (\S+(?: \S+)*)  +(\S.*)"
 FLAG = r"  (?:-(\w), )?--([\w-]+)(?:=(\S+))?(?: \(also --([\w-]+)\))?(?:   \[(.*)\])?"

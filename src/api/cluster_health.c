@@ -96,6 +96,7 @@ static struct member_report own_report(const struct api *api)
         .early_compactions = status.early_compactions,
         .backup_s = (uint64_t)(host->last_backup / TIME_NS_PER_S),
         .audit_lines_missing = api->audit != NULL ? audit_status(api->audit).sink.lines_missing : 0,
+        .archive = host->archive,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
         .durable_index = host->log.raft.durable_index,

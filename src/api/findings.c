@@ -12,6 +12,10 @@
 #define THREADS_NEEDED 8u
 /* Leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
+/* An archiver that is restarted, or replaced by another one, catches up sooner. */
+#define ARCHIVE_BEHIND_S 60u
+/* After this silence of all archivers, the finding about the last backup takes over. */
+#define ARCHIVE_GIVEN_UP_S (2 * 86400u)
 
 static void write_text(char *out, size_t size, const char *format, va_list arguments)
 {
@@ -251,6 +255,42 @@ static void check_machines(const struct cluster_state *cluster, struct findings 
     }
 }
 
+/* Returns true if the archive is good, so that no other backup is needed. */
+static bool check_archive(const struct cluster_state *cluster, struct findings *out)
+{
+    struct archive_report archive = {0};
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_report *report = cluster->members[i].report;
+        if (report == NULL) continue;
+        if (report->archive.heard_s > archive.heard_s) {
+            archive.heard_s = report->archive.heard_s;
+            archive.error_count = report->archive.error_count;
+            if (report->archive.size_bytes > 0) archive.size_bytes = report->archive.size_bytes;
+        }
+        if (report->archive.safe_s > archive.safe_s) archive.safe_s = report->archive.safe_s;
+    }
+    uint64_t now_s = (uint64_t)cluster->now_ms / 1000;
+    uint64_t silent_s = now_s > archive.heard_s ? now_s - archive.heard_s : 0;
+    unsigned long long age_s = now_s > archive.safe_s ? now_s - archive.safe_s : 0, errors = archive.error_count;
+    if (archive.heard_s == 0 || silent_s > ARCHIVE_GIVEN_UP_S) return false;
+    bool is_good = archive.safe_s != 0 && age_s < ARCHIVE_BEHIND_S;
+    struct finding *finding;
+    if (is_good) {
+        finding = add(out, FINDING_NOTE, "The archive has all changes up to %llu s ago", age_s);
+    } else if (archive.safe_s == 0) {
+        finding = add(out, errors > 0 ? FINDING_WARNING : FINDING_NOTE, "The archive has no full copy yet");
+    } else {
+        finding = add(out, FINDING_WARNING, "The archive lacks the changes of the last %llu min", age_s / 60);
+    }
+    WHY(finding, "Its size is %llu MB. Errors of the archiver since its start: %llu. %s",
+        (unsigned long long)(archive.size_bytes / 1000000), errors,
+        is_good                        ? "Try once to restore it."
+        : silent_s >= ARCHIVE_BEHIND_S ? "No archiver reaches the cluster; start one."
+                                       : "Its log says what is in the way.");
+    if (!is_good) COMMAND(finding, "journalctl -u coracle-archive");
+    return is_good;
+}
+
 static void check_backup(const struct cluster_state *cluster, struct findings *out)
 {
     uint64_t last_s = 0;
@@ -336,7 +376,7 @@ void findings_make(const struct cluster_state *cluster, struct findings *out)
     check_versions(cluster, out);
     check_size(cluster, out);
     check_machines(cluster, out);
-    check_backup(cluster, out);
+    if (!check_archive(cluster, out)) check_backup(cluster, out);
     summarize(cluster, out);
 }
 

@@ -29,6 +29,10 @@ static const struct {
     {19, offsetof(struct member_report, unguarded_ports)},
     {24, offsetof(struct member_report, audit_lines_missing)},
     {20, offsetof(struct member_report, thread_room)},
+    {28, offsetof(struct member_report, archive.heard_s)},
+    {25, offsetof(struct member_report, archive.safe_s)},
+    {26, offsetof(struct member_report, archive.size_bytes)},
+    {27, offsetof(struct member_report, archive.error_count)},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 /* A repeated message with the fields of struct member_progress, numbered from 1. */

@@ -17,6 +17,16 @@ struct member_progress {
     uint64_t round_trip_us;  /* from the leader and back; 0 if unknown */
 };
 
+/* What `coracle archive` has told a member last. All zero if none has. */
+struct archive_report {
+    uint64_t heard_s; /* since 1970 */
+    uint64_t safe_s;  /* the newest moment that can be restored, by the member's clock; 0 if there is none */
+    uint64_t size_bytes, error_count;
+};
+/* An archiver adds these fields to its AuthStatusRequest, where an etcd ignores them. The age is that of the newest
+   moment that can be restored, in seconds, plus 2; 1 if there is none. */
+enum { ARCHIVE_REPORT_AGE = 1000, ARCHIVE_REPORT_SIZE = 1001, ARCHIVE_REPORT_ERRORS = 1002 };
+
 struct member_report {
     uint64_t clock_ms;          /* the member's clock, since 1970 */
     uint64_t machine;           /* the same for members on one machine; 0 if unknown */
@@ -37,7 +47,8 @@ struct member_report {
     uint64_t durable_index;     /* the last entry of the log that is on the disk */
     uint64_t is_recovering;     /* doesn't count for a quorum */
     uint64_t is_disk_full;
-    uint64_t audit_lines_missing;                 /* since the start */
+    uint64_t audit_lines_missing; /* since the start */
+    struct archive_report archive;
     struct member_progress progress[MEMBERS_MAX]; /* only a leader fills it in */
 };
 

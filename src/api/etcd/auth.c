@@ -222,6 +222,24 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
 
 /* ---- reading ---- */
 
+/* Believes only a caller who could make an archive. Of several archivers, the one that is furthest counts. */
+static void take_archive_report(struct etcd_call *call)
+{
+    struct bytes message = buffer_bytes(&call->message);
+    struct caller caller = call->awaited_request.caller;
+    struct api_host *host = call->api->host;
+    uint64_t age = protobuf_number_in(message, ARCHIVE_REPORT_AGE),
+             now_s = (uint64_t)(host->wall_clock / TIME_NS_PER_S);
+    uint64_t size_bytes = protobuf_number_in(message, ARCHIVE_REPORT_SIZE);
+    caller.quiet = true;
+    if (age == 0 || users_check_read_all(kv_users(call->api->kv), &caller) != ERR_OK) return;
+    uint64_t safe_s = age >= 2 && age - 2 < now_s ? now_s - (age - 2) : 0;
+    if (safe_s > host->archive.safe_s) host->archive.safe_s = safe_s;
+    if (size_bytes > 0) host->archive.size_bytes = size_bytes;
+    host->archive.heard_s = now_s;
+    host->archive.error_count = protobuf_number_in(message, ARCHIVE_REPORT_ERRORS);
+}
+
 static void auth_status_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
@@ -231,6 +249,7 @@ static void auth_status_finish(struct etcd_call *call, const struct kv_result *r
         etcd_fail(call, etcd_error_of(problem));
         return;
     }
+    take_archive_report(call);
     etcd_append_header_now(call);
     protobuf_append_number(call->out, 2, users->enabled);
     protobuf_append_number(call->out, 3, users->revision);

@@ -3,6 +3,7 @@
 # the suite `libfuzzer` uses libFuzzer, which looks for inputs that reach new code.
 fuzz_targets = {
     'api': [sim_dep, nghttp2],
+    'archive': [cli_dep],
     'certificate': [os_dep, json_dep],
     'client': [sim_dep, cli_dep, nghttp2],
     'credentials': [api_dep],

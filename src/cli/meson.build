@@ -88,6 +88,7 @@ cli_sources = files(
     'online/status.c',
     'online/usage.c',
     'password.c',
+    'past/archived_changes.c',
     'past/history.c',
     'past/moment.c',
     'past/past.c',

@@ -12,6 +12,11 @@
 #include "cli/archive/change_file.h"
 #include "replog/snapshot/snapshot.h"
 
+/* If the archiver didn't hear from the cluster for some time before a moment, changes of that time may be missing. Up
+   to the first limit, the moment counts as exact. Up to the second one, as in an election, it comes with a warning. */
+#define ARCHIVE_EXACT_MS 2000u
+#define ARCHIVE_UNSEEN_MS_MAX 10000u
+
 #define ARCHIVE_KEY_ROW(key_file)                                                                                      \
     OPT_TEXT("key-file", (key_file), "PATH", "The key with which the archive is encrypted.")
 

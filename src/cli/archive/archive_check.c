@@ -22,9 +22,11 @@ struct check {
     struct archive *archive;
     struct span spans[ARCHIVE_COPIES_MAX];
     uint32_t span_count;
-    uint32_t next_copy; /* the first one that wasn't read yet */
-    bool is_open;       /* the next file may add to the last span */
-    const char *gap;    /* why the last span ended */
+    uint32_t next_copy;   /* the first one that wasn't read yet */
+    bool is_open;         /* the next file may add to the last span */
+    const char *gap;      /* why the last span ended */
+    struct span *untimed; /* changes that were caught up on */
+    size_t untimed_count, untimed_capacity;
     uint64_t file_count, size_bytes;
     struct buffer damage; /* a line for each file */
     uint64_t damage_count;
@@ -65,6 +67,21 @@ static enum error check_copies(struct check *check, uint64_t number)
     return ERR_OK;
 }
 
+static void find_untimed(struct check *check)
+{
+    struct protobuf_reader reader = protobuf_reader_of(check->archive->records);
+    for (struct archive_change change = {0}; change_next(&reader, &change);) {
+        if (change.seen_ms - change.after_ms <= ARCHIVE_UNSEEN_MS_MAX) continue;
+        if (check->untimed_count == 0 || check->untimed[check->untimed_count - 1].to_ms < change.after_ms) {
+            MEM_GROW(check->untimed, check->untimed_count, check->untimed_capacity);
+            check->untimed[check->untimed_count++] =
+                (struct span){.first_revision = change.revision, .from_ms = change.after_ms};
+        }
+        check->untimed[check->untimed_count - 1].last_revision = change.revision;
+        check->untimed[check->untimed_count - 1].to_ms = change.seen_ms;
+    }
+}
+
 static enum error check_files(struct check *check)
 {
     struct archive *archive = check->archive;
@@ -87,6 +104,7 @@ static enum error check_files(struct check *check)
         check->size_bytes += archive->content.size;
         if (head->line == number) end_span(check, line_cause_text((enum line_cause)head->cause));
         if (!check->is_open) continue;
+        find_untimed(check);
         struct span *span = &check->spans[check->span_count - 1];
         if (head->position.revision > span->last_revision) span->last_revision = head->position.revision;
         if (head->position.good_ms > span->to_ms) span->to_ms = head->position.good_ms;
@@ -94,20 +112,36 @@ static enum error check_files(struct check *check)
     return ERR_OK;
 }
 
-static void print_json(const struct check *check)
+static void append_spans(const struct span *spans, size_t count, struct buffer *out)
 {
-    struct buffer out = {0};
     char from[CALENDAR_TEXT_BYTES], to[CALENDAR_TEXT_BYTES];
-    json_append_format(&out, "{'files':%lu,'size_bytes':%lu,'full_copies':%u,'stopped':%hhd,'spans':[",
-                       check->file_count, check->size_bytes, check->archive->newest.copy_count,
-                       check->archive->newest.is_last != 0);
-    for (uint32_t i = 0; i < check->span_count; i++) {
-        const struct span *span = &check->spans[i];
-        json_append_format(&out, ",{'from':%s,'to':%s,'first_revision':%lu,'last_revision':%lu,'gap_before':%s}",
+    for (const struct span *span = spans; count > 0; span++, count--) {
+        json_append_format(out, ",{'from':%s,'to':%s,'first_revision':%lu,'last_revision':%lu,'gap_before':%s}",
                            calendar_format((int64_t)(span->from_ms / 1000), from),
                            calendar_format((int64_t)(span->to_ms / 1000), to), span->first_revision,
                            span->last_revision, span->gap);
     }
+}
+
+static void print_spans(const struct span *spans, size_t count)
+{
+    char from[CALENDAR_TEXT_BYTES], to[CALENDAR_TEXT_BYTES];
+    for (const struct span *span = spans; count > 0; span++, count--) {
+        if (span->gap != NULL) printf("    gap: %s\n", span->gap);
+        printf("  %s to %s   revisions %" PRIu64 " to %" PRIu64 "\n", archive_time(span->from_ms, from),
+               archive_time(span->to_ms, to), span->first_revision, span->last_revision);
+    }
+}
+
+static void print_json(const struct check *check)
+{
+    struct buffer out = {0};
+    json_append_format(&out, "{'files':%lu,'size_bytes':%lu,'full_copies':%u,'stopped':%hhd,'spans':[",
+                       check->file_count, check->size_bytes, check->archive->newest.copy_count,
+                       check->archive->newest.is_last != 0);
+    append_spans(check->spans, check->span_count, &out);
+    json_append_format(&out, "],'untimed':[");
+    append_spans(check->untimed, check->untimed_count, &out);
     json_append_format(&out, "],'gap_after':%s,'damage':", check->is_open ? NULL : check->gap);
     json_append_lines(&out, buffer_bytes(&check->damage));
     buffer_append_string(&out, "}\n");
@@ -117,18 +151,15 @@ static void print_json(const struct check *check)
 static void print_text(const struct check *check)
 {
     const struct change_head *newest = &check->archive->newest;
-    char from[CALENDAR_TEXT_BYTES], to[CALENDAR_TEXT_BYTES];
+    char to[CALENDAR_TEXT_BYTES];
     printf("%s: %" PRIu64 " whole file%s, %.1f MB, %u full cop%s\n", check->archive->place, check->file_count,
            cli_plural(check->file_count), (double)check->size_bytes / 1e6, newest->copy_count,
            newest->copy_count == 1 ? "y" : "ies");
     puts(check->span_count > 0 ? "These moments can be restored:" : "Nothing can be restored: no full copy is whole.");
-    for (uint32_t i = 0; i < check->span_count; i++) {
-        const struct span *span = &check->spans[i];
-        if (span->gap != NULL) printf("    gap: %s\n", span->gap);
-        printf("  %s to %s   revisions %" PRIu64 " to %" PRIu64 "\n", archive_time(span->from_ms, from),
-               archive_time(span->to_ms, to), span->first_revision, span->last_revision);
-    }
+    print_spans(check->spans, check->span_count);
     if (!check->is_open && check->gap != NULL) printf("    gap: %s, and no whole full copy follows\n", check->gap);
+    if (check->untimed_count > 0) puts("These only by revision, since no archiver saw the cluster then:");
+    print_spans(check->untimed, check->untimed_count);
     archive_time(newest->position.cut_ms, to);
     if (newest->is_last) {
         printf("The archiver was stopped at %s.\n", to);
@@ -150,6 +181,7 @@ int archive_check(const char *place, const char *key_file, bool json)
     } else {
         (json ? print_json : print_text)(&check);
     }
+    mem_free(check.untimed);
     buffer_free(&check.damage);
     archive_close(check.archive);
     return error == ERR_OK && check.damage_count == 0 && check.span_count > 0 ? CLI_OK : CLI_FAILED;

@@ -3,18 +3,15 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "cli/archive/archive.h"
 #include "cli/cli.h"
 #include "kv/kv_chunks.h"
-#include "store/store_leases.h"
+#include "store/range_evaluation.h"
 #include "store/store_snapshot.h"
 
-/* If the archiver didn't hear from the cluster for some time before the moment, changes of that time may be missing.
-   The first limit is what the archive promises; up to the second one, such as in an election, there is a warning. */
-#define UNSEEN_MS_EXACT 2000u
-#define UNSEEN_MS_MAX 10000u
 /* For a lease that had ended before the archiver could ask for its TTL. */
 #define LEASE_TTL_S_UNKNOWN 60
 #define COMPACTION_REVISIONS 4096u
@@ -27,6 +24,7 @@ struct archive_state {
     struct buffer sessions;     /* the payload of that chunk */
     struct buffer others;       /* chunks between the leases and the keys: u8 type, u32 size, payload */
     bool lacks_users;
+    struct arena answer; /* of the last range */
 };
 
 /* Why the changes after a copy ended. */
@@ -89,6 +87,7 @@ void archive_state_free(struct archive_state *state)
     store_free(state->later_leases);
     buffer_free(&state->sessions);
     buffer_free(&state->others);
+    arena_free(&state->answer);
     mem_free(state);
 }
 
@@ -232,16 +231,16 @@ static bool judge(const struct replay *replay, struct buffer *problem)
     } else if (replay->end == REPLAY_ARCHIVE_END &&
                (by_revision || (by_time && archive->newest.position.cut_ms < replay->before_ms))) {
         buffer_append_format(problem, "%s ends before that moment\n", archive->place);
-    } else if (by_time && unseen_ms > UNSEEN_MS_MAX && replay->next_ms != 0) {
+    } else if (by_time && unseen_ms > ARCHIVE_UNSEEN_MS_MAX && replay->next_ms != 0) {
         buffer_append_format(problem,
                              "no archiver saw the cluster from %s to %s. The archive has the changes of that time, "
-                             "but not their times; choose one with --revision\n",
+                             "but not their times; choose a revision instead\n",
                              good, archive_time(replay->next_ms, next));
-    } else if (by_time ? unseen_ms > UNSEEN_MS_MAX : by_revision && replay->end == REPLAY_GAP) {
+    } else if (by_time ? unseen_ms > ARCHIVE_UNSEEN_MS_MAX : by_revision && replay->end == REPLAY_GAP) {
         buffer_append_format(problem, "%s has a gap at that moment; `coracle archive check` lists what it has\n",
                              archive->place);
     } else {
-        if (by_time && unseen_ms > UNSEEN_MS_EXACT) {
+        if (by_time && unseen_ms > ARCHIVE_EXACT_MS) {
             fprintf(stderr, "warning: no archiver saw the cluster after %s, so later changes may be missing\n", good);
         } else if (!by_time && replay->end == REPLAY_GAP) {
             fprintf(stderr, "warning: the changes after %s can't be restored, since their full copy is missing\n",
@@ -249,7 +248,7 @@ static bool judge(const struct replay *replay, struct buffer *problem)
         }
         return true;
     }
-    buffer_append_format(problem, "the newest whole moment before it is %s: give --revision=%" PRIu64 "\n", good,
+    buffer_append_format(problem, "the newest whole moment before it is %s, which is revision %" PRIu64 "\n", good,
                          replay->revision);
     return false;
 }
@@ -293,7 +292,7 @@ struct archive_state *archive_state_load(const char *place, const char *key_file
     struct replay replay = {
         .archive = archive_open_to_read(place, key_file),
         .revision_max = moment.revision > 0 ? (uint64_t)moment.revision : UINT64_MAX,
-        .before_ms = moment.time_s > 0 ? (uint64_t)moment.time_s * 1000 : UINT64_MAX,
+        .before_ms = moment.has_time ? (uint64_t)moment.time_s * 1000 : UINT64_MAX,
     };
     if (replay.archive == NULL) return NULL;
     struct buffer problem = {0};
@@ -307,9 +306,51 @@ struct archive_state *archive_state_load(const char *place, const char *key_file
     return replay.state;
 }
 
-const struct store *archive_state_store(const struct archive_state *state)
+store_revision archive_state_revision(const struct archive_state *state)
 {
-    return state->store;
+    return store_current_revision(state->store);
+}
+
+const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
+                                                       const Etcdserverpb__RangeRequest *request)
+{
+    struct range_request range = {
+        .key = client_bytes(request->key),
+        .range_end = client_bytes(request->range_end),
+        .limit = request->limit,
+        .order = (enum range_order)request->sort_order,
+        .target = (enum range_target)request->sort_target,
+        .count_only = request->count_only,
+        .mod_min = request->min_mod_revision,
+        .mod_max = request->max_mod_revision,
+        .create_min = request->min_create_revision,
+        .create_max = request->max_create_revision,
+    };
+    struct range_result result;
+    CHECK(range_collect(state->store, &range, &result) == ERR_OK);
+    arena_reset(&state->answer);
+    Etcdserverpb__RangeResponse *answer = arena_alloc(&state->answer, sizeof *answer);
+    etcdserverpb__range_response__init(answer);
+    answer->header = arena_alloc(&state->answer, sizeof *answer->header);
+    etcdserverpb__response_header__init(answer->header);
+    answer->header->revision = store_current_revision(state->store);
+    answer->count = (int64_t)result.count;
+    answer->more = result.more;
+    answer->n_kvs = result.record_count;
+    answer->kvs = arena_alloc(&state->answer, (answer->n_kvs + 1) * sizeof *answer->kvs);
+    for (size_t i = 0; i < answer->n_kvs; i++) {
+        const struct store_record *record = result.records[i];
+        Mvccpb__KeyValue *kv = answer->kvs[i] = arena_alloc(&state->answer, sizeof *kv);
+        mvccpb__key_value__init(kv);
+        kv->key = client_binary(store_record_key(record));
+        if (!request->keys_only) kv->value = client_binary(store_record_value(record));
+        kv->create_revision = store_record_create_revision(record);
+        kv->mod_revision = record->mod_revision;
+        kv->version = store_record_version(record);
+        kv->lease = (int64_t)store_record_lease(record);
+    }
+    range_result_free(&result);
+    return answer;
 }
 
 /* ---- the state as a snapshot ---- */

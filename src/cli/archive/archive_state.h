@@ -8,12 +8,13 @@
 #define CORACLE_CLI_ARCHIVE_ARCHIVE_STATE_H
 
 #include "cli/offline/snapshot_file.h"
-#include "store/store.h"
+#include "client/methods.h"
 
-/* A revision, or a time in seconds since 1970 (cli/past/moment.h). If both are 0, the newest state is meant. */
+/* A revision, or a time in seconds since 1970 (cli/past/moment.h). With neither, the newest state is meant. */
 struct archive_moment {
     store_revision revision;
     int64_t time_s;
+    bool has_time;
 };
 
 struct archive_state;
@@ -24,8 +25,11 @@ struct archive_state *archive_state_load(const char *place, const char *key_file
 /* Accepts NULL. */
 void archive_state_free(struct archive_state *state);
 
-/* Returns the keys, whose current revision is the moment's. The store lives as long as the state. */
-const struct store *archive_state_store(const struct archive_state *state);
+store_revision archive_state_revision(const struct archive_state *state);
+/* Answers as a cluster would have at the moment, whatever revision the request names. The answer is valid until the next
+   one. */
+const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
+                                                       const Etcdserverpb__RangeRequest *request);
 /* Passes the state to `take` as the chunks of a snapshot. Returns ERR_IO if `take` returned false. */
 enum error archive_state_write(struct archive_state *state, snapshot_taker *take, void *user,
                                struct snapshot_summary *out);

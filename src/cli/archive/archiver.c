@@ -27,6 +27,7 @@
    load. */
 #define COPY_PAUSE_MS_MIN 1000u
 #define COPY_PAUSE_FACTOR 4u
+#define COPY_RETRY_MS_MAX 60000u
 #define SWEEP_PAUSE_MS 60000u
 #define STOP_TIME (5 * TIME_NS_PER_S)
 #define METRICS_INTERVAL TIME_NS_PER_S
@@ -49,6 +50,7 @@ struct archiver {
     struct chore copier, sweeper;
     bool has_copy; /* the copier's result waits to be listed */
     uint64_t copy_began_ms, copy_at_ms;
+    uint64_t copy_retry_ms; /* the pause after the next failure */
     bool needs_sweep;
     uint64_t sweep_at_ms, bytes_since_sweep;
 
@@ -112,7 +114,13 @@ static void do_chores(struct archiver *archiver)
     uint64_t now_ms = steady_ms();
     if (chore_has_ended(&archiver->copier)) {
         archiver->has_copy = archiver->copier.succeeded;
-        uint64_t pause_ms = archiver->has_copy ? COPY_PAUSE_FACTOR * (now_ms - archiver->copy_began_ms) : 0;
+        uint64_t pause_ms = COPY_PAUSE_FACTOR * (now_ms - archiver->copy_began_ms);
+        if (archiver->has_copy) {
+            archiver->copy_retry_ms = 0;
+        } else {
+            pause_ms = archiver->copy_retry_ms;
+            if (pause_ms < COPY_RETRY_MS_MAX) archiver->copy_retry_ms = 2 * pause_ms + COPY_PAUSE_MS_MIN / 4;
+        }
         archiver->copy_at_ms = now_ms + COPY_PAUSE_MS_MIN + pause_ms;
     }
     if (chore_has_ended(&archiver->sweeper)) {
@@ -378,11 +386,9 @@ static void *archiver_write(void *user)
 
 /* ---- the main thread ---- */
 
-static void write_metrics(struct archiver *archiver, uint64_t started_ms)
+static void write_metrics(struct archiver *archiver, uint64_t started_ms, uint64_t errors)
 {
     uint64_t now_ms = archive_now_ms(), safe_ms = archiver->safe_ms, since_ms = safe_ms != 0 ? safe_ms : started_ms;
-    uint64_t errors = archiver->error_count + archiver->copier.error_count + archiver->sweeper.error_count +
-                      follower_take(archiver->follower, NULL).error_count;
     const struct {
         const char *name, *help;
         double value;
@@ -422,9 +428,12 @@ static int follow(struct archiver *archiver, struct session *session)
         if (session_signal(session) != 0 && !archiver->stops) stop_at = clock_now() + STOP_TIME;
         if (session_signal(session) != 0) archiver->stops = true;
         session_forget_signal(session);
+        uint64_t errors = archiver->error_count + archiver->copier.error_count + archiver->sweeper.error_count +
+                          follower_take(archiver->follower, NULL).error_count;
+        follower_report(archiver->follower, archiver->safe_ms, archiver->size_bytes, errors);
         if (archiver->options->metrics_file == NULL || clock_now() < metrics_at) continue;
         metrics_at = clock_now() + METRICS_INTERVAL;
-        write_metrics(archiver, started_ms);
+        write_metrics(archiver, started_ms, errors);
     }
     if (!archiver->has_ended) {
         _exit(cli_fail(CLI_FAILED, "the last changes couldn't be written; the next archiver reads them again"));

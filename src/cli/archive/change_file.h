@@ -1,11 +1,26 @@
 /*
  * change_file.h - the files of an archive that hold changes, and the names of all its files. Pure.
  *
- * docs/FORMATS.md has the layout. These files have consecutive numbers, and each has the checksum of the one before. A
+ * These files have consecutive numbers, and each has the checksum of the one before. A
  * *line* is a run of files that has every revision of one cluster, without a gap. Each file has whole revisions only,
  * and the list of all full copies. So the newest file describes the archive.
  *
- * Times are milliseconds since 1970, by the archiver's clock.
+ *          0  4    magic "CARC"
+ *          4  4    format version
+ *          8  96   the numbers of struct change_head and its position, u64 each, in their order
+ *        104  32   SHA-256 of the file before
+ *        136  4    number of full copies
+ *        140  …    for each: the ten numbers of struct archive_copy, and the SHA-256 of its file
+ *          …  …    records, as the fields of a protobuf message:
+ *                      1  times of the events that follow: {1: made after, 2: seen at}
+ *                      2  an mvccpb.Event, as the watch has sent it
+ *                      3  a lease: {1: id, 2: granted TTL in seconds}
+ *          …  32   SHA-256 of all bytes before
+ *
+ * A file is valid if and only if its checksum matches, its numbers are within their limits, and its events have each
+ * revision after revision_before, up to position.revision, in order.
+ *
+ * A full copy is the unchanged answer of Maintenance.Snapshot. Times are milliseconds since 1970, by the archiver's clock.
  */
 #ifndef CORACLE_CLI_ARCHIVE_CHANGE_FILE_H
 #define CORACLE_CLI_ARCHIVE_CHANGE_FILE_H

@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <unistd.h>
 
+#include "api/member_report.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "cli/archive/archive.h"
@@ -13,6 +14,7 @@
 #define REOPEN_PAUSE (100 * TIME_NS_PER_MS)
 /* An etcd writes this question to its log, so it is asked less often. */
 #define USERS_INTERVAL (2 * TIME_NS_PER_S)
+#define STATUS_INTERVAL (60 * TIME_NS_PER_S)
 #define QUESTION_TIMEOUT (10 * TIME_NS_PER_S)
 /* How long a node may owe an answer and send nothing. The time doubles until a node keeps to it. */
 #define PATIENCE_MIN TIME_NS_PER_S
@@ -24,9 +26,9 @@
 #define KNOWN_LEASES_TIME (600 * TIME_NS_PER_S)
 
 /* Fields of etcd's answers. */
-enum { ANSWER_HEADER = 1, HEADER_CLUSTER = 1, HEADER_REVISION = 3 };
+enum { ANSWER_HEADER = 1, HEADER_CLUSTER = 1, HEADER_MEMBER = 2, HEADER_REVISION = 3 };
 enum { WATCH_CANCELED = 4, WATCH_COMPACTED = 5, WATCH_REASON = 6, WATCH_EVENT = 11 };
-enum { LEASE_ID = 2, LEASE_GRANTED_TTL = 4, AUTH_ENABLED = 2, AUTH_REVISION = 3 };
+enum { LEASE_ID = 2, LEASE_GRANTED_TTL = 4, AUTH_ENABLED = 2, AUTH_REVISION = 3, STATUS_LEADER = 4 };
 
 struct follower {
     struct session *session;
@@ -37,6 +39,7 @@ struct follower {
     pthread_mutex_t lock;
     struct follower_news news;
     struct buffer records;
+    struct buffer report; /* fields for the question about users */
     bool follows;
     bool starts_again;           /* the watch and the probe are out of date */
     struct buffer leases_to_ask; /* u64 ids */
@@ -44,9 +47,10 @@ struct follower {
     struct store *known_leases;  /* has no keys */
     time_ns known_leases_until;
 
-    struct client_call *watch, *probe, *users_question;
-    time_ns watch_at, probe_at, users_at;  /* when the next one may begin */
-    bool is_checked;                       /* a probe has confirmed the cluster since the last watch ended */
+    struct client_call *watch, *probe, *users_question, *status_question;
+    time_ns watch_at, probe_at, users_at, status_at; /* when the next one may begin */
+    bool is_checked;                                 /* a probe has confirmed the cluster since the last watch ended */
+    bool is_at_leader;
     bool watch_is_over;                    /* its further messages don't count */
     bool repeats;                          /* the watch begins with the revision that was seen last */
     bool asked_for_users;                  /* the question has had an outcome */
@@ -89,6 +93,7 @@ static struct client_call *ask(struct follower *follower, enum client_method met
                                       });
     struct buffer packed = {0};
     client_pack(request, &packed);
+    if (method == ETCD_AUTH_STATUS) buffer_append(&packed, follower->report.data, follower->report.size);
     client_send(call, buffer_bytes(&packed));
     buffer_free(&packed);
     if (method != ETCD_WATCH) client_end(call);
@@ -161,6 +166,37 @@ static void send_probe(struct follower *follower, time_ns now)
     follower->probe_revision_min = follower->news.position.revision;
     follower->probe = ask(follower, ETCD_RANGE, &request.base, &handler);
     if (follower->waits_since == 0) follower->waits_since = now;
+}
+
+/* ---- the choice of a member ---- */
+
+static void follower_status_message(void *user, struct bytes message)
+{
+    struct follower *follower = user;
+    uint64_t member = protobuf_number_in(protobuf_bytes_in(message, ANSWER_HEADER), HEADER_MEMBER);
+    follower->is_at_leader = member == protobuf_number_in(message, STATUS_LEADER);
+}
+
+static void follower_status_closed(void *user, const struct client_outcome *outcome)
+{
+    struct follower *follower = user;
+    (void)outcome;
+    follower->status_question = NULL;
+}
+
+/* The leader is the busiest member, so it is spared the watch if there is another endpoint. */
+static void avoid_leader(struct follower *follower, time_ns now)
+{
+    static const struct client_handler handler = {.message = follower_status_message, .closed = follower_status_closed};
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    if (follower->is_at_leader) {
+        client_next_endpoint(follower->client);
+        follower->watch_is_over = true;
+        follower->is_at_leader = false;
+    }
+    if (now < follower->status_at || follower->status_question != NULL || follower->watch == NULL) return;
+    follower->status_at = now + STATUS_INTERVAL;
+    follower->status_question = ask(follower, ETCD_STATUS, &request.base, &handler);
 }
 
 /* ---- users and leases ---- */
@@ -388,6 +424,7 @@ static time_ns follower_turn(void *user)
         cancel(&follower->users_question);
         follower->watch_is_over = true;
     }
+    avoid_leader(follower, now);
     if (follower->starts_again || follower->watch_is_over) start_again(follower);
     if (follower->users_question == NULL && now >= follower->users_at) ask_for_users(follower, now);
     if (follower->probe == NULL && now >= follower->probe_at) send_probe(follower, now);
@@ -401,10 +438,12 @@ static time_ns follower_turn(void *user)
 struct follower *follower_new(struct session *session, const struct remote_options *options, struct logger *logger)
 {
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
+    uint32_t endpoint_count = remote_endpoints(options, endpoints);
     struct follower *follower = mem_alloc(sizeof *follower);
     *follower = (struct follower){
         .session = session,
-        .client = session_connect(session, endpoints, remote_endpoints(options, endpoints)),
+        .client = session_connect(session, endpoints, endpoint_count),
+        .status_at = endpoint_count > 1 ? 0 : TIME_NS_NEVER,
         .logger = logger,
         .known_leases = store_new(),
         .patience = PATIENCE_MIN,
@@ -421,6 +460,7 @@ void follower_free(struct follower *follower)
     store_free(follower->known_leases);
     buffer_free(&follower->records);
     buffer_free(&follower->leases_to_ask);
+    buffer_free(&follower->report);
     pthread_mutex_destroy(&follower->lock);
     mem_free(follower);
 }
@@ -435,6 +475,17 @@ void follower_follow(struct follower *follower, const struct archive_position *p
     follower->news.broken = LINE_FIRST;
     if (position != NULL) follower->news.position = *position;
     follower->news.revision_before = follower->news.position.revision;
+    pthread_mutex_unlock(&follower->lock);
+}
+
+void follower_report(struct follower *follower, uint64_t safe_ms, uint64_t size_bytes, uint64_t error_count)
+{
+    uint64_t now_ms = archive_now_ms(), age_s = now_ms > safe_ms ? (now_ms - safe_ms) / 1000 : 0;
+    pthread_mutex_lock(&follower->lock);
+    buffer_clear(&follower->report);
+    protobuf_append_number(&follower->report, ARCHIVE_REPORT_AGE, safe_ms == 0 ? 1 : age_s + 2);
+    protobuf_append_number(&follower->report, ARCHIVE_REPORT_SIZE, size_bytes);
+    protobuf_append_number(&follower->report, ARCHIVE_REPORT_ERRORS, error_count);
     pthread_mutex_unlock(&follower->lock);
 }
 

@@ -3,9 +3,9 @@
  *
  * Twice a second the follower makes a linearizable read. Once the watch has reached that read's revision, no change
  * from before the read is missing. This says until when the archive is good, also if nothing changes, and it shows
- * a node that hangs. The follower writes nothing to the cluster, and asks nothing that an etcd doesn't know.
+ * a node that hangs. The follower writes nothing to the cluster, and needs nothing that an etcd lacks.
  *
- * The follower works while the session waits. One other thread may call all functions but new and free.
+ * The follower works while the session waits. Other threads may call all functions but new and free.
  */
 #ifndef CORACLE_CLI_ARCHIVE_FOLLOWER_H
 #define CORACLE_CLI_ARCHIVE_FOLLOWER_H
@@ -35,6 +35,8 @@ void follower_free(struct follower *follower);
 /* Drops all records, and goes on after `position`. If its revision is 0, begins a line at the cluster's revision. If
    `position` is NULL, stops following. */
 void follower_follow(struct follower *follower, const struct archive_position *position);
+/* Sets what the follower tells the cluster's nodes, for `coracle doctor`. `safe_ms` is 0 if nothing can be restored. */
+void follower_report(struct follower *follower, uint64_t safe_ms, uint64_t size_bytes, uint64_t error_count);
 /* If `records` isn't NULL, it must be empty, and gets the records (change_file.h) that were collected since the last
    such call. That may wait briefly for the TTLs of leases. */
 struct follower_news follower_take(struct follower *follower, struct buffer *records);

@@ -27,6 +27,8 @@ static struct get_options get_options;
 static struct put_options put_options;
 static struct del_options del_options;
 static const char *separator, *file, *at_time;
+static struct past_archive archive;
+static struct archive_state *archived; /* NULL if the cluster is asked */
 static uint64_t ttl_s;
 static bool value_only, raw, all, is_range, physical, ignored;
 
@@ -142,7 +144,8 @@ static void get_all(struct call_run *run, const struct key_style *style, Etcdser
     struct buffer next = {0};
     for (bool more = true; more;) {
         if (pages) request->limit = left < PAGE_KEYS ? left : PAGE_KEYS;
-        const Etcdserverpb__RangeResponse *answer = call_ask_text(run, method, &request->base);
+        const Etcdserverpb__RangeResponse *answer =
+            archived != NULL ? archive_state_range(archived, request) : call_ask_text(run, method, &request->base);
         if (answer == NULL) break;
         run->exit_code = print_get(run, style, request, answer);
         left -= (int64_t)answer->n_kvs;
@@ -191,7 +194,8 @@ static void get_level(struct call_run *run, const struct key_style *style, Etcds
     request->limit = PAGE_KEYS_OF_FOLDERS;
     request->keys_only = true;
     for (bool more = true; more;) {
-        const Etcdserverpb__RangeResponse *answer = call_ask(run, method, &request->base);
+        const Etcdserverpb__RangeResponse *answer =
+            archived != NULL ? archive_state_range(archived, request) : call_ask(run, method, &request->base);
         if (answer == NULL) break;
         if (request->revision == 0) request->revision = answer->header->revision;
         size_t folder = 0;
@@ -256,9 +260,15 @@ static int get(struct call_run *run)
     }
     if (level) check_level(run);
     if (run->as_etcdctl) check_ctl_get(run);
-    if (at_time != NULL && get_options.revision != 0) call_refuse(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
+    if (at_time != NULL && get_options.revision != 0)
+        call_refuse(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
+    if (archive.place != NULL && !call_prints_text(run))
+        call_refuse(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; give --json");
     if (!call_begin(run, false)) return run->exit_code;
-    if (at_time != NULL) {
+    if (archive.place != NULL) {
+        archived = past_load(run, &archive, at_time, request->revision);
+        if (archived == NULL) return run->exit_code;
+    } else if (at_time != NULL) {
         const struct json_value *page = past_ask_at(run, client_bytes(request->key), at_time);
         if (page == NULL) return run->exit_code;
         request->revision = json_get_integer(page, "revision");
@@ -275,6 +285,7 @@ static int get(struct call_run *run)
     } else {
         get_all(run, &style, request);
     }
+    archive_state_free(archived);
     return run->exit_code;
 }
 
@@ -370,6 +381,7 @@ static const struct option_row own_get_flags[] = {
     OPT_TEXT("separator", &separator, "TEXT",
              "List one level of a tree: the keys that begin with KEY, up to the next separator, such as \"/\"."),
     OPT_TEXT("at", &at_time, "TIME", "Read the state at the begin of this second: " MOMENT_EXAMPLES "."),
+    PAST_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("raw", &raw, "Print the value's bytes and no newline after them."),
 };
 static const struct option_row ctl_get_flags[] = {OPT_SWITCH("stream", &ignored, NULL)};

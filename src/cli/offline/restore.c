@@ -409,7 +409,7 @@ static void read_moment(const struct archive_flags *flags, struct archive_moment
                (!options_read_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
         buffer_append_format(problems, "--revision: \"%s\" isn't a number above 0\n", flags->revision);
     }
-    if (flags->at != NULL && out->time_s == 0) out->time_s = 1; /* 0 would mean the newest moment */
+    out->has_time = flags->at != NULL;
     out->revision = (store_revision)revision;
 }
 
@@ -417,14 +417,15 @@ static int restore_archive(const char *place, const char *key_file, struct archi
                            const struct config *config, struct configuration *cluster)
 {
     struct archive_state *state = archive_state_load(place, key_file, moment);
-    if (state == NULL) return CLI_FAILED;
-    store_revision revision = store_current_revision(archive_state_store(state));
+    if (state == NULL)
+        return cli_fail(CLI_FAILED, "nothing was restored; --revision=N or --at=TIME names another moment");
+    store_revision revision = archive_state_revision(state);
     int exit_code = restore_from(place, state, what, config, cluster);
     archive_state_free(state);
     if (exit_code != CLI_OK) return exit_code;
     char text[CALENDAR_TEXT_BYTES];
     printf("  it has the archive's changes up to revision %" PRId64 "\n", revision);
-    if (cluster->count > 1 && moment.time_s != 0) {
+    if (cluster->count > 1 && moment.has_time) {
         printf("  restore the other members with --at=%s\n", calendar_format(moment.time_s, text));
     } else if (cluster->count > 1) {
         printf("  restore the other members with --revision=%" PRId64 "\n", revision);

@@ -21,7 +21,9 @@ static void ask_for_page(struct key_pages *pages)
     request.range_end = client_binary(buffer_bytes(&pages->end));
     request.revision = pages->revision;
     request.limit = PAGE_KEYS;
-    const Etcdserverpb__RangeResponse *answer = session_ask(pages->session, ETCD_RANGE, &request.base, 0);
+    const Etcdserverpb__RangeResponse *answer = pages->archived != NULL
+                                                    ? archive_state_range(pages->archived, &request)
+                                                    : session_ask(pages->session, ETCD_RANGE, &request.base, 0);
     pages->failed = answer == NULL;
     if (pages->failed) return;
     /* The session's answer lasts only until its next request. */

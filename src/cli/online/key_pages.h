@@ -4,12 +4,14 @@
 #ifndef CORACLE_CLI_ONLINE_KEY_PAGES_H
 #define CORACLE_CLI_ONLINE_KEY_PAGES_H
 
+#include "cli/archive/archive_state.h"
 #include "cli/online/session.h"
 
 struct key_pages {
     struct session *session;
-    store_revision revision; /* 0 stands for the current one, until the first page has come */
-    bool failed;             /* session_error says why */
+    struct archive_state *archived; /* if the caller sets it, the keys come from there; borrowed */
+    store_revision revision;        /* 0 stands for the current one, until the first page has come */
+    bool failed;                    /* session_error says why */
     struct buffer next, end;
     struct arena arena; /* has the page */
     const Etcdserverpb__RangeResponse *page;

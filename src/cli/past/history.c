@@ -5,11 +5,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/past/archived_changes.h"
 #include "cli/past/past.h"
 #include "cli/past/writers.h"
 
 #define PAGE_CHANGES 1000u
 
+static struct past_archive archive;
 static bool is_prefix;
 static uint64_t limit = 50;
 static const char *at;
@@ -86,15 +88,17 @@ static int history(struct call_run *run)
     buffer_append_format(&path, "&limit=%" PRIu64, limit > 0 && limit < PAGE_CHANGES ? limit + 1 : PAGE_CHANGES);
     uint64_t printed = 0;
     bool is_cut = false;
+    struct archived_changes archived = {.from = &archive, .key = key, .is_prefix = is_prefix, .at = at};
     const struct json_value *page;
     do {
         arena_reset(&arena);
-        page = past_ask(run, buffer_bytes(&path), &arena);
+        page = archive.place != NULL ? archived_changes_next(run, &archived, &arena)
+                                     : past_ask(run, buffer_bytes(&path), &arena);
         if (page != NULL) is_cut = print_page(page, run->remote.json, writers, &printed);
         buffer_clear(&path);
         buffer_append_string(&path, json_get_text(page, "next"));
     } while (path.size > 0 && !is_cut);
-    if (page != NULL && printed == 0) run->exit_code = CLI_NOT_FOUND;
+    if (page != NULL && printed == 0 && run->exit_code == CLI_OK) run->exit_code = CLI_NOT_FOUND;
     if (page != NULL && !run->remote.json && cli_flush()) {
         if (printed == 0)
             buffer_append_string(&note, is_prefix ? "There are no changes below this prefix. "
@@ -108,11 +112,13 @@ static int history(struct call_run *run)
     buffer_free(&note);
     buffer_free(&path);
     arena_free(&arena);
+    archive_close(archived.archive);
     return run->exit_code;
 }
 
 static const struct option_row history_flags[] = {
     OPT_SWITCH("prefix", &is_prefix, "Show the changes of all keys that begin with KEY."),
+    PAST_ARCHIVE_ROWS(&archive),
     OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
     OPT_TEXT("at", &at, "TIME", "Begin with the last change before this time: " MOMENT_EXAMPLES "."),
     OPT_TEXT("audit-log", &audit_files, "FILE,…",

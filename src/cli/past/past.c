@@ -53,6 +53,19 @@ const struct json_value *past_ask_at(struct call_run *run, struct bytes key, con
     return page;
 }
 
+struct archive_state *past_load(struct call_run *run, const struct past_archive *archive, const char *at,
+                                store_revision revision)
+{
+    struct archive_moment moment = {.revision = revision};
+    if (at != NULL && run->problem.size == 0 && moment_read(at, time(NULL), &moment.time_s, &run->problem)) {
+        moment.has_time = true;
+    }
+    if (!call_begin(run, false)) return NULL;
+    struct archive_state *state = archive_state_load(archive->place, archive->key_file, moment);
+    if (state == NULL) run->exit_code = CLI_FAILED;
+    return state;
+}
+
 const char *past_time_text(const struct json_value *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
 {
     int64_t second;
@@ -64,7 +77,10 @@ void past_append_reach(const struct json_value *page, struct buffer *out)
     char text[CALENDAR_TEXT_BYTES];
     int64_t oldest = json_get_integer(page, "oldest_revision");
     const char *since = past_time_text(page, "oldest_time", text);
-    if (oldest > 1) {
+    if (json_get(page, "archive") != NULL) {
+        buffer_append_format(out, "`coracle archive check %s` says how far back the archive reaches.\n",
+                             json_get_text(page, "archive"));
+    } else if (oldest > 1) {
         buffer_append_format(out, "The history reaches back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n",
                              oldest, since != NULL ? ", and by time to " : "", since != NULL ? since : "");
     } else {

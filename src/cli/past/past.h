@@ -1,10 +1,12 @@
 /*
  * past.h - finds the revision of a time, for commands that read the past. The etcd interface has no times, so this asks
- * GET /v1/history.
+ * GET /v1/history, or reads an archive.
  */
 #ifndef CORACLE_CLI_PAST_PAST_H
 #define CORACLE_CLI_PAST_PAST_H
 
+#include "cli/archive/archive.h"
+#include "cli/archive/archive_state.h"
 #include "cli/calls/call.h"
 #include "cli/past/moment.h"
 #include "json/json_tree.h"
@@ -17,6 +19,19 @@ void past_append_path(struct call_run *run, struct bytes key, bool is_prefix, co
 const struct json_value *past_ask(struct call_run *run, struct bytes path, struct arena *arena);
 /* Does the same for a short page, whose "revision" is that at the time `at`. The user must be allowed to read `key`. */
 const struct json_value *past_ask_at(struct call_run *run, struct bytes key, const char *at);
+
+/* The flags for a past that the cluster has forgotten. */
+struct past_archive {
+    const char *place, *key_file; /* NULL if the flag isn't given */
+};
+#define PAST_ARCHIVE_ROWS(archive)                                                                                     \
+    OPT_TEXT("archive", &(archive)->place, "TARGET",                                                                   \
+             "Read the past from what `coracle archive TARGET` has kept, and not from the cluster."),                  \
+        ARCHIVE_KEY_ROW(&(archive)->key_file)
+/* Opens the session, which uses no network yet. Returns the archive's state at the time `at` if that isn't NULL, else at
+   the revision if that isn't 0, else its newest one. Returns NULL after printing why there is none. */
+struct archive_state *past_load(struct call_run *run, const struct past_archive *archive, const char *at,
+                                store_revision revision);
 
 /* Writes the time that has this name in `object` as people read it, and returns it. Returns NULL if there is none. */
 const char *past_time_text(const struct json_value *object, const char *name, char out[static CALENDAR_TEXT_BYTES]);

@@ -18,6 +18,7 @@
 
 static const char *to;
 static uint64_t revision;
+static struct past_archive archive;
 static bool all, yes, dry_run, only_deleted, drop_leases;
 
 static const struct {
@@ -201,7 +202,11 @@ static int undo(struct call_run *run)
                              .only_deleted = only_deleted,
                              .drops_leases = drop_leases};
     const struct json_value *page = NULL;
-    if (to != NULL) {
+    if (archive.place != NULL) {
+        plan.archived = past_load(run, &archive, to, plan.then);
+        if (plan.archived == NULL) return run->exit_code;
+        plan.then = archive_state_revision(plan.archived);
+    } else if (to != NULL) {
         page = past_ask_at(run, all ? bytes_of("", 1) : plan.prefix, to);
         if (page == NULL) return run->exit_code;
         plan.then = json_get_integer(page, "revision");
@@ -218,9 +223,12 @@ static int undo(struct call_run *run)
     } else {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
-            fputs("`coracle history` says how far back the history reaches. " RETENTION_ADVICE ".\n", stderr);
+            fputs("`coracle history` says how far back the history reaches. " RETENTION_ADVICE
+                  ".\nIf there is an archive, add --archive=TARGET.\n",
+                  stderr);
         }
     }
+    archive_state_free(plan.archived);
     undo_plan_free(&plan);
     return run->exit_code;
 }
@@ -234,6 +242,7 @@ static const struct option_row undo_flags[] = {
                "Only put back keys that were deleted. Keys that exist now stay as they are."),
     OPT_SWITCH("drop-leases", &drop_leases,
                "Put back keys whose lease has ended, without a lease. By default they stay away."),
+    PAST_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("dry-run", &dry_run, "Only print what would change."),
     OPT_SWITCH("yes", &yes, "Don't ask."),
 };

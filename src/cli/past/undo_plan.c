@@ -84,6 +84,7 @@ bool undo_plan_make(struct undo_plan *plan, struct session *session)
 {
     struct key_pages then = key_pages_of(session, plan->prefix, plan->then),
                      now = key_pages_of(session, plan->prefix, 0);
+    then.archived = plan->archived;
     const Mvccpb__KeyValue *old, *present;
     while (key_pages_next_pair(&then, &now, &old, &present)) compare_versions(plan, old, present);
     plan->now = now.revision;

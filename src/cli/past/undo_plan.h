@@ -8,6 +8,7 @@
 #ifndef CORACLE_CLI_PAST_UNDO_PLAN_H
 #define CORACLE_CLI_PAST_UNDO_PLAN_H
 
+#include "cli/archive/archive_state.h"
 #include "cli/online/session.h"
 
 enum undo_action {
@@ -30,8 +31,9 @@ struct undo_plan {
     /* Set by the caller; everything else begins as zero. */
     struct bytes prefix;
     store_revision then;
-    bool only_deleted; /* keys that exist now stay as they are */
-    bool drops_leases; /* keys whose lease has ended are put back without a lease */
+    struct archive_state *archived; /* has the keys at `then`; NULL if the cluster has them; borrowed */
+    bool only_deleted;              /* keys that exist now stay as they are */
+    bool drops_leases;              /* keys whose lease has ended are put back without a lease */
 
     store_revision now;      /* at which the plan was made */
     struct undo_step *steps; /* in the order of their keys */

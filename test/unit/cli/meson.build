@@ -7,6 +7,7 @@ cli_tests = [
     'etcd_config_file',
     'etcd_data',
     'histogram',
+    'keep',
     'local_cluster',
     'member',
     'moment',

@@ -1,0 +1,78 @@
+#include "cli/past/archived_changes.h"
+
+#include <time.h>
+
+#include "base/mem.h"
+#include "json/json.h"
+
+static void append_change(const struct archive_change *change, struct buffer *out)
+{
+    char after[CALENDAR_TEXT_BYTES], seen[CALENDAR_TEXT_BYTES];
+    calendar_format((int64_t)(change->after_ms / 1000), after);
+    calendar_format((int64_t)(change->seen_ms / 1000), seen);
+    json_append_format(out, ",{");
+    key_print_field("k", change->key, out);
+    json_append_format(out, ",'revision':%lu", change->revision);
+    if (change->seen_ms - change->after_ms <= ARCHIVE_EXACT_MS) {
+        json_append_format(out, ",'time':%s", seen);
+    } else {
+        json_append_format(out, ",'made_after':%s,'made_before':%s", after, seen);
+    }
+    json_append_format(out, ",'op':%s", change->is_deletion ? "delete" : change->version == 1 ? "create" : "change");
+    if (!change->is_deletion) json_append_format(out, ",'size':%zu", change->value.size);
+    if (change->lease != 0) json_append_format(out, ",'lease':'%ld'", (int64_t)change->lease);
+    buffer_append_byte(out, '}');
+}
+
+/* Appends the changes of the file that was read last. Returns false if it has none. */
+static bool append_file(const struct archived_changes *query, struct buffer *out)
+{
+    struct protobuf_reader reader = protobuf_reader_of(query->archive->records);
+    struct archive_change change = {0}, *found = NULL;
+    size_t count = 0, capacity = 0;
+    while (change_next(&reader, &change) && change.seen_ms < query->before_ms) {
+        struct bytes compared = change.key;
+        if (query->is_prefix && compared.size > query->key.size) compared.size = query->key.size;
+        if (!bytes_equal(compared, query->key)) continue;
+        MEM_GROW(found, count, capacity);
+        found[count++] = change;
+    }
+    for (size_t i = count; i > 0; i--) append_change(&found[i - 1], out);
+    mem_free(found);
+    return count > 0;
+}
+
+static bool begin(struct call_run *run, struct archived_changes *query)
+{
+    int64_t second = CALENDAR_SECONDS_MAX;
+    if (query->at != NULL && run->problem.size == 0) moment_read(query->at, time(NULL), &second, &run->problem);
+    if (!call_begin(run, false)) return false;
+    query->before_ms = (uint64_t)second * 1000;
+    query->archive = archive_open_to_read(query->from->place, query->from->key_file);
+    if (query->archive == NULL) run->exit_code = CLI_FAILED;
+    if (query->archive != NULL) query->number = query->archive->last_number;
+    return query->archive != NULL;
+}
+
+const struct json_value *archived_changes_next(struct call_run *run, struct archived_changes *query,
+                                               struct arena *arena)
+{
+    if (query->archive == NULL && !begin(run, query)) return NULL;
+    struct archive *archive = query->archive;
+    struct buffer out = {0};
+    json_append_format(&out, "{'changes':[");
+    for (bool found = false; !found && query->number >= archive->newest.oldest; query->number--) {
+        enum error error = archive_read(archive, query->number, NULL);
+        if (error != ERR_OK) run->exit_code = cli_fail(CLI_FAILED, "%s", archive->text);
+        if (error != ERR_OK && error != ERR_DAMAGED) {
+            buffer_free(&out);
+            return NULL;
+        }
+        found = error == ERR_OK && append_file(query, &out);
+    }
+    json_append_format(&out, "],'archive':%s,'next':%s}", archive->place,
+                       query->number >= archive->newest.oldest ? "more" : "");
+    struct bytes text = bytes_of(memcpy(arena_alloc(arena, out.size), out.data, out.size), out.size);
+    buffer_free(&out);
+    return json_parse(text, arena, NULL);
+}

@@ -1,0 +1,121 @@
+"""What the tests of `coracle archive` share: an archiver as a process, and clusters that are restored from its target."""
+
+import base64
+import http.client
+import json
+import re
+import signal
+import subprocess
+import time
+
+import cluster as e2e
+
+
+def encoded(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def call(node, path, body):
+    """Calls the etcd interface of a node of Coracle, or of an etcd."""
+    connection = http.client.HTTPConnection(node.api_host, node.api_port, timeout=e2e.WAIT_S)
+    try:
+        connection.request("POST", f"/v3/{path}", json.dumps(body))
+        response = connection.getresponse()
+        answer = json.load(response)
+    finally:
+        connection.close()
+    assert response.status == 200, answer
+    return answer
+
+
+def put(node, key, value="value", **more):
+    return int(call(node, "kv/put", {"key": encoded(key), "value": encoded(value), **more})["header"]["revision"])
+
+
+def contents(node, revision=0):
+    """Returns all keys, with their values, revisions, versions and leases."""
+    return call(node, "kv/range", {"key": "AA==", "range_end": "AA==", "revision": revision}).get("kvs", [])
+
+
+def next_second():
+    """Waits until a new second has begun, and returns it as a flag's value."""
+    second = int(time.time()) + 1
+    time.sleep(second + 0.01 - time.time())
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
+
+
+class Archiver:
+    def __init__(self, test, target, endpoints, *flags):
+        directory = test.directory()
+        self.log_file, self.metrics_file = directory / "log", directory / "metrics"
+        command = [e2e.BINARY, "archive", target, f"--endpoints={endpoints}", f"--metrics-file={self.metrics_file}", *flags]
+        with open(self.log_file, "w") as log:
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=log, env=e2e.clean_environment())
+        test.addCleanup(self.end)
+
+    def log(self):
+        return self.log_file.read_text()
+
+    def metric(self, name):
+        assert self.process.poll() is None, self.log()
+        text = self.metrics_file.read_text() if self.metrics_file.exists() else ""
+        found = re.search(rf"^coracle_archive_{name} (\S+)$", text, re.M)
+        return float(found[1]) if found else 0
+
+    def wait_until(self, condition, what):
+        try:
+            e2e.wait_until(condition, what)
+        except e2e.TimedOut as error:
+            raise e2e.TimedOut(f"{error}\n{self.log()}") from None
+        return self
+
+    def wait_until_safe(self):
+        """Waits until everything that was written before this call can be restored."""
+        now = time.time() + 0.001
+        return self.wait_until(lambda: self.metric("safe_timestamp_seconds") >= now, "the changes are safe")
+
+    def wait_for_copies(self, count):
+        return self.wait_until(lambda: self.log().count("made a full copy") >= count, f"{count} full copies are made")
+
+    def stop(self):
+        self.process.send_signal(signal.SIGTERM)
+        assert self.process.wait(e2e.WAIT_S) == 0, self.log()
+
+    def end(self):
+        self.process.kill()
+        self.process.wait()
+        assert "Sanitizer" not in self.log() and "runtime error" not in self.log(), self.log()
+
+
+class TestCase(e2e.TestCase):
+    def succeeds(self, *arguments, **named):
+        done = e2e.coracle(*arguments, **named)
+        self.assertEqual(done.returncode, 0, done)
+        return done.stdout
+
+    def check(self, target, exit_code=0):
+        done = e2e.coracle("archive", "check", target, "--json")
+        self.assertEqual(done.returncode, exit_code, done)
+        return json.loads(done.stdout)
+
+    def restored(self, target, *flags):
+        """Returns a running node with the archive's data."""
+        node = self.cluster(1).nodes[0]
+        self.succeeds("restore", target, *flags, *node.command()[2:])
+        node.start()
+
+        def is_ready():
+            try:
+                return node.request("GET", "/readyz").status == 200
+            except e2e.Unavailable:
+                return False
+
+        e2e.wait_until(is_ready, "the restored node is ready")
+        return node
+
+    def refused(self, target, *flags):
+        """Returns what a restore says that must fail."""
+        directory = self.directory() / "data"
+        done = e2e.coracle("restore", target, *flags, "--id=one", f"--data-dir={directory}")
+        self.assertEqual((done.returncode, directory.exists()), (1, False), done)
+        return done.stderr

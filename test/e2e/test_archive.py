@@ -1,0 +1,262 @@
+#!/usr/bin/env python3
+"""Tests `coracle archive` with a directory as its target, and the commands that read an archive."""
+
+import json
+import shutil
+import signal
+import time
+
+import archiver
+import cluster as e2e
+from archiver import Archiver, call, contents, encoded, next_second, put
+
+
+class ArchiveTest(archiver.TestCase):
+    def setUp(self):
+        self.target = self.directory() / "archive"
+
+    def start(self, size=1):
+        self.nodes = self.cluster(size).start()
+        self.nodes.wait_until_writable()
+        self.node = self.nodes.nodes[0]
+        self.endpoints = ",".join(node.endpoint() for node in self.nodes.nodes)
+
+    def archiver(self, *flags):
+        return Archiver(self, self.target, self.endpoints, *flags)
+
+    def command(self, *arguments):
+        return self.succeeds(*arguments, f"--endpoints={self.endpoints}")
+
+    def files(self, kind):
+        return sorted(self.target.glob(f"{kind}-*"))
+
+    def test_a_mistake_is_read_taken_back_and_restored(self):
+        self.start()
+        put(self.node, "app/old", "from the full copy")
+        writer = self.archiver().wait_for_copies(1)
+        lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
+        put(self.node, "app/leased", lease=lease)
+        puts = [{"request_put": {"key": encoded(f"app/many/{i:03}"), "value": encoded("x" * i)}} for i in range(100)]
+        call(self.node, "kv/txn", {"success": puts})
+        revision = put(self.node, "app/old", "changed")
+        writer.wait_until_safe()
+        before, moment = contents(self.node), next_second()
+        self.command("del", "app/", "--prefix")
+        self.command("compact", put(self.node, "other"))
+        writer.wait_until_safe()
+        writer.wait_until(lambda: "The archive has all changes" in e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout, "the doctor knows")
+        self.assertGreater(writer.metric("size_bytes"), 5000)
+        writer.stop()
+
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+        self.assertEqual(contents(self.restored(self.target, f"--revision={revision}", "--keep-revisions")), before)
+        then = self.restored(self.target, f"--at={moment}")
+        self.assertEqual(contents(then), before)
+        self.assertEqual(call(then, "lease/timetolive", {"ID": lease})["grantedTTL"], "777")
+        self.assertIn("ends before that moment", self.refused(self.target, f"--revision={revision + 3}"))
+        self.assertIn("no whole full copy from before", self.refused(self.target, "--at=-1h"))
+
+        archive = f"--archive={self.target}"
+        self.assertEqual(self.command("get", "app/old", f"--at={moment}", archive), "changed\n")
+        self.assertEqual(self.command("get", "app/old", f"--rev={revision - 1}", archive), "from the full copy\n")
+        self.assertEqual(self.command("get", "app/", "--separator=/", f"--at={moment}", archive), "app/leased\napp/many/\napp/old\n")
+        self.assertEqual(e2e.coracle("get", "app/old", archive).returncode, 3)
+        changes = [json.loads(line) for line in self.command("history", "app/old", "--json", archive).splitlines()]
+        self.assertEqual([(c["revision"], c["op"]) for c in changes], [(revision + 1, "delete"), (revision, "change")])
+        self.assertEqual(len(self.command("history", "app/", "--prefix", f"--at={moment}", "--limit=0", archive).splitlines()), 1 + 102)
+        self.assertIn("Done: 102 put back", self.command("undo", "app/", f"--to={moment}", "--yes", archive))
+        values = [[(kv["key"], kv.get("value"), kv.get("lease")) for kv in kvs] for kvs in (contents(self.node)[:-1], before)]
+        self.assertEqual(*values)
+
+    def test_members_that_are_restored_one_by_one_form_a_cluster(self):
+        self.start(3)
+        writer = self.archiver("--copy-every=1s").wait_for_copies(1)
+        self.nodes.wait_for_leader().kill()
+        self.nodes.wait_until_writable()
+        node = self.nodes.wait_for_leader()
+        put(node, "before")
+        writer.wait_until_safe()
+        before, moment = contents(node), next_second()
+        new = self.cluster(3)
+        for i, member in enumerate(new.nodes):
+            put(node, f"after/{i}")
+            writer.wait_until_safe()
+            self.succeeds("restore", self.target, f"--at={moment}", *member.command()[2:])
+        new.start().wait_for_leader()
+        for member in new.nodes:
+            self.assertEqual(contents(member), before)
+
+    def test_the_archiver_leaves_a_node_that_hangs(self):
+        self.start(3)
+        writer = self.archiver().wait_for_copies(1)
+        for node in self.nodes.nodes:
+            node.pause()
+            other = self.nodes.wait_for_leader([n for n in self.nodes.nodes if n is not node])
+            self.nodes.wait_until_writable(other)
+            writer.wait_until_safe()
+            node.resume()
+        writer.stop()
+        self.assertEqual(len(self.check(self.target)["spans"]), 1)
+
+    def test_changes_that_were_caught_up_on_have_no_time(self):
+        self.start()
+        self.archiver().wait_for_copies(1).wait_until_safe().end()
+        revision = put(self.node, "unseen")
+        time.sleep(10)
+        moment = next_second()
+        self.archiver().wait_until_safe().stop()
+        self.assertRegex(self.refused(self.target, f"--at={moment}"), rf"(?s)no archiver saw the cluster from .* revision {revision - 1}\n")
+        self.assertEqual(contents(self.restored(self.target, f"--revision={revision}")), contents(self.node))
+        self.assertIn("made_after", self.command("history", "unseen", "--json", f"--archive={self.target}"))
+        self.assertEqual(len(self.files("copy")), 1)
+        (untimed,) = self.check(self.target)["untimed"]
+        self.assertTrue(untimed["from"] < moment <= untimed["to"], untimed)
+
+    def test_a_compaction_leaves_a_gap(self):
+        self.start()
+        writer = self.archiver().wait_for_copies(1)
+        seen = put(self.node, "seen")
+        writer.wait_until_safe().stop()
+        lost = put(self.node, "lost")
+        self.command("compact", put(self.node, "last"))
+        self.archiver().wait_for_copies(1).stop()
+        first, second = self.check(self.target)["spans"]
+        self.assertEqual((first["last_revision"], second["first_revision"]), (seen, lost + 1))
+        self.assertIn("compacted", second["gap_before"])
+        self.assertRegex(self.refused(self.target, f"--revision={lost}"), rf"(?s)has a gap.* revision {seen}\n")
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_a_cluster_with_the_same_id_and_another_past(self):
+        self.start()
+        self.node.stop()
+        shutil.copytree(self.node.data_dir, self.node.directory / "old")
+        self.node.start()
+        self.nodes.wait_until_writable()
+        writer = self.archiver().wait_for_copies(1)
+        put(self.node, "first past")
+        writer.wait_until_safe().stop()
+        self.node.stop()
+        shutil.rmtree(self.node.data_dir)
+        (self.node.directory / "old").rename(self.node.data_dir)
+        self.node.start()
+        self.nodes.wait_until_writable()
+        for i in range(10):
+            put(self.node, f"second past {i}")
+        self.archiver().wait_for_copies(1).stop()
+        self.assertIn("was restored", self.check(self.target)["spans"][1]["gap_before"])
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_a_change_of_users_causes_a_full_copy(self):
+        self.start()
+        writer = self.archiver().wait_for_copies(1)
+        moment = next_second()
+        self.command("role", "add", "reader")
+        writer.wait_for_copies(2).stop()
+        self.assertEqual(call(self.restored(self.target), "auth/role/list", {})["roles"], ["reader"])
+        self.assertNotIn("roles", call(self.restored(self.target, f"--at={moment}"), "auth/role/list", {}))
+
+    def test_with_authentication(self):
+        self.start()
+        self.succeeds("user", "add", "root:secret", f"--endpoints={self.endpoints}")
+        self.command("user", "grant-role", "root", "root")
+        self.command("auth", "enable")
+        stranger = self.archiver()
+        stranger.wait_until(lambda: stranger.metric("errors_total") > 0, "an archiver without a user fails").stop()
+        self.assertEqual(self.files("changes"), [])
+        self.assertNotIn("archive", e2e.coracle("doctor", f"--endpoints={self.endpoints}", "--user=root:secret").stdout)
+        writer = self.archiver("--user=root:secret").wait_for_copies(1)
+        self.command("put", "key", "value", "--user=root:secret")
+        writer.wait_until_safe().stop()
+        get = ("get", "key", f"--endpoints={self.restored(self.target).endpoint()}")
+        self.assertEqual(e2e.coracle(*get).returncode, 1)
+        self.assertEqual(self.succeeds(*get, "--user=root:secret"), "value\n")
+
+    def test_changes_wait_in_the_cluster_while_the_target_is_away(self):
+        self.start()
+        writer = self.archiver().wait_for_copies(1)
+        away = self.target.rename(self.target.with_name("away"))
+        self.target.write_text("no directory")
+        put(self.node, "first")
+        writer.wait_until(lambda: "changes can't be written" in writer.log(), "the target fails")
+        self.command("bench", "--op=fill", "--grpc", "--connections=4", "--keys=400", "--value-size=500000", "--keep", "--quiet")
+        last = put(self.node, "last")
+        with open(f"/proc/{writer.process.pid}/statm") as file:
+            self.assert_memory(int(file.read().split()[1]) * 4096, 120e6, "the archiver")
+        self.assertLess(writer.metric("safe_revision"), last - 400)
+        self.target.unlink()
+        away.rename(self.target)
+        writer.wait_until_safe().stop()
+        self.assertEqual([span["last_revision"] for span in self.check(self.target)["spans"]], [last])
+
+    def test_a_paused_archiver_is_replaced_and_does_no_harm(self):
+        self.start()
+        first = self.archiver().wait_for_copies(1).wait_until_safe()
+        first.process.send_signal(signal.SIGSTOP)
+        # The second one also removes the number that the first one will write next.
+        paused_at = self.files("changes")[-1]
+        second = self.archiver("--keep=1s", "--copy-every=1s")
+
+        def is_removed():
+            put(self.node, "key", str(time.time()))
+            return int(self.files("changes")[0].name[8:]) > int(paused_at.name[8:]) + 2
+
+        second.wait_until(is_removed, "old files are removed")
+        first.process.send_signal(signal.SIGCONT)
+        first.wait_until(lambda: "standing by" in first.log(), "the first one stands by")
+        writer, other = (first, second) if first.metric("writing") > second.metric("writing") else (second, first)
+        writer.end()
+        put(self.node, "after the kill")
+        other.wait_until_safe().stop()
+        self.assertEqual(self.check(self.target)["damage"], [])
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_damage_is_named_with_the_newest_whole_moment(self):
+        self.start()
+        writer = self.archiver().wait_for_copies(1)
+        whole = put(self.node, "whole")
+        writer.wait_until_safe()
+        put(self.node, "in the damaged file")
+        writer.wait_until_safe()
+        last = put(self.node, "last")
+        writer.wait_until_safe().stop()
+        middle = next(file for file in self.files("changes") if b"in the damaged file" in file.read_bytes())
+        damages = {
+            "cut": lambda file, content: file.write_bytes(content[:-1]),
+            "changed": lambda file, content: file.write_bytes(content[:200] + bytes([content[200] ^ 1]) + content[201:]),
+            "replaced": lambda file, content: file.write_bytes(self.files("changes")[0].read_bytes()),
+            "removed": lambda file, content: file.unlink(),
+        }
+        for file, offered in ((middle, whole), (self.files("changes")[-1], last), (self.files("copy")[0], None)):
+            for name, damage in damages.items():
+                with self.subTest(file=file.name, damage=name):
+                    content = file.read_bytes()
+                    damage(file, content)
+                    found, said = self.check(self.target, 1), self.refused(self.target)
+                    file.write_bytes(content)
+                    self.assertEqual([file.name in line for line in found["damage"]], [True])
+                    self.assertEqual([span["last_revision"] for span in found["spans"]], [offered] if offered else [])
+                    self.assertIn(file.name, said)
+                    self.assertIn(f"which is revision {offered}\n" if offered else "no whole full copy", said)
+        middle.unlink()
+        self.assertEqual(contents(self.restored(self.target, f"--revision={whole}")), contents(self.node, whole))
+        self.files("changes")[-1].unlink()
+        self.archiver().wait_for_copies(1).stop()
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_an_older_copy_stands_in_for_a_damaged_one(self):
+        self.start()
+        writer = self.archiver("--copy-every=1s").wait_for_copies(1)
+        put(self.node, "key")
+        writer.wait_for_copies(2).wait_until_safe().stop()
+        for file in self.files("copy")[1:]:
+            file.unlink()
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_wrong_flags(self):
+        for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--copy-every=1d,2d"):
+            self.assertEqual(e2e.coracle("archive", self.target, flag).returncode, 2)
+        self.assertIn("has no archive", e2e.coracle("archive", "check", self.directory()).stderr)
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -1,0 +1,90 @@
+#!/usr/bin/env python3
+"""A real etcd and Coracle get the same random requests while each is archived. Both archives must restore to the same
+contents, which are those that the etcd had."""
+
+# needs: go
+
+import random
+import subprocess
+
+import coracle
+from coracle import e2e
+from test_migration import PROGRAMS, Etcd
+
+import archiver
+from archiver import Archiver, call, contents, encoded
+
+REQUESTS = 200 if e2e.QUICK else 3000
+
+
+class ArchiveTest(archiver.TestCase):
+    def setUp(self):
+        programs = coracle.HERE.parents[1] / "build" / "etcd-programs"
+        subprocess.run(["go", "build", "-o", programs / "etcd", PROGRAMS["etcd"]], cwd=coracle.HERE, check=True)
+        self.etcd = Etcd(programs, self.directory() / "etcd")
+        self.addCleanup(self.etcd.end)
+        self.etcd.start()
+        self.node = self.cluster(1).start().nodes[0]
+        self.random = random.Random(1)
+        self.leases = []
+
+    def both(self, path, body):
+        """Returns the revision after the request."""
+        answers = [call(store, path, body)["header"]["revision"] for store in (self.etcd, self.node)]
+        self.assertEqual(*answers)
+        return int(answers[0])
+
+    def random_put(self, key):
+        lease = self.random.choice([0, 0, *self.leases[-2:]])
+        return {"key": encoded(f"key/{key:02}"), "value": encoded("x" * self.random.randrange(300)), "lease": lease}
+
+    def change(self):
+        kind, key = self.random.randrange(20), self.random.randrange(100)
+        if kind == 0:
+            self.leases.append(self.random.randrange(1, 1 << 62))
+            self.both("lease/grant", {"ID": self.leases[-1], "TTL": 1000 + key})
+        elif kind == 1 and len(self.leases) > 2:
+            # A lease that ends before the archiver can ask for it has no known TTL.
+            for writer in self.writers:
+                writer.wait_until_safe()
+            return self.both("lease/revoke", {"ID": self.leases.pop(0)})
+        elif kind == 2:
+            return self.both("kv/deleterange", {"key": encoded(f"key/{key:02}"), "range_end": encoded(f"key/{key + 5:02}")})
+        elif kind < 6:
+            return self.both("kv/txn", {"success": [{"request_put": self.random_put(k)} for k in self.random.sample(range(100), 7)]})
+        return self.both("kv/put", self.random_put(key))
+
+    def test_both_archives_restore_to_the_same_contents(self):
+        e2e.wait_until(lambda: self.node.cluster(), "the node serves")
+        self.writers = []
+        self.both("auth/role/add", {"name": "before"})
+        for _ in range(REQUESTS // 4):
+            self.change()
+        targets = [self.directory() / "archive" for _ in range(2)]
+        self.writers = [Archiver(self, *pair).wait_for_copies(1) for pair in zip(targets, (self.etcd.endpoint, self.node.endpoint()))]
+        revisions = [self.change() for _ in range(REQUESTS // 2)]
+        self.etcd.end()
+        self.etcd.start()
+        self.both("auth/role/add", {"name": "later"})
+        for writer in self.writers:
+            writer.wait_for_copies(2)
+        revisions += [self.change() for _ in range(REQUESTS // 4)]
+        for writer in self.writers:
+            writer.wait_until_safe().stop()
+
+        for revision in (revisions[0], revisions[len(revisions) // 2], revisions[-1]):
+            nodes = [self.restored(target, f"--revision={revision}") for target in targets]
+            expected = contents(self.etcd, revision)
+            for node in nodes:
+                self.assertEqual(contents(node), expected)
+            for lease in {kv["lease"] for kv in expected if "lease" in kv}:
+                ttls = {call(node, "lease/timetolive", {"ID": lease})["grantedTTL"] for node in nodes}
+                self.assertEqual([int(ttl) >= 1000 for ttl in ttls], [True])
+        for node in nodes:
+            self.assertEqual(call(node, "auth/role/list", {})["roles"], ["before", "later"])
+        for target in targets:
+            self.assertEqual(len(self.check(target)["spans"]), 1)
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -79,7 +79,8 @@ static bool print_page(const struct json_value *page, bool json, struct writers 
 static int history(struct call_run *run)
 {
     struct bytes key = bytes_of_string(run->arguments[0]);
-    struct writers *writers = writers_new(run, audit_files);
+    /* The cluster may be gone, or have other changes with the revisions of an archive. */
+    struct writers *writers = writers_new(run, audit_files, archive.place == NULL);
     if (writers == NULL) return run->exit_code;
     struct buffer path = {0}, note = {0};
     struct arena arena = {0};

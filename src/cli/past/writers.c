@@ -22,6 +22,7 @@
 
 struct writers {
     struct call_run *run;
+    bool asks_members;
     FILE **files;
     uint32_t file_count, file_capacity;
     struct writer *items; /* of the page, newest first */
@@ -35,10 +36,11 @@ struct writers {
     bool lacks_some;
 };
 
-struct writers *writers_new(struct call_run *run, const char *files)
+struct writers *writers_new(struct call_run *run, const char *files, bool asks_members)
 {
     struct writers *writers = mem_alloc_zero(sizeof *writers);
     writers->run = run;
+    writers->asks_members = asks_members;
     char *paths = mem_copy_string(files != NULL ? files : ""), *rest = NULL;
     for (char *path = strtok_r(paths, ",", &rest); path != NULL; path = strtok_r(NULL, ",", &rest)) {
         FILE *file = fopen(path, "re");
@@ -273,7 +275,7 @@ bool writers_look_up(struct writers *writers, const struct json_value *changes)
         MEM_GROW(writers->items, writers->count, writers->capacity);
         writers->items[writers->count++] = (struct writer){.revision = revision, .second = second_of(change)};
     }
-    look_in_members(writers);
+    if (writers->asks_members) look_in_members(writers);
     for (uint32_t i = 0; i < writers->file_count && oldest_unknown(writers, 0) != 0; i++) {
         look_in_file(writers, writers->files[i]);
     }
@@ -292,7 +294,9 @@ void writers_append_note(const struct writers *writers, struct buffer *out)
 {
     if (!writers->lacks_some) return;
     const struct buffer *without = &writers->without_log, *unheard = &writers->unheard;
-    if (writers->is_denied) {
+    if (!writers->asks_members) {
+        buffer_append_string(out, "To see who made a change, give the files of all nodes as --audit-log=FILE,FILE.\n");
+    } else if (writers->is_denied) {
         buffer_append_string(out, "Only root may ask the nodes who made a change.\n");
     } else if (!writers->has_log && without->size > 0 && unheard->size == 0) {
         buffer_append_string(out, "The nodes don't know who made a change, because they run without --audit-log.\n");

@@ -118,6 +118,8 @@ bool usage_scan_step(struct usage_scan *scan, const struct store *store)
         if (!begins_with(key, &scan->prefix)) break;
         index_path_prefetch(&path);
         work_add_looks(2);
+        /* The index may just have made this tombstone, with a copy of the key. */
+        if (store_record_is_tombstone(record)) work_add(2 * WORK_LOOK + key.size);
         if (work_done() >= work_end || !count_key(scan, store, record, work_end)) {
             buffer_clear(&scan->next);
             buffer_append(&scan->next, key.data, key.size);

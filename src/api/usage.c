@@ -173,7 +173,8 @@ static void write_metric(const struct usage_scan *scan, const char *name, size_t
                          struct buffer *out)
 {
     buffer_append_format(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
-    for (const struct usage_item *item = scan->largest; item < scan->largest + scan->largest_count; item++) {
+    for (uint32_t i = 0; i < scan->largest_count; i++) {
+        const struct usage_item *item = &scan->largest[i];
         if (item->name.size > METRICS_NAME_BYTES_MAX) continue;
         uint64_t value;
         memcpy(&value, (const char *)&item->usage + offset, sizeof value);
@@ -199,13 +200,13 @@ enum error api_write_folder_metrics(const struct api_call *call, const struct ht
         api_scan_folders(api);
     }
     const struct usage_scan *scan = &folders->shown;
-    if (scan->largest_count == 0) return ERR_OK;
-    write_metric(scan, USAGE_METRICS "keys", offsetof(struct usage, keys), "Keys in each of the largest folders.", out);
-    write_metric(scan, USAGE_METRICS "bytes", offsetof(struct usage, bytes),
+    write_metric(scan, "coracle_folder_keys", offsetof(struct usage, keys), "Keys in each of the largest folders.",
+                 out);
+    write_metric(scan, "coracle_folder_bytes", offsetof(struct usage, bytes),
                  "Bytes of keys and values in each of the largest folders.", out);
-    write_metric(scan, USAGE_METRICS "history_bytes", offsetof(struct usage, history_bytes),
+    write_metric(scan, "coracle_folder_history_bytes", offsetof(struct usage, history_bytes),
                  "Bytes of old versions in each of the largest folders.", out);
-    write_metric(scan, USAGE_METRICS "recent_changes", offsetof(struct usage, changes),
+    write_metric(scan, "coracle_folder_recent_changes", offsetof(struct usage, changes),
                  "Changes within five minutes in each of the largest folders.", out);
     return ERR_OK;
 }

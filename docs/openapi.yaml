@@ -192,7 +192,7 @@ paths:
     get:
       operationId: listChanges
       summary: Lists the versions of a key, or the changes below a prefix, newest first, in pages
-      description: Needs one of `key` and `prefix`, and the right to read it. The list begins with the state that `revision` or `at` names.
+      description: Takes `key` or `prefix`, and needs the right to read it. Without them, it lists all changes. The list begins with the state that `revision` or `at` names.
       parameters:
         - {name: key, in: query, schema: {type: string, minLength: 1}}
         - {name: prefix, in: query, description: May be empty, schema: {type: string}}
@@ -678,7 +678,7 @@ components:
       name: at
       in: query
       description: Reads the state at the begin of this second, by the leader's clock. A time of RFC 3339, or one before now, such as `-10m` or `-1h30m`. Not together with `revision`
-      schema: {type: string, examples: [-10m]}
+      schema: {type: string}
     verbose:
       name: verbose
       in: query

@@ -1,5 +1,7 @@
-"""A rule for valid requests that no schema can express: a branch of a transaction may change a key
-only once."""
+"""Rules for valid requests that no schema can express: a branch of a transaction may change a key only once, and some
+parameters exclude each other."""
+
+import re
 
 import schemathesis
 
@@ -14,3 +16,19 @@ def changes_a_key_twice(branch):
 @schemathesis.hook.apply_to(operation_id="transact")
 def filter_case(context, case):
     return not isinstance(case.body, dict) or not any(changes_a_key_twice(case.body.get(name)) for name in ("then", "else"))
+
+
+@schemathesis.hook("filter_case").apply_to(operation_id=["listKeys", "getKey", "listChanges"])
+def has_no_rival_parameters(context, case):
+    """schemathesis.toml gives each request a revision, which excludes `at`."""
+    names = set(case.query or ())
+    return "at" not in names and not {"key", "prefix"} <= names
+
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    """The node connects to the members that it is told of. So their hosts become one on this machine."""
+    urls = case.body.get("peer_urls") if isinstance(case.body, dict) else None
+    if isinstance(urls, list):
+        host = re.compile(r"^(https?://)?([\w.-]+|\[.*\])(?=:\d+$)")
+        case.body["peer_urls"] = [host.sub(r"\g<1>127.0.0.9", url) if isinstance(url, str) else url for url in urls]

@@ -119,6 +119,12 @@ struct api_field api_field(const char *plain_name, const char *base64_name, stru
     return (struct api_field){string_bytes > 0 ? plain_name : base64_name, bytes, string_bytes};
 }
 
+struct api_field api_key_field(struct bytes key)
+{
+    if (key.size > 0 && memchr(key.data, 0, key.size) != NULL) return (struct api_field){"{\"k_base64\":", key, 0};
+    return api_field("{\"k\":", "{\"k_base64\":", key);
+}
+
 size_t api_field_bytes(const struct api_field *field)
 {
     size_t value = field->string_bytes > 0 ? field->string_bytes : base64_encoded_bytes(field->bytes.size) + 2;

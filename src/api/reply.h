@@ -31,6 +31,9 @@ struct api_field {
     size_t string_bytes; /* 0 if the value is written as base64 */
 };
 struct api_field api_field(const char *plain_name, const char *base64_name, struct bytes bytes);
+/* Makes the field of a key for answers that commands read. These can't read a string with a zero byte, so such a key is
+   written as base64, too. The field opens an object. */
+struct api_field api_key_field(struct bytes key);
 size_t api_field_bytes(const struct api_field *field);
 void api_write_field(const struct api_field *field, struct buffer *out);
 

@@ -53,10 +53,7 @@ static enum api_wait reply_usage(struct api_call *call)
                          find_recent(call->api, &since), scan->item_count);
     for (uint32_t i = 0; i < scan->largest_count; i++) {
         const struct usage_item *item = &scan->largest[i];
-        struct api_field name = api_field("{\"k\":", "{\"k_base64\":", buffer_bytes(&item->name));
-        /* Programs in C, such as `coracle usage`, can't read a string with a zero byte. */
-        if (memchr(name.bytes.data, 0, name.bytes.size) != NULL)
-            name = (struct api_field){"{\"k_base64\":", name.bytes, 0};
+        struct api_field name = api_key_field(buffer_bytes(&item->name));
         if (i > 0) buffer_append_byte(&body, ',');
         api_write_field(&name, &body);
         buffer_append_string(&body, item->is_folder ? ",\"folder\":true," : ",");

@@ -12,7 +12,6 @@
 #include "kv/alarms.h"
 #include "kv/command.h"
 #include "kv/content_scrub.h"
-#include "kv/retention.h"
 #include "kv/revision_times.h"
 #include "replog/replog.h"
 #include "store/store.h"

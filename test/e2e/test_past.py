@@ -115,7 +115,7 @@ class HistoryTest(Past):
             self.assertRegex(self.run_command(*words, code=1).stderr, "(?s)reaches.*--auto-compaction-retention")
         self.assertIn("in the future", self.run_command("get", "a", f"--at={rfc_3339(after + 3600)}", code=1).stderr)
         self.assertIn("isn't a time", self.run_command("get", "a", "--at=noon", code=2).stderr)
-        for query in ("", "key=", "key=a&prefix=a", "key=a&at=14:02", "key=a&at=-1s&revision=3"):
+        for query in ("key=", "key=a&prefix=a", "key=a&at=14:02", "key=a&at=-1s&revision=3"):
             self.assertEqual(self.node.request("GET", f"/v1/history?{query}").status, 400, query)
 
     def test_keys_that_are_too_long_for_a_path(self):
@@ -146,6 +146,13 @@ class HistoryTest(Past):
         e2e.coracle("restore", saved, "--keep-revisions", *self.node.command()[2:]).check_returncode()
         self.all.start().wait_until_writable()
         self.assertEqual(self.changes("a"), changes)
+
+    def test_each_key_takes_one_line(self):
+        self.begin()
+        for key in ("a%00b", "a%0Ab", "a%FF"):
+            self.node.request("PUT", f"/v1/data/{key}", b"")
+        keys = [line.split("  ")[-1] for line in self.out("history", "a", "--prefix").splitlines()[1:]]
+        self.assertEqual(keys, ["Yf8= (base64)", '"a\\nb"', "YQBi (base64)"])
 
     def test_history_needs_the_right_to_read(self):
         self.begin()

@@ -15,6 +15,7 @@
 #include "api/rest/rest.h"
 #include "base/calendar.h"
 #include "base/work.h"
+#include "kv/retention.h"
 #include "json/json.h"
 
 #define LIMIT_DEFAULT 100
@@ -105,10 +106,10 @@ struct listing {
 static bool read_listing(const struct api_call *call, struct bytes query, struct listing *out, struct buffer *why)
 {
     *out = (struct listing){.limit = LIMIT_DEFAULT, .kv = call->api->kv};
-    out->is_prefix = http1_query_parameter(query, "prefix").data != NULL;
+    out->is_prefix = http1_query_parameter(query, "key").data == NULL;
     if (!rest_read_text(query, out->is_prefix ? "prefix" : "key", &out->key, why)) return false;
-    if (out->is_prefix ? http1_query_parameter(query, "key").data != NULL : out->key.size == 0) {
-        buffer_append_string(why, "give one of the parameters \"key\" and \"prefix\"");
+    if (!out->is_prefix && (out->key.size == 0 || http1_query_parameter(query, "prefix").data != NULL)) {
+        buffer_append_string(why, "the parameter \"key\" may neither be empty nor stand beside \"prefix\"");
         return false;
     }
     return rest_read_number(query, "limit", REST_LIMIT_MAX, &out->limit, why) &&
@@ -124,7 +125,7 @@ static void append_time(struct buffer *body, const char *name, int64_t second)
 static void append_change(struct listing *listing, const struct store_record *record)
 {
     struct buffer *body = &listing->body;
-    struct api_field key = api_field("{\"k\":", "{\"k_base64\":", store_record_key(record));
+    struct api_field key = api_key_field(store_record_key(record));
     if (listing->count++ > 0) buffer_append_byte(body, ',');
     api_write_field(&key, body);
     json_append_format(body, ",'revision':%ld", record->mod_revision);

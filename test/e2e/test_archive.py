@@ -152,6 +152,10 @@ class ArchiveTest(archiver.TestCase):
         moment = next_second()
         self.command("role", "add", "reader")
         writer.wait_for_copies(2).stop()
+        # The question that found the change has also told the node about the archive.
+        said = e2e.coracle("doctor", f"--endpoints={self.endpoints}").stdout
+        self.assertIn("The archive has", said)
+        self.assertNotIn("Nobody has made a backup", said)
         self.assertEqual(call(self.restored(self.target), "auth/role/list", {})["roles"], ["reader"])
         self.assertNotIn("roles", call(self.restored(self.target, f"--at={moment}"), "auth/role/list", {}))
 

@@ -228,11 +228,12 @@ static void take_archive_report(struct etcd_call *call)
     struct bytes message = buffer_bytes(&call->message);
     struct caller caller = call->awaited_request.caller;
     struct api_host *host = call->api->host;
-    uint64_t age = protobuf_number_in(message, ARCHIVE_REPORT_AGE),
-             now_s = (uint64_t)(host->wall_clock / TIME_NS_PER_S);
+    uint64_t age = protobuf_number_in(message, ARCHIVE_REPORT_AGE);
     uint64_t size_bytes = protobuf_number_in(message, ARCHIVE_REPORT_SIZE);
     caller.quiet = true;
     if (age == 0 || users_check_read_all(kv_users(call->api->kv), &caller) != ERR_OK) return;
+    call->api->refresh_member(call->api->user);
+    uint64_t now_s = (uint64_t)(host->wall_clock / TIME_NS_PER_S);
     uint64_t safe_s = age >= 2 && age - 2 < now_s ? now_s - (age - 2) : 0;
     if (safe_s > host->archive.safe_s) host->archive.safe_s = safe_s;
     if (size_bytes > 0) host->archive.size_bytes = size_bytes;

@@ -53,6 +53,7 @@ static void snapshot_on_read(void *user, enum error error, struct bytes data, ui
     }
     if (call->is_whole) {
         send_piece(call, data, 0);
+        stream->api->refresh_member(stream->api->user);
         stream->api->host->last_backup = stream->api->host->wall_clock;
         etcd_stream_finish(stream, GRPC_OK, "");
         return;

@@ -143,17 +143,18 @@ static void test_archive(void **state)
 {
     (void)state;
     const uint64_t now_s = NOW_MS / 1000;
-    struct scene *scene = scene_new(2);
-    scene->reports[0].backup_s = scene->reports[1].backup_s = 0;
+    const char *sentence = "All 3 members serve.";
+    struct scene *scene = scene_new(3);
+    scene->reports[0].backup_s = scene->reports[1].backup_s = scene->reports[2].backup_s = 0;
     scene->reports[0].archive = (struct archive_report){.heard_s = now_s - 600, .safe_s = now_s - 601};
-    assert_finds(scene, "All 2 members serve.", FINDING_WARNING, "The archive lacks the changes of the last 10 min");
+    assert_finds(scene, sentence, FINDING_WARNING, "The archive lacks the changes of the last 10 min");
     assert_non_null(strstr(scene->findings.items[0].why, "No archiver reaches the cluster"));
     scene->reports[1].archive = (struct archive_report){now_s, now_s - 2, .size_bytes = 5000000, .error_count = 3};
-    assert_finds(scene, "All 2 members serve.", FINDING_NOTE, "The archive has all changes up to 2 s ago");
+    assert_finds(scene, sentence, FINDING_NOTE, "The archive has all changes up to 2 s ago");
     assert_non_null(strstr(scene->findings.items[0].why, "5 MB. Errors of the archiver since its start: 3."));
     assert_int_equal(scene->findings.count, 1);
     scene->reports[0].archive.safe_s = scene->reports[1].archive.safe_s = 0;
-    assert_finds(scene, "All 2 members serve.", FINDING_WARNING, "The archive has no full copy yet");
+    assert_finds(scene, sentence, FINDING_WARNING, "The archive has no full copy yet");
 }
 
 /* The worst come first. If there are too many, the least bad ones are left out. */

@@ -416,6 +416,14 @@ static void read_moment(const struct archive_flags *flags, struct archive_moment
 static int restore_archive(const char *place, const char *key_file, struct archive_moment moment, unsigned what,
                            const struct config *config, struct configuration *cluster)
 {
+    /* Reading an archive takes long, so the likeliest mistake is looked for first. */
+    struct os_disk disk;
+    os_disk_init(&disk);
+    char *unfinished = places_unfinished_marker(config);
+    bool is_free = unfinished != NULL || place_is_free(config, &disk.port);
+    mem_free(unfinished);
+    os_disk_destroy(&disk);
+    if (!is_free) return CLI_FAILED;
     struct archive_state *state = archive_state_load(place, key_file, moment);
     if (state == NULL)
         return cli_fail(CLI_FAILED, "nothing was restored; --revision=N or --at=TIME names another moment");

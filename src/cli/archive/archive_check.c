@@ -138,7 +138,7 @@ static void print_json(const struct check *check)
     struct buffer out = {0};
     json_append_format(&out, "{'files':%lu,'size_bytes':%lu,'full_copies':%u,'stopped':%hhd,'spans':[",
                        check->file_count, check->size_bytes, check->archive->newest.copy_count,
-                       check->archive->newest.is_last != 0);
+                       (bool)check->archive->newest.is_last);
     append_spans(check->spans, check->span_count, &out);
     json_append_format(&out, "],'untimed':[");
     append_spans(check->untimed, check->untimed_count, &out);

@@ -144,20 +144,28 @@ static bool may_rename(const char *path)
     return lstat(path, &status) != 0 || S_ISREG(status.st_mode);
 }
 
+/* Returns the name of the old file with this number, or of the file itself for 0. `room` owns the result. */
+static const char *name_of_file(const struct audit_writer *writer, unsigned number, struct buffer *room)
+{
+    buffer_clear(room);
+    buffer_append_string(room, writer->path);
+    if (number > 0) buffer_append_format(room, ".%u", number);
+    buffer_append_byte(room, 0);
+    return (const char *)room->data;
+}
+
+/* Old files move up only as far as the first free number. Otherwise each try would delete one more of them if the file
+   itself can't be renamed, as with `chattr +a`. */
 static int rotate(struct audit_writer *writer)
 {
     struct buffer from = {0}, to = {0};
     int error = 0;
     close_target(writer);
-    for (unsigned number = writer->old_files_max; number > 0 && error == 0; number--) {
-        buffer_clear(&from);
-        buffer_clear(&to);
-        buffer_append_string(&from, writer->path);
-        if (number > 1) buffer_append_format(&from, ".%u", number - 1);
-        buffer_append_format(&to, "%s.%u", writer->path, number);
-        buffer_append_byte(&from, 0);
-        buffer_append_byte(&to, 0);
-        if (rename((char *)from.data, (char *)to.data) != 0 && errno != ENOENT) error = errno;
+    unsigned number = 1;
+    while (number < writer->old_files_max && access(name_of_file(writer, number, &to), F_OK) == 0) number++;
+    for (; number > 0 && error == 0; number--) {
+        bool moved = rename(name_of_file(writer, number - 1, &from), name_of_file(writer, number, &to)) == 0;
+        if (!moved && errno != ENOENT) error = errno;
     }
     buffer_free(&from);
     buffer_free(&to);

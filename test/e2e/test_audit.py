@@ -319,6 +319,17 @@ class WritingTest(Audited):
         self.line(revision=self.put("after"))
         self.assertEqual(parse(moved.read_bytes())[-1]["key"], "before")
 
+    def test_a_rotation_deletes_no_old_file_while_a_number_is_free(self):
+        """A rotation that failed at its last step has left the number 1 free, and is tried again."""
+        self.begin(1, **{"audit-log-bytes": 2000, "audit-log-keep": 2})
+        first, oldest = (self.node.directory / f"audit.log.{number}" for number in (1, 2))
+        oldest.write_text("old")
+        self.put("a" * 1000)
+        self.put("b" * 1000)
+        self.node.stop()
+        self.assertEqual(parse(first.read_bytes())[-1]["key"], "a" * 1000)
+        self.assertEqual(oldest.read_text(), "old")
+
     def test_lines_that_cant_be_written_are_counted_and_reported(self):
         self.begin(1, **{"log-segment-bytes": "4MiB"})
         self.line(revision=self.put("before"))

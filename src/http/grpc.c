@@ -26,6 +26,7 @@ struct grpc_call {
     bool half_closed_due; /* the client's side ended while the call was held */
     bool expecting;       /* more bytes were asked for (http2_stream_expect) */
     bool hidden;          /* the owner doesn't know the call */
+    enum error refusal;   /* see grpc_refusal */
 
     bool plain;
     struct http1_request *head; /* of a plain request, without its body */
@@ -194,6 +195,12 @@ static void keep(struct grpc_call *call)
     count_buffers(call);
 }
 
+enum error grpc_refusal(const struct http2_stream *stream)
+{
+    const struct grpc_call *call = stream->grpc_state;
+    return call != NULL ? call->refusal : ERR_OK;
+}
+
 static void refuse_frame(struct grpc_call *call, enum grpc_frame_result result)
 {
     struct buffer text = {0};
@@ -207,6 +214,7 @@ static void refuse_frame(struct grpc_call *call, enum grpc_frame_result result)
     } else {
         buffer_append_format(&text, "grpc: received unexpected payload format %u", call->frame.flag);
     }
+    call->refusal = result == GRPC_FRAME_TOO_LARGE ? ERR_TOO_LARGE : ERR_BAD_REQUEST;
     grpc_finish(call->stream, status, buffer_bytes(&text));
     buffer_free(&text);
 }

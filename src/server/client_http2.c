@@ -599,7 +599,9 @@ static void client_http2_on_closed(void *user, struct http2_stream *http, uint32
 {
     (void)user;
     (void)error;
-    call_free(http2_stream_user(http));
+    struct client_call *call = http2_stream_user(http);
+    if (grpc_refusal(http) != ERR_OK) audit_refused(call->caller.audit, grpc_refusal(http));
+    call_free(call);
 }
 
 static void client_http2_on_result(struct pending *pending, const struct kv_result *result)

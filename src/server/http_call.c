@@ -1,6 +1,8 @@
 /* http_call.c - the way of a plain request: find its user, begin it, wait for the replog, answer. It is the same over
    HTTP/1.1 and HTTP/2. */
+#include "api/etcd/etcd.h"
 #include "api/routes.h"
+#include "api/usage.h"
 #include "base/mem.h"
 #include "server/client.h"
 
@@ -25,6 +27,13 @@ static void proceed(struct http_call *call, enum api_wait wait, struct buffer *o
     }
 }
 
+/* Health checks, the console's files, and metrics that need no user are never in the audit log. */
+static bool is_audited(const struct http1_request *request)
+{
+    bool is_rest = request->path.size >= 4 && memcmp(request->path.data, "/v1/", 4) == 0;
+    return is_rest || etcd_is_json_path(request->path) || api_asks_for_folders(request);
+}
+
 /* `result` is for identities_find. */
 static void begin(struct http_call *call, const struct http1_request *request, const struct kv_result *result)
 {
@@ -43,7 +52,7 @@ static void begin(struct http_call *call, const struct http1_request *request, c
     }
     if (!api_is_check(request->path)) identities_note_owner(clients->identities, caller, &client->flow);
     caller->origin = client->flow.origin;
-    if (clients->api->audit != NULL) {
+    if (clients->api->audit != NULL && is_audited(request)) {
         struct audit_client from = client_for_audit(client, http1_request_header(request, "authorization"));
         audit_begin_http(clients->api->audit, &from, request, caller);
     }

@@ -238,6 +238,8 @@ class RefusalsTest(Audited):
         self.gateway("kv/txn", {"success": [{"request_range": {"key": b64(b"json-txn")}}]}, alice)
         self.gateway("auth/user/add", {"name": "mallory", "password": "hidden"}, alice)
         self.gateway("maintenance/snapshot", {}, alice)
+        self.node.request("GET", "/metrics?folders", headers=alice)
+        self.node.request("GET", "/metrics?folders", headers=basic("root:hidden guess"))
         self.be("alice")
         for command in ("get grpc-read", "put grpc-write hidden", "watch grpc-watch"):
             self.run_failing(1, "", *command.split())
@@ -254,11 +256,34 @@ class RefusalsTest(Audited):
         self.line(keys=[{"action": "read", "key": "json-txn"}], **denied)
         self.line(name="mallory", **denied)
         self.line(action="backup", **denied)
+        self.line(method="GET /metrics", **denied)
+        self.line(method="GET /metrics", claimed_user="root", reason="bad_password")
         self.line(key="nobody", reason="no_user")
         self.assertNotIn("user", self.line(key="guess", reason="bad_password", claimed_user="alice"))
         self.line(key="token", reason="bad_token")
         self.line(method="/etcdserverpb.Auth/Authenticate", name="alice", reason="bad_password")
         self.assertEqual(self.lines(key="app/allowed"), [])
+        self.assertNotIn("hidden", self.node.audit.read_text())
+
+    def test_requests_that_cant_be_read(self):
+        self.begin(1)
+        for head in (b"PUT /v1/data/a HTTP/1.1\r\nHost: a\r\nContent-Length: 999999999", b"hidden nonsense"):
+            with socket.create_connection((self.node.api_host, self.node.api_port)) as client:
+                client.sendall(head + b"\r\n\r\n")
+                self.assertRegex(client.recv(100), b"^HTTP/1.1 4")
+
+        def frame(kind, flags, stream, payload):
+            return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
+
+        fields = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.KV/Put", ":authority": "a"}
+        fields["content-type"] = "application/grpc"
+        block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode()
+        with socket.create_connection((self.node.api_host, self.node.api_port)) as client:
+            client.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block))
+            client.sendall(frame(0, 1, 1, b"\0\x7f\0\0\0"))  # announces a message of 2 GB
+            self.line(method="/etcdserverpb.KV/Put", outcome="refused", reason="request_too_large")
+        self.assertRegex(self.line(method=None, reason="request_too_large")["address"], r"^127\.0\.0\.1:")
+        self.line(method=None, outcome="refused", reason="bad_request")
         self.assertNotIn("hidden", self.node.audit.read_text())
 
     def test_reads_are_logged_on_request(self):

@@ -182,11 +182,9 @@ static const char *action_at(struct bytes path)
 void audit_begin_http(struct audit *audit, const struct audit_client *client, const struct http1_request *request,
                       struct caller *caller)
 {
-    struct bytes path = request->path;
-    if (path.size < 4 || (memcmp(path.data, "/v1/", 4) != 0 && memcmp(path.data, "/v3/", 4) != 0)) return;
     struct audit_call *call = caller->audit = call_new(audit, client, caller);
     audit_append_http(&call->who, &call->subject, request);
-    call->action = action_at(path);
+    call->action = action_at(request->path);
 }
 
 void audit_begin_grpc(struct audit *audit, const struct audit_client *client, const char *path, struct caller *caller)
@@ -266,6 +264,13 @@ void audit_refused(struct audit_call *call, enum error error)
         return;
     }
     refuse_call(call, error_code(error), error_http_status(error) == 401 || error_http_status(error) == 403);
+}
+
+void audit_unreadable(struct audit *audit, const struct audit_client *client, uint64_t origin, enum error error)
+{
+    struct audit_call *call = call_new(audit, client, &(struct caller){.origin = origin});
+    audit_refused(call, error);
+    audit_call_free(call);
 }
 
 void audit_refused_grpc(struct audit_call *call, enum grpc_status status, struct bytes text)

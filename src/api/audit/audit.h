@@ -49,11 +49,12 @@ struct audit_client {
     struct credentials credentials;
 };
 
-/* Both set caller->audit, which the owner of the call frees with audit_call_free. It stays NULL for requests that are
-   never logged: health checks, metrics, and the console's files. */
+/* Both set caller->audit, which the owner of the call frees with audit_call_free. */
 void audit_begin_http(struct audit *audit, const struct audit_client *client, const struct http1_request *request,
                       struct caller *caller);
 void audit_begin_grpc(struct audit *audit, const struct audit_client *client, const char *path, struct caller *caller);
+/* Logs a request that was refused before it could be read. `origin` is that of a struct caller. */
+void audit_unreadable(struct audit *audit, const struct audit_client *client, uint64_t origin, enum error error);
 
 /* The following functions do nothing if `call` is NULL. */
 void audit_call_free(struct audit_call *call);

@@ -55,6 +55,7 @@ if get_option('unit_tests')
             'snapshot',
             'tls',
             'upgrade',
+            'witness',
             'usage',
         ],
         'embed': ['counter'],

@@ -71,6 +71,7 @@ struct api_host {
     uint32_t log_peer_count;
     bool shutting_down;
     time_ns wall_clock, wall_clock_start;  /* now, and when the node started; since 1970 */
+    bool is_witness;                       /* the node has no data, and doesn't know the users */
     bool has_console;                      /* serves the pages in src/console */
     bool encrypts_members;                 /* members' addresses may begin with https:// */
     const struct member_urls *client_urls; /* where clients find this member, by its own settings; NULL if unknown */

@@ -65,6 +65,7 @@ static void write_member(struct buffer *out, const struct api *api, const struct
     if (version[0] != 0) json_append_format(out, ",'version':%s", version);
     bool is_reachable = self || (peer != NULL && peer->reachable);
     bool leads = member->id == status->raft.leader, learns = member->role == MEMBER_LEARNER;
+    if (member->witness) json_append_format(out, ",'witness':true");
     json_append_format(out, ",'reachable':%hhd,'is_leader':%hhd,'learner':%hhd", is_reachable, leads, learns);
     if (member->role == MEMBER_JOINING) json_append_format(out, ",'joining':true");
     if (member->replaces != 0) json_append_format(out, ",'replaces':'%016" PRIx64 "'", member->replaces);

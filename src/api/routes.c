@@ -19,9 +19,10 @@
 
 /* Properties of routes. There is no replog while a new or wiped node waits for the other members. */
 enum {
-    NEEDS_LOG = 1, /* refused without a replog */
-    MAY_WAIT = 2,  /* the host may wait for a replog before it begins the call (api_lacks_replog) */
-    IS_CHECK = 4,  /* see api_is_check */
+    NEEDS_LOG = 1,    /* refused without a replog */
+    MAY_WAIT = 2,     /* the host may wait for a replog before it begins the call (api_lacks_replog) */
+    WITHOUT_DATA = 8, /* a witness answers it, too, as it does checks */
+    IS_CHECK = 4,     /* see api_is_check */
 };
 
 static const struct route {
@@ -47,7 +48,7 @@ static const struct route {
     {"/v1/usage", READS, api_usage, NEEDS_LOG | MAY_WAIT, {"prefix", "separator", "limit"}},
     {"/v1/audit", READS, api_audit, NEEDS_LOG, {"from_revision", "to_revision"}},
     {"/v1/snapshot", METHOD(HTTP1_POST), api_snapshot, NEEDS_LOG | MAY_WAIT, {NULL}},
-    {"/v1/cluster", READS, api_cluster, NEEDS_LOG, {NULL}},
+    {"/v1/cluster", READS, api_cluster, NEEDS_LOG | WITHOUT_DATA, {NULL}},
     {"/v1/findings", READS, api_findings, NEEDS_LOG, {NULL}},
     {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, NEEDS_LOG, {NULL}},
     {"/v1/cluster/members", READS, api_members, NEEDS_LOG, {NULL}},
@@ -59,7 +60,7 @@ static const struct route {
     {"/livez/", READS, api_livez, IS_CHECK, {"verbose", "exclude"}},
     {"/readyz", READS, api_readyz, IS_CHECK, {"verbose", "exclude"}},
     {"/readyz/", READS, api_readyz, IS_CHECK, {"verbose", "exclude"}},
-    {"/version", READS, api_version, 0, {NULL}},
+    {"/version", READS, api_version, WITHOUT_DATA, {NULL}},
     {"/console/", READS, api_console, 0, {NULL}},
     {"/console", READS, api_root, 0, {NULL}},
     {"/", READS, api_root, 0, {NULL}},
@@ -158,6 +159,8 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     if (request->query.size > 0 && !rest_check_parameters(request, route->parameters, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
+    if (api->host->is_witness && !(route->properties & (IS_CHECK | WITHOUT_DATA)))
+        return api_fail(call, ERR_WITNESS, NULL);
     /* A node that is stopping answers as long as it can. The replog knows when to refuse. */
     if (api->kv == NULL && route->properties & NEEDS_LOG) {
         return api_fail(call, api->host->shutting_down ? ERR_SHUTTING_DOWN : ERR_NOT_READY, NULL);

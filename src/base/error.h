@@ -76,7 +76,7 @@
     X(ERR_LEARNER_BEHIND,         "learner_behind",         "the learner hasn't caught up with the leader yet",   409,  9, true,  SCOPE_REQUEST)               \
     X(ERR_TOO_MANY_LEARNERS,      "too_many_learners",      "the cluster has as many learners as max-learners allows", 409,  9, false, SCOPE_REQUEST)          \
     X(ERR_TOO_MANY_MEMBERS,       "too_many_members",       "a cluster has at most seven members that vote",      409,  9, false, SCOPE_REQUEST)               \
-    X(ERR_LAST_VOTER,             "last_voter",             "no other member votes; the cluster would end",       409,  9, false, SCOPE_REQUEST)               \
+    X(ERR_LAST_VOTER,             "last_voter",             "no other member with data votes; the cluster would end",       409,  9, false, SCOPE_REQUEST)               \
     X(ERR_UNHEALTHY,              "unhealthy_cluster",      "too few of the remaining members have been connected for 5 s; try again in a few seconds, or start the members that are down", 503, 14, true,  SCOPE_REQUEST) \
     X(ERR_LEARNER,                "is_a_learner",           "a learner doesn't serve this; ask a member that votes", 409,  9, true,  SCOPE_REQUEST)            \
     X(ERR_REMOVED,                "member_removed",         "this node was removed from the cluster",             410,  9, false, SCOPE_NODE)                  \
@@ -108,7 +108,10 @@
     X(ERR_UNTRUSTED,              "untrusted",              "the peer's certificate isn't for its address",       403,  7, false, SCOPE_CONNECTION)           \
     X(ERR_UNPROVEN,               "unproven",               "the node hasn't proven that it belongs to the cluster", 403, 7, false, SCOPE_CONNECTION)                      \
     /* budgets */                                                                                                                                              \
-    X(ERR_TOO_MANY_LEASES,        "too_many_leases",        "this client has used up its share of the cluster's leases; revoke some", 507,  8, false, SCOPE_REQUEST)
+    X(ERR_TOO_MANY_LEASES,        "too_many_leases",        "this client has used up its share of the cluster's leases; revoke some", 507,  8, false, SCOPE_REQUEST) \
+    /* witnesses */                                                                                                                                            \
+    X(ERR_WITNESS,                "is_a_witness",           "a witness has no data, and serves no clients; ask another member", 409,  9, true,  SCOPE_REQUEST) \
+    X(ERR_TOO_MANY_WITNESSES,     "too_many_witnesses",     "the cluster has a witness already; replace or remove that one", 409,  9, false, SCOPE_REQUEST)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

@@ -90,6 +90,11 @@
     X(LOG_COVERED_UNREAD, "a start left out the segments of the log that a snapshot covers")                           \
     X(LOG_FILE_USED_AGAIN, "a log segment got the file of an older one")                                               \
     X(LOG_METADATA_LOST, "the log's metadata were lost")                                                               \
+    X(WITNESS_LED, "a witness led, since it had entries that a data member lacked")                                    \
+    X(WITNESS_DROPPED_LOG, "a witness dropped entries that all data members have")                                     \
+    X(WITNESS_FETCHED_SNAPSHOT, "a witness got a snapshot that it had asked for")                                      \
+    X(WITNESS_SENT_SNAPSHOT, "a witness sent the snapshot that it keeps")                                              \
+    X(SNAPSHOT_FOR_WITNESS, "a leader made a snapshot because a witness needed it")                                    \
     X(WATCHER_CAUGHT_UP, "a watcher had been told what history holds, and went on with what happens")                  \
     X(WATCHER_COMPACTED, "a watcher was cancelled because what it needed was compacted")                               \
     X(WATCHER_MISSED_SOME, "a watcher missed changes while its stream was read too slowly, and took them up")          \

@@ -124,6 +124,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.version = version;
     out->member.oldest_release = CORACLE_OLDEST_RELEASE;
     out->member.upgrade_wait = (time_ns)config_number(config, SETTING_UPGRADE_WAIT) * TIME_NS_PER_MS;
+    out->member.witness_log_bytes_max = out->member.snapshot_log_bytes_min;
 }
 
 /* ---- logging ---- */

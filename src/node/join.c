@@ -329,6 +329,21 @@ static void note_encryption(const struct config *config, struct configuration *m
     }
 }
 
+/* The list of founders says who is a witness. A node that joins says it with its flag. */
+static void note_witness(const struct config *config, const struct configuration *members,
+                         struct configured_member *self, struct buffer *problems)
+{
+    bool wanted = config_number(config, SETTING_WITNESS) != 0;
+    if (members->joins) self->witness |= wanted;
+    if (members->count == 1 && !members->joins && (wanted || self->witness)) {
+        config_problem(config, problems, SETTING_WITNESS, "needs members that have the data",
+                       "add --join=HOST:PORT of one of them");
+    } else if (wanted && !self->witness) {
+        config_problem(config, problems, SETTING_WITNESS, "is given, but the list of founders doesn't say so",
+                       "write \"witness\": true for this node, in the list on all machines");
+    }
+}
+
 bool join_resolve(struct config *config, struct configuration *out, char *listen_host, struct buffer *problems)
 {
     size_t problems_before = problems->size;
@@ -366,6 +381,7 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
         warn_of_further_ports(config, SETTING_API_PORT, &self->client_urls);
         choose_listen_host(config, self, listen_host);
         note_encryption(config, out);
+        note_witness(config, out, &out->items[self - out->items], problems);
     }
     check_encryption(config, out, problems);
     join_read_checks(config, &(struct member_urls){0}, problems);

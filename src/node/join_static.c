@@ -90,10 +90,16 @@ static void read_member(struct reading *reading, size_t number, const struct jso
     }
     read_urls(reading, number, row, "rpc_url", &member->peer_urls);
     read_urls(reading, number, row, "api_url", &member->client_urls);
+    const struct json_value *witness = json_get(row, "witness");
+    member->witness = json_get_flag(row, "witness");
+    if (witness != NULL && !member->witness && witness->kind != JSON_TOKEN_FALSE) {
+        type_problem(reading, number, "witness is neither true nor false", witness, "write it without quotes");
+    }
 
     for (const struct json_value *value = row->inside; value != NULL; value = value->next) {
         const char *field = value->name;
-        bool known = strcmp(field, "node_id") == 0 || strcmp(field, "rpc_url") == 0 || strcmp(field, "api_url") == 0;
+        bool known = strcmp(field, "node_id") == 0 || strcmp(field, "rpc_url") == 0 || strcmp(field, "api_url") == 0 ||
+                     strcmp(field, "witness") == 0;
         if (!known) member_problem(reading, number, "there is no such field", field, "remove it");
     }
 }
@@ -114,6 +120,10 @@ static void compare_members(struct reading *reading, size_t i, size_t j)
     const struct configured_member *a = &reading->cluster->items[i];
     const struct configured_member *b = &reading->cluster->items[j];
     char what[96];
+    if (a->witness && b->witness) {
+        snprintf(what, sizeof what, "is a witness, and so is member %zu", i + 1);
+        member_problem(reading, j + 1, what, b->node_id, "a cluster has at most one");
+    }
     if (a->node_id[0] != '\0' && strcmp(a->node_id, b->node_id) == 0) {
         snprintf(what, sizeof what, "node_id is that of member %zu too", i + 1);
         member_problem(reading, j + 1, what, b->node_id, "give each member its own");

@@ -249,6 +249,10 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_AUTO_PROMOTE] = {
         "auto_promote", "auto-promote", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
         "Whether a node that joins votes as soon as it has caught up. With false it stays a learner until `coracle member promote`."},
+    [SETTING_WITNESS] = {
+        "witness", "witness", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
+        "Be the third vote beside two members, or the fifth beside four, on a small machine: keep the newest entries of the log, but no data, "
+        "and serve no clients. Among founders, write \"witness\": true into the list instead."},
     [SETTING_MAX_LEARNERS] = {
         "max_learners", "max-learners", NULL, NULL, SETTING_IS_NUMBER, "1", 0, 2, NULL,
         "How many learners the cluster may have. Set it on all nodes alike."},

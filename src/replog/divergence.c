@@ -11,6 +11,8 @@
  *     leads again.
  *   - If neither can be shown within PATIENCE, it isn't known which members are right. Then all members are told, and
  *     all stop serving.
+ *
+ * A witness has no state, and so no say. If the two data members beside it differ, both stop.
  */
 #include "replog/replog_internal.h"
 
@@ -19,7 +21,7 @@
 
 void divergence_stamp(struct replog *log, struct replog_effects *effects)
 {
-    if (log->moment.applied == 0) return;
+    if (log->moment.applied == 0 || log->config.raft.witness) return;
     for (uint32_t i = 0; i < effects->raft.message_count; i++) {
         struct peer_message *message = &effects->raft.messages[i];
         bool carries =
@@ -121,7 +123,10 @@ static void tell_all(struct replog *log, raft_index index, struct replog_effects
     logger_error(log->logger,
                  "the members' states differ, and no majority has the same state: no member serves requests",
                  "index=%llu", (unsigned long long)index);
-    for (uint32_t i = 0; i < log->peer_view_count; i++) tell(log, &log->peer_views[i], index, effects);
+    for (uint32_t i = 0; i < log->peer_view_count; i++) {
+        if (!configuration_is_witness(raft_members(log->raft), log->peer_views[i].id))
+            tell(log, &log->peer_views[i], index, effects);
+    }
     stop_serving(log, index, effects);
 }
 
@@ -148,6 +153,7 @@ void divergence_compare(struct replog *log, const struct peer_message *message, 
     struct raft_status status = raft_status(log->raft);
     struct peer_view *peer_view = replog_peer_view(log, message->from);
     if (status.role != RAFT_LEADER || message->hash_index == 0 || peer_view == NULL) return;
+    if (log->config.raft.witness) return;
     const struct hash_point *own = &log->hashes[message->hash_index % HASH_RING];
     if (own->index != message->hash_index) return; /* too old, or not applied on this member yet */
     struct peer_hash *peer = &peer_view->state;

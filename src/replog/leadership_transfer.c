@@ -27,7 +27,7 @@ static bool can_lead(const struct replog *log, member_id member)
 {
     struct raft_peer_status peer = raft_peer_status(log->raft, member);
     return member == log->config.raft.self ||
-           (is_able(&peer) && configuration_is_voter(raft_members(log->raft), member));
+           (is_able(&peer) && configuration_may_lead(raft_members(log->raft), member));
 }
 
 void leadership_move(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
@@ -82,6 +82,7 @@ void leadership_forget(struct replog *log)
     for (uint32_t i = 0; i < log->peer_view_count; i++) {
         log->peer_views[i].has_room = false;
         log->peer_views[i].offer = 0;
+        log->peer_views[i].wish = (struct snapshot_wish){.index = 0};
     }
 }
 
@@ -89,6 +90,7 @@ uint64_t replog_smallest_offer(const struct replog *log)
 {
     uint64_t smallest = log->config.offer;
     for (uint32_t i = 0; i < log->peer_view_count; i++) {
+        if (configuration_is_witness(raft_members(log->raft), log->peer_views[i].id)) continue;
         if (log->peer_views[i].offer < smallest) smallest = log->peer_views[i].offer;
     }
     return smallest;
@@ -108,10 +110,10 @@ static member_id best_with_room(struct replog *log)
         const struct peer_view *peer_view = replog_peer_view(log, peers[i].id); /* NULL if just added */
         if (!is_able(&peers[i]) || peer_view == NULL || !peer_view->has_room) continue;
         with_room |= configuration_set_of(members, peers[i].id);
-        if (!configuration_is_voter(members, peers[i].id)) continue;
+        if (!configuration_may_lead(members, peers[i].id)) continue;
         if (best == NULL || peers[i].match > best->match) best = &peers[i];
     }
-    return configuration_is_quorum(members, with_room) ? best->id : 0;
+    return best != NULL && configuration_is_quorum(members, with_room) ? best->id : 0;
 }
 
 /* Returns true if only this member's disk is slow: much is committed and applied, but not written here. */

@@ -23,10 +23,12 @@ uint32_t member_config_oldest_release(const struct member_config *config)
     return oldest < own ? oldest : own;
 }
 
-bool member_config_fits(const struct member_config *config, const struct configuration *members,
+bool member_config_fits(const struct member_config *config, const struct configuration *members, member_id self,
                         char text[static ERROR_TEXT_BYTES])
 {
     char release[RELEASE_TEXT_BYTES], oldest[RELEASE_TEXT_BYTES];
+    const struct configured_member *listed = configuration_find(members, self);
+    bool is_witness = member_config_self(config)->witness;
     release_format(members->release, release);
     release_format(member_config_oldest_release(config), oldest);
     if (members->release > member_config_release(config)) {
@@ -39,6 +41,24 @@ bool member_config_fits(const struct member_config *config, const struct configu
                  "the cluster is at release %s, and this program is %s, which has to follow %s: run %s on all nodes "
                  "first, and then `coracle upgrade finish`",
                  release, config->version, oldest, oldest);
+    } else if (listed != NULL && listed->witness && !is_witness) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "the cluster knows this node as its witness, which has no data: start it with --witness. To have a "
+                 "member with "
+                 "data in its place, run `coracle member replace %.100s`, and start a node with an empty directory",
+                 config->node_id);
+    } else if (listed != NULL && !listed->witness && is_witness) {
+        snprintf(
+            text, ERROR_TEXT_BYTES,
+            "the cluster knows this node as a member with data: start it without --witness. To have a witness in its "
+            "place, run `coracle member replace %.100s --witness`, and start a node with an empty directory",
+            config->node_id);
+    } else if (is_witness && config->force_new_cluster) {
+        snprintf(text, ERROR_TEXT_BYTES,
+                 "a witness has no data, so it can't go on alone: `coracle recover` shows what can be done");
+    } else if (is_witness && members->count > 0 && !configuration_has_keys(members)) {
+        snprintf(text, ERROR_TEXT_BYTES, "the cluster is at release %s, which has no witnesses: upgrade it first",
+                 release);
     } else {
         return true;
     }
@@ -59,6 +79,7 @@ void member_config_defaults(struct member_config *config)
         .snapshot_state_percent = 50,
         .cache_bytes_max = 8ull * 1024 * 1024,
         .log_tail_bytes = 64ull * 1024 * 1024,
+        .witness_log_bytes_max = 64ull * 1024 * 1024,
         .log_fill_bytes = 128 * 1024, /* takes half a millisecond to write */
         .append_bytes_max = 512ull * 1024,
         .inflight_bytes_max = 4ull * 1024 * 1024,

@@ -36,6 +36,7 @@ struct member_config {
     uint32_t snapshot_state_percent;
     uint64_t cache_bytes_max;
     uint64_t log_tail_bytes;                       /* log that is kept for peers that are behind the snapshot */
+    uint64_t witness_log_bytes_max;                /* a witness with more log asks for a snapshot (witness_files.h) */
     size_t log_fill_bytes;                         /* see log_manager.h */
     uint64_t append_bytes_max, inflight_bytes_max; /* limits for log records sent to a peer, see raft.h */
     uint64_t unapplied_bytes_max;                  /* see raft.h */
@@ -67,8 +68,9 @@ const struct configured_member *member_config_self(const struct member_config *c
 /* These return the highest and the lowest release of a cluster that this member can take part in (configuration.h). */
 uint32_t member_config_release(const struct member_config *config);
 uint32_t member_config_oldest_release(const struct member_config *config);
-/* Returns false, with a sentence in `text`, if this program is too old or too new for a cluster of these members. */
-bool member_config_fits(const struct member_config *config, const struct configuration *members,
+/* Returns false, with a sentence in `text`, if this program is too old or too new for a cluster of these members, or
+   if they and the settings disagree on whether `self` is a witness. */
+bool member_config_fits(const struct member_config *config, const struct configuration *members, member_id self,
                         char text[static ERROR_TEXT_BYTES]);
 
 /* Fills in all defaults that depend neither on the node nor on the machine. */

@@ -71,4 +71,6 @@ replog_sources = files(
     'snapshot/snapshot_send.c',
     'snapshot/snapshot_task.c',
     'snapshot_requests.c',
+    'witness.c',
+    'witness_files.c',
 )

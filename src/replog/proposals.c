@@ -94,6 +94,10 @@ bool requests_read_entry(const struct replog *log, const struct entry *entry)
 static enum error propose_here(struct replog *log, struct entry *entry, uint64_t requester,
                                struct replog_effects *effects)
 {
+    if (log->config.raft.witness) { /* it can't judge the entry, and is about to hand over */
+        entry_unref(entry);
+        return ERR_NO_LEADER;
+    }
     if (entry_type_of(entry) == ENTRY_MEMBERSHIP) {
         struct entry *request = entry;
         enum error error = member_change_prepare(log, request, requester, &entry);

@@ -89,7 +89,7 @@ struct replog_answer {
  * Functions that get `effects` may propose, confirm and send. No function may step the log.
  */
 struct replog_machine {
-    /* Called once, by replog_new. */
+    /* Called once, by replog_new. On a witness, only `answer` is called after that, for reads and errors. */
     void (*attach)(void *machine, struct replog *log);
 
     /* Reads a command and keeps the result for `weigh` and `apply`, which are called next or not at all. Returns false
@@ -320,6 +320,22 @@ void replog_snapshot_lost(struct replog *log);
 void replog_snapshot_next(struct replog *log, struct snapshot_writer *writer, struct buffer *out, bool *done);
 /* Releases the pin. Call it also to give up early. */
 void replog_snapshot_end(struct replog *log);
+
+/* ---- for the host of a witness (witness.c) ---- */
+
+/* Lets the log begin after this committed entry, unless the snapshot reaches further. Call it before replog_boot. */
+void replog_skip_to(struct replog *log, struct log_base base);
+/* These return what a leader said last: up to which index all data members have the committed log on their disks, and if
+   nodes may join that no operator has added. */
+raft_index replog_held_by_data_members(const struct replog *log);
+bool replog_heard_open(const struct replog *log);
+
+struct snapshot_wish {
+    raft_index index; /* the snapshot must reach at least this far; 0 if none is wanted */
+    bool urgent;      /* the leader makes one if it has none */
+};
+/* Asks leaders for a snapshot, until the next call. */
+void replog_fetch_snapshot(struct replog *log, struct snapshot_wish wish);
 
 /* ---- for the machine ---- */
 

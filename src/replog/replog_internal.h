@@ -3,6 +3,7 @@
  * it:
  *
  *     replog_step.c                   start, events
+ *     witness.c                       what differs for a witness, and for its leader
  *     leadership_transfer.c           hands leadership to a chosen member, or away from a full disk
  *     cluster/finish_upgrade.c        raises the cluster's release
  *     cluster/learner_promotion.c     gives learners their vote
@@ -110,9 +111,10 @@ struct peer_view {
        none. */
     uint64_t replied;
     /* has_room and offer are what the member said since the leader changed. */
-    bool has_room;    /* on the member's disk */
-    uint64_t offer;   /* 0 if not heard yet */
-    uint32_t release; /* of the member's program, as of its last connection; 0 if unknown */
+    bool has_room;             /* on the member's disk */
+    uint64_t offer;            /* 0 if not heard yet */
+    struct snapshot_wish wish; /* of a witness */
+    uint32_t release;          /* of the member's program, as of its last connection; 0 if unknown */
 };
 
 struct replog {
@@ -182,6 +184,15 @@ struct replog {
     bool snapshot_active;
     struct buffer snapshot_sessions; /* the encoded sessions as of the snapshot's index */
     bool snapshot_sessions_written;
+
+    /* As a witness. */
+    struct replog_machine empty_machine;
+    raft_index held_by_data_members;
+    bool heard_open;
+    struct snapshot_wish own_wish;
+    /* As its leader. */
+    time_ns supply_after;
+    bool witness_waits; /* for a snapshot that doesn't exist yet */
 
     /* A snapshot that is being loaded, beside the state that serves. */
     bool loading;
@@ -310,6 +321,18 @@ void promotion_continue(struct replog *log, struct replog_effects *effects);
 
 /* ---- cluster/finish_upgrade.c ---- */
 void finish_upgrade(struct replog *log, struct replog_effects *effects);
+
+/* ---- witness.c ---- */
+/* Puts the empty machine in the place of the host's. */
+void witness_begin(struct replog *log);
+/* Takes a message for the machine. */
+void witness_refuse_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects);
+/* witness_tell adds to outgoing messages what a witness and its leader say to each other. witness_hear takes that from a
+   message that raft has stepped. */
+void witness_tell(const struct replog *log, struct replog_effects *effects);
+void witness_hear(struct replog *log, const struct peer_message *message);
+/* Sends this leader's snapshot to a witness that wants it. Called with each tick. */
+void witness_supply(struct replog *log, struct replog_effects *effects);
 
 /* ---- leadership_transfer.c ---- */
 void leadership_move(struct replog *log, const struct replog_event *event, struct replog_effects *effects);

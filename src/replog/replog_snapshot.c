@@ -10,6 +10,7 @@ enum error replog_snapshot_begin(struct replog *log, uint64_t snapshot_id, struc
 {
     struct raft_status status = raft_status(log->raft);
     const struct replog_moment *moment = &log->moment;
+    CHECK(!log->config.raft.witness); /* its empty state must never reach anybody */
     /* Contract rule 5: the index of a snapshot is locally durable. */
     bool durable = moment->applied <= status.durable_index;
     if (!durable || log->snapshot_active || log->loading) return ERR_NOT_READY;

@@ -26,6 +26,7 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
     log->writes_deadline = TIME_NS_NEVER;
     log->readers_deadline = TIME_NS_NEVER;
     functions->attach(machine, log);
+    if (config->raft.witness) witness_begin(log);
     return log;
 }
 
@@ -97,12 +98,17 @@ static void on_message(struct replog *log, const struct peer_message *message, s
         requests_on_forward_reply(log, message);
         return;
     }
+    if (log->config.raft.witness && (message->type == PEER_MACHINE_REQUEST || message->type == PEER_MACHINE_REPLY)) {
+        witness_refuse_request(log, message, effects);
+        return;
+    }
     if (message->type == PEER_MACHINE_REQUEST || (message->type == PEER_MACHINE_REPLY && message->rejected)) {
         functions->message(log->machine, message, effects);
         return;
     }
     struct raft_event event = {.type = RAFT_MESSAGE, .message = message};
     replog_step_raft(log, &event, effects);
+    witness_hear(log, message);
     if (message->type == PEER_APPEND_REPLY) {
         leadership_hear(log, message);
         divergence_compare(log, message, effects);
@@ -149,6 +155,7 @@ static void flush(struct replog *log, struct replog_effects *effects)
     requests_flush(log, effects);
     divergence_stamp(log, effects);
     leadership_tell(log, effects);
+    witness_tell(log, effects);
     struct raft_status status = raft_status(log->raft);
     log->announced = status.commit;
 }
@@ -157,6 +164,7 @@ static void on_snapshot_saved(struct replog *log, const struct replog_event *eve
 {
     log->snapshot_index = event->index;
     log->snapshot_position = log->making_position;
+    log->witness_waits = false;
     snapshot_wants_saved(log);
     log->log_bytes_since_snapshot -= log->log_bytes_at_begin;
     log->log_bytes_at_begin = 0;
@@ -173,6 +181,7 @@ static void tick(struct replog *log, struct replog_effects *effects)
     promotion_continue(log, effects);
     finish_upgrade(log, effects);
     leadership_leave_disk(log, effects);
+    witness_supply(log, effects);
 }
 
 /* Passes an event on to raft unchanged. */
@@ -193,11 +202,12 @@ static void pass_on(struct replog *log, enum raft_event_type type, const struct 
     replog_step_raft(log, &raft_event, effects);
 }
 
-/* A log that was never cut can be unreadable for a moment, for example if too many files are open. */
+/* A log that was never cut can be unreadable for a moment, for example if too many files are open. A witness can't make a
+   snapshot instead, so it always tries again. */
 static void on_log_read(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
 {
     struct replog_event answer = *event;
-    answer.rejected = event->entry_count == 0 && log->snapshot_index == 0;
+    answer.rejected = event->entry_count == 0 && (log->snapshot_index == 0 || log->config.raft.witness);
     pass_on(log, RAFT_LOG_READ, &answer, effects);
 }
 
@@ -256,6 +266,7 @@ static void pass_to_machine(struct replog *log, const struct replog_event *event
         replog_answer(log, event->request, log->stopped ? ERR_SHUTTING_DOWN : ERR_CORRUPT);
         return;
     }
+    CHECK(!log->config.raft.witness);
     struct replog_event request = *event;
     request.deadline = replog_request_deadline(log, event);
     log->functions->request(log->machine, &request, effects);

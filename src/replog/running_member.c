@@ -15,6 +15,7 @@
 #include "replog/recovery/damage_repair.h"
 #include "replog/recovery/file_scrub.h"
 #include "replog/recovery/startup_recovery.h"
+#include "replog/witness_files.h"
 
 #include <stdio.h>
 
@@ -41,6 +42,8 @@ struct member {
     struct snapshot_handler *snapshots;
     struct scrub *scrub;
     struct repair repair;
+    bool is_witness;
+    struct witness_files witness;
     struct replog *log;
     struct peers *peers;
     struct member_figures figures; /* only the figures that running_member.c counts */
@@ -216,6 +219,7 @@ static void member_on_log_read(void *user, uint64_t token, struct entry *const *
    the meantime. Otherwise the member would need the next snapshot, and so on. */
 static uint64_t log_tail(const struct member *member, raft_index index)
 {
+    if (member->is_witness) return 0;
     uint64_t tail = member->config->log_tail_bytes;
     if (replog_moment(member->log)->disk_full) return tail;
     struct raft_peer_status peers[MEMBERS_MAX];
@@ -231,7 +235,7 @@ static uint64_t log_tail(const struct member *member, raft_index index)
    is left. */
 static raft_index remove_log(struct member *member)
 {
-    raft_index index = snapshot_handler_current(member->snapshots)->index;
+    raft_index index = witness_files_covered(&member->witness);
     struct raft_status status;
     replog_consensus(member->log, &status);
     if (index > status.applied) index = status.applied; /* a leader's snapshot that wasn't needed */
@@ -323,6 +327,7 @@ static void member_on_snapshot_received(void *user, raft_index index, raft_term 
     (void)chain;
     if (member->failed || member->log == NULL) return;
     if (!replog_install_prepare(member->log)) {
+        if (member->is_witness) MARK(WITNESS_FETCHED_SNAPSHOT);
         replog_load_abandon(member->log);
         snapshot_handler_installed(member->snapshots, current_term(member));
         return;
@@ -382,6 +387,22 @@ static void member_on_bad_snapshot(void *user, uint64_t epoch, const char *text)
 static const struct scrub_handler scrub_handler = {
     .bad_slot = member_on_bad_slot, .bad_segment = member_on_bad_segment, .bad_snapshot = member_on_bad_snapshot};
 
+/* A witness repairs its files by dropping them, or with a leader's snapshot. */
+static void tidy_witness(struct member *member)
+{
+    repair_next(&member->repair, member->log, now_of(member)); /* counts what is repaired */
+    switch (witness_files_next(&member->witness, member->log)) {
+    case WITNESS_NOTHING:
+        break;
+    case WITNESS_SAVE_STATE:
+        member_step(member, &(struct replog_event){.type = REPLOG_SAVE_STATE});
+        break;
+    case WITNESS_REMOVE_LOG:
+        remove_log(member);
+        break;
+    }
+}
+
 static void repair(struct member *member)
 {
     switch (repair_next(&member->repair, member->log, now_of(member))) {
@@ -401,6 +422,7 @@ static void repair(struct member *member)
 /* Returns true if nodes may join that no operator has added. */
 static bool admits_newcomers(const struct member *member)
 {
+    if (member->is_witness && member->log != NULL) return replog_heard_open(member->log); /* it knows no users */
     return member->handler->admits_newcomers == NULL || member->handler->admits_newcomers(member->user);
 }
 
@@ -472,7 +494,7 @@ static void follow_members(struct member *member)
     if (member->log == NULL) {
         if (!membership->has_changed) return;
         membership->has_changed = false;
-        if (!member_config_fits(member->config, &membership->members, text)) fail(member, text);
+        if (!member_config_fits(member->config, &membership->members, member->state.member, text)) fail(member, text);
         struct configuration contacts;
         membership_contacts(membership, &contacts);
         peers_set_members(member->peers, member->state.member, &contacts, true);
@@ -482,7 +504,8 @@ static void follow_members(struct member *member)
     replog_status(member->log, &status);
     if (status.raft.members_version == member->members_version) return;
     member->members_version = status.raft.members_version;
-    if (!member_config_fits(member->config, replog_members(member->log), text)) fail(member, text);
+    if (!member_config_fits(member->config, replog_members(member->log), member->state.member, text))
+        fail(member, text);
     peers_set_members(member->peers, member->state.member, replog_members(member->log), false);
     if (configuration_find(status.members, member->state.member) == NULL) be_removed(member);
     if (status.members->index != member->state.members.index) {
@@ -585,8 +608,8 @@ static void leave_the_others(struct member *member)
 static void start_log(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
-    enum error error = bootstrap_log(&member->bootstrap, &member->state, &member->log, text);
-    if (error != ERR_OK) {
+    if (!member_config_fits(member->config, &member->state.members, member->state.member, text) ||
+        bootstrap_log(&member->bootstrap, &member->state, &member->log, text) != ERR_OK) {
         fail(member, text);
         return;
     }
@@ -674,7 +697,12 @@ bool member_reaches_quorum(const struct member *member)
 bool member_can_hand_over(const struct member *member)
 {
     const struct configuration *members = replog_members(member->log);
-    return configuration_votes(members, peers_connected(member->peers, members)) > 0 && member_reaches_quorum(member);
+    member_set connected = peers_connected(member->peers, members);
+    for (uint32_t i = 0; i < members->count; i++) {
+        if ((connected >> i & 1) && configuration_may_lead(members, members->items[i].id))
+            return member_reaches_quorum(member);
+    }
+    return false;
 }
 
 /* ---- the end of a turn ---- */
@@ -684,7 +712,7 @@ void member_prepare(struct member *member)
     if (member->log == NULL || member->failed) return;
     if (member->lacks_room) remove_log(member); /* on a full disk, no log is kept for members that lag */
     member->lacks_room = false;
-    repair(member);
+    (member->is_witness ? tidy_witness : repair)(member);
 }
 
 /* Saves the addresses that the other members gave for themselves, since the configuration may be old or missing at the
@@ -755,6 +783,9 @@ static void carry_out(struct member *member)
                          member, read->peer);
     }
     for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
+        /* Without the log after it, the snapshot wouldn't help. The peer gets one from the next leader. */
+        if (member->is_witness && !witness_files_are_whole(&member->witness, member->log)) break;
+        if (member->is_witness) MARK(WITNESS_SENT_SNAPSHOT);
         snapshot_handler_send(member->snapshots, effects->snapshot_peers[i], current_term(member));
     }
     if (member->carrying.snapshot_due && !member->failed) snapshot_handler_make(member->snapshots, member->log);
@@ -870,6 +901,12 @@ struct member *member_new(struct member_config *config, const struct member_port
                                      .snapshots = member->snapshots,
                                      .state_file = state_file,
                                      .counts = &member->figures.damage};
+    member->is_witness = member_config_self(config)->witness;
+    member->witness = (struct witness_files){.log = member->log_files,
+                                             .snapshots = member->snapshots,
+                                             .state_file = state_file,
+                                             .state = &member->state,
+                                             .log_bytes_max = config->witness_log_bytes_max};
     member->bootstrap = (struct bootstrap){.config = config,
                                            .members = &member->membership.members,
                                            .ports = &member->ports,
@@ -915,7 +952,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     enum error error = lock_data(member, text);
     if (error == ERR_OK) error = bootstrap_state(&member->bootstrap, &member->state, text);
     if (error != ERR_OK) return error;
-    if (!member_config_fits(member->config, &member->state.members, text)) return ERR_BAD_VERSION;
+    if (!member_config_fits(member->config, &member->state.members, member->state.member, text)) return ERR_BAD_VERSION;
     membership_begin(&member->membership);
     member_id self = member->state.member;
     member->peers = peers_new(member->config, &member->ports, &peers_handler, member, &member->state.key);

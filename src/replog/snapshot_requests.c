@@ -3,9 +3,10 @@
 
 void snapshot_note_due(struct replog *log, struct replog_effects *effects)
 {
+    if (log->config.raft.witness) return;
     uint64_t due = log->functions->bytes(log->machine) / 100 * log->config.snapshot_state_percent;
     if (due < log->config.snapshot_log_bytes_min) due = log->config.snapshot_log_bytes_min;
-    bool wanted = log->log_bytes_since_snapshot >= due || log->want_count > 0;
+    bool wanted = log->log_bytes_since_snapshot >= due || log->want_count > 0 || log->witness_waits;
     bool is_making = log->snapshot_active || log->log_bytes_at_begin > 0; /* being written, or being saved */
     log->snapshot_waits = wanted && !is_making && !log->loading;
     if (!log->snapshot_waits) return;

@@ -139,6 +139,10 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         if (request->command != NULL) entry_unref(request->command); /* calls that end now may leave commands */
         return ERR_SHUTTING_DOWN;
     }
+    if (server->host.is_witness && request->wait != API_READ) { /* reads are for checks of health */
+        if (request->command != NULL) entry_unref(request->command);
+        return ERR_WITNESS;
+    }
     if (request->wait == API_HASH_PASSWORD || request->wait == API_CHECK_PASSWORD) {
         return send_to_passwords(server, number, request);
     }
@@ -493,6 +497,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .value_bytes_max = config->value_bytes_max,
                                      .txn_ops_max = config->txn_ops_max,
                                      .has_console = config->has_console,
+                                     .is_witness = member_config_self(&server->config.member)->witness,
                                      .encrypts_members = config->encrypts_members,
                                      .client_urls = &member_config_self(&server->config.member)->client_urls,
                                      .quota_bytes = config->quota_bytes,

@@ -160,6 +160,7 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     call->too_large = false;
     buffer_clear(&call->problem);
     audit_note_message(call->awaited_request.caller.audit, method->request, message);
+    if (api->host->is_witness && !method->for_witnesses) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (api->kv == NULL) return etcd_fail(call, etcd_error_of(ERR_NOT_READY));
     if (!method->for_learners && etcd_is_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     call->begins_late = etcd_may_be_behind(api, method, &call->awaited_request.caller);

@@ -37,6 +37,7 @@ struct etcd_method {
     bool one_answer;                       /* like one_request, with one answer: clients see a unary method */
     const struct etcd_stream_kind *large;  /* without a `stream`: makes answers that are too large to be made at once */
     bool finish_missing_lease;             /* ERR_LEASE_NOT_FOUND is passed to `finish` like a success */
+    bool for_witnesses;                    /* a witness answers it, too */
     bool for_learners;                     /* learners answer it, too */
     enum etcd_callers callers;
     bool errors_unknown; /* errors of the replog have the status UNKNOWN, because etcd is a client of itself here */

@@ -82,11 +82,13 @@ static const struct etcd_method methods[] = {
     {.path = "/grpc.health.v1.Health/Check",
      ETCD_MESSAGES(grpc__health__v1, health_check),
      .for_learners = true,
+     .for_witnesses = true,
      .begin = health_check_begin},
     {.path = "/grpc.health.v1.Health/List", ETCD_MESSAGES(grpc__health__v1, health_list), .begin = health_list_begin},
     {.path = "/grpc.health.v1.Health/Watch",
      ETCD_MESSAGES(grpc__health__v1, health_check),
      .for_learners = true,
+     .for_witnesses = true,
      .stream = &etcd_health_watch,
      .one_request = true},
 };

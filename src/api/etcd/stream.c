@@ -18,6 +18,10 @@ void etcd_stream_open(struct api *api, const struct etcd_method *method, const s
     stream->carrier_user = carrier_user;
     etcd_stream_report_memory(stream, 0);
     if (kind->open != NULL) kind->open(stream);
+    if (api->host->is_witness && !method->for_witnesses) {
+        etcd_stream_fail(stream, ETCD_ERROR_LEARNER);
+        return;
+    }
     if (method->stream != NULL && !method->for_learners && api->kv != NULL && etcd_is_learner(api))
         etcd_stream_finish(stream, etcd_error_status(ETCD_ERROR_LEARNER), etcd_error_text(ETCD_ERROR_LEARNER));
 }

@@ -159,6 +159,17 @@ bool configuration_is_learner(const struct configuration *members, member_id id)
     return member != NULL && member->role == MEMBER_LEARNER;
 }
 
+bool configuration_is_witness(const struct configuration *members, member_id id)
+{
+    const struct configured_member *member = configuration_find(members, id);
+    return member != NULL && member->witness;
+}
+
+bool configuration_may_lead(const struct configuration *members, member_id id)
+{
+    return configuration_is_voter(members, id) && !configuration_is_witness(members, id);
+}
+
 uint32_t configuration_votes(const struct configuration *members, member_set set)
 {
     uint32_t votes = 0;
@@ -216,6 +227,8 @@ static void append_urls(const struct member_urls *urls, struct buffer *out)
 
 /* Added to the count of removed members if the members' keys follow. */
 #define KEYS_FOLLOW 128u
+/* Added to the role. */
+#define IS_WITNESS 128u
 
 void configuration_append(const struct configuration *members, struct buffer *out)
 {
@@ -226,7 +239,7 @@ void configuration_append(const struct configuration *members, struct buffer *ou
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
         buffer_append_u64(out, member->id);
-        buffer_append_u8(out, (uint8_t)member->role);
+        buffer_append_u8(out, (uint8_t)(member->role | (member->witness ? IS_WITNESS : 0)));
         buffer_append_u64(out, member->replaces);
         buffer_append_u8(out, (uint8_t)strlen(member->node_id));
         buffer_append_string(out, member->node_id);
@@ -277,6 +290,8 @@ bool configuration_read(struct reader *reader, struct configuration *out)
         struct configured_member *member = &out->items[i];
         member->id = reader_u64(reader);
         uint8_t role = reader_u8(reader);
+        member->witness = role & IS_WITNESS;
+        role &= (uint8_t)~IS_WITNESS;
         member->role = (enum member_role)role;
         member->replaces = reader_u64(reader);
         if (!read_text(reader, reader_u8(reader), NODE_ID_BYTES_MAX, member->node_id)) return false;

@@ -4,6 +4,11 @@
  *
  * All code that counts members uses this module. Pure.
  *
+ * ---- Witnesses ----
+ *
+ * A witness is a member without data: it has the log and a vote, and applies nothing (replog/witness.c). All others are
+ * data members. A member is one or the other for life. A cluster has at most one witness, beside one that replaces it.
+ *
  * ---- Replacing a member ----
  *
  * A new member takes over the vote of the one that it replaces in one step of the log. From this entry on, until
@@ -72,6 +77,7 @@ struct configured_member {
     member_id id;
     char node_id[NODE_ID_BYTES_MAX + 1]; /* "" if the member was added and hasn't started yet */
     enum member_role role;
+    bool witness;
     member_id replaces; /* the member whose vote this one takes over; 0 if there is none */
     /* The member has proven that it has the private key (peers/peer_proofs.h). Or the key is that of a token, with
        which a node may become this member until `token_ends`. No key is known of a member that was added without a
@@ -112,7 +118,7 @@ struct configuration {
  * Appends the encoded configuration, without `joins` and `assumed`:
  *
  *     u64 index, u32 release
- *     u8 count, and for each member: u64 id, u8 role, u64 replaces, u8 length + name, peer URLs, client URLs
+ *     u8 count, and for each member: u64 id, u8 role (+ 128: witness), u64 replaces, u8 length + name, peer URLs, client URLs
  *     u8 count, and for each removed member: u64 id
  *     if 128 was added to that count, for each member: its key (32 bytes), u64 end of the token
  *
@@ -144,7 +150,7 @@ bool membership_entry_read(const struct entry *entry, uint8_t *head, size_t head
 struct entry *configuration_entry(const struct configuration *members);
 bool configuration_of_entry(const struct entry *entry, struct configuration *out);
 
-/* Returns true if the members' keys may be in the configuration, because all members can read them. */
+/* Returns true if the members' keys, and witnesses, may be in the configuration, because all members can read them. */
 #define CONFIGURATION_KEYS_RELEASE 4u
 static inline bool configuration_has_keys(const struct configuration *members)
 {
@@ -172,6 +178,9 @@ member_set configuration_set_of(const struct configuration *members, member_id i
 bool configuration_is_voter(const struct configuration *members, member_id id);
 /* Returns true if clients are told that the member is a learner. Returns false if the id isn't a member's. */
 bool configuration_is_learner(const struct configuration *members, member_id id);
+/* Both return false if the id isn't a member's. Leadership may be handed to voters that have the data. */
+bool configuration_is_witness(const struct configuration *members, member_id id);
+bool configuration_may_lead(const struct configuration *members, member_id id);
 /* Returns the number of voters in the set. */
 uint32_t configuration_votes(const struct configuration *members, member_set set);
 /* Returns true if more than half of the voters are in the set. See 'Replacing a member' for the other case. */

@@ -18,7 +18,8 @@ uint64_t membership_token(const struct member_config *config)
 static uint64_t hash_of_members(const struct member_config *config)
 {
     uint64_t sum = 0;
-    for (uint32_t i = 0; i < config->members.count; i++) sum += random_mix(config->members.items[i].id);
+    for (uint32_t i = 0; i < config->members.count; i++)
+        sum += random_mix(config->members.items[i].id + config->members.items[i].witness);
     return random_mix(sum);
 }
 
@@ -223,6 +224,7 @@ static struct configured_member newcomer_of(const struct peer_greeting *greeting
 {
     struct configured_member member = {.id = greeting->member, .client_urls = greeting->client_urls};
     member.role = greeting->wish == PEER_WISH_LEARN ? MEMBER_LEARNER : MEMBER_JOINING;
+    member.witness = greeting->wish == PEER_WISH_WITNESS;
     memcpy(member.node_id, greeting->node_id, sizeof member.node_id);
     if (greeting->place_count > 0) {
         member.peer_urls = member_urls_of(greeting->places[0].host, (uint16_t)greeting->places[0].port);
@@ -266,6 +268,10 @@ static enum error refusal_of(const struct membership *membership, const struct p
         return ERR_UNPROVEN;
     if (greeting->wish == PEER_WISH_NONE || configuration_find(members, greeting->member) != NULL) return ERR_OK;
     const struct configured_member *namesake = configuration_find_name(members, newcomer.node_id);
+    if (newcomer.witness && !configuration_has_keys(members)) return ERR_OLD_MEMBERS;
+    for (uint32_t i = 0; i < members->count && newcomer.witness; i++) {
+        if (members->items[i].witness && (namesake == NULL || !namesake->witness)) return ERR_TOO_MANY_WITNESSES;
+    }
     if (namesake != NULL) {
         const struct configured_member *successor = configuration_successor(members, namesake->id);
         if (runs(membership, namesake->id)) return ERR_NAME_TAKEN;
@@ -305,7 +311,9 @@ struct peer_greeting membership_greeting(struct membership *membership, const st
         greeting.removed = was_removed(membership, theirs, replog);
         greeting.refusal = refusal_of(membership, theirs, replog);
     } else if (membership->joins) {
-        greeting.wish = config->learns ? PEER_WISH_LEARN : PEER_WISH_JOIN;
+        greeting.wish = member_config_self(config)->witness ? PEER_WISH_WITNESS
+                        : config->learns                    ? PEER_WISH_LEARN
+                                                            : PEER_WISH_JOIN;
     }
     if (theirs->member == 0) return greeting;
     greeting.receiver = theirs->member;
@@ -600,6 +608,10 @@ static enum error join(struct membership *membership, time_ns now, char text[sta
             "%s can't join the cluster: %s. Stop the other node, or give this one another name and address (%s:%u)",
             own->node_id, error_text((enum error)member->refusal), own->peer_urls.items[0].host,
             own->peer_urls.items[0].port);
+        if (member->refusal == ERR_TOO_MANY_WITNESSES || member->refusal == ERR_OLD_MEMBERS) {
+            snprintf(text, ERROR_TEXT_BYTES, "%s can't join the cluster as a witness: %s", own->node_id,
+                     error_text((enum error)member->refusal));
+        }
         return (enum error)member->refusal;
     }
     if (self == NULL) return ERR_OK; /* the node has asked, and waits */

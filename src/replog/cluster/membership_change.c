@@ -52,9 +52,21 @@ static enum error check_room(const struct configuration *members, enum member_ro
     return voters > VOTERS_MAX ? ERR_TOO_MANY_MEMBERS : ERR_OK;
 }
 
+/* Returns an error if there is more than one witness, not counting one that is being replaced. */
+static enum error check_witnesses(const struct configuration *members)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        count += members->items[i].witness && configuration_successor(members, members->items[i].id) == NULL;
+    }
+    if (count > 0 && !configuration_has_keys(members)) return ERR_OLD_MEMBERS;
+    return count > 1 ? ERR_TOO_MANY_WITNESSES : ERR_OK;
+}
+
 static enum error add(const struct configured_member *newcomer, uint32_t learners_max, struct configuration *members)
 {
     if (newcomer->peer_urls.count == 0 || newcomer->role == MEMBER_VOTER) return ERR_BAD_REQUEST;
+    if (newcomer->witness && newcomer->role == MEMBER_LEARNER) return ERR_BAD_REQUEST;
     if (configuration_find(members, newcomer->id) != NULL) return ERR_MEMBER_EXISTS;
     if (configuration_has_removed(members, newcomer->id)) return ERR_REMOVED;
     struct configured_member member = *newcomer;
@@ -70,7 +82,8 @@ static enum error add(const struct configured_member *newcomer, uint32_t learner
     if (url_is_taken(members, &member)) return ERR_URL_TAKEN;
     if (members->count == MEMBERS_MAX) return ERR_TOO_MANY_MEMBERS;
     members->items[members->count++] = member;
-    return check_room(members, member.role, learners_max);
+    enum error error = check_witnesses(members);
+    return error != ERR_OK ? error : check_room(members, member.role, learners_max);
 }
 
 static enum error update(const struct configured_member *from, struct configuration *members, uint32_t number)
@@ -125,6 +138,29 @@ static member_set working(const struct replog *log, const struct configuration *
     return set;
 }
 
+/* Returns true if a voter with data stays, once all replacements are done. */
+static bool keeps_data(const struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *successor = configuration_successor(members, members->items[i].id);
+        if (configuration_may_lead(members, members->items[i].id) && (successor == NULL || !successor->witness))
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if the member has enough of the log to get a vote. A witness may have dropped all entries before the member
+   was added (witness.c), so then it needs at least these. */
+static bool may_be_promoted(const struct replog *log, member_id id)
+{
+    const struct configuration *members = raft_members(log->raft);
+    struct raft_peer_status peer = raft_peer_status(log->raft, id);
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->items[i].witness && peer.match < members->index) return false;
+    }
+    return peer.caught_up;
+}
+
 /* Returns ERR_OK if the cluster can go on with the next configuration. A node that asks by itself to be added (it has a
    name) has no vote yet, so it never waits here. But a member that an operator adds (without a name) counts as a voter
    that is down, as in etcd; otherwise the cluster might depend on it as soon as it votes. So of three voters, all must
@@ -134,6 +170,7 @@ static enum error check_quorum(const struct replog *log, const struct member_cha
 {
     const struct configuration *now = raft_members(log->raft);
     bool adds = change->kind == MEMBER_ADD;
+    if (!keeps_data(next) && keeps_data(now)) return ERR_LAST_VOTER;
     if (change->kind == MEMBER_UPDATE || (adds && change->member.node_id[0] != 0)) return ERR_OK;
     if (change->kind == MEMBER_REMOVE && !configuration_is_voter(now, change->member.id)) return ERR_OK;
     if (configuration_votes(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
@@ -208,7 +245,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     enum error error = admit(log, requester);
     if (error == ERR_OK && change.kind == MEMBER_ADD) error = take_name(log, &change.member);
     if (error == ERR_OK) error = member_change_apply(&change, log->config.learners_max, &next);
-    bool is_behind = change.kind == MEMBER_PROMOTE && !raft_peer_status(log->raft, change.member.id).caught_up;
+    bool is_behind = change.kind == MEMBER_PROMOTE && !may_be_promoted(log, change.member.id);
     if (error == ERR_OK && is_behind) error = ERR_LEARNER_BEHIND;
     if (change.kind == MEMBERS_RAISE_RELEASE) {
         if (error == ERR_OK && !release_may_rise(log, change.release)) error = ERR_OLD_MEMBERS;

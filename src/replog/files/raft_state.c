@@ -5,13 +5,14 @@
 #include "replog/files/text.h"
 
 #define FIXED_BYTES 73u /* includes the node id's length */
+#define BASE_BYTES 20u
 #define KNOWN_LIFE_BYTES (5 * sizeof(uint64_t))
 #define MEMBER_BYTES_MAX                                                                                               \
     (8u + 1u + 8u + 1u + NODE_ID_BYTES_MAX + 2u + 1u + 2u + ADDRESS_BYTES_MAX + 2u + KEY_BYTES + 8u)
 #define MEMBERS_BYTES_MAX (8u + 4u + 1u + MEMBERS_MAX * MEMBER_BYTES_MAX + 1u + MEMBERS_GONE_MAX * 8u)
 #define LIVES_BYTES_MAX (8u + 8u + 1u + RAFT_STATE_OTHERS_MAX * KNOWN_LIFE_BYTES + 8u + 1u + RAFT_STATE_LIVES_MAX * 8u)
 
-_Static_assert(FIXED_BYTES + NODE_ID_BYTES_MAX + MEMBERS_BYTES_MAX + LIVES_BYTES_MAX + KEY_BYTES +
+_Static_assert(FIXED_BYTES + NODE_ID_BYTES_MAX + MEMBERS_BYTES_MAX + LIVES_BYTES_MAX + KEY_BYTES + BASE_BYTES +
                        RAFT_STATE_ROOM_BYTES <=
                    SLOT_PAYLOAD_BYTES_MAX,
                "the largest state fits a slot");
@@ -82,6 +83,10 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     append_members(&state->members, out);
     append_lives(state, out);
     if (configuration_has_keys(&state->members)) buffer_append(out, state->key.bytes, KEY_BYTES);
+    if (state->base.index == 0) return;
+    buffer_append_u64(out, state->base.index);
+    buffer_append_u64(out, state->base.term);
+    buffer_append_u32(out, state->base.chain);
 }
 
 void raft_state_encode(const struct raft_state *state, uint64_t generation, uint8_t *slot)
@@ -145,6 +150,12 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     if (reader_left(&reader) == 0) return true;
     struct bytes key = reader_bytes(&reader, KEY_BYTES);
     if (!reader.failed) memcpy(out->key.bytes, key.data, KEY_BYTES);
+    if (reader_left(&reader) == BASE_BYTES) {
+        out->base.index = reader_u64(&reader);
+        out->base.term = reader_u64(&reader);
+        out->base.chain = reader_u32(&reader);
+        if (out->base.index == 0 || out->base.term == 0) return false;
+    }
     return !reader.failed && reader_left(&reader) == 0;
 }
 

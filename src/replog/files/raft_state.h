@@ -30,6 +30,8 @@
  * accounted for; u8 count of its own earlier lives from there on, and the u64 incarnation of each, the newest first.
  *
  * Then the member's private key (port/keys.h), unless the cluster is still at release 0.3.
+ *
+ * Then, if this is a witness that has dropped entries, its base (replog/witness_files.h): u64 index, u64 term, u32 chain.
  */
 #ifndef CORACLE_REPLOG_FILES_RAFT_STATE_H
 #define CORACLE_REPLOG_FILES_RAFT_STATE_H
@@ -37,6 +39,7 @@
 #include "replog/cluster/configuration.h"
 #include "replog/cluster/incarnation.h"
 #include "replog/files/slots.h"
+#include "replog/log/entry.h"
 
 #define RAFT_STATE_MAGIC 0x54535243u /* "CRST" */
 #define RAFT_STATE_VERSION 5u
@@ -76,6 +79,7 @@ struct raft_state {
     uint32_t life_count;
     /* Made anew at each start until the cluster is at release 0.4, since no other member knows it before. */
     struct private_key key;
+    struct log_base base;
 };
 
 /* Returns the note on the newest life of another member, for reading or changing. Makes the note if there is none yet.

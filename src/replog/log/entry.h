@@ -91,6 +91,13 @@ struct entry_identity entry_identity(const struct entry *entry);
 /* Writes the identity into the payload, which must have room for it. */
 void entry_set_identity(struct entry *entry, const struct entry_identity *identity);
 
+/* An entry after which a log begins. */
+struct log_base {
+    raft_index index; /* 0 if there is none */
+    raft_term term;
+    uint32_t chain;
+};
+
 /* Gives the entry its place in the log: fills in index, term and chain. */
 void entry_seal(struct entry *entry, raft_index index, raft_term term, uint32_t previous_chain);
 

@@ -582,15 +582,26 @@ void log_manager_reset(struct log_manager *manager, raft_index index, raft_term 
     log_chores_step(manager);
 }
 
+/* The evidence that the log is uncertain must stay until the next segment's header says so. */
+static bool keeps_evidence(const struct log_manager *manager)
+{
+    return manager->uncertain && manager->roll;
+}
+
+raft_index log_manager_oldest_end(const struct log_manager *manager)
+{
+    if (manager->resetting || manager->segment_count < 2 || keeps_evidence(manager)) return 0;
+    raft_index next = log_index_first(manager, 1);
+    return next > 1 ? next - 1 : 1;
+}
+
 raft_index log_manager_remove_before(struct log_manager *manager, raft_index index, uint64_t tail_bytes)
 {
     if (manager->resetting) return 0;
-    /* The evidence that the log is uncertain must stay until the next segment's header says so. */
-    bool evidence = manager->uncertain && manager->roll;
     uint64_t used = 0;
     for (uint32_t i = 0; i < manager->segment_count; i++) used += manager->segments[i].used_bytes;
     uint32_t count = 0;
-    for (uint32_t next = 1; next < manager->segment_count && !evidence; next++) {
+    for (uint32_t next = 1; next < manager->segment_count && !keeps_evidence(manager); next++) {
         used -= manager->segments[next - 1].used_bytes;
         if (log_index_first(manager, next) > index + 1) break;
         if (used >= tail_bytes || manager->segments[next - 1].damaged) count = next;

@@ -136,6 +136,10 @@ void log_manager_reset(struct log_manager *manager, raft_index index, raft_term 
    before a file is removed. */
 raft_index log_manager_remove_before(struct log_manager *manager, raft_index index, uint64_t tail_bytes);
 
+/* Returns the index from which on log_manager_remove_before, without a tail, would remove the oldest segment. Returns 0 if it
+   can't be removed now, for example because it is the only one. */
+raft_index log_manager_oldest_end(const struct log_manager *manager);
+
 /* Removes the files that are kept for later use, because something else needs room on the disk. */
 void log_manager_give_room(struct log_manager *manager);
 

@@ -177,7 +177,11 @@ _Static_assert(FIELDS_BYTES_MAX + GREETING_LISTS_BYTES_MAX <= PEER_PROTOBUF_BYTE
     FIELD(23, VARINT, machine[2])                                                                                      \
     FIELD(24, VARINT, disk_full)                                                                                       \
     FIELD(25, VARINT, offer)                                                                                           \
-    FIELD(26, VARINT, requester)
+    FIELD(26, VARINT, requester)                                                                                       \
+    FIELD(27, VARINT, held_index)                                                                                      \
+    FIELD(28, VARINT, wanted_index)                                                                                    \
+    FIELD(29, VARINT, urgent)                                                                                          \
+    FIELD(31, VARINT, open)
 
 #define WRITE(number, form, name) at = put_field(at, PROTOBUF_TAG(number, PROTOBUF_##form), (uint64_t)from->name);
 #define READ(number, form, name)                                                                                       \
@@ -362,8 +366,8 @@ enum error peer_greeting_decode(const struct peer_frame *frame, struct peer_gree
     }
     bool fits =
         copy_text(node_id, out->node_id, sizeof out->node_id) && copy_text(product, out->product, sizeof out->product);
-    bool sane = out->wish <= PEER_WISH_LEARN && out->refusal < ERROR_COUNT && out->objection.size < ERROR_TEXT_BYTES &&
-                out->report.size <= PEER_REPORT_BYTES_MAX;
+    bool sane = out->wish <= PEER_WISH_WITNESS && out->refusal < ERROR_COUNT &&
+                out->objection.size < ERROR_TEXT_BYTES && out->report.size <= PEER_REPORT_BYTES_MAX;
     return fits && sane && !reader.failed ? ERR_OK : ERR_BAD_FRAME;
 }
 

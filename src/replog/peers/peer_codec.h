@@ -40,7 +40,7 @@ struct peer_place {
 };
 
 /* A newcomer's request to be added to the cluster, if it has one. */
-enum peer_wish { PEER_WISH_NONE, PEER_WISH_JOIN, PEER_WISH_LEARN };
+enum peer_wish { PEER_WISH_NONE, PEER_WISH_JOIN, PEER_WISH_LEARN, PEER_WISH_WITNESS };
 
 struct peer_greeting {
     uint32_t version_min, version_max;

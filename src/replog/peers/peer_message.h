@@ -66,6 +66,13 @@ struct peer_message {
     uint64_t requester;  /* see replog_event */
     bool disk_full;      /* APPEND_REPLY: the sender would refuse writes if it were the leader */
     uint64_t offer;      /* APPEND_REPLY: the sender's offer (replog_smallest_offer); 0 if there is none */
+    /* APPEND to a witness: all data members have the committed log up to this index on their disks; nodes may join that no
+       operator has added. */
+    raft_index held_index;
+    bool open;
+    /* APPEND_REPLY of a witness: see struct snapshot_wish. */
+    raft_index wanted_index;
+    bool urgent;
     /* A snapshot chunk. `data` is a view into memory that the carrier of the message owns. */
     uint64_t offset;
     uint64_t total;

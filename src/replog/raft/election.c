@@ -135,6 +135,7 @@ static bool must_help_out(const struct raft *raft)
 static bool may_campaign(const struct raft *raft)
 {
     if (!is_needed(raft) && !must_help_out(raft)) return false;
+    if (raft->config.witness && !raft->is_ahead) return false;
     return !raft->recovering && !raft->must_not_lead && raft->term + 1 >= raft->no_vote_before_term;
 }
 
@@ -198,8 +199,21 @@ static void reply(struct raft *raft, const struct peer_message *request, enum pe
     raft_send(raft, &message, effects);
 }
 
+/* A candidate whose log is behind can't get the vote of a witness. If no other data member is left, only the witness can
+   give it the entries that it lacks. */
+static void note_candidate(struct raft *raft, const struct peer_message *message)
+{
+    if (!raft->config.witness || raft->is_ahead || election_is_sticky(raft)) return;
+    if (configuration_is_witness(raft_members(raft), message->from)) return;
+    if (log_is_up_to_date(raft, message->index, message->log_term)) return;
+    raft->is_ahead = true;
+    time_ns soon = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
+    if (soon < raft->election_deadline) raft->election_deadline = soon;
+}
+
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
+    note_candidate(raft, message);
     bool granted = message->term > raft->term && !election_is_sticky(raft) && may_vote(raft, message->term) &&
                    log_is_up_to_date(raft, message->index, message->log_term);
     if (!granted && election_is_sticky(raft)) MARK(PREVOTE_REFUSED_LEADER_LIVES);
@@ -227,6 +241,7 @@ void election_on_prevote_reply(struct raft *raft, const struct peer_message *mes
 
 void election_on_vote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
+    note_candidate(raft, message);
     /* The caller has already stepped into message->term if it was newer. */
     bool free_to_vote = raft->vote == message->from || (raft->vote == 0 && raft->leader == 0);
     bool granted = message->term == raft->term && free_to_vote && may_vote(raft, message->term) &&

@@ -26,7 +26,9 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     raft->term_first_index = raft->log.last_index + 1;
     raft->round_index = raft->previous_round_index = raft->log.last_index;
     raft->round_ends = raft->now + raft->config.election_timeout;
-    raft->transfer_target = 0;
+    raft->transfer_target = raft->transfer_failed = 0;
+    raft->is_ahead = false;
+    if (raft->config.witness) MARK(WITNESS_LED);
     for (uint32_t i = 0; i < raft->peer_count; i++) progress_begin(raft, &raft->peers[i]);
     append_entry(raft, entry_new(ENTRY_EMPTY, 0));
     effects->role_changed = true;
@@ -87,7 +89,7 @@ static void replicate_to(struct raft *raft, struct progress *peer, struct raft_e
                 progress_probe(peer);
                 peer->state = PROGRESS_SNAPSHOT;
             }
-            if (!peer->probe_sent) effects_add_snapshot_peer(effects, peer->id);
+            if (!peer->probe_sent) raft_effects_add_snapshot_peer(effects, peer->id);
             peer->probe_sent = true;
             return;
         }
@@ -129,7 +131,7 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
         /* The entries are removed or damaged, so the follower needs a snapshot. */
         peer->state = PROGRESS_SNAPSHOT;
         peer->next = raft->log.first_index - 1; /* as if the follower needed entries from before the log */
-        effects_add_snapshot_peer(effects, peer->id);
+        raft_effects_add_snapshot_peer(effects, peer->id);
         return;
     }
     /* The answer may belong to a request from before a reconnect, or from an earlier leadership. */
@@ -178,9 +180,9 @@ static void finish_transfer(struct raft *raft, struct raft_effects *effects)
     raft_send(raft, &message, effects);
 }
 
-static bool is_voter(const struct raft *raft, member_id member)
+static bool may_lead(const struct raft *raft, member_id member)
 {
-    return configuration_is_voter(raft_members(raft), member);
+    return configuration_may_lead(raft_members(raft), member);
 }
 
 void leader_transfer(struct raft *raft, member_id target, struct raft_effects *effects)
@@ -190,13 +192,14 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
         const struct progress *best = NULL;
         for (uint32_t i = 0; i < raft->peer_count; i++) {
             const struct progress *peer = &raft->peers[i];
-            if (!peer->connected || peer->recovering || !is_voter(raft, peer->id)) continue;
-            if (best == NULL || peer->match > best->match) best = peer;
+            if (!peer->connected || peer->recovering || !may_lead(raft, peer->id)) continue;
+            if (best != NULL && peer->id == raft->transfer_failed) continue;
+            if (best == NULL || peer->match > best->match || best->id == raft->transfer_failed) best = peer;
         }
         if (best == NULL) return;
         target = best->id;
     }
-    if (raft_peer(raft, target) == NULL || !is_voter(raft, target)) return;
+    if (raft_peer(raft, target) == NULL || !may_lead(raft, target)) return;
     raft->transfer_target = target;
     raft->transfer_sent = false;
     raft->transfer_deadline = raft->now + raft->config.election_timeout;
@@ -237,11 +240,11 @@ void leader_stood_still(struct raft *raft)
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
 }
 
-/* Hands leadership over if this leader has no vote: a learner that helped out, or a member that was removed. The latter
+/* Hands leadership over if this leader is a witness, a learner that helped out, or a member that was removed. The last one
    leads until its removal is committed (dissertation §4.2.2). */
-static void leave_if_voteless(struct raft *raft, struct raft_effects *effects)
+static void leave_if_unfit(struct raft *raft, struct raft_effects *effects)
 {
-    if (configuration_is_voter(raft_committed_members(raft), raft->config.self) || is_voter(raft, raft->config.self))
+    if (configuration_may_lead(raft_committed_members(raft), raft->config.self) || may_lead(raft, raft->config.self))
         return;
     if (raft->transfer_target != 0 || raft->commit < raft->term_first_index) return;
     if (raft->number == MEMBERS_MAX) MARK(LEADER_REMOVED_ITSELF);
@@ -252,7 +255,10 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
 {
     if (raft->role == RAFT_LEADER && raft->now >= raft->quorum_deadline) check_quorum(raft, effects);
     if (raft->role != RAFT_LEADER) return;
-    if (raft->transfer_target != 0 && raft->now >= raft->transfer_deadline) raft->transfer_target = 0;
+    if (raft->transfer_target != 0 && raft->now >= raft->transfer_deadline) {
+        if (raft->transfer_sent) raft->transfer_failed = raft->transfer_target;
+        raft->transfer_target = 0;
+    }
     if (raft->now < raft->heartbeat_deadline) return;
     raft->heartbeat_deadline = raft->now + raft->config.heartbeat_interval;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
@@ -272,7 +278,7 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
         raft->round_ends = raft->now + raft->config.election_timeout;
     }
     heartbeat_send_all(raft, MEMBERS_ALL, effects);
-    leave_if_voteless(raft, effects);
+    leave_if_unfit(raft, effects);
 }
 
 /* ---- acknowledgements ---- */
@@ -364,6 +370,7 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
     if (advanced || was_recovering != peer->recovering) {
         leader_advance_commit(raft);
         finish_transfer(raft, effects);
+        if (raft->config.witness) leave_if_unfit(raft, effects); /* writes wait for this */
     }
 }
 

@@ -63,6 +63,12 @@
  * configuration removes leads until that configuration is committed, and then hands over (§4.2.2). A learner campaigns
  * only after a long time without a leader (election.c, must_help_out), and hands over at once.
  *
+ * ---- A witness ----
+ *
+ * A witness (configuration.h) votes and acknowledges like every member. It leads only if it may be the only one that has
+ * the newest entries: it campaigns after it has refused a data member whose log is behind its own. It hands over as soon as
+ * a data member has its whole log. Nobody hands leadership to a witness.
+ *
  * ---- Contradicted ----
  *
  * If the leader has another entry where this member has a committed one, then either this member is wrong or it is the
@@ -92,6 +98,7 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRE_CANDIDATE, RAFT_CANDIDATE, RAFT_LEADER 
 struct raft_config {
     member_id self;
     const struct configuration *members; /* the newest ones that are known to be committed, including `self`; copied */
+    bool witness;                        /* see 'A witness' */
     time_ns election_timeout;            /* a follower waits for 1 to 1.6 times this */
     time_ns heartbeat_interval;
     /* A member that starts asks for votes soon, not only after an election timeout. PreVote keeps it from disturbing a
@@ -232,6 +239,7 @@ struct raft_effects {
 /* Adds a message (moved) that needn't wait for a save, because it reveals no term or vote. For replog's own
    messages. */
 void raft_effects_add_message(struct raft_effects *effects, struct peer_message *message);
+void raft_effects_add_snapshot_peer(struct raft_effects *effects, member_id peer);
 void raft_effects_clear(struct raft_effects *effects);
 void raft_effects_free(struct raft_effects *effects);
 

@@ -21,7 +21,7 @@ void effects_add_log_read(struct raft_effects *effects, const struct raft_read_l
     effects->log_reads[effects->log_read_count++] = *read;
 }
 
-void effects_add_snapshot_peer(struct raft_effects *effects, member_id peer)
+void raft_effects_add_snapshot_peer(struct raft_effects *effects, member_id peer)
 {
     MEM_GROW(effects->snapshot_peers, effects->snapshot_peer_count, effects->snapshot_peer_capacity);
     effects->snapshot_peers[effects->snapshot_peer_count++] = peer;

@@ -124,6 +124,7 @@ struct raft {
     uint32_t quick_tries;
     uint32_t idle_timeouts; /* election timeouts in a row without a leader, of a member that doesn't campaign */
     bool transfer_campaign;
+    bool is_ahead;      /* this member has refused a data member whose log is behind, and has heard no leader since */
     bool must_not_lead; /* this member must not lead, after RAFT_STEP_DOWN */
 
     /* Follower. */
@@ -152,6 +153,7 @@ struct raft {
     time_ns quorum_postponed_at; /* when CheckQuorum was last postponed, because this member had stood still */
     raft_index term_first_index; /* index of this leader's first entry */
     member_id transfer_target;
+    member_id transfer_failed; /* the last target that was told to campaign, and didn't */
     time_ns transfer_deadline;
     bool transfer_sent;
 
@@ -185,7 +187,6 @@ static inline raft_index raft_acknowledged(const struct raft *raft)
 /* ---- raft_effects.c ---- */
 void effects_add_read(struct raft_effects *effects, const struct raft_read_result *read);
 void effects_add_log_read(struct raft_effects *effects, const struct raft_read_log *read);
-void effects_add_snapshot_peer(struct raft_effects *effects, member_id peer);
 bool raft_state_durable(const struct raft *raft);
 void raft_set_vote(struct raft *raft, raft_term term, member_id vote);
 struct peer_message raft_message_to(const struct raft *raft, enum peer_message_type type, member_id to);

@@ -134,6 +134,7 @@ bool raft_take_leader(struct raft *raft, const struct peer_message *message, str
     raft->leader_crashed = false;
     raft->quick_tries = 0;
     raft->idle_timeouts = 0;
+    raft->is_ahead = false;
     election_reset_timer(raft);
     return true;
 }

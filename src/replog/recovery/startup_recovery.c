@@ -324,6 +324,7 @@ static struct replog *new_log(const struct bootstrap *bootstrap, const struct ra
     struct raft_config *raft = &settings->raft;
     raft->self = state->member;
     raft->members = bootstrap->members;
+    raft->witness = member_config_self(config)->witness;
     raft->election_timeout = config->election_timeout;
     raft->heartbeat_interval = config->heartbeat_interval;
     raft->quick_start = true;
@@ -441,6 +442,7 @@ enum error bootstrap_log(const struct bootstrap *bootstrap, struct raft_state *s
     if (error == ERR_OK) {
         struct raft_boot boot = {
             .term = state->term, .vote = state->vote, .no_vote_before_term = state->no_vote_before_term};
+        if (state->base.index > 0) replog_skip_to(replog, state->base);
         replog_boot(replog, &boot);
         struct replog_status status;
         replog_status(replog, &status);

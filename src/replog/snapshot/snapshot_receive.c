@@ -30,6 +30,12 @@ static void reply_to_leader(struct snapshot_handler *handler, uint64_t offset, b
     reply(handler, &to, offset, rejected, reason);
 }
 
+/* Returns true if a snapshot with this index isn't needed. A damaged one may be replaced by one with the same index. */
+static bool is_there(const struct snapshot_handler *handler, raft_index index)
+{
+    return index < handler->current.index || (index == handler->current.index && !handler->renewing);
+}
+
 static void abandon_load(struct snapshot_receive *receive)
 {
     if (receive->loading) replog_load_abandon(receive->replog);
@@ -52,7 +58,7 @@ static void receive_end(struct snapshot_handler *handler)
     release(receive);
     *receive = (struct snapshot_receive){0};
     if (waiting.from == 0) return;
-    if (waiting.index <= handler->current.index) {
+    if (is_there(handler, waiting.index)) {
         reply(handler, &waiting, waiting.total, false, ERR_OK);
     } else {
         reply(handler, &waiting, 0, true, ERR_OK);
@@ -299,7 +305,7 @@ void snapshot_handler_chunk(struct snapshot_handler *handler, struct replog *rep
         return;
     }
     if (receive->state == RECEIVE_IDLE) {
-        if (message->index <= handler->current.index) {
+        if (is_there(handler, message->index)) {
             reply(handler, message, message->total, false, ERR_OK);
             return;
         }
@@ -335,12 +341,12 @@ void snapshot_receive_proceed(struct snapshot_handler *handler)
     struct snapshot_receive *receive = &handler->receive;
     if (receive->state == RECEIVE_IDLE || receive->given_up || handler->failed) return;
     if (receive->state == RECEIVE_WAITING) {
-        if (receive->index <= handler->current.index) {
+        if (is_there(handler, receive->index)) {
             give_up(handler, ERR_OK);
         } else {
             begin_load(handler);
         }
-    } else if (receive->state == RECEIVE_RECEIVING && receive->index <= handler->current.index) {
+    } else if (receive->state == RECEIVE_RECEIVING && is_there(handler, receive->index)) {
         give_up(handler, ERR_OK);
     }
 }

@@ -1,0 +1,200 @@
+/*
+ * witness.c - a full voter whose state machine is empty (configuration.h, 'Witnesses').
+ *
+ * A witness takes, syncs and acknowledges entries like every member, so Raft's rules and those for recovering members hold
+ * unchanged. This file has what differs above raft: the empty machine, how far the witness may drop its log, and how it
+ * gets a leader's snapshot. raft/election.c says when it campaigns, and raft/leader_replication.c when it hands over.
+ *
+ * The leader tells the witness up to where all data members have the committed log on their disks. The witness may drop
+ * these entries. It has no state that could stand for them, so it only notes the last one, its base (witness_files.h).
+ *
+ * While a data member is away, nothing can be dropped that way. Then the witness asks for a snapshot. The leader sends its
+ * next one, which the witness keeps as a file. So the witness always has everything that a data member lacks, unless this
+ * member has lost something that it had acknowledged.
+ */
+#include "base/mark.h"
+#include "replog/replog_internal.h"
+
+/* ---- the empty machine ---- */
+
+static bool empty_read(void *machine, const struct entry *entry)
+{
+    (void)machine, (void)entry;
+    return true;
+}
+
+static uint64_t empty_number(const void *machine)
+{
+    (void)machine;
+    return 1;
+}
+
+static uint64_t empty_apply(void *machine, struct replog_entry *entry)
+{
+    (void)machine, (void)entry;
+    return 0;
+}
+
+static time_ns empty_deadline(const void *machine)
+{
+    (void)machine;
+    return TIME_NS_NEVER;
+}
+
+static void empty_step(void *machine, struct replog_effects *effects)
+{
+    (void)machine, (void)effects;
+}
+
+static void empty_refuse(void *machine, enum error error, struct replog_effects *effects)
+{
+    (void)machine, (void)error, (void)effects;
+}
+
+static void empty_notice(void *machine)
+{
+    (void)machine;
+}
+
+static void empty_load_begin(void *machine, const struct snapshot_header *header)
+{
+    (void)machine, (void)header;
+}
+
+static enum error empty_load_chunk(void *machine, uint8_t type, struct bytes payload)
+{
+    (void)machine, (void)type, (void)payload;
+    return ERR_OK;
+}
+
+static enum error empty_load_finish(void *machine)
+{
+    (void)machine;
+    return ERR_OK;
+}
+
+/* The functions that are missing here are never called on a witness. */
+void witness_begin(struct replog *log)
+{
+    log->empty_machine = (struct replog_machine){
+        .read = empty_read,
+        .weigh = empty_number,
+        .apply = empty_apply,
+        .answer = log->functions->answer, /* for health checks */
+        .refuse = empty_refuse,
+        .disown = empty_step,
+        .tick = empty_step,
+        .turn = empty_step,
+        .settle = empty_step,
+        .leader_changed = empty_step,
+        .recovered = empty_notice,
+        .deadline = empty_deadline,
+        .load_begin = empty_load_begin,
+        .load_chunk = empty_load_chunk,
+        .load_finish = empty_load_finish,
+        .load_take = empty_notice,
+        .load_abandon = empty_notice,
+    };
+    log->functions = &log->empty_machine;
+}
+
+void witness_refuse_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects)
+{
+    if (request->type != PEER_MACHINE_REQUEST) return;
+    struct peer_message reply = {.type = PEER_MACHINE_REPLY,
+                                 .from = log->config.raft.self,
+                                 .to = request->from,
+                                 .context = request->context,
+                                 .incarnation = request->incarnation,
+                                 .rejected = true,
+                                 .reason = ERR_NO_LEADER};
+    raft_effects_add_message(&effects->raft, &reply);
+}
+
+/* ---- for the witness's host ---- */
+
+void replog_skip_to(struct replog *log, struct log_base base)
+{
+    CHECK(log->config.raft.witness && log->raft == NULL);
+    if (base.index <= log->moment.applied) return;
+    log->moment.applied = base.index;
+    log->moment.applied_term = base.term;
+    log->applied_chain = base.chain;
+}
+
+raft_index replog_held_by_data_members(const struct replog *log)
+{
+    return log->held_by_data_members;
+}
+
+bool replog_heard_open(const struct replog *log)
+{
+    return log->heard_open;
+}
+
+void replog_fetch_snapshot(struct replog *log, struct snapshot_wish wish)
+{
+    log->own_wish = wish;
+}
+
+/* ---- between the leader and the witness ---- */
+
+/* Returns the index up to which this leader and all other data members have the committed log on their disks. Learners and
+   joining members count, too, since they may vote later. */
+static raft_index held_by_data_members(const struct replog *log)
+{
+    struct raft_status status = raft_status(log->raft);
+    raft_index held = status.commit < status.durable_index ? status.commit : status.durable_index;
+    const struct configuration *members = raft_members(log->raft);
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (members->items[i].witness || members->items[i].id == log->config.raft.self) continue;
+        raft_index match = raft_peer_status(log->raft, members->items[i].id).match;
+        if (match < held) held = match;
+    }
+    return held;
+}
+
+void witness_tell(const struct replog *log, struct replog_effects *effects)
+{
+    for (uint32_t i = 0; i < effects->raft.message_count; i++) {
+        struct peer_message *message = &effects->raft.messages[i];
+        if (message->type == PEER_APPEND_REPLY) {
+            message->wanted_index = log->own_wish.index;
+            message->urgent = log->own_wish.urgent;
+        } else if (message->type == PEER_APPEND && !log->config.raft.witness &&
+                   configuration_is_witness(raft_members(log->raft), message->to)) {
+            message->held_index = held_by_data_members(log);
+            message->open =
+                log->functions->admit == NULL || log->functions->admit(log->machine, REPLOG_NOBODY) == ERR_OK;
+        }
+    }
+}
+
+void witness_hear(struct replog *log, const struct peer_message *message)
+{
+    if (message->term != raft_current_term(log->raft)) return;
+    if (message->type == PEER_APPEND) {
+        log->held_by_data_members = message->held_index;
+        log->heard_open = message->open;
+    }
+    struct peer_view *peer_view = message->type == PEER_APPEND_REPLY ? replog_peer_view(log, message->from) : NULL;
+    if (peer_view != NULL) peer_view->wish = (struct snapshot_wish){message->wanted_index, message->urgent};
+}
+
+void witness_supply(struct replog *log, struct replog_effects *effects)
+{
+    if (log->moment.now < log->supply_after) return;
+    log->supply_after = log->moment.now + log->config.raft.heartbeat_interval; /* as often as raft asks for snapshots */
+    log->witness_waits = false;
+    if (log->moment.leader != log->config.raft.self || log->config.raft.witness) return;
+    for (uint32_t i = 0; i < log->peer_view_count; i++) {
+        const struct peer_view *peer_view = &log->peer_views[i];
+        if (peer_view->wish.index == 0 || !replog_runs(log, peer_view->id)) continue;
+        if (log->snapshot_index >= peer_view->wish.index) {
+            raft_effects_add_snapshot_peer(&effects->raft, peer_view->id);
+        } else if (peer_view->wish.urgent && log->moment.applied >= peer_view->wish.index) {
+            MARK(SNAPSHOT_FOR_WITNESS);
+            log->witness_waits = true;
+        }
+    }
+}

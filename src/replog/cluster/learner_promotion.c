@@ -4,7 +4,7 @@
  * A joining member has no vote at first, so that the quorum never depends on a member without data. The leader gives it
  * the vote by itself once the member
  *
- *   - has started, and so has a name (it asks for the name itself: correct_own_entry in running_member.c),
+ *   - has started, and so has a name (it asks for the name itself: member_peers.c),
  *   - has caught up with the log (progress_has_caught_up in raft/follower_progress.c),
  *   - and the cluster can go on with one more voter (check_quorum in membership_change.c).
  *

@@ -6,7 +6,7 @@
  * So a configuration in the log never depends on earlier ones. A request waits while another change is under way.
  *
  * An operator adds a member without a name. The new node finds itself in the configuration (membership.h), starts, and
- * asks for its name to be entered (correct_own_entry in running_member.c). Then it can get the vote
+ * asks for its name to be entered (member_peers.c). Then it can get the vote
  * (learner_promotion.c).
  *
  * As an entry (configuration.h), a request has a head of two bytes, the enum member_change_kind and `forced`, and a

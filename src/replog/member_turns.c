@@ -1,5 +1,5 @@
 /*
- * running_member.c - steps the log with events from the ports, and carries out the log's effects at the end of a turn.
+ * member_turns.c - steps the log with events from the ports, and carries out the log's effects at the end of a turn.
  *
  * The way of a command: member_step -> replog_step -> member_carry_out: log_manager_write and peers_send ->
  * member_on_log_written, member_on_peer_message -> replog_step -> the machine applies the command and has the answer.
@@ -9,144 +9,32 @@
 #include "base/check.h"
 #include "base/mark.h"
 #include "base/mem.h"
-#include "base/release.h"
-#include "base/work.h"
-#include "replog/cluster/membership.h"
-#include "replog/recovery/damage_repair.h"
-#include "replog/recovery/file_scrub.h"
-#include "replog/recovery/startup_recovery.h"
-#include "replog/witness_files.h"
+#include "replog/running_member_internal.h"
 
 #include <stdio.h>
 
-#define SLOW_WARNING_INTERVAL (10 * TIME_NS_PER_S)
-#define SLOW_APPLY (100 * TIME_NS_PER_MS)
 /* How much log clients may write while a member receives and loads a snapshot, as a multiple of the snapshot's size. */
 #define LOG_FOR_LOADING 4u
 
 /* The number of the last save, which notes that the member stopped in order. */
 #define SAVE_OF_STOP UINT64_MAX
 
-struct member {
-    struct member_config *config;
-    struct member_ports ports;
-    const struct member_handler *handler;
-    void *user;
-
-    struct disk_lock *lock;
-    struct bootstrap bootstrap;
-    struct raft_state state; /* as last saved, or as being saved */
-    struct membership membership;
-    struct buffer report; /* for the greeting that is being sent */
-    struct log_manager *log_files;
-    struct snapshot_handler *snapshots;
-    struct scrub *scrub;
-    struct repair repair;
-    bool is_witness;
-    struct witness_files witness;
-    struct replog *log;
-    struct peers *peers;
-    struct member_figures figures; /* only the figures that running_member.c counts */
-
-    struct replog_effects effects;  /* of the steps in this turn */
-    struct replog_effects carrying; /* the effects being carried out; both structs are swapped each time */
-    bool started;
-    bool closing;
-    bool stepped;
-    bool failed;
-    char failed_text[ERROR_TEXT_BYTES];
-
-    uint64_t write_number; /* number of the log write under way; 0 if there is none */
-    time_ns write_began;
-    time_ns save_began;
-    time_ns slow_warned;
-    bool install_waits; /* a received snapshot waits until the log write under way is done */
-    bool lacks_room;    /* the log's disk is full, and entries that only lagging members need are still there */
-
-    uint64_t members_version; /* the log's number when `peers` was last told the members */
-    time_ns added_at;         /* when this member last asked to add a newcomer */
-    member_id newcomer;       /* the last node that asked to be added */
-    time_ns correct_after;    /* when this member may ask again to correct its own entry */
-    bool corrected;           /* this member's entry agrees with its settings, or did so once in this life */
-    bool removed;
-};
-
-static time_ns now_of(const struct member *member)
-{
-    return loop_now(member->ports.loop);
-}
-
-/* ---- failing ---- */
-
-/* Marks the member as failed. From here on nothing is acknowledged (contract rule 7). member_start reports failures
-   during the start. */
-static void fail(struct member *member, const char *text)
-{
-    if (member->failed) return;
-    member->failed = true;
-    snprintf(member->failed_text, sizeof member->failed_text, "%s", text);
-    snapshot_handler_stop(member->snapshots); /* its disk jobs would delay the end of the process */
-    if (!member->started) return;
-    logger_error(member->ports.logger, "stopping: this node can't go on", "cause=\"%s\"", text);
-}
+/* ---- disk ---- */
 
 static void member_on_failed(void *user, const char *text)
 {
-    fail(user, text);
+    member_fail(user, text);
 }
-
-const char *member_failure(const struct member *member)
-{
-    return member->failed ? member->failed_text : NULL;
-}
-
-/* ---- stepping ---- */
-
-/* Warns if something took long enough to endanger leadership. The warnings are limited to one per
-   SLOW_WARNING_INTERVAL. */
-static void warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration)
-{
-    time_ns now = now_of(member);
-    if (duration < member->config->election_timeout / 4 || now < member->slow_warned + SLOW_WARNING_INTERVAL) return;
-    member->slow_warned = now;
-    logger_warn(member->ports.logger, event, "what=\"%s\" ms=%lld", what, (long long)(duration / TIME_NS_PER_MS));
-}
-
-static void step(struct member *member, struct replog_event *event)
-{
-    event->now = now_of(member);
-    if (event->type == REPLOG_READ || event->type == REPLOG_PROPOSE) { /* too little work to measure */
-        replog_step(member->log, event, &member->effects);
-        return;
-    }
-    time_ns began = loop_wall_clock(member->ports.loop); /* the loop's own time doesn't advance during a turn */
-    uint64_t work = work_done();
-    replog_step(member->log, event, &member->effects);
-    member->handler->worked(member->user, work_done() - work);
-    time_ns duration = loop_wall_clock(member->ports.loop) - began;
-    warn_if_slow(member, "the CPU is slow or busy", "applying entries", duration);
-    if (duration >= SLOW_APPLY) member->figures.slow_applies++;
-    bool is_late = duration >= member->config->heartbeat_interval;
-    if (is_late && replog_moment(member->log)->leader == member->state.member) member->figures.late_heartbeats++;
-}
-
-void member_step(struct member *member, struct replog_event *event)
-{
-    step(member, event);
-    member->stepped = true;
-}
-
-/* ---- disk ---- */
 
 static void continue_install(struct member *member);
 
 static void member_on_log_written(void *user, uint64_t number, uint64_t file_bytes)
 {
     struct member *member = user;
-    time_ns duration = now_of(member) - member->write_began;
+    time_ns duration = member_now(member) - member->write_began;
     duration_histogram_add(&member->figures.log_sync, duration);
-    recent_durations_add(&member->figures.recent_log_syncs, now_of(member), duration);
-    warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
+    recent_durations_add(&member->figures.recent_log_syncs, member_now(member), duration);
+    member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
     member->write_number = 0;
     if (member->failed || member->log == NULL) return;
     struct replog_event event = {.type = REPLOG_LOG_WRITTEN, .number = number, .bytes = file_bytes};
@@ -185,9 +73,9 @@ static const struct log_manager_handler log_handler = {.written = member_on_log_
 static void member_on_state_saved(void *user, uint64_t number)
 {
     struct member *member = user;
-    time_ns duration = now_of(member) - member->save_began;
+    time_ns duration = member_now(member) - member->save_began;
     duration_histogram_add(&member->figures.state_sync, duration);
-    warn_if_slow(member, "the disk is slow", "saving term and vote", duration);
+    member_warn_if_slow(member, "the disk is slow", "saving term and vote", duration);
     if (member->failed || member->log == NULL || number == SAVE_OF_STOP) return;
     struct replog_event event = {
         .type = REPLOG_STATE_SAVED, .number = number, .incarnation = member->state.incarnation};
@@ -263,7 +151,7 @@ static void member_on_snapshot_not_made(void *user, const char *text)
     MARK(SNAPSHOT_GIVEN_UP);
     log_manager_give_room(member->log_files); /* a full disk may be the reason */
     logger_warn(member->ports.logger, "a snapshot was given up", "cause=\"%s\"", text);
-    repair_snapshot_failed(&member->repair, now_of(member));
+    repair_snapshot_failed(&member->repair, member_now(member));
     if (member->failed || member->log == NULL) return;
     struct replog_event event = {.type = REPLOG_SNAPSHOT_FAILED};
     member_step(member, &event);
@@ -295,8 +183,8 @@ static void member_on_log_reset(void *user)
     struct member *member = user;
     if (member->failed || member->log == NULL) return;
     member->install_waits = false;
-    if (replog_install_finish(member->log, now_of(member), &member->effects) != ERR_OK) {
-        fail(member, "a snapshot that had been checked could not be loaded");
+    if (replog_install_finish(member->log, member_now(member), &member->effects) != ERR_OK) {
+        member_fail(member, "a snapshot that had been checked could not be loaded");
         return;
     }
     member->stepped = true;
@@ -347,7 +235,7 @@ static uint64_t member_on_snapshot_entropy(void *user)
 static void member_on_snapshot_suspect(void *user)
 {
     struct member *member = user;
-    scrub_suspect_snapshot(member->scrub, now_of(member));
+    scrub_suspect_snapshot(member->scrub, member_now(member));
 }
 
 static const struct snapshot_handler_callbacks snapshot_handler_callbacks = {.made = member_on_snapshot_made,
@@ -390,7 +278,7 @@ static const struct scrub_handler scrub_handler = {
 /* A witness repairs its files by dropping them, or with a leader's snapshot. */
 static void tidy_witness(struct member *member)
 {
-    repair_next(&member->repair, member->log, now_of(member)); /* counts what is repaired */
+    repair_next(&member->repair, member->log, member_now(member)); /* counts what is repaired */
     switch (witness_files_next(&member->witness, member->log)) {
     case WITNESS_NOTHING:
         break;
@@ -405,7 +293,7 @@ static void tidy_witness(struct member *member)
 
 static void repair(struct member *member)
 {
-    switch (repair_next(&member->repair, member->log, now_of(member))) {
+    switch (repair_next(&member->repair, member->log, member_now(member))) {
     case REPAIR_NOTHING:
         break;
     case REPAIR_MAKE_SNAPSHOT:
@@ -415,294 +303,6 @@ static void repair(struct member *member)
         remove_log(member);
         break;
     }
-}
-
-/* ---- the other members ---- */
-
-/* Returns true if nodes may join that no operator has added. */
-static bool admits_newcomers(const struct member *member)
-{
-    if (member->is_witness && member->log != NULL) return replog_heard_open(member->log); /* it knows no users */
-    return member->handler->admits_newcomers == NULL || member->handler->admits_newcomers(member->user);
-}
-
-static void member_on_greeting(void *user, const struct peer_greeting *theirs, struct peer_greeting *out)
-{
-    struct member *member = user;
-    member->membership.is_open = admits_newcomers(member);
-    *out = membership_greeting(&member->membership, theirs, member->log);
-    buffer_clear(&member->report);
-    if (member->handler->report != NULL) member->handler->report(member->user, &member->report);
-    out->report = buffer_bytes(&member->report);
-}
-
-/* Proposes a change of the members. Nobody waits for the answer: a change that is still needed is proposed again. */
-static void propose_change(struct member *member, const struct member_change *change, uint64_t requester)
-{
-    struct replog_event event = {.type = REPLOG_PROPOSE, .entry = member_change_entry(change), .requester = requester};
-    member_step(member, &event);
-}
-
-static void add_newcomer(struct member *member, const struct peer_greeting *greeting)
-{
-    struct member_change change;
-    uint64_t requester;
-    time_ns now = now_of(member);
-    if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
-    if (!membership_newcomer(&member->membership, greeting, member->log, &change, &requester)) return;
-    member->added_at = now;
-    if (greeting->member != member->newcomer) {
-        logger_info(member->ports.logger, "a new node asks to join the cluster", "node=%s member=%016llx",
-                    greeting->node_id, (unsigned long long)greeting->member);
-    }
-    member->newcomer = greeting->member;
-    propose_change(member, &change, requester);
-}
-
-static void hear_members(struct member *member, const struct peer_greeting *greeting)
-{
-    struct configuration *members = mem_alloc(sizeof *members);
-    if (membership_hear(&member->membership, greeting, member->log, members) && member->log != NULL) {
-        MARK(MEMBERS_LEARNED);
-        struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = members};
-        member_step(member, &event);
-    }
-    mem_free(members);
-}
-
-static void be_removed(struct member *member)
-{
-    if (member->removed) return;
-    MARK(MEMBER_REMOVED);
-    member->removed = true;
-    logger_warn(member->ports.logger, "this member was removed from the cluster, and stops", "node=%s",
-                member->config->node_id);
-}
-
-bool member_was_removed(const struct member *member)
-{
-    return member->removed;
-}
-
-/* Tells the connections about a new configuration, or about one that is now known to be committed. Saves a committed
-   one. */
-static void follow_members(struct member *member)
-{
-    struct membership *membership = &member->membership;
-    struct replog_status status;
-    char text[ERROR_TEXT_BYTES];
-    if (member->log == NULL) {
-        if (!membership->has_changed) return;
-        membership->has_changed = false;
-        if (!member_config_fits(member->config, &membership->members, member->state.member, text)) fail(member, text);
-        struct configuration contacts;
-        membership_contacts(membership, &contacts);
-        peers_set_members(member->peers, member->state.member, &contacts, true);
-        peers_greet_again(member->peers);
-        return;
-    }
-    replog_status(member->log, &status);
-    if (status.raft.members_version == member->members_version) return;
-    member->members_version = status.raft.members_version;
-    if (!member_config_fits(member->config, replog_members(member->log), member->state.member, text))
-        fail(member, text);
-    peers_set_members(member->peers, member->state.member, replog_members(member->log), false);
-    if (configuration_find(status.members, member->state.member) == NULL) be_removed(member);
-    if (status.members->index != member->state.members.index) {
-        if (status.members->release > member->state.members.release) {
-            char release[RELEASE_TEXT_BYTES];
-            release_format(status.members->release, release);
-            logger_info(
-                member->ports.logger,
-                "the cluster now writes this release's data format, so older programs can't be started any more",
-                "release=%s", release);
-        }
-        member->state.members = *status.members;
-        log_manager_save_identity(member->log_files);
-        struct replog_event save = {.type = REPLOG_SAVE_STATE};
-        member_step(member, &save);
-    }
-    peers_greet_again(member->peers);
-}
-
-/* Asks for a change if this member's entry in the log doesn't have its present name or addresses. */
-static void correct_own_entry(struct member *member)
-{
-    time_ns now = now_of(member);
-    const struct replog_moment *moment = replog_moment(member->log);
-    struct member_change change;
-    if (member->corrected || moment->leader == 0 || now < member->correct_after) return;
-    member->corrected = !membership_differs(&member->membership, member->log, &change);
-    if (member->corrected) return;
-    member->correct_after = now + member->config->request_timeout;
-    propose_change(member, &change, 0);
-}
-
-/* Begins a later life, since other members know of a life that isn't in this member's files. */
-static void begin_later_life(struct member *member, const struct membership_meeting *meeting)
-{
-    if (meeting->forgotten != NULL) {
-        logger_error(member->ports.logger,
-                     "this member's files are older than what it has told others: it catches up before it votes again",
-                     "missing=\"%s\"", meeting->forgotten);
-    }
-    uint64_t known = meeting->known_incarnation, now = member->state.incarnation, random;
-    loop_entropy(member->ports.loop, &random, sizeof random);
-    struct replog_event event = {.type = REPLOG_LATER_LIFE,
-                                 .incarnation = life_after(known > now ? known : now, 0, random),
-                                 .forgot = meeting->forgotten != NULL};
-    member_step(member, &event);
-}
-
-static enum peers_verdict member_on_greeted(void *user, const struct peer_greeting *greeting, enum error *reason)
-{
-    struct member *member = user;
-    struct replog *log = member->log;
-    member->membership.is_open = admits_newcomers(member);
-    enum peers_verdict verdict = membership_admit(&member->membership, greeting, log, reason);
-    if ((verdict != PEERS_WAITING && verdict != PEERS_MET) || member->failed) return verdict;
-    if (log != NULL && greeting->removed && greeting->members_index >= member->state.members.index) {
-        be_removed(member);
-        *reason = ERR_REMOVED;
-        return PEERS_REFUSED;
-    }
-    hear_members(member, greeting);
-    add_newcomer(member, greeting);
-    if (log == NULL) {
-        bool waits = membership_is_kept_out(&member->membership) || membership_is_left_out(&member->membership);
-        return waits ? PEERS_WAITING : verdict;
-    }
-    if (greeting->cluster_id == 0) return verdict;
-    struct membership_meeting meeting = membership_meet(&member->membership, greeting, member->log);
-    if (meeting.later_life) begin_later_life(member, &meeting);
-    struct replog_event save = {.type = REPLOG_SAVE_STATE};
-    if (meeting.save) member_step(member, &save);
-    return meeting.met ? PEERS_MET : PEERS_WAITING;
-}
-
-/* Makes this member the only one, whatever the log says. An operator forces this if the others won't come back. */
-static void leave_the_others(struct member *member)
-{
-    struct replog_status status;
-    replog_status(member->log, &status);
-    const struct configured_member *self = configuration_find(replog_members(member->log), member->state.member);
-    struct configured_member own = self != NULL ? *self : *member_config_self(member->config);
-    own.id = member->state.member;
-    own.role = MEMBER_VOTER;
-    own.replaces = 0;
-    struct configuration alone = *replog_members(member->log);
-    for (uint32_t i = alone.count; i-- > 0;) {
-        if (alone.items[i].id != own.id) configuration_remove(&alone, alone.items[i].id);
-    }
-    alone.items[0] = own;
-    alone.count = 1;
-    alone.index = status.raft.last_index + 1;
-    logger_warn(member->ports.logger, "continuing alone, as the operator forced: all other members are removed",
-                "last_index=%llu", (unsigned long long)status.raft.last_index);
-    member->state.members = alone;
-    struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = &alone};
-    member_step(member, &event);
-}
-
-/* Starts the log, so that this member takes part in the cluster. */
-static void start_log(struct member *member)
-{
-    char text[ERROR_TEXT_BYTES] = "";
-    if (!member_config_fits(member->config, &member->state.members, member->state.member, text) ||
-        bootstrap_log(&member->bootstrap, &member->state, &member->log, text) != ERR_OK) {
-        fail(member, text);
-        return;
-    }
-    member->membership.files = replog_own_life(member->log);
-    member->membership.files.incarnation = member->state.incarnation;
-    member->state.file_identity = disk_identity(member->ports.disk, member->config->raft_state_file);
-    scrub_start(member->scrub, now_of(member));
-    member->membership.report_at = now_of(member) + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
-    if (member->config->force_new_cluster) leave_the_others(member);
-    struct replog_event tick = {.type = REPLOG_TICK};
-    member_step(member, &tick);
-}
-
-/* Founds the cluster, or finds out that this member's disk was wiped, if enough members are known for that. */
-static void try_to_found(struct member *member)
-{
-    char text[ERROR_TEXT_BYTES] = "";
-    if (membership_found_or_join(&member->membership, now_of(member), text) != ERR_OK) {
-        fail(member, text);
-        return;
-    }
-    if (member->state.cluster_id == 0) return;
-    start_log(member);
-    if (member->failed) return;
-    peers_greet_again(member->peers);
-    member->handler->joined(member->user);
-}
-
-static void member_on_peer_connected(void *user, const struct peer_greeting *greeting)
-{
-    struct member *member = user;
-    if (member->failed) return;
-    membership_connected(&member->membership, greeting);
-    if (member->log == NULL) {
-        try_to_found(member);
-    } else if (greeting->cluster_id != 0) {
-        /* A member that is still founding has no log, and drops messages. The member will greet again later. */
-        snapshot_handler_peer_lost(member->snapshots, greeting->member);
-        struct replog_event event = {.type = REPLOG_PEER_CONNECTED,
-                                     .peer = greeting->member,
-                                     .incarnation = greeting->incarnation,
-                                     .term = greeting->term,
-                                     .release = peer_greeting_release(greeting)};
-        member_step(member, &event);
-    }
-}
-
-static void member_on_peer_lost(void *user, member_id peer, bool crashed)
-{
-    struct member *member = user;
-    membership_lost(&member->membership, peer);
-    if (member->log == NULL || member->failed) return;
-    snapshot_handler_peer_lost(member->snapshots, peer);
-    struct replog_event event = {.type = REPLOG_PEER_LOST, .peer = peer, .crashed = crashed};
-    member_step(member, &event);
-}
-
-static void member_on_peer_message(void *user, const struct peer_message *message)
-{
-    struct member *member = user;
-    if (member->log == NULL || member->failed) return;
-    struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
-    member->effects.snapshot_chunk = false;
-    member_step(member, &event);
-    if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk) {
-        snapshot_handler_chunk(member->snapshots, member->log, message);
-    } else if (message->type == PEER_SNAPSHOT_REPLY) {
-        snapshot_handler_peer_replied(member->snapshots, message);
-    }
-}
-
-static const struct peers_handler peers_handler = {.greeting = member_on_greeting,
-                                                   .greeted = member_on_greeted,
-                                                   .connected = member_on_peer_connected,
-                                                   .lost = member_on_peer_lost,
-                                                   .message = member_on_peer_message};
-
-bool member_reaches_quorum(const struct member *member)
-{
-    const struct configuration *members = replog_members(member->log);
-    member_set self = configuration_set_of(members, member->state.member);
-    return configuration_is_quorum(members, peers_connected(member->peers, members) | self);
-}
-
-bool member_can_hand_over(const struct member *member)
-{
-    const struct configuration *members = replog_members(member->log);
-    member_set connected = peers_connected(member->peers, members);
-    for (uint32_t i = 0; i < members->count; i++) {
-        if ((connected >> i & 1) && configuration_may_lead(members, members->items[i].id))
-            return member_reaches_quorum(member);
-    }
-    return false;
 }
 
 /* ---- the end of a turn ---- */
@@ -744,7 +344,7 @@ static void save_state(struct member *member, const struct raft_save *save)
     if (!save->recovering) log_manager_note_recovered(member->log_files);
     membership_note_lives(&member->membership, member->log);
     note_places(member);
-    member->save_began = now_of(member);
+    member->save_began = member_now(member);
     state_file_save(member->bootstrap.state_file, state, save->number);
 }
 
@@ -774,7 +374,7 @@ static void carry_out(struct member *member)
     if (awaited) peers_flush(member->peers);
     if (effects->write.entry_count != 0) {
         member->write_number = effects->write.number;
-        member->write_began = now_of(member);
+        member->write_began = member_now(member);
         log_manager_write(member->log_files, &effects->write);
     }
     for (uint32_t i = 0; i < effects->log_read_count; i++) {
@@ -796,7 +396,7 @@ bool member_carry_out(struct member *member)
     if (!member->stepped || member->failed || member->log == NULL) return false;
     member->stepped = false;
     struct replog_event flush = {.type = REPLOG_FLUSH};
-    step(member, &flush);
+    member_step_log(member, &flush);
     struct replog_effects swap = member->carrying;
     member->carrying = member->effects;
     member->effects = swap;
@@ -812,7 +412,7 @@ bool member_was_stepped(const struct member *member)
 
 void member_end_turn(struct member *member)
 {
-    if (!member->failed && !member->closing) follow_members(member);
+    if (!member->failed && !member->closing) member_follow_members(member);
     peers_flush(member->peers);
 }
 
@@ -820,19 +420,19 @@ void member_end_turn(struct member *member)
 
 void member_tick(struct member *member)
 {
-    time_ns now = now_of(member);
+    time_ns now = member_now(member);
     peers_tick(member->peers, now);
     if (member->failed) return;
     if (member->log == NULL) {
         membership_report_founding(&member->membership, now);
-        try_to_found(member);
+        member_try_to_found(member);
         return;
     }
     log_manager_tick(member->log_files);
     snapshot_handler_tick(member->snapshots);
     membership_report_recovering(&member->membership, member->log, now);
     scrub_tick(member->scrub, now);
-    correct_own_entry(member);
+    member_correct_own_entry(member);
     membership_report_leader(&member->membership, member->log, member->peers, now);
     struct replog_event tick = {.type = REPLOG_TICK};
     member_step(member, &tick);
@@ -847,8 +447,8 @@ time_ns member_deadline(const struct member *member)
     } else {
         deadlines[count++] = replog_deadline(member->log);
         deadlines[count++] = scrub_deadline(member->scrub);
-        deadlines[count++] = repair_deadline(&member->repair, now_of(member));
-        if (replog_moment(member->log)->disk_full) deadlines[count++] = now_of(member) + LOG_SPACE_RETRY;
+        deadlines[count++] = repair_deadline(&member->repair, member_now(member));
+        if (replog_moment(member->log)->disk_full) deadlines[count++] = member_now(member) + LOG_SPACE_RETRY;
         if (!member->corrected && replog_moment(member->log)->leader != 0) deadlines[count++] = member->correct_after;
     }
     time_ns earliest = deadlines[0];
@@ -955,7 +555,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     if (!member_config_fits(member->config, &member->state.members, member->state.member, text)) return ERR_BAD_VERSION;
     membership_begin(&member->membership);
     member_id self = member->state.member;
-    member->peers = peers_new(member->config, &member->ports, &peers_handler, member, &member->state.key);
+    member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);
     peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
     for (uint32_t i = 0; i < member->state.members.count; i++) {
         const struct configured_member *other = &member->state.members.items[i];
@@ -963,9 +563,9 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
         peers_note_place(member->peers, other->id, url->host, url->port);
     }
     if (member->state.cluster_id == 0) {
-        member->membership.report_at = now_of(member) + MEMBERSHIP_FOUNDING_REPORT_INTERVAL;
+        member->membership.report_at = member_now(member) + MEMBERSHIP_FOUNDING_REPORT_INTERVAL;
     } else {
-        start_log(member);
+        member_start_log(member);
     }
     if (member->failed) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", member->failed_text);
@@ -1007,7 +607,7 @@ bool member_is_closed(struct member *member)
     if (member->state.stopped || member->log == NULL) return true;
     member->state.stopped = true;
     member->state.removed = member->removed;
-    member->save_began = now_of(member);
+    member->save_began = member_now(member);
     state_file_save(member->bootstrap.state_file, &member->state, SAVE_OF_STOP);
     return false;
 }
@@ -1015,7 +615,7 @@ bool member_is_closed(struct member *member)
 void member_report(const struct member *member, struct member_figures *out)
 {
     *out = member->figures;
-    out->log_sync_lately = recent_durations_mean(&out->recent_log_syncs, now_of(member));
+    out->log_sync_lately = recent_durations_mean(&out->recent_log_syncs, member_now(member));
     out->peer_count = peers_report(member->peers, out->peers);
     out->log_bytes = log_manager_bytes(member->log_files);
     out->snapshot_bytes = snapshot_handler_current(member->snapshots)->size_bytes;
@@ -1024,6 +624,6 @@ void member_report(const struct member *member, struct member_figures *out)
     out->scrub_passes = scrub.passes;
     out->scrub_bytes = scrub.bytes;
     if (scrub.last_pass != 0) {
-        out->last_scrub = loop_wall_clock(member->ports.loop) - (now_of(member) - scrub.last_pass);
+        out->last_scrub = loop_wall_clock(member->ports.loop) - (member_now(member) - scrub.last_pass);
     }
 }

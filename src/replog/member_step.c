@@ -1,0 +1,63 @@
+/* member_step.c - steps the log of a running member, and marks the member as failed. */
+#include <stdio.h>
+
+#include "base/work.h"
+#include "replog/running_member_internal.h"
+
+#define SLOW_WARNING_INTERVAL (10 * TIME_NS_PER_S)
+#define SLOW_APPLY (100 * TIME_NS_PER_MS)
+
+/* ---- failing ---- */
+
+/* Marks the member as failed. From here on nothing is acknowledged (contract rule 7). member_start reports failures
+   during the start. */
+void member_fail(struct member *member, const char *text)
+{
+    if (member->failed) return;
+    member->failed = true;
+    snprintf(member->failed_text, sizeof member->failed_text, "%s", text);
+    snapshot_handler_stop(member->snapshots); /* its disk jobs would delay the end of the process */
+    if (!member->started) return;
+    logger_error(member->ports.logger, "stopping: this node can't go on", "cause=\"%s\"", text);
+}
+
+const char *member_failure(const struct member *member)
+{
+    return member->failed ? member->failed_text : NULL;
+}
+
+/* ---- stepping ---- */
+
+/* Warns if something took long enough to endanger leadership. The warnings are limited to one per
+   SLOW_WARNING_INTERVAL. */
+void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration)
+{
+    time_ns now = member_now(member);
+    if (duration < member->config->election_timeout / 4 || now < member->slow_warned + SLOW_WARNING_INTERVAL) return;
+    member->slow_warned = now;
+    logger_warn(member->ports.logger, event, "what=\"%s\" ms=%lld", what, (long long)(duration / TIME_NS_PER_MS));
+}
+
+void member_step_log(struct member *member, struct replog_event *event)
+{
+    event->now = member_now(member);
+    if (event->type == REPLOG_READ || event->type == REPLOG_PROPOSE) { /* too little work to measure */
+        replog_step(member->log, event, &member->effects);
+        return;
+    }
+    time_ns began = loop_wall_clock(member->ports.loop); /* the loop's own time doesn't advance during a turn */
+    uint64_t work = work_done();
+    replog_step(member->log, event, &member->effects);
+    member->handler->worked(member->user, work_done() - work);
+    time_ns duration = loop_wall_clock(member->ports.loop) - began;
+    member_warn_if_slow(member, "the CPU is slow or busy", "applying entries", duration);
+    if (duration >= SLOW_APPLY) member->figures.slow_applies++;
+    bool is_late = duration >= member->config->heartbeat_interval;
+    if (is_late && replog_moment(member->log)->leader == member->state.member) member->figures.late_heartbeats++;
+}
+
+void member_step(struct member *member, struct replog_event *event)
+{
+    member_step_log(member, event);
+    member->stepped = true;
+}

@@ -1,0 +1,80 @@
+/*
+ * running_member_internal.h - the state of a running member. Each file calls only those below it:
+ *
+ *     member_turns.c     start and stop, turns, time, the disk's events, snapshots, repair
+ *     member_peers.c     greetings and messages of the other members; founding, joining, and changes of the members
+ *     member_step.c      steps the log; failing
+ */
+#ifndef CORACLE_REPLOG_RUNNING_MEMBER_INTERNAL_H
+#define CORACLE_REPLOG_RUNNING_MEMBER_INTERNAL_H
+
+#include "replog/cluster/membership.h"
+#include "replog/recovery/damage_repair.h"
+#include "replog/recovery/file_scrub.h"
+#include "replog/recovery/startup_recovery.h"
+#include "replog/running_member.h"
+#include "replog/witness_files.h"
+
+struct member {
+    struct member_config *config;
+    struct member_ports ports;
+    const struct member_handler *handler;
+    void *user;
+
+    struct disk_lock *lock;
+    struct bootstrap bootstrap;
+    struct raft_state state; /* as last saved, or as being saved */
+    struct membership membership;
+    struct buffer report; /* for the greeting that is being sent */
+    struct log_manager *log_files;
+    struct snapshot_handler *snapshots;
+    struct scrub *scrub;
+    struct repair repair;
+    bool is_witness;
+    struct witness_files witness;
+    struct replog *log;
+    struct peers *peers;
+    struct member_figures figures; /* only the figures that these files count */
+
+    struct replog_effects effects;  /* of the steps in this turn */
+    struct replog_effects carrying; /* the effects being carried out; both structs are swapped each time */
+    bool started;
+    bool closing;
+    bool stepped;
+    bool failed;
+    char failed_text[ERROR_TEXT_BYTES];
+
+    uint64_t write_number; /* number of the log write under way; 0 if there is none */
+    time_ns write_began;
+    time_ns save_began;
+    time_ns slow_warned;
+    bool install_waits; /* a received snapshot waits until the log write under way is done */
+    bool lacks_room;    /* the log's disk is full, and entries that only lagging members need are still there */
+
+    uint64_t members_version; /* the log's number when `peers` was last told the members */
+    time_ns added_at;         /* when this member last asked to add a newcomer */
+    member_id newcomer;       /* the last node that asked to be added */
+    time_ns correct_after;    /* when this member may ask again to correct its own entry */
+    bool corrected;           /* this member's entry agrees with its settings, or did so once in this life */
+    bool removed;
+};
+
+static inline time_ns member_now(const struct member *member)
+{
+    return loop_now(member->ports.loop);
+}
+
+/* ---- member_step.c ---- */
+void member_fail(struct member *member, const char *text);
+void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration);
+/* Works like member_step, but doesn't ask for another flush. */
+void member_step_log(struct member *member, struct replog_event *event);
+
+/* ---- member_peers.c ---- */
+extern const struct peers_handler member_peers_handler;
+void member_follow_members(struct member *member);
+void member_correct_own_entry(struct member *member);
+void member_start_log(struct member *member);
+void member_try_to_found(struct member *member);
+
+#endif

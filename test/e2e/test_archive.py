@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """Tests `coracle archive` with a directory as its target, and the commands that read an archive."""
 
+import hashlib
 import json
+import os
 import shutil
 import signal
+import struct
+import subprocess
 import time
 
 import archiver
@@ -229,6 +233,7 @@ class ArchiveTest(archiver.TestCase):
             "changed": lambda file, content: file.write_bytes(content[:200] + bytes([content[200] ^ 1]) + content[201:]),
             "replaced": lambda file, content: file.write_bytes(self.files("changes")[0].read_bytes()),
             "removed": lambda file, content: file.unlink(),
+            "endless": lambda file, content: (file.unlink(), file.symlink_to("/dev/zero")),
         }
         for file, offered in ((middle, whole), (self.files("changes")[-1], last), (self.files("copy")[0], None)):
             for name, damage in damages.items():
@@ -236,6 +241,7 @@ class ArchiveTest(archiver.TestCase):
                     content = file.read_bytes()
                     damage(file, content)
                     found, said = self.check(self.target, 1), self.refused(self.target)
+                    file.unlink(missing_ok=True)
                     file.write_bytes(content)
                     self.assertEqual([file.name in line for line in found["damage"]], [True])
                     self.assertEqual([span["last_revision"] for span in found["spans"]], [offered] if offered else [])
@@ -254,6 +260,45 @@ class ArchiveTest(archiver.TestCase):
         writer.wait_for_copies(2).wait_until_safe().stop()
         for file in self.files("copy")[1:]:
             file.unlink()
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_files_that_expire_during_a_check_are_no_damage(self):
+        self.start()
+        writer = self.archiver().wait_for_copies(1)
+        self.command("bench", "--op=fill", "--grpc", "--keys=20", "--value-size=500000", "--keep", "--quiet")
+        writer.wait_until_safe().stop()
+        old = self.files("changes")[-1]
+
+        def pause_while_it_reads():
+            """Returns a check that is paused with the full copy open, or None if that was missed."""
+            command = [e2e.BINARY, "archive", "check", self.target, "--json"]
+            check = subprocess.Popen(command, stdout=subprocess.PIPE, env=e2e.clean_environment())
+            while True:
+                os.kill(check.pid, signal.SIGSTOP)
+                if os.waitid(os.P_PID, check.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT).si_code != os.CLD_STOPPED:
+                    check.communicate()
+                    return None
+                if any("coracle-copy-" in os.readlink(fd) for fd in os.scandir(f"/proc/{check.pid}/fd")):
+                    self.addCleanup(check.kill)
+                    return check
+                os.kill(check.pid, signal.SIGCONT)
+                time.sleep(0.0001)
+
+        check = e2e.wait_until(pause_while_it_reads, "a check is paused")
+        writer = self.archiver("--keep=1s", "--copy-every=1s")
+        writer.wait_until(lambda: not old.exists(), "old files are removed").stop()
+        check.send_signal(signal.SIGCONT)
+        found = json.loads(check.communicate(timeout=e2e.WAIT_S)[0])
+        self.assertEqual((found["damage"], check.returncode), ([], 0))
+
+    def test_a_forged_end_mark_keeps_no_reader_for_ever(self):
+        self.start()
+        self.archiver().wait_for_copies(1).stop()
+        (self.target / "end-900000000000").touch()
+        self.assertEqual(e2e.coracle("history", "key", f"--archive={self.target}").returncode, 1)
+        put(self.node, "key")
+        self.archiver().wait_for_copies(1).stop()
+        self.assertEqual(len(self.check(self.target, 1)["spans"]), 2)
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
 
     def test_wrong_flags(self):

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/archive/keep.h"
 #include "cli/cli.h"
 #include "cli/offline/snapshot_file.h"
 #include "cli/past/moment.h"
@@ -70,14 +71,21 @@ static enum error damaged(struct archive *archive, const char *name, const char 
     return ERR_DAMAGED;
 }
 
+static enum error missing(struct archive *archive, const char *name)
+{
+    snprintf(archive->missing, sizeof archive->missing, "%s", name);
+    return damaged(archive, name, "it is missing");
+}
+
 enum error archive_read(struct archive *archive, uint64_t number, const uint8_t *previous)
 {
     static const uint8_t unknown[ARCHIVE_CHECKSUM_BYTES];
     char name[TARGET_NAME_BYTES];
     archive_name(ARCHIVE_CHANGES, number, name);
     buffer_clear(&archive->content);
+    archive->missing[0] = '\0';
     enum error error = target_read(archive->target, name, CHANGE_FILE_BYTES_MAX, &archive->content, archive->text);
-    if (error != ERR_OK) return error == ERR_NO_FILE ? damaged(archive, name, "it is missing") : error;
+    if (error != ERR_OK) return error == ERR_NO_FILE ? missing(archive, name) : error;
     const struct change_head *head = &archive->head;
     const char *problem = change_file_decode(buffer_bytes(&archive->content), &archive->head, &archive->records);
     if (problem == NULL && head->number != number) problem = "it was replaced by another file of an archive";
@@ -131,6 +139,18 @@ enum error archive_find_newest(struct archive *archive)
                    "give the archiver another target");
 }
 
+bool archive_has_expired(const struct archive *archive)
+{
+    if (archive->missing[0] == '\0') return false;
+    struct archive *now = mem_alloc_zero(sizeof *now);
+    now->place = archive->place;
+    now->target = archive->target;
+    bool has_expired = archive_find_newest(now) == ERR_OK && keep_is_obsolete(&now->newest, archive->missing);
+    buffer_free(&now->content);
+    mem_free(now);
+    return has_expired;
+}
+
 /* ---- full copies ---- */
 
 enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_TEXT_BYTES])
@@ -175,8 +195,9 @@ enum error archive_read_copy(struct archive *archive, const struct archive_copy 
     char name[TARGET_NAME_BYTES], text[ERROR_TEXT_BYTES];
     enum error error = scratch_file_open(&file, archive->text);
     if (error != ERR_OK) return error;
+    archive->missing[0] = '\0';
     error = target_read_to_fd(archive->target, archive_copy_name(copy, name), file.fd, archive->text);
-    if (error == ERR_NO_FILE) error = damaged(archive, name, "it is missing");
+    if (error == ERR_NO_FILE) error = missing(archive, name);
     if (error == ERR_OK &&
         (!scratch_file_sum_up(&file, &found) || memcmp(found.checksum, copy->checksum, ARCHIVE_CHECKSUM_BYTES) != 0)) {
         error =

@@ -17,6 +17,9 @@
 #define ARCHIVE_EXACT_MS 2000u
 #define ARCHIVE_UNSEEN_MS_MAX 10000u
 
+/* Readers don't name each of more damaged files. A forged number could make them look for a trillion. */
+#define ARCHIVE_DAMAGE_MAX 1000u
+
 #define ARCHIVE_KEY_ROW(key_file)                                                                                      \
     OPT_TEXT("key-file", (key_file), "PATH", "The key with which the archive is encrypted.")
 
@@ -31,6 +34,7 @@ struct archive {
     struct change_head head;
     struct bytes records;
     struct buffer content;
+    char missing[TARGET_NAME_BYTES]; /* the file of the last ERR_DAMAGED if it is missing; otherwise "" */
     char text[ERROR_TEXT_BYTES];
 };
 
@@ -48,6 +52,8 @@ void archive_close(struct archive *archive);
 enum error archive_find_newest(struct archive *archive);
 /* Reads a file of changes. If `previous` isn't NULL, the file must follow the one with that checksum. */
 enum error archive_read(struct archive *archive, uint64_t number, const uint8_t *previous);
+/* After ERR_DAMAGED: returns true if that is no damage, since an archiver has removed the file by --keep meanwhile. */
+bool archive_has_expired(const struct archive *archive);
 
 /* A file without a name, in $TMPDIR or /var/tmp, so that no crash leaves it behind. */
 struct scratch_file {

@@ -9,7 +9,7 @@
 #include "cli/cli.h"
 #include "json/json.h"
 
-#define DAMAGE_LINES_MAX 1000u
+#define ATTEMPTS_MAX 8u
 
 /* Moments that can be restored: a whole copy, and the whole files after it. */
 struct span {
@@ -32,11 +32,12 @@ struct check {
     uint64_t damage_count;
 };
 
-/* Returns the error, unless it is damage. */
+/* Returns the error, unless it is damage. Returns ERR_COMPACTED if the check must begin again. */
 static enum error note(struct check *check, enum error error)
 {
     if (error != ERR_DAMAGED) return error;
-    if (check->damage_count++ < DAMAGE_LINES_MAX) buffer_append_format(&check->damage, "%s\n", check->archive->text);
+    if (archive_has_expired(check->archive)) return ERR_COMPACTED;
+    if (check->damage_count++ < ARCHIVE_DAMAGE_MAX) buffer_append_format(&check->damage, "%s\n", check->archive->text);
     return ERR_OK;
 }
 
@@ -54,8 +55,10 @@ static enum error check_copies(struct check *check, uint64_t number)
         const struct archive_copy *copy = &newest->copies[check->next_copy];
         if (copy->first_file > number) break;
         enum error error = archive_read_copy(check->archive, copy, NULL, NULL);
-        if (note(check, error) != ERR_OK) return error;
-        if (error != ERR_OK) continue;
+        if (error != ERR_OK) {
+            if ((error = note(check, error)) != ERR_OK) return error;
+            continue;
+        }
         check->file_count++;
         check->size_bytes += copy->size_bytes;
         if (check->is_open) continue;
@@ -92,11 +95,14 @@ static enum error check_files(struct check *check)
         archive_show_progress(archive, number);
         enum error error = check_copies(check, number);
         if (error == ERR_OK) error = archive_read(archive, number, has_previous ? previous : NULL);
-        if (note(check, error) != ERR_OK) return error;
         has_previous = error == ERR_OK;
+        if ((error = note(check, error)) != ERR_OK) return error;
         if (!has_previous) {
             end_span(check, "a file is damaged or missing");
-            if (check->damage_count > DAMAGE_LINES_MAX && number >= archive->newest.number) break;
+            if (check->damage_count <= ARCHIVE_DAMAGE_MAX) continue;
+            /* Nothing can be restored before the next copy. */
+            if (check->next_copy == archive->newest.copy_count) break;
+            number = archive->newest.copies[check->next_copy].first_file - 1;
             continue;
         }
         memcpy(previous, head->checksum, sizeof previous);
@@ -167,6 +173,7 @@ static void print_text(const struct check *check)
         printf("No file is newer than %s: the archiver was killed or cut off, or newer files were removed.\n", to);
     }
     if (check->damage_count == 0) return;
+    if (check->damage_count > ARCHIVE_DAMAGE_MAX) printf("At least ");
     printf("%" PRIu64 " file%s damaged or missing:\n%.*s", check->damage_count,
            check->damage_count == 1 ? " is" : "s are", (int)check->damage.size, (const char *)check->damage.data);
 }
@@ -176,7 +183,17 @@ int archive_check(const char *place, const char *key_file, bool json)
     struct check check = {.archive = archive_open_to_read(place, key_file)};
     if (check.archive == NULL) return CLI_FAILED;
     enum error error = check_files(&check);
-    if (error != ERR_OK) {
+    for (uint32_t attempt = 1; error == ERR_COMPACTED && attempt < ATTEMPTS_MAX; attempt++) {
+        mem_free(check.untimed);
+        buffer_free(&check.damage);
+        check = (struct check){.archive = check.archive};
+        error = archive_find_newest(check.archive);
+        if (error == ERR_OK) error = check_files(&check);
+    }
+    if (error == ERR_COMPACTED) {
+        cli_fail_with(json, error, "%s: the archiver removes files before they are checked; let --keep keep more",
+                      place);
+    } else if (error != ERR_OK) {
         cli_fail_with(json, error, "%s", check.archive->text);
     } else {
         (json ? print_json : print_text)(&check);

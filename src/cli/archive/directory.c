@@ -61,7 +61,8 @@ static enum error directory_read(struct storage *storage, const char *name, stru
     int fd = open(path_of(storage, name, path), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) return errno == ENOENT ? ERR_NO_FILE : storage_fail_system(text, "open");
     uint8_t piece[STORAGE_PIECE_BYTES];
-    enum error error = ERR_OK;
+    struct stat status; /* a device may never end, and isn't listed either */
+    enum error error = fstat(fd, &status) == 0 && !S_ISREG(status.st_mode) ? ERR_NO_FILE : ERR_OK;
     for (ssize_t count; error == ERR_OK && (count = read(fd, piece, sizeof piece)) != 0;) {
         if (count > 0) error = sink->write(sink, bytes_of(piece, (size_t)count), text);
         if (count < 0 && errno != EINTR) error = storage_fail_system(text, "read");

@@ -63,8 +63,12 @@ const struct json_value *archived_changes_next(struct call_run *run, struct arch
     json_append_format(&out, "{'changes':[");
     for (bool found = false; !found && query->number >= archive->newest.oldest; query->number--) {
         enum error error = archive_read(archive, query->number, NULL);
+        if (error == ERR_DAMAGED && archive_has_expired(archive)) {
+            query->number = 0;
+            break;
+        }
         if (error != ERR_OK) run->exit_code = cli_fail(CLI_FAILED, "%s", archive->text);
-        if (error != ERR_OK && error != ERR_DAMAGED) {
+        if (error != ERR_OK && (error != ERR_DAMAGED || ++query->damage_count > ARCHIVE_DAMAGE_MAX)) {
             buffer_free(&out);
             return NULL;
         }

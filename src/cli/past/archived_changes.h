@@ -16,6 +16,7 @@ struct archived_changes {
     struct archive *archive; /* the caller closes it */
     uint64_t before_ms;
     uint64_t number; /* of the next file */
+    uint32_t damage_count;
 };
 
 /* Returns the next page, newest first, which is in `arena`. Returns NULL after printing why there is none. A change that

@@ -39,7 +39,7 @@ static void try_file(struct buffer *file)
     if (head.copy_count == 0) return;
     archive_copy_name(&head.copies[head.copy_count - 1], name);
     CHECK(keep_read("1s,3m,4w", &keep));
-    keep_apply(&keep, &head);
+    keep_apply(&keep, 60000, &head);
     CHECK(head.copy_count > 0 && head.copy_count < ARCHIVE_COPIES_MAX && head.oldest <= head.number);
     CHECK(!keep_is_obsolete(&head, name));
 }

@@ -34,6 +34,15 @@ class ArchiveTest(archiver.TestCase):
     def files(self, kind):
         return sorted(self.target.glob(f"{kind}-*"))
 
+    def shift_times(self, seconds):
+        """Changes the head of the newest file, as if the archiver's clock had been ahead by this much."""
+        file = self.files("changes")[-1]
+        content = bytearray(file.read_bytes()[:-32])
+        copies = range(140, 140 + 112 * struct.unpack_from("<I", content, 136)[0], 112)
+        for at in (88, 96, *(copy + field for copy in copies for field in (48, 56, 64))):
+            struct.pack_into("<Q", content, at, struct.unpack_from("<Q", content, at)[0] + seconds * 1000)
+        file.write_bytes(content + hashlib.sha256(content).digest())
+
     def test_a_mistake_is_read_taken_back_and_restored(self):
         self.start()
         put(self.node, "app/old", "from the full copy")
@@ -300,6 +309,29 @@ class ArchiveTest(archiver.TestCase):
         self.archiver().wait_for_copies(1).stop()
         self.assertEqual(len(self.check(self.target, 1)["spans"]), 2)
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_times_are_right_again_after_the_clock_was_set_back(self):
+        self.start()
+        self.archiver().wait_for_copies(1).stop()
+        self.shift_times(86400)
+        writer = self.archiver()
+        writer.wait_until(lambda: 0 < writer.metric("safe_timestamp_seconds") < time.time(), "a past moment is safe")
+        put(self.node, "key")
+        writer.wait_until_safe()
+        moment = next_second()
+        writer.wait_until_safe().stop()
+        self.assertEqual(self.command("get", "key", f"--at={moment}", f"--archive={self.target}"), "value\n")
+        self.assertIn("clock went back", self.check(self.target)["spans"][1]["gap_before"])
+
+    def test_a_clock_that_leaps_ahead_removes_nothing(self):
+        self.start()
+        writer = self.archiver().wait_for_copies(1)
+        self.command("role", "add", "reader")
+        writer.wait_for_copies(2).stop()
+        before = self.files("c*")
+        self.shift_times(-365 * 86400)
+        self.archiver().wait_for_copies(1).wait_until_safe().stop()
+        self.assertEqual([file for file in before if not file.exists()], [])
 
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--copy-every=1d,2d"):

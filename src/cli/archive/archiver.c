@@ -99,10 +99,12 @@ static void publish(struct archiver *archiver, const struct archive_position *se
 {
     const struct change_head *head = &archiver->head;
     const struct archive_copy *copy = newest_copy(head);
+    uint64_t limit_ms = archive_now_ms() + ARCHIVE_UNSEEN_MS_MAX; /* later times come from a wrong clock */
+    if (archiver->safe_ms > limit_ms) archiver->safe_ms = 0;
     if (copy == NULL) return;
     bool is_same = is_up_to_date(archiver, seen) && seen->revision == head->position.revision;
     uint64_t safe_ms = is_same && seen->good_ms > head->position.good_ms ? seen->good_ms : head->position.good_ms;
-    if (safe_ms > archiver->safe_ms) archiver->safe_ms = safe_ms;
+    if (safe_ms > archiver->safe_ms && safe_ms <= limit_ms) archiver->safe_ms = safe_ms;
     archiver->revision = head->position.revision;
     archiver->copy_ms = copy->made_ms;
 }
@@ -223,7 +225,8 @@ static void begin_line(struct archiver *archiver, enum line_cause cause)
     archiver->begins_line = true;
     archiver->cause = cause;
     archiver->copy_at_ms = 0;
-    follower_follow(archiver->follower, &(struct archive_position){.cut_ms = archiver->head.position.cut_ms});
+    uint64_t cut_ms = cause == LINE_CLOCK ? 0 : archiver->head.position.cut_ms;
+    follower_follow(archiver->follower, &(struct archive_position){.cut_ms = cut_ms});
 }
 
 /* Writes what the follower has. Returns false if it is another archiver's turn. */
@@ -247,7 +250,7 @@ static bool write_file(struct archiver *archiver, bool is_last)
     memset(next->previous, 0, sizeof next->previous);
     if (head->number + 1 == next->number) memcpy(next->previous, head->checksum, sizeof next->previous);
     bool lists_copy = list_copy(archiver, next);
-    keep_apply(&archiver->options->keep, next);
+    keep_apply(&archiver->options->keep, archiver->options->copy_interval_ms, next);
     change_file_encode(next, buffer_bytes(&records), &content);
     if (records.size > 0 || lists_copy) archiver->changed_ms = began_ms;
     buffer_free(&records);

@@ -86,6 +86,7 @@ const char *line_cause_text(enum line_cause cause)
         [LINE_COMPACTED] = "the history was compacted before an archiver had read it",
         [LINE_OTHER_CLUSTER] = "the cluster was restored, or is another one",
         [LINE_DAMAGE] = "the newest file of the archive was damaged or missing",
+        [LINE_CLOCK] = "the archiver's clock went back, so earlier times may be wrong",
     };
     return texts[cause];
 }

@@ -39,7 +39,7 @@
 #define ARCHIVE_END "end-"
 
 /* Why a line began. */
-enum line_cause { LINE_FIRST, LINE_COMPACTED, LINE_OTHER_CLUSTER, LINE_DAMAGE, LINE_CAUSE_COUNT };
+enum line_cause { LINE_FIRST, LINE_COMPACTED, LINE_OTHER_CLUSTER, LINE_DAMAGE, LINE_CLOCK, LINE_CAUSE_COUNT };
 
 /* How far the archiver has followed a cluster. */
 struct archive_position {

@@ -59,11 +59,13 @@ struct follower {
     time_ns waits_since, patience;         /* waits_since is 0 if the node owes nothing */
 };
 
-/* The times of an archive never go back, even if the clock does. */
+/* The times of a line never go back. They stand still after a small step of the clock, and a large one ends the line. */
 static uint64_t stamp(struct follower *follower)
 {
     uint64_t now_ms = archive_now_ms(), *cut_ms = &follower->news.position.cut_ms;
-    if (now_ms > *cut_ms) *cut_ms = now_ms;
+    if (now_ms > *cut_ms || !follower->follows) *cut_ms = now_ms;
+    if (now_ms + ARCHIVE_UNSEEN_MS_MAX < *cut_ms && follower->news.broken == LINE_FIRST)
+        follower->news.broken = LINE_CLOCK;
     return *cut_ms;
 }
 

@@ -49,10 +49,15 @@ static void make_room(struct change_head *head)
     memmove(copies + chosen, copies + chosen + 1, (head->copy_count - chosen) * sizeof *copies);
 }
 
-void keep_apply(const struct keep *keep, struct change_head *head)
+void keep_apply(const struct keep *keep, uint64_t copy_interval_ms, struct change_head *head)
 {
     struct archive_copy *copies = head->copies;
     uint64_t now_ms = head->position.cut_ms, span_ms = keep->spans[0].count * keep->spans[0].unit_ms;
+    if (head->copy_count > 0) {
+        /* The last copy but one is at most two intervals old, unless the archiver was away or the clock is wrong. */
+        uint64_t believed_ms = copies[head->copy_count > 1 ? head->copy_count - 2 : 0].listed_ms + 2 * copy_interval_ms;
+        if (believed_ms < now_ms) now_ms = believed_ms;
+    }
     uint32_t kept = 0;
     for (uint32_t i = 0; i < head->copy_count; i++) {
         /* The first moment that is kept needs the newest copy before it. */

@@ -23,8 +23,8 @@ struct keep {
 bool keep_read(const char *text, struct keep *out);
 
 /* Takes the copies that aren't needed any more from the head's list, and raises head->oldest. The newest copy always
-   stays, and there is room for another one. */
-void keep_apply(const struct keep *keep, struct change_head *head);
+   stays, and there is room for another one. After a leap of the clock, the copies don't age until a second one is made. */
+void keep_apply(const struct keep *keep, uint64_t copy_interval_ms, struct change_head *head);
 
 /*
  * Returns true if the file may be removed once a file with this head is in the archive. That stays true whatever is

@@ -333,6 +333,29 @@ class ArchiveTest(archiver.TestCase):
         self.archiver().wait_for_copies(1).wait_until_safe().stop()
         self.assertEqual([file for file in before if not file.exists()], [])
 
+    def test_a_lost_full_copy_is_made_again(self):
+        self.start()
+        self.archiver().wait_for_copies(1).stop()
+        self.files("copy")[0].unlink()
+        writer = self.archiver().wait_for_copies(1)
+        shutil.rmtree(self.target, ignore_errors=True)
+        self.target.mkdir(exist_ok=True)
+        writer.wait_until(lambda: put(self.node, "key") and writer.log().count("made a full copy") > 1, "a new copy is made")
+        writer.wait_until_safe().stop()
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_an_archiver_that_found_the_target_empty_long_ago_stands_by(self):
+        self.start()
+        self.node.stop()
+        late = self.archiver()
+        late.wait_until(lambda: "begins anew" in late.log(), "it has looked").process.send_signal(signal.SIGSTOP)
+        self.node.start()
+        writer = self.archiver("--keep=1s", "--copy-every=1s")
+        writer.wait_until(lambda: "removed old files" in writer.log(), "the first file is removed")
+        late.process.send_signal(signal.SIGCONT)
+        late.wait_until(lambda: "standing by" in late.log(), "it stands by")
+        self.assertNotIn("writing the archive", late.log().split("standing by")[0])
+
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--copy-every=1d,2d"):
             self.assertEqual(e2e.coracle("archive", self.target, flag).returncode, 2)

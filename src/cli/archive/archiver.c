@@ -46,6 +46,8 @@ struct archiver {
     enum line_cause cause;
     uint64_t written_ms, changed_ms; /* when the last file was begun, and the last one with changes */
     uint64_t marked_number, marked_ms;
+    uint64_t copy_seen_ms;   /* when the newest copy was looked for */
+    uint64_t lost_copy_file; /* the first_file of a listed copy that is gone, or 0 */
 
     struct chore copier, sweeper;
     bool has_copy; /* the copier's result waits to be listed */
@@ -82,7 +84,7 @@ static const struct archive_copy *newest_copy(const struct change_head *head)
 static bool wants_copy(const struct archiver *archiver, const struct change_head *head)
 {
     const struct archive_copy *copy = newest_copy(head);
-    return copy == NULL || copy->users != head->position.users ||
+    return copy == NULL || copy->first_file == archiver->lost_copy_file || copy->users != head->position.users ||
            archive_now_ms() >= copy->began_ms + archiver->options->copy_interval_ms;
 }
 
@@ -101,7 +103,7 @@ static void publish(struct archiver *archiver, const struct archive_position *se
     const struct archive_copy *copy = newest_copy(head);
     uint64_t limit_ms = archive_now_ms() + ARCHIVE_UNSEEN_MS_MAX; /* later times come from a wrong clock */
     if (archiver->safe_ms > limit_ms) archiver->safe_ms = 0;
-    if (copy == NULL) return;
+    if (copy == NULL || copy->first_file == archiver->lost_copy_file) return;
     bool is_same = is_up_to_date(archiver, seen) && seen->revision == head->position.revision;
     uint64_t safe_ms = is_same && seen->good_ms > head->position.good_ms ? seen->good_ms : head->position.good_ms;
     if (safe_ms > archiver->safe_ms && safe_ms <= limit_ms) archiver->safe_ms = safe_ms;
@@ -184,17 +186,39 @@ static bool create(struct archiver *archiver, struct bytes content)
 }
 
 /* An archiver that was paused for long may have created a file whose number another one has used and removed since.
-   Nobody reads that file. Old files are removed in order, so the file before it is gone as well. */
+   Nobody reads that file. Old files are removed in order, so the file before it is gone as well. The first file has
+   none before it, and must be the only one. */
 static bool is_still_in_turn(struct archiver *archiver)
 {
-    if (archiver->head.number == 0 || steady_ms() - archiver->written_ms <= UNCHECKED_MS_MAX) return true;
-    enum error error;
-    while ((error = archive_read(archiver->archive, archiver->head.number, NULL)) != ERR_OK && error != ERR_DAMAGED) {
+    struct archive *archive = archiver->archive;
+    const struct change_head *head = &archiver->head;
+    if (steady_ms() - archiver->written_ms <= UNCHECKED_MS_MAX) return true;
+    for (;; usleep(RETRY_PAUSE_MS * 1000)) {
+        enum error error = head->number == 0 ? archive_find_newest(archive) : archive_read(archive, head->number, NULL);
+        if (error == ERR_DAMAGED) return false;
+        if (error == ERR_OK && head->number == 0) return archive->last_number == archiver->next.number;
+        if (error == ERR_OK) return memcmp(archive->head.checksum, head->checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
         note_failure(archiver, "the archive can't be read");
-        usleep(RETRY_PAUSE_MS * 1000);
     }
-    return error == ERR_OK &&
-           memcmp(archiver->archive->head.checksum, archiver->head.checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
+}
+
+/* If somebody has emptied the target, or a disk was unmounted, new files can still be written, but nothing is safe. */
+static void look_for_copy(struct archiver *archiver)
+{
+    const struct archive_copy *copy = newest_copy(&archiver->head);
+    if (copy == NULL || steady_ms() - archiver->copy_seen_ms < END_MARK_INTERVAL_MS) return;
+    archiver->copy_seen_ms = steady_ms();
+    struct target_listing found;
+    char name[TARGET_NAME_BYTES];
+    if (target_list(archiver->archive->target, archive_copy_name(copy, name), "", &found, archiver->archive->text) !=
+        ERR_OK) {
+        note_failure(archiver, "the archive can't be read");
+    } else if (found.count == 0 || found.files[0].size_bytes != copy->size_bytes) {
+        archiver->lost_copy_file = copy->first_file;
+        archiver->error_count++;
+        logger_warn(archiver->logger, "the newest full copy was removed or cut; making a new one", "file=%s", name);
+    }
+    mem_free(found.files);
 }
 
 /* Notes the newest number, so that readers notice if the newest files are removed. */
@@ -326,6 +350,7 @@ static void write_files(struct archiver *archiver)
             now_ms - archiver->written_ms >= UNCHECKED_MS_MAX) {
             archiver->marked_number = head->number;
             mark_end(archiver);
+            look_for_copy(archiver);
         }
     }
     archiver->is_writing = false;

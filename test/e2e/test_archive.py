@@ -34,6 +34,11 @@ class ArchiveTest(archiver.TestCase):
     def files(self, kind):
         return sorted(self.target.glob(f"{kind}-*"))
 
+    def restore_says(self, *flags):
+        done = e2e.coracle("restore", self.target, *flags, "--id=one", f"--data-dir={self.directory()}/data")
+        self.assertEqual(done.returncode, 0, done)
+        return done.stderr
+
     def shift_times(self, seconds):
         """Changes the head of the newest file, as if the archiver's clock had been ahead by this much."""
         file = self.files("changes")[-1]
@@ -158,6 +163,7 @@ class ArchiveTest(archiver.TestCase):
         self.archiver().wait_for_copies(1).stop()
         self.assertIn("was restored", self.check(self.target)["spans"][1]["gap_before"])
         self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+        self.assertIn("restored, wiped or replaced", self.restore_says())
 
     def test_a_change_of_users_causes_a_full_copy(self):
         self.start()
@@ -355,6 +361,20 @@ class ArchiveTest(archiver.TestCase):
         late.process.send_signal(signal.SIGCONT)
         late.wait_until(lambda: "standing by" in late.log(), "it stands by")
         self.assertNotIn("writing the archive", late.log().split("standing by")[0])
+
+    def test_a_restore_names_the_users_and_leases_that_it_lacks(self):
+        self.start()
+        self.archiver().wait_for_copies(1).stop()
+        self.assertEqual(self.restore_says(), "")
+        lease = call(self.node, "lease/grant", {"TTL": 777})["ID"]
+        revision = put(self.node, "leased", lease=lease)
+        call(self.node, "lease/revoke", {"ID": lease})
+        self.command("role", "add", "reader")
+        self.archiver().wait_for_copies(1).wait_until_safe().stop()
+        self.assertEqual(self.restore_says(), "")
+        self.assertIn("lacks the TTL of 1 lease", self.restore_says(f"--revision={revision}"))
+        self.files("copy")[-1].unlink()
+        self.assertIn("users or roles were changed", self.restore_says())
 
     def test_wrong_flags(self):
         for flag in ("--keep=7", "--keep=0d", "--keep=7d,", "--copy-every=1d,2d"):

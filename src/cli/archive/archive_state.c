@@ -20,11 +20,14 @@ struct archive_state {
     struct snapshot_header header;
     struct store *store;
     struct store_loader *loader;
-    struct store *later_leases; /* has no keys, only the TTLs of leases that changes named */
+    struct store *later_leases; /* has no keys, only the leases that changes named; their TTL is 0 if it is unknown */
     struct buffer sessions;     /* the payload of that chunk */
     struct buffer others;       /* chunks between the leases and the keys: u8 type, u32 size, payload */
     bool lacks_users;
-    struct arena answer; /* of the last range */
+    bool has_old_users;           /* they were changed after the copy */
+    uint64_t guessed_lease_count; /* leases with keys whose TTL is unknown */
+    uint64_t good_ms;             /* the store has all changes that were made before this time */
+    struct arena answer;          /* of the last range */
 };
 
 /* Why the changes after a copy ended. */
@@ -40,7 +43,6 @@ struct replay {
     struct archive_state *state;
     uint64_t revision_max, before_ms; /* the moment; UINT64_MAX if there is no such limit */
     uint64_t revision;
-    uint64_t good_ms; /* the store has all changes that were made before this time */
     uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
     enum replay_end end;
 };
@@ -114,7 +116,9 @@ static bool apply_change(struct archive_state *state, const struct archive_chang
     const struct store_record *previous;
     if (change->key.size > STORE_KEY_BYTES_MAX) return false;
     if (change->is_deletion) return store_delete(state->store, change->key, &previous);
-    if (change->lease != 0) store_lease_grant(state->store, change->lease, LEASE_TTL_S_UNKNOWN);
+    if (change->lease != 0 && store_lease_grant(state->store, change->lease, LEASE_TTL_S_UNKNOWN) == ERR_OK) {
+        store_lease_grant(state->later_leases, change->lease, 0);
+    }
     store_put(state->store, change->key, change->value, change->lease, &previous);
     return change->version == (previous == NULL ? 0 : (uint64_t)store_record_version(previous)) + 1;
 }
@@ -139,7 +143,7 @@ static bool apply_file(struct replay *replay)
     }
     const struct archive_position *position = &replay->archive->head.position;
     uint64_t good_ms = more ? change.after_ms : position->good_ms;
-    if (good_ms > replay->good_ms) replay->good_ms = good_ms;
+    if (good_ms > replay->state->good_ms) replay->state->good_ms = good_ms;
     replay->next_ms = more ? change.seen_ms : 0;
     if (more || replay->revision == replay->revision_max || position->good_ms >= replay->before_ms) {
         replay->end = REPLAY_REACHED;
@@ -156,7 +160,8 @@ static void settle_leases(struct archive_state *state)
         struct lease *lease = store_lease_at(state->store, i);
         const struct lease *later = store_lease_find(state->later_leases, lease->id);
         lease->remaining_s = 0;
-        if (later != NULL) lease->ttl_s = later->ttl_s;
+        if (later != NULL && later->ttl_s > 0) lease->ttl_s = later->ttl_s;
+        state->guessed_lease_count += later != NULL && later->ttl_s == 0 && lease->key_count > 0;
         if (lease->key_count == 0 && (later != NULL || lease->is_key_bound)) buffer_append_u64(&ended, lease->id);
     }
     for (uint64_t at = 0, deleted; at < ended.size; at += sizeof(uint64_t)) {
@@ -176,7 +181,7 @@ static enum error replay_from(struct replay *replay, const struct archive_copy *
     enum error error = archive_read_copy(archive, copy, load_chunk, state);
     if (error != ERR_OK) return error;
     replay->revision = (uint64_t)store_current_revision(state->store);
-    replay->good_ms = copy->began_ms;
+    state->good_ms = copy->began_ms;
     replay->next_ms = 0;
     replay->end = copy->first_file < archive->newest.oldest ? REPLAY_GAP : REPLAY_ARCHIVE_END;
     uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
@@ -195,6 +200,8 @@ static enum error replay_from(struct replay *replay, const struct archive_copy *
             snprintf(archive->text, sizeof archive->text, "%.200s/%s: revision %" PRIu64 " doesn't fit the full copy",
                      archive->place, archive_name(ARCHIVE_CHANGES, number, name), replay->revision);
             return ERR_DAMAGED;
+        } else if (replay->next_ms == 0 && archive->head.position.cut_ms < replay->before_ms) {
+            state->has_old_users = copy->users != 0 && archive->head.position.users != copy->users;
         }
     }
     if (replay->revision == replay->revision_max) replay->end = REPLAY_REACHED;
@@ -224,8 +231,9 @@ static bool judge(const struct replay *replay, struct buffer *problem)
     const struct archive *archive = replay->archive;
     char good[CALENDAR_TEXT_BYTES], next[CALENDAR_TEXT_BYTES];
     bool by_time = replay->before_ms != UINT64_MAX, by_revision = replay->revision_max != UINT64_MAX;
-    uint64_t unseen_ms = replay->before_ms > replay->good_ms ? replay->before_ms - replay->good_ms : 0;
-    archive_time(replay->good_ms, good);
+    uint64_t good_ms = replay->state->good_ms,
+             unseen_ms = replay->before_ms > good_ms ? replay->before_ms - good_ms : 0;
+    archive_time(good_ms, good);
     if (replay->end == REPLAY_DAMAGE) {
         buffer_append_format(problem, "%s\n", archive->text);
     } else if (replay->end == REPLAY_ARCHIVE_END &&
@@ -244,6 +252,12 @@ static bool judge(const struct replay *replay, struct buffer *problem)
             fprintf(stderr, "warning: no archiver saw the cluster after %s, so later changes may be missing\n", good);
         } else if (!by_time && replay->end == REPLAY_GAP) {
             fprintf(stderr, "warning: the changes after %s can't be restored, since their full copy is missing\n",
+                    good);
+        }
+        if (!by_time && archive->newest.cause == LINE_OTHER_CLUSTER && archive->newest.line > archive->newest.oldest) {
+            fprintf(stderr,
+                    "warning: the cluster was restored, wiped or replaced while it was archived, and this is its state "
+                    "of %s; `coracle archive check` lists the moments before and after that\n",
                     good);
         }
         return true;
@@ -309,6 +323,22 @@ struct archive_state *archive_state_load(const char *place, const char *key_file
 store_revision archive_state_revision(const struct archive_state *state)
 {
     return store_current_revision(state->store);
+}
+
+uint64_t archive_state_time_ms(const struct archive_state *state)
+{
+    return state->good_ms;
+}
+
+void archive_state_warn(const struct archive_state *state)
+{
+    if (state->has_old_users) {
+        fputs("warning: users or roles were changed after the full copy, and these changes are missing\n", stderr);
+    }
+    if (state->guessed_lease_count > 0) {
+        fprintf(stderr, "warning: the archive lacks the TTL of %" PRIu64 " lease%s with keys, so it is set to %d s\n",
+                state->guessed_lease_count, cli_plural(state->guessed_lease_count), LEASE_TTL_S_UNKNOWN);
+    }
 }
 
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,

@@ -26,6 +26,10 @@ struct archive_state *archive_state_load(const char *place, const char *key_file
 void archive_state_free(struct archive_state *state);
 
 store_revision archive_state_revision(const struct archive_state *state);
+/* Returns the time since 1970 until which the state has all changes. */
+uint64_t archive_state_time_ms(const struct archive_state *state);
+/* Prints a warning if users or leases of the state may not be those of the moment. */
+void archive_state_warn(const struct archive_state *state);
 /* Answers as a cluster would have at the moment, whatever revision the request names. The answer is valid until the next
    one. */
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,

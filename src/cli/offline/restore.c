@@ -428,11 +428,14 @@ static int restore_archive(const char *place, const char *key_file, struct archi
     if (state == NULL)
         return cli_fail(CLI_FAILED, "nothing was restored; --revision=N or --at=TIME names another moment");
     store_revision revision = archive_state_revision(state);
+    uint64_t time_ms = archive_state_time_ms(state);
+    archive_state_warn(state);
     int exit_code = restore_from(place, state, what, config, cluster);
     archive_state_free(state);
     if (exit_code != CLI_OK) return exit_code;
     char text[CALENDAR_TEXT_BYTES];
-    printf("  it has the archive's changes up to revision %" PRId64 "\n", revision);
+    printf("  it has the archive's changes up to revision %" PRId64 ", and all from before %s\n", revision,
+           archive_time(time_ms, text));
     if (cluster->count > 1 && moment.has_time) {
         printf("  restore the other members with --at=%s\n", calendar_format(moment.time_s, text));
     } else if (cluster->count > 1) {

@@ -279,9 +279,9 @@ class ArchiveTest(archiver.TestCase):
 
     def test_files_that_expire_during_a_check_are_no_damage(self):
         self.start()
-        writer = self.archiver().wait_for_copies(1)
-        self.command("bench", "--op=fill", "--grpc", "--keys=20", "--value-size=500000", "--keep", "--quiet")
-        writer.wait_until_safe().stop()
+        for i in range(4):
+            put(self.node, f"slow to read {i}", "x" * 1000000)
+        self.archiver().wait_for_copies(1).stop()
         old = self.files("changes")[-1]
 
         def pause_while_it_reads():

@@ -52,7 +52,7 @@ void archive_close(struct archive *archive);
 enum error archive_find_newest(struct archive *archive);
 /* Reads a file of changes. If `previous` isn't NULL, the file must follow the one with that checksum. */
 enum error archive_read(struct archive *archive, uint64_t number, const uint8_t *previous);
-/* After ERR_DAMAGED: returns true if that is no damage, since an archiver has removed the file by --keep meanwhile. */
+/* After ERR_DAMAGED: returns true if that is no damage, since an archiver has removed the file by --keep meanwhile. This lists the target, so don't ask for each of many files. */
 bool archive_has_expired(const struct archive *archive);
 
 /* A file without a name, in $TMPDIR or /var/tmp, so that no crash leaves it behind. */

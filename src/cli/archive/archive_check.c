@@ -36,7 +36,7 @@ struct check {
 static enum error note(struct check *check, enum error error)
 {
     if (error != ERR_DAMAGED) return error;
-    if (archive_has_expired(check->archive)) return ERR_COMPACTED;
+    if (check->damage_count == 0 && archive_has_expired(check->archive)) return ERR_COMPACTED;
     if (check->damage_count++ < ARCHIVE_DAMAGE_MAX) buffer_append_format(&check->damage, "%s\n", check->archive->text);
     return ERR_OK;
 }

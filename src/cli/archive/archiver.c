@@ -28,6 +28,7 @@
 #define COPY_PAUSE_MS_MIN 1000u
 #define COPY_PAUSE_FACTOR 4u
 #define COPY_RETRY_MS_MAX 60000u
+#define COPY_LOOK_MS_MIN 5000u
 #define SWEEP_PAUSE_MS 60000u
 #define STOP_TIME (5 * TIME_NS_PER_S)
 #define METRICS_INTERVAL TIME_NS_PER_S
@@ -206,7 +207,7 @@ static bool is_still_in_turn(struct archiver *archiver)
 static void look_for_copy(struct archiver *archiver)
 {
     const struct archive_copy *copy = newest_copy(&archiver->head);
-    if (copy == NULL || steady_ms() - archiver->copy_seen_ms < END_MARK_INTERVAL_MS) return;
+    if (copy == NULL || steady_ms() - archiver->copy_seen_ms < COPY_LOOK_MS_MIN) return;
     archiver->copy_seen_ms = steady_ms();
     struct target_listing found;
     char name[TARGET_NAME_BYTES];

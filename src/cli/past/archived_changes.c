@@ -63,7 +63,7 @@ const struct json_value *archived_changes_next(struct call_run *run, struct arch
     json_append_format(&out, "{'changes':[");
     for (bool found = false; !found && query->number >= archive->newest.oldest; query->number--) {
         enum error error = archive_read(archive, query->number, NULL);
-        if (error == ERR_DAMAGED && archive_has_expired(archive)) {
+        if (error == ERR_DAMAGED && query->damage_count == 0 && archive_has_expired(archive)) {
             query->number = 0;
             break;
         }

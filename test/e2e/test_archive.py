@@ -4,6 +4,7 @@
 import hashlib
 import json
 import os
+import pathlib
 import shutil
 import signal
 import struct
@@ -293,7 +294,7 @@ class ArchiveTest(archiver.TestCase):
                 if os.waitid(os.P_PID, check.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT).si_code != os.CLD_STOPPED:
                     check.communicate()
                     return None
-                if any("coracle-copy-" in os.readlink(fd) for fd in os.scandir(f"/proc/{check.pid}/fd")):
+                if any("coracle-copy-" in os.readlink(fd) for fd in pathlib.Path(f"/proc/{check.pid}/fd").iterdir()):
                     self.addCleanup(check.kill)
                     return check
                 os.kill(check.pid, signal.SIGCONT)

@@ -469,7 +469,8 @@ static int follow(struct archiver *archiver, struct session *session)
     }
     pthread_join(writer, NULL);
     int exit_code = archiver->has_failed ? CLI_FAILED : CLI_OK;
-    if (archiver->copier.is_running || archiver->sweeper.is_running) _exit(exit_code); /* harmless at any moment */
+    bool copies = chore_abandon(&archiver->copier), sweeps = chore_abandon(&archiver->sweeper);
+    if (copies || sweeps) _exit(exit_code); /* harmless at any moment */
     return exit_code;
 }
 

@@ -133,3 +133,10 @@ bool chore_has_ended(struct chore *chore)
     chore->is_running = false;
     return true;
 }
+
+bool chore_abandon(struct chore *chore)
+{
+    if (!chore->is_running || chore_has_ended(chore)) return false;
+    pthread_detach(chore->thread);
+    return true;
+}

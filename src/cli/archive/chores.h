@@ -36,5 +36,7 @@ struct chore {
 void chore_start(struct chore *chore, const struct change_head *head);
 /* Returns true once for each chore, after its end. Then the results may be read. */
 bool chore_has_ended(struct chore *chore);
+/* For the end of the process. Returns true if the chore's thread is left running. */
+bool chore_abandon(struct chore *chore);
 
 #endif

@@ -75,6 +75,7 @@ class ArchiveTest(archiver.TestCase):
         self.assertIn("ends before that moment", self.refused(self.target, f"--revision={revision + 3}"))
         self.assertIn("no whole full copy from before", self.refused(self.target, "--at=-1h"))
 
+        self.assertIn("add --archive=TARGET", e2e.coracle("get", "app/old", "--at=-1h", f"--endpoints={self.endpoints}").stderr)
         archive = f"--archive={self.target}"
         self.assertEqual(self.command("get", "app/old", f"--at={moment}", archive), "changed\n")
         self.assertEqual(self.command("get", "app/old", f"--rev={revision - 1}", archive), "from the full copy\n")

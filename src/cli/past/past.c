@@ -1,6 +1,7 @@
 #include "cli/past/past.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <time.h>
 
 #include "kv/retention.h"
@@ -32,6 +33,9 @@ const struct json_value *past_ask(struct call_run *run, struct bytes path, struc
     const char *text = session_ask_rest(run->session, "GET", terminated, "");
     if (text == NULL) {
         call_fail(run);
+        if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
+            fputs("If there is an archive, add --archive=TARGET.\n", stderr);
+        }
         return NULL;
     }
     size_t size = strlen(text);

@@ -1,6 +1,7 @@
 """Injects faults into real nodes on disks that lose unsynced writes, round by round, from one seed."""
 
 import collections
+import json
 import pathlib
 import shutil
 import subprocess
@@ -19,6 +20,7 @@ FAULTS = {
     "error": "a write, a sync or a rename fails: the node must end by itself, name the file, and rejoin",
     "flip": "bits of log, snapshot or raft state of one node flip while it is down, or can't be read when it starts",
     "wipe": "one node's disk is empty",
+    "away": "with --witness: a data member is away, another one's disk is lost, and the first one returns",
 }
 
 SETTINGS = {
@@ -41,6 +43,8 @@ ROUND_S = 0.8
 SYNC_MS = (1, 3, 8, 20)
 AIM_S = 0.3  # limit for waiting until something is unsynced
 ERROR_WAIT_S = 3  # limit for waiting until the call that must fail is made; it may never be
+# How many requests a data member misses. The most are enough for the witness to fetch a snapshot, while the store is small.
+MISSED_REQUESTS = (20, 200, 2500)
 
 
 class Broken(AssertionError):
@@ -48,11 +52,18 @@ class Broken(AssertionError):
 
 
 class ChaosCluster(e2e.Cluster):
-    """A cluster in which each node has its own disk. The nodes end with this process, even if it is killed."""
+    """A cluster in which each node has its own disk. The nodes end with this process, even if it is killed. With
+    `witness`, the last node is one."""
 
-    def __init__(self, size, network, seed, binary, mutant=None):
+    def __init__(self, size, network, seed, binary, mutant=None, witness=False):
         super().__init__(size, SETTINGS, network, binary)
+        self.witness = self.nodes[-1] if witness else None
+        self.data_nodes = [node for node in self.nodes if node is not self.witness]
         try:
+            if witness:
+                members = json.loads(self.config_file.read_text())
+                members[-1]["witness"] = True
+                self.config_file.write_text(json.dumps(members))
             for i, node in enumerate(self.nodes):
                 node.disk = lossy.Disk(node.directory, seed + i, trace=True)
                 node.data_dir = node.disk.mount / "data"
@@ -64,6 +75,11 @@ class ChaosCluster(e2e.Cluster):
             self.close()
             raise
 
+    def wait_until_writable(self, node=None):
+        for one in [node] if node else self.running():
+            if one is not self.witness:
+                e2e.wait_until_writable(one)
+
     def close(self):
         if self.closed:
             return
@@ -73,6 +89,13 @@ class ChaosCluster(e2e.Cluster):
             if hasattr(node, "disk"):
                 node.disk.close()
         super().close()
+
+
+def is_listening(node):
+    try:
+        return bool(node.request("GET", "/livez"))
+    except e2e.Unavailable:
+        return False
 
 
 def flippable(node):
@@ -324,12 +347,49 @@ class Nemesis:
     def wipe(self):
         self.wait_until_certain()
         node = self.rng.choice(self.cluster.nodes)
+        self.lose_disk(node)
+        node.start()
+        self.wait_until_certain()
+
+    def lose_disk(self, node):
         self.kill([node], "killed for wiping")
         shutil.rmtree(node.data)
         node.disk.command("sync")
         self.count("wiped", node.name)
-        node.start()
+
+    def lose_disk_while_one_is_away(self, serve):
+        """With two data members, only the witness has the newest writes afterwards. `serve(N)` returns when clients have
+        got N more answers."""
         self.wait_until_certain()
+        away, lost = self.rng.sample(self.cluster.data_nodes, 2)
+        self.kill([away], "killed to stay away")
+        serve(self.rng.choice(MISSED_REQUESTS))
+        self.lose_disk(lost)
+        self.count("wiped while another was away", f"{lost.name}, without {away.name}")
+        if self.rng.random() < 0.5:
+            self.kill([self.cluster.witness], "witness killed with the only copy")
+            self.cluster.witness.start()
+        if self.rng.random() < 0.4:
+            lost.start()
+            self.count("wiped one back first", lost.name)
+            if len(self.cluster.data_nodes) == 2:
+                self.assert_waits(lost)
+        self.tell(f"start {away.name}")
+        away.start()
+        self.cluster.wait_until_writable(away)
+        serve(MISSED_REQUESTS[0])
+        self.start_all()
+        self.wait_until_certain()
+        self.cluster.wait_until_writable()
+
+    def assert_waits(self, wiped):
+        """A wiped member and the witness are no quorum, since the wiped one has forgotten its votes."""
+        e2e.wait_until(lambda: wiped.assert_alive() or is_listening(wiped), f"{wiped.name} listens")
+        deadline = time.monotonic() + 2 * ROUND_S
+        while time.monotonic() < deadline:
+            if e2e.takes_a_write(wiped):
+                raise Broken(f"{wiped.name} is wiped, and took a write with only the witness beside it\n{wiped.tail()}")
+            time.sleep(0.1)
 
     # ---- rounds ----
 
@@ -391,7 +451,12 @@ def log_counts(cluster):
         "snapshots installed": "installed a leader's snapshot",
     }
     text = "\n".join(node.log() for node in cluster.nodes)
-    return {name: text.count(mark) for name, mark in marks.items()}
+    counts = {name: text.count(mark) for name, mark in marks.items()}
+    if cluster.witness is not None:
+        marks = {"witness led": "became leader", "witness kept a snapshot": "snapshot counts", "witness sent one": "snapshot is sent"}
+        text = cluster.witness.log()
+        counts |= {name: text.count(mark) for name, mark in marks.items()}
+    return counts
 
 
 def copy_evidence(cluster, target):

@@ -47,6 +47,12 @@ class RunTest(unittest.TestCase):
             self.assertGreater(found["disks"]["dropped_sectors"], 0, found)
             self.assertGreater(found["logs"]["snapshots made"], 0, found)
 
+    def test_two_data_members_and_a_witness(self):
+        code, found = report("--witness", "--rounds", 4 if e2e.QUICK else 64)
+        self.assertEqual(code, 0, found)
+        self.assertGreater(found["faults"]["wiped while another was away"], 0, found)
+        self.assertGreater(found["logs"]["witness led"], 0, found)
+
     def test_a_server_that_does_not_sync_is_caught(self):
         """The same faults don't report a server that syncs."""
         arguments = ("--seed", 1, "--rounds", 8, "--faults", "kill,loss")
@@ -68,6 +74,7 @@ class UsageTest(unittest.TestCase):
     def test_what_makes_no_sense_is_refused(self):
         for arguments in (
             ["--nodes", "2"],
+            ["--nodes", "1", "--witness"],
             ["--faults", "meteor"],
             ["--minutes", "-1"],
             ["--minutes", "soon"],

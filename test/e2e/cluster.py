@@ -402,17 +402,17 @@ def run(*command):
     return result.stdout
 
 
+def takes_a_write(node):
+    node.assert_alive()
+    try:
+        return node.request("POST", "/v1/data", {"k": "are-you-there", "v": "yes"}).status == 200
+    except Unavailable:
+        return False
+
+
 def wait_until_writable(node):
     """Waits until a write through `node` succeeds."""
-
-    def writes():
-        node.assert_alive()
-        try:
-            return node.request("POST", "/v1/data", {"k": "are-you-there", "v": "yes"}).status == 200
-        except Unavailable:
-            return False
-
-    wait_until(writes, f"a write through {node.name}")
+    wait_until(lambda: takes_a_write(node), f"a write through {node.name}")
 
 
 def wait_until_equal(nodes):

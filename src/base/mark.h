@@ -74,6 +74,8 @@
     X(SNAPSHOT_GIVEN_UP, "making a snapshot was given up")                                                             \
     X(FULL_DISK_LEFT, "a leader whose disk was full handed over")                                                      \
     X(SLOW_DISK_LEFT, "a leader whose disk was slow handed over")                                                      \
+    X(PRIORITY_FOLLOWED, "a leader handed over to a member with a higher priority")                                    \
+    X(LEARNER_WATCHED, "a learner that serves clients began a watch")                                                  \
     X(DISK_FULL, "a full disk stopped writes")                                                                         \
     X(ROOM_AGAIN, "there was room again, and writes went on")                                                          \
     X(WIPED_MEMBER_JOINED, "a member found out that its disk was wiped")                                               \

@@ -1,6 +1,6 @@
 /*
- * leadership_transfer.c - hands leadership to a chosen member and reports when that is done, or hands it away from a
- * disk that is full or slow.
+ * leadership_transfer.c - hands leadership to a chosen member and reports when that is done, away from a disk that is
+ * full or slow, or to a member with a higher priority.
  *
  * A leader with a full disk has to refuse writes, although a majority may have room. So members report with their
  * acknowledgements whether they have room. Once a quorum has room, such a leader hands over to a member of that quorum.
@@ -9,12 +9,31 @@
  *
  * A leader whose disk is slower than those of the others, or hangs, commits all the same, since their disks are a
  * quorum. But the entries that aren't on its own disk stay in its memory. So it hands over before they take too much.
+ *
+ * Members report their priorities with their acknowledgements, too. Three rules keep these from causing unrest:
+ *   - A leader follows the priorities only after it has led for priority_pause, and only once in each such time. Each
+ *     move makes a new leader, so the limit holds for the whole cluster. Only the cluster's first leader needn't wait.
+ *   - A member that gave leadership away, for an operator or because of its disk, reports no priority for a while.
+ *   - A member that was handed leadership and didn't keep it waits twice as long for each further try.
  */
 #include "base/mark.h"
 #include "replog/replog_internal.h"
 
 /* The time between two handovers of one member. This limit matters if room on the disks comes and goes. */
 #define HANDOVER_PAUSE(log) (5 * (log)->config.raft.election_timeout)
+
+/* For how many priority pauses a member that gave leadership away doesn't ask for it. */
+#define STAND_BACK_PAUSES 10
+/* How often a waiting time is doubled at most, if the same trouble comes again. */
+#define DOUBLINGS_MAX 6u
+
+/* Returns the end of a wait that begins now, and is twice as long for each earlier one. Counts the wait. */
+static time_ns back_off(const struct replog *log, time_ns pauses, uint32_t *earlier_count)
+{
+    time_ns wait = pauses * log->config.priority_pause << *earlier_count;
+    if (*earlier_count < DOUBLINGS_MAX) ++*earlier_count;
+    return log->moment.now + wait;
+}
 
 static bool is_able(const struct raft_peer_status *peer)
 {
@@ -44,8 +63,10 @@ void leadership_move(struct replog *log, const struct replog_event *event, struc
     log->move_request = event->request;
     log->move_target = event->peer;
     log->move_deadline = log->moment.now + log->config.request_timeout;
+    if (event->peer == status.leader) return;
+    log->stands_back_until = log->moment.now + STAND_BACK_PAUSES * log->config.priority_pause;
     struct raft_event transfer = {.type = RAFT_TRANSFER, .peer = event->peer};
-    if (event->peer != status.leader) replog_step_raft(log, &transfer, effects);
+    replog_step_raft(log, &transfer, effects);
 }
 
 void leadership_settle(struct replog *log)
@@ -59,6 +80,15 @@ void leadership_settle(struct replog *log)
 
 /* ---- reports of the members ---- */
 
+/* Returns this member's priority, or 0 if it knows a reason why it shouldn't lead now. */
+static uint32_t claimed_priority(const struct replog *log)
+{
+    if (log->config.priority == 0 || log->moment.now < log->stands_back_until) return 0;
+    if (log->stopped || log->moment.diverged || replog_disk_hangs(log)) return 0;
+    bool applies_late = raft_status(log->raft).unapplied_bytes > log->config.raft.unapplied_bytes_max / 2;
+    return applies_late ? 0 : log->config.priority;
+}
+
 void leadership_tell(const struct replog *log, struct replog_effects *effects)
 {
     for (uint32_t i = 0; i < effects->raft.message_count; i++) {
@@ -66,6 +96,7 @@ void leadership_tell(const struct replog *log, struct replog_effects *effects)
         if (message->type != PEER_APPEND_REPLY) continue;
         message->disk_full = log->moment.disk_full;
         message->offer = log->config.offer;
+        message->priority = claimed_priority(log);
     }
 }
 
@@ -75,6 +106,7 @@ void leadership_hear(struct replog *log, const struct peer_message *message)
     if (peer_view == NULL) return;
     peer_view->has_room = !message->disk_full;
     peer_view->offer = message->offer;
+    peer_view->priority = message->priority;
 }
 
 void leadership_forget(struct replog *log)
@@ -83,7 +115,13 @@ void leadership_forget(struct replog *log)
         log->peer_views[i].has_room = false;
         log->peer_views[i].offer = 0;
         log->peer_views[i].wish = (struct snapshot_wish){.index = 0};
+        log->peer_views[i].priority = 0;
+        log->peer_views[i].fit_since = 0;
     }
+    log->leader_since = log->moment.now;
+    struct raft_status status = raft_status(log->raft);
+    bool is_first_leader = status.role == RAFT_LEADER && status.last_index == 1;
+    log->priority_move_after = is_first_leader ? 0 : log->moment.now + log->config.priority_pause;
 }
 
 uint64_t replog_smallest_offer(const struct replog *log)
@@ -140,6 +178,56 @@ void leadership_leave_disk(struct replog *log, struct replog_effects *effects)
                     "member=%016llx", (unsigned long long)target);
     }
     log->handover_after = log->moment.now + HANDOVER_PAUSE(log);
+    log->stands_back_until = back_off(log, STAND_BACK_PAUSES, &log->disk_handover_count);
     struct raft_event transfer = {.type = RAFT_TRANSFER, .peer = target};
+    replog_step_raft(log, &transfer, effects);
+}
+
+/* ---- priorities ---- */
+
+/* Returns true if the member has been healthy and up to date for steady_time. Must be called at each tick. */
+static bool stays_fit(struct replog *log, struct peer_view *peer_view)
+{
+    struct raft_peer_status peer = raft_peer_status(log->raft, peer_view->id);
+    bool is_fit = peer_view->priority > log->config.priority && can_lead(log, peer_view->id) && peer.caught_up &&
+                  peer_view->has_room && peer_view->state.differs_since == 0;
+    if (!is_fit || peer.connected_since > peer_view->fit_since) peer_view->fit_since = 0;
+    if (!is_fit || peer.connected_since == TIME_NS_NEVER) return false;
+    if (peer_view->fit_since == 0) peer_view->fit_since = log->moment.now;
+    return log->moment.now >= peer_view->fit_since + log->config.steady_time;
+}
+
+/* Forgets the tries to hand over to the present leader, once it has shown that it can keep leadership. */
+static void trust_steady_leader(struct replog *log)
+{
+    struct peer_view *leader = replog_peer_view(log, log->moment.leader);
+    if (leader == NULL || log->moment.now < log->leader_since + log->config.priority_pause) return;
+    leader->handover_count = 0;
+    leader->handover_after = 0;
+}
+
+void leadership_follow_priority(struct replog *log, struct replog_effects *effects)
+{
+    if (log->moment.leader != log->config.raft.self) {
+        trust_steady_leader(log);
+        return;
+    }
+    time_ns now = log->moment.now;
+    struct peer_view *best = NULL;
+    for (uint32_t i = 0; i < log->peer_view_count; i++) {
+        struct peer_view *peer_view = &log->peer_views[i];
+        if (!stays_fit(log, peer_view) || now < peer_view->handover_after) continue;
+        if (best == NULL || peer_view->priority > best->priority) best = peer_view;
+    }
+    if (best == NULL || now < log->priority_move_after) return;
+    /* All other reasons to hand over come first, and so does a change of the members. */
+    if (log->stopped || log->moment.disk_full || log->move_request != 0 || !raft_may_change_members(log->raft)) return;
+    MARK(PRIORITY_FOLLOWED);
+    logger_info(log->logger, "handing leadership to a member with a higher priority",
+                "member=%016llx priority=%u own_priority=%u earlier_tries=%u", (unsigned long long)best->id,
+                best->priority, log->config.priority, best->handover_count);
+    log->priority_move_after = now + log->config.priority_pause;
+    best->handover_after = back_off(log, 2, &best->handover_count);
+    struct raft_event transfer = {.type = RAFT_TRANSFER, .peer = best->id};
     replog_step_raft(log, &transfer, effects);
 }

@@ -42,6 +42,8 @@ struct member_config {
     uint64_t unapplied_bytes_max;                  /* see raft.h */
     uint64_t apply_work_max;                       /* see replog.h, also for the next field */
     uint64_t offer;
+    uint32_t priority; /* see replog.h, also for the next field */
+    time_ns priority_pause;
     time_ns scrub_interval; /* between two passes over all files; 0 disables them (file_scrub.h) */
     uint64_t scrub_bytes_per_second;
     /* Distinguishes clusters with the same members when they are founded. NULL or "" if there is none. */

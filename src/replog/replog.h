@@ -171,6 +171,10 @@ struct replog_config {
     /* The approximate work that is applied between two ticks, in the units of replog_machine.weigh; at least 1. */
     uint64_t apply_work_max;
     uint64_t offer; /* see replog_smallest_offer */
+    /* Leadership moves to the voter with the highest priority that has been healthy and up to date for steady_time. It
+       does so at most once in priority_pause. */
+    uint32_t priority;
+    time_ns priority_pause;
     /* The limit for commands under way, and also for reads. At most REPLOG_REQUESTS_LIMIT. Both are divided among the
        owners of the requests (base/shares.h). A command whose bytes or work take up a larger part of their limits
        counts as more than one. The limits are unapplied_bytes_max, and apply_work_max times REPLOG_QUEUE_TURNS.

@@ -4,7 +4,7 @@
  *
  *     replog_step.c                   start, events
  *     witness.c                       what differs for a witness, and for its leader
- *     leadership_transfer.c           hands leadership to a chosen member, or away from a full disk
+ *     leadership_transfer.c           hands leadership to a chosen or preferred member, or away from a full disk
  *     cluster/finish_upgrade.c        raises the cluster's release
  *     cluster/learner_promotion.c     gives learners their vote
  *     replog_snapshot.c               makes and loads snapshots
@@ -115,6 +115,11 @@ struct peer_view {
     uint64_t offer;            /* 0 if not heard yet */
     struct snapshot_wish wish; /* of a witness */
     uint32_t release;          /* of the member's program, as of its last connection; 0 if unknown */
+    /* For priorities. The first two are forgotten when the leader changes. */
+    uint32_t priority;
+    time_ns fit_since;       /* since when the member could have taken over; 0 if it can't */
+    uint32_t handover_count; /* tries to hand over to the member, since it last kept leadership */
+    time_ns handover_after;  /* no further try before this time */
 };
 
 struct replog {
@@ -172,6 +177,12 @@ struct replog {
     member_id move_target;
     time_ns move_deadline;
     time_ns handover_after; /* no handover away from a full disk before this time */
+
+    /* Priorities. */
+    time_ns leader_since;         /* when moment.leader changed */
+    time_ns priority_move_after;  /* no handover to a higher priority before this time */
+    time_ns stands_back_until;    /* this member reports no priority before this time */
+    uint32_t disk_handover_count; /* how often this member has handed over because of its disk */
 
     /* Snapshots. */
     uint64_t log_bytes_since_snapshot;
@@ -339,13 +350,15 @@ void leadership_move(struct replog *log, const struct replog_event *event, struc
 /* Answers the request for a move of leadership if leadership has moved, or if that takes too long. Called after each
    step. */
 void leadership_settle(struct replog *log);
-/* leadership_tell adds to each outgoing acknowledgement whether this member's disk is full, and this member's offer.
-   leadership_hear takes both from an incoming one. */
+/* leadership_tell adds to each outgoing acknowledgement whether this member's disk is full, its offer and its priority.
+   leadership_hear takes these from an incoming one. */
 void leadership_tell(const struct replog *log, struct replog_effects *effects);
 void leadership_hear(struct replog *log, const struct peer_message *message);
 /* Forgets what the members said, since leadership changed. */
 void leadership_forget(struct replog *log);
 /* Hands leadership over if this member leads and its disk is full or slow, and the disks of a quorum aren't. */
 void leadership_leave_disk(struct replog *log, struct replog_effects *effects);
+/* Hands leadership over if this member leads, and a healthy voter has a higher priority. Called at each tick. */
+void leadership_follow_priority(struct replog *log, struct replog_effects *effects);
 
 #endif

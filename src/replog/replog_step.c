@@ -182,6 +182,7 @@ static void tick(struct replog *log, struct replog_effects *effects)
     finish_upgrade(log, effects);
     leadership_leave_disk(log, effects);
     witness_supply(log, effects);
+    leadership_follow_priority(log, effects);
 }
 
 /* Passes an event on to raft unchanged. */

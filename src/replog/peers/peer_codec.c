@@ -181,6 +181,7 @@ _Static_assert(FIELDS_BYTES_MAX + GREETING_LISTS_BYTES_MAX <= PEER_PROTOBUF_BYTE
     FIELD(27, VARINT, held_index)                                                                                      \
     FIELD(28, VARINT, wanted_index)                                                                                    \
     FIELD(29, VARINT, urgent)                                                                                          \
+    FIELD(30, VARINT, priority)                                                                                        \
     FIELD(31, VARINT, open)
 
 #define WRITE(number, form, name) at = put_field(at, PROTOBUF_TAG(number, PROTOBUF_##form), (uint64_t)from->name);

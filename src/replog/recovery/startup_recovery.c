@@ -340,6 +340,8 @@ static struct replog *new_log(const struct bootstrap *bootstrap, const struct ra
     settings->snapshot_state_percent = config->snapshot_state_percent;
     settings->apply_work_max = config->apply_work_max;
     settings->offer = config->offer;
+    settings->priority = config->priority;
+    settings->priority_pause = config->priority_pause;
     settings->learners_max = config->learners_max;
     settings->release = member_config_release(config);
     settings->upgrade_wait = config->upgrade_wait;

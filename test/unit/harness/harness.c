@@ -60,6 +60,7 @@ static void configure(struct harness *harness, struct harness_member *member)
         .request_timeout = options->request_timeout,
         .forward_timeout = options->forward_timeout,
         .learners_max = MEMBERS_MAX,
+        .priority_pause = HARNESS_PRIORITY_PAUSE,
     };
     member->kv_config = (struct kv_config){.content_scrub = options->content_scrub};
     member->logger = (struct harness_logger){.base = {.write = harness_log}, .harness = harness, .id = member->id};

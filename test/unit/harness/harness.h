@@ -29,6 +29,7 @@
 #define HARNESS_LEASES 32
 #define HARNESS_ELECTION_TIMEOUT (1000 * TIME_NS_PER_MS)
 #define HARNESS_HEARTBEAT (100 * TIME_NS_PER_MS)
+#define HARNESS_PRIORITY_PAUSE (60 * TIME_NS_PER_S)
 #define HARNESS_LOG_READS_MAX 32
 /* The size of a snapshot's data in one message. */
 #define HARNESS_CHUNK_BYTES 1000

@@ -1,4 +1,4 @@
-/* Transferring the leadership to a chosen member. */
+/* Transferring the leadership to a chosen member, away from a full disk, and to a higher priority. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -131,6 +131,237 @@ static void test_a_full_follower_forwards_while_it_can(void **state)
     requests_end(harness);
 }
 
+/* ---- priorities ---- */
+
+#define SECOND TIME_NS_PER_S
+#define MINUTE HARNESS_PRIORITY_PAUSE
+#define STEADY_TIME (5 * SECOND)
+
+struct ranked {
+    struct harness *harness;
+    member_id first, high, low; /* the first leader, which has no priority, and the two others */
+};
+
+static void restart_with(struct harness *harness, member_id id, uint32_t priority)
+{
+    harness_crash(harness, id, true);
+    harness->members[id].config.priority = priority;
+    harness_start(harness, id);
+}
+
+static struct ranked begin_ranked(struct harness_options options, uint32_t high, uint32_t low)
+{
+    options.count = 3;
+    struct ranked ranked = {.harness = harness_new(&options)};
+    for (member_id id = 1; id <= 3; id++) ranked.harness->members[id].config.steady_time = STEADY_TIME;
+    ranked.first = harness_elect(ranked.harness);
+    ranked.high = harness_follower(ranked.harness);
+    ranked.low = requests_third(ranked.first, ranked.high);
+    restart_with(ranked.harness, ranked.high, high);
+    restart_with(ranked.harness, ranked.low, low);
+    return ranked;
+}
+
+/* The member leads now, and there is no election for the time. */
+static void assert_keeps_leading(struct harness *harness, member_id id, time_ns duration)
+{
+    assert_int_equal(harness_leader(harness), id);
+    raft_term term = harness->members[id].status.raft.term;
+    harness_run(harness, duration);
+    assert_int_equal(harness_leader(harness), id);
+    assert_int_equal(harness->members[id].status.raft.term, term);
+}
+
+static void assert_leads_within(struct harness *harness, member_id id, time_ns duration)
+{
+    for (time_ns end = harness->now + duration; harness_leader(harness) != id && harness->now < end;) {
+        harness_run(harness, HARNESS_HEARTBEAT);
+    }
+    assert_int_equal(harness_leader(harness), id);
+}
+
+static void test_the_highest_priority_leads_and_no_write_is_refused(void **state)
+{
+    (void)state;
+    struct ranked ranked = begin_ranked((struct harness_options){.seed = 25}, 100, 50);
+    struct harness *harness = ranked.harness;
+    assert_keeps_leading(harness, ranked.first, STEADY_TIME - SECOND); /* the others have just connected */
+    /* Each tick finds writes of all members under way, and more of them come before any message is delivered. */
+    uint64_t first_put = harness_put(harness, ranked.first, 0), last_put = first_put;
+    for (uint32_t round = 0; round < 30; round++) {
+        harness->now += HARNESS_HEARTBEAT;
+        for (member_id id = 1; id <= 3; id++) {
+            harness_put(harness, id, round);
+            harness_tick(harness, id);
+            last_put = harness_put(harness, id, round);
+        }
+        harness_stabilize(harness);
+    }
+    assert_keeps_leading(harness, ranked.high, 3 * MINUTE);
+    for (uint64_t put = first_put; put <= last_put; put++) requests_assert_done(harness, put, ERR_OK);
+    requests_end(harness);
+}
+
+static void test_at_most_one_move_a_minute(void **state)
+{
+    (void)state;
+    struct ranked ranked = begin_ranked((struct harness_options){.seed = 26}, 0, 50);
+    struct harness *harness = ranked.harness;
+    assert_leads_within(harness, ranked.low, 2 * STEADY_TIME);
+    restart_with(harness, ranked.high, 100);
+    assert_keeps_leading(harness, ranked.low, MINUTE - SECOND);
+    assert_leads_within(harness, ranked.high, 2 * SECOND);
+    restart_with(harness, ranked.first, 100); /* an equal priority is no reason to move */
+    assert_keeps_leading(harness, ranked.high, 3 * MINUTE);
+    requests_end(harness);
+}
+
+static void test_no_move_to_a_member_in_trouble(void **state)
+{
+    (void)state;
+    struct ranked ranked = begin_ranked((struct harness_options){.seed = 27}, 100, 0);
+    struct harness *harness = ranked.harness;
+    set_full(harness, ranked.high, true);
+    assert_keeps_leading(harness, ranked.first, MINUTE);
+
+    set_full(harness, ranked.high, false);
+    harness->members[ranked.high].disk_hangs = true; /* it falls behind */
+    harness_put(harness, ranked.first, 1);
+    assert_keeps_leading(harness, ranked.first, MINUTE);
+
+    harness->members[ranked.high].disk_hangs = false;
+    for (int i = 0; i < 20; i++) {
+        harness_disconnect(harness, ranked.first, ranked.high);
+        harness_connect(harness, ranked.first, ranked.high);
+        assert_keeps_leading(harness, ranked.first, STEADY_TIME - SECOND);
+    }
+
+    /* A wiped member stays recovering until it has heard all others. */
+    harness_crash(harness, ranked.high, true);
+    harness_disk_wipe(harness, ranked.high);
+    harness->members[ranked.high].cuts[ranked.low] = harness->members[ranked.low].cuts[ranked.high] = true;
+    harness_start(harness, ranked.high);
+    assert_keeps_leading(harness, ranked.first, MINUTE);
+    assert_true(harness->members[ranked.high].status.raft.recovering);
+
+    /* No handover was even tried, or the member would have to wait for minutes now. */
+    harness_heal(harness);
+    assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
+    requests_end(harness);
+}
+
+static void test_no_move_to_a_diverged_member(void **state)
+{
+    (void)state;
+    struct ranked ranked = begin_ranked((struct harness_options){.seed = 28}, 100, 50);
+    struct harness *harness = ranked.harness;
+    harness_tamper(harness, ranked.high, 1);
+    harness_put(harness, ranked.first, 1);
+    assert_leads_within(harness, ranked.low, 2 * STEADY_TIME);
+    assert_true(harness->members[ranked.high].status.diverged);
+    assert_keeps_leading(harness, ranked.low, 3 * MINUTE);
+    requests_end(harness);
+}
+
+static void test_an_operators_move_holds_for_ten_minutes(void **state)
+{
+    (void)state;
+    struct ranked ranked = begin_ranked((struct harness_options){.seed = 29}, 100, 0);
+    struct harness *harness = ranked.harness;
+    assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
+    harness_move_leader(harness, ranked.high, ranked.low);
+    assert_leads_within(harness, ranked.low, SECOND);
+    assert_keeps_leading(harness, ranked.low, 10 * MINUTE);
+    assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
+    assert_keeps_leading(harness, ranked.high, 2 * MINUTE);
+
+    /* A restart is the end of the work that the operator moved the leader for. */
+    harness_move_leader(harness, ranked.high, ranked.low);
+    assert_leads_within(harness, ranked.low, SECOND);
+    restart_with(harness, ranked.high, 100);
+    assert_leads_within(harness, ranked.high, MINUTE + SECOND);
+    requests_end(harness);
+}
+
+/* Writes until the leader, whose disk does nothing, has handed over. */
+static void outrun_disk(struct harness *harness, member_id leader)
+{
+    harness->members[leader].disk_hangs = true;
+    for (uint32_t i = 0; i < 100 && harness_leader(harness) == leader; i++) {
+        harness_put(harness, leader, i % HARNESS_KEYS);
+        harness_run(harness, HARNESS_HEARTBEAT);
+    }
+    harness->members[leader].disk_hangs = false;
+}
+
+/* The disk is in trouble only while its member leads. */
+static void test_a_bad_disk_gets_leadership_back_ever_later(void **state)
+{
+    (void)state;
+    struct harness_options options = {.seed = 30, .value_bytes = 1000, .unapplied_bytes_max = 20000};
+    struct ranked ranked = begin_ranked(options, 100, 0);
+    struct harness *harness = ranked.harness;
+    assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
+    harness_run(harness, SECOND);
+    outrun_disk(harness, ranked.high);
+    harness_run(harness, SECOND);
+    assert_int_not_equal(harness_leader(harness), ranked.high);
+    assert_keeps_leading(harness, harness_leader(harness), 10 * MINUTE - SECOND);
+    assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
+
+    set_full(harness, ranked.high, true);
+    harness_run(harness, SECOND);
+    set_full(harness, ranked.high, false);
+    assert_int_not_equal(harness_leader(harness), ranked.high);
+    assert_keeps_leading(harness, harness_leader(harness), 20 * MINUTE - SECOND);
+    assert_leads_within(harness, ranked.high, 2 * STEADY_TIME);
+    requests_end(harness);
+}
+
+/* Runs, and loses each message that would make the member take over. Returns their number. */
+static uint32_t lose_handovers(struct harness *harness, member_id leader, member_id to, time_ns duration)
+{
+    uint32_t lost = 0;
+    for (time_ns end = harness->now + duration; harness->now < end;) {
+        harness->now += HARNESS_HEARTBEAT;
+        harness_tick(harness, leader);
+        harness_flush(harness, leader);
+        lost += harness_drop_all(harness, PEER_TIMEOUT_NOW, leader, to);
+        harness_stabilize(harness);
+    }
+    return lost;
+}
+
+static void test_a_failing_handover_is_tried_ever_less_often(void **state)
+{
+    (void)state;
+    struct ranked ranked = begin_ranked((struct harness_options){.seed = 31}, 100, 0);
+    struct harness *harness = ranked.harness;
+    assert_int_equal(lose_handovers(harness, ranked.first, ranked.high, 13 * MINUTE), 3); /* at minute 0, 2 and 6 */
+    put_on_each(harness, ERR_OK);
+    assert_leads_within(harness, ranked.high, 2 * MINUTE);
+    requests_end(harness);
+
+    /* The next priority gets its turn meanwhile. */
+    ranked = begin_ranked((struct harness_options){.seed = 32}, 100, 50);
+    assert_int_equal(lose_handovers(ranked.harness, ranked.first, ranked.high, MINUTE), 1);
+    assert_int_equal(harness_leader(ranked.harness), ranked.first);
+    assert_leads_within(ranked.harness, ranked.low, 2 * STEADY_TIME);
+    requests_end(ranked.harness);
+}
+
+static void test_no_move_to_a_learner(void **state)
+{
+    (void)state;
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .learners = 1, .seed = 33});
+    harness->members[3].config.priority = 100;
+    harness->members[2].config.priority = 1;
+    harness_elect(harness);
+    assert_leads_within(harness, 2, 2 * SECOND);
+    assert_keeps_leading(harness, 2, 3 * MINUTE);
+    requests_end(harness);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -138,6 +369,14 @@ int main(void)
         cmocka_unit_test(test_nobody_there),
         cmocka_unit_test(test_away_from_a_full_disk),
         cmocka_unit_test(test_a_full_follower_forwards_while_it_can),
+        cmocka_unit_test(test_the_highest_priority_leads_and_no_write_is_refused),
+        cmocka_unit_test(test_at_most_one_move_a_minute),
+        cmocka_unit_test(test_no_move_to_a_member_in_trouble),
+        cmocka_unit_test(test_no_move_to_a_diverged_member),
+        cmocka_unit_test(test_no_move_to_a_learner),
+        cmocka_unit_test(test_an_operators_move_holds_for_ten_minutes),
+        cmocka_unit_test(test_a_bad_disk_gets_leadership_back_ever_later),
+        cmocka_unit_test(test_a_failing_handover_is_tried_ever_less_often),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

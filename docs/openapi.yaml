@@ -42,6 +42,7 @@ paths:
         - {name: separator, in: query, description: 'Lists one level of a tree, for example with "/". Keys that have the separator after the prefix are shown as one folder', schema: {type: string}}
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
+        - $ref: '#/components/parameters/serializable'
       responses:
         '200':
           description: A page, which also ends when it has 1 MiB. If the revision is an old one, a page may have few keys or none, and still not be the last
@@ -126,6 +127,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/revision'
         - $ref: '#/components/parameters/at'
+        - $ref: '#/components/parameters/serializable'
         - {name: If-Match, in: header, description: Only if the key's ETag is in this list. `*` stands for any, schema: {type: string}}
         - {name: If-None-Match, in: header, description: Only if the key's ETag isn't in this list, schema: {type: string}}
       responses:
@@ -669,6 +671,11 @@ components:
       required: true
       description: The member's name or id
       schema: {type: string, minLength: 1}
+    serializable:
+      name: serializable
+      in: query
+      description: Answers from this node's copy, without asking the leader. The answer may lack the newest changes, and also comes without a majority
+      schema: {type: boolean, default: false}
     revision:
       name: revision
       in: query
@@ -839,6 +846,8 @@ components:
           reachable: {type: boolean}
           is_leader: {type: boolean}
           learner: {type: boolean, description: The member has no vote until it is promoted}
+          serves_clients: {const: true, description: The learner was started with --serve-clients}
+          priority: {type: integer, minimum: 0, maximum: 100, description: The healthy voter with the highest one should lead. Missing while the member isn't reachable}
           joining: {const: true, description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}
           round_trip_us: {type: integer, minimum: 0, description: 'From the leader to the member and back, as the leader last reported it'}

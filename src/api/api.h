@@ -73,6 +73,7 @@ struct api_host {
     time_ns wall_clock, wall_clock_start;  /* now, and when the node started; since 1970 */
     bool is_witness;                       /* the node has no data, and doesn't know the users */
     bool has_console;                      /* serves the pages in src/console */
+    bool serves_as_learner;                /* a learner takes all requests, as a follower does */
     bool encrypts_members;                 /* members' addresses may begin with https:// */
     const struct member_urls *client_urls; /* where clients find this member, by its own settings; NULL if unknown */
     struct api_encryption encryption[API_PORT_COUNT];

@@ -84,6 +84,8 @@ static void write_member(struct buffer *out, const struct api *api, const struct
     if (has_report) {
         json_append_format(out, ",'log_sync_us':%" PRIu64 ",'data_bytes':%" PRIu64, report.log_sync_us,
                            report.data_bytes);
+        json_append_format(out, ",'priority':%" PRIu64, report.priority);
+        if (learns && report.serves_as_learner != 0) json_append_format(out, ",'serves_clients':true");
     }
     if (has_report && report.disk_needed_bytes > 0) {
         json_append_format(out, ",'disk_free_bytes':%" PRIu64 ",'disk_needed_bytes':%" PRIu64, report.disk_free_bytes,

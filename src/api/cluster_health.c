@@ -99,6 +99,8 @@ static struct member_report own_report(const struct api *api)
         .archive = host->archive,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
+        .priority = replog_settings(api->replog)->priority,
+        .serves_as_learner = host->serves_as_learner,
         .durable_index = host->log.raft.durable_index,
     };
     if (host->log.raft.role == RAFT_LEADER) report_progress(host, report.progress);

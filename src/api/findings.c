@@ -87,7 +87,10 @@ static void check_reach(const struct member_state *state, struct findings *out)
                                       (unsigned long long)state->entries_behind);
         WHY(finding, "It is catching up. If the number doesn't fall, its disk or its network is too slow.");
     }
-    if (!votes(state)) {
+    /* A learner that serves clients is meant to stay one. */
+    bool stays_learner =
+        state->member->role == MEMBER_LEARNER && state->report != NULL && state->report->serves_as_learner != 0;
+    if (!votes(state) && !stays_learner) {
         struct finding *finding = add(out, FINDING_NOTE, "%s doesn't vote", name_of(state));
         if (state->member->role == MEMBER_JOINING) {
             WHY(finding, "It gets its vote by itself once it has caught up.");

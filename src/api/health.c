@@ -128,6 +128,8 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (read != ERR_OK) return error_text(read);
         return log->raft.leader == 0 ? error_text(ERR_NO_LEADER) : NULL;
     case CHECK_NON_LEARNER:
+        /* A load balancer should send clients to a learner that is there to serve them. */
+        if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
         return NULL; /* a local read works if the node has its store */

@@ -33,6 +33,8 @@ static const struct {
     {25, offsetof(struct member_report, archive.safe_s)},
     {26, offsetof(struct member_report, archive.size_bytes)},
     {27, offsetof(struct member_report, archive.error_count)},
+    {40, offsetof(struct member_report, priority)},
+    {41, offsetof(struct member_report, serves_as_learner)},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 /* A repeated message with the fields of struct member_progress, numbered from 1. */

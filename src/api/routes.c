@@ -11,7 +11,7 @@
 /* A key's buffer up to this size stays with its connection. */
 #define KEY_CAPACITY_KEPT 4096u
 
-#define PARAMETERS_MAX 8 /* the last one is NULL */
+#define PARAMETERS_MAX 9 /* the last one is NULL */
 
 #define METHOD(method) (1u << (method))
 #define READS (METHOD(HTTP1_GET) | METHOD(HTTP1_HEAD))
@@ -32,7 +32,7 @@ static const struct route {
     unsigned properties;
     const char *parameters[PARAMETERS_MAX];
 } routes[] = {
-    {"/v1/data/", READS, api_get_key, NEEDS_LOG | MAY_WAIT, {"revision", "at"}},
+    {"/v1/data/", READS, api_get_key, NEEDS_LOG | MAY_WAIT, {"revision", "at", "serializable"}},
     {"/v1/data/", METHOD(HTTP1_PUT), api_put_key, NEEDS_LOG | MAY_WAIT, {"ttl"}},
     {"/v1/data/", METHOD(HTTP1_DELETE), api_delete_key, NEEDS_LOG | MAY_WAIT, {NULL}},
     {"/v1/data", METHOD(HTTP1_POST), api_put, NEEDS_LOG | MAY_WAIT, {"ttl"}},
@@ -40,7 +40,7 @@ static const struct route {
      READS,
      api_list,
      NEEDS_LOG | MAY_WAIT,
-     {"prefix", "after", "limit", "keys_only", "separator", "revision", "at"}},
+     {"prefix", "after", "limit", "keys_only", "separator", "revision", "at", "serializable"}},
     {"/v1/data", METHOD(HTTP1_DELETE), api_delete_prefix, NEEDS_LOG | MAY_WAIT, {"prefix"}},
     {"/v1/history", READS, api_history, NEEDS_LOG | MAY_WAIT, {"key", "prefix", "limit", "revision", "skip", "at"}},
     {"/v1/txn", METHOD(HTTP1_POST), api_txn, NEEDS_LOG | MAY_WAIT, {NULL}},

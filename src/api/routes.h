@@ -5,7 +5,7 @@
  *     GET    /v1/data            ?prefix=&after=&limit=&keys_only=&separator=&revision=
  *                                -> {"revision":2,"data":[…],"next":"/v1/data?…"}
  *     DELETE /v1/data            ?prefix=                                  -> {"deleted":true,"count":2,"revision":3}
- *     GET    /v1/data/{key}      linearizable; ?revision=                  -> {"k":"a","v":"1"} or 404
+ *     GET    /v1/data/{key}      ?revision= ?serializable=true             -> {"k":"a","v":"1"} or 404
  *     PUT    /v1/data/{key}      the body is the value; ?ttl= in seconds   -> {"revision":2}
  *     DELETE /v1/data/{key}                                                -> {"deleted":true,"revision":3} (200)
  *     GET    /v1/watch           changes as they come: server-sent events (?prefix=p or ?key=a, ?from_revision=7)

@@ -246,9 +246,18 @@ const struct setting settings_table[SETTING_COUNT] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Go on alone with the data of this node, because most of the others are gone for good. Start only one "
         "node with this, and only once; see docs/OPERATIONS.md."},
-    [SETTING_AUTO_PROMOTE] = {
-        "auto_promote", "auto-promote", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL,
-        "Whether a node that joins votes as soon as it has caught up. With false it stays a learner until `coracle member promote`."},
+    [SETTING_LEARNER] = {
+        "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
+        "Join as a learner, which gets all data but no vote until `coracle member promote`. No effect on a node that is a member already."},
+    [SETTING_AUTO_PROMOTE] = { /* false is the word of earlier releases for `learner` */
+        "auto_promote", "auto-promote", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL, NULL},
+    [SETTING_SERVE_CLIENTS] = {
+        "serve_clients", "serve-clients", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
+        "Serve clients also as a learner: answer serializable reads and watches from this node's copy, and pass all else on to the "
+        "leader. See docs/SECOND-SITE.md."},
+    [SETTING_PRIORITY] = {
+        "priority", "priority", NULL, NULL, SETTING_IS_NUMBER, "0", 0, 100, NULL,
+        "Who should lead, from 0 to 100. Leadership moves to the healthy voter with the highest priority, at most once a minute."},
     [SETTING_WITNESS] = {
         "witness", "witness", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Be the third vote beside two members, or the fifth beside four, on a small machine: keep the newest entries of the log, but no data, "

@@ -74,7 +74,10 @@ enum setting_id {
     SETTING_CLUSTER_TOKEN,
     SETTING_FORCE_START,
     SETTING_FORCE_NEW_CLUSTER,
+    SETTING_LEARNER,
     SETTING_AUTO_PROMOTE,
+    SETTING_SERVE_CLIENTS,
+    SETTING_PRIORITY,
     SETTING_WITNESS,
     SETTING_MAX_LEARNERS,
     SETTING_STRICT_CHANGES,
@@ -116,7 +119,7 @@ struct setting {
     const char *default_text; /* NULL if there is none, or if it follows from other settings */
     uint64_t low, high;       /* for numbers, inclusive */
     const char *choices;      /* for a choice: "a|b" */
-    const char *help;         /* the meaning, in one sentence or two */
+    const char *help;         /* the meaning, in one sentence or two; NULL if the help doesn't show the setting */
 };
 
 extern const struct setting settings_table[SETTING_COUNT];

@@ -497,6 +497,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .value_bytes_max = config->value_bytes_max,
                                      .txn_ops_max = config->txn_ops_max,
                                      .has_console = config->has_console,
+                                     .serves_as_learner = config->serves_as_learner,
                                      .is_witness = member_config_self(&server->config.member)->witness,
                                      .encrypts_members = config->encrypts_members,
                                      .client_urls = &member_config_self(&server->config.member)->client_urls,

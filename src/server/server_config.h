@@ -37,10 +37,11 @@ struct server_config {
     uint64_t connection_memory_max; /* limit for all clients' buffers together */
     time_ns idle_timeout;           /* for a client's connection without a request */
     time_ns watch_progress_interval;
-    bool has_console;  /* api_host */
-    time_ns slow_call; /* gRPC calls that take this long are logged; 0 means none */
-    time_ns token_ttl; /* how long a user's token is valid after its last use (identities.h) */
-    bool audits_reads; /* the audit log also has requests that change nothing */
+    bool has_console;       /* api_host */
+    bool serves_as_learner; /* api_host */
+    time_ns slow_call;      /* gRPC calls that take this long are logged; 0 means none */
+    time_ns token_ttl;      /* how long a user's token is valid after its last use (identities.h) */
+    bool audits_reads;      /* the audit log also has requests that change nothing */
 };
 
 /* Sets every default that doesn't depend on the node. */

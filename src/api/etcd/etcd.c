@@ -45,6 +45,11 @@ bool etcd_is_learner(const struct api *api)
     return configuration_is_learner(replog_members(log), replog_settings(log)->raft.self);
 }
 
+bool etcd_refuses_as_learner(const struct api *api)
+{
+    return !api->host->serves_as_learner && etcd_is_learner(api);
+}
+
 enum error etcd_check_caller(const struct api *api, const struct etcd_method *method, const struct caller *caller)
 {
     if (method->callers == ETCD_FOR_ANYBODY) return ERR_OK;
@@ -162,7 +167,7 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     audit_note_message(call->awaited_request.caller.audit, method->request, message);
     if (api->host->is_witness && !method->for_witnesses) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (api->kv == NULL) return etcd_fail(call, etcd_error_of(ERR_NOT_READY));
-    if (!method->for_learners && etcd_is_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
+    if (!method->for_learners && etcd_refuses_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     call->begins_late = etcd_may_be_behind(api, method, &call->awaited_request.caller);
     if (!call->begins_late) return begin_method(call);
     etcd_keep_message(call);

@@ -127,8 +127,10 @@ enum error etcd_check_caller(const struct api *api, const struct etcd_method *me
 /* Returns true if the caller lacks the permission for the method, as far as this member knows. The member may have missed
    a change of the users, so the caller is judged again after a read barrier. */
 bool etcd_may_be_behind(const struct api *api, const struct etcd_method *method, const struct caller *caller);
-/* Returns true if this member is a learner. Learners refuse most methods. */
+/* Returns true if this member is a learner. */
 bool etcd_is_learner(const struct api *api);
+/* Returns true if this member is a learner that wasn't told to serve clients. It refuses most methods, as in etcd. */
+bool etcd_refuses_as_learner(const struct api *api);
 /* Unpacks the message into the arena. Returns false if the call failed. */
 bool etcd_unpack(struct etcd_call *call, struct bytes message, void **out);
 /* For methods that only wait for a read barrier, and then answer in `finish`. call->message has the request. */

@@ -69,7 +69,7 @@ static enum api_wait range_begin(struct etcd_call *call)
     struct range_request request;
     enum etcd_error error = etcd_read_range(call->received, &request);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
-    if (!request.serializable && etcd_is_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
+    if (!request.serializable && etcd_refuses_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (request.serializable && etcd_has_revision(api, request.revision)) {
         answer_range(call, &request);
         return call->too_large ? API_STREAM : API_DONE;

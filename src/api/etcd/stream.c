@@ -22,7 +22,7 @@ void etcd_stream_open(struct api *api, const struct etcd_method *method, const s
         etcd_stream_fail(stream, ETCD_ERROR_LEARNER);
         return;
     }
-    if (method->stream != NULL && !method->for_learners && api->kv != NULL && etcd_is_learner(api))
+    if (method->stream != NULL && !method->for_learners && api->kv != NULL && etcd_refuses_as_learner(api))
         etcd_stream_finish(stream, etcd_error_status(ETCD_ERROR_LEARNER), etcd_error_text(ETCD_ERROR_LEARNER));
 }
 

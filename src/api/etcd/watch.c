@@ -3,6 +3,7 @@
 #include "api/audit/audit.h"
 #include "api/etcd/stream.h"
 #include "base/check.h"
+#include "base/mark.h"
 #include "base/mem.h"
 #include "base/protobuf.h"
 #include "base/random.h"
@@ -348,6 +349,7 @@ static void on_create(struct watch_stream *stream, const Etcdserverpb__WatchCrea
     }
     struct watch *watch = NULL;
     const char *reason = create(stream, request, &watch);
+    if (watch != NULL && etcd_is_learner(stream->stream.api)) MARK(LEARNER_WATCHED);
     int64_t id = watch == NULL ? ID_NONE : watch->id;
     respond(stream, &(struct response){.id = id, .created = true, .canceled = watch == NULL, .reason = reason});
 }

@@ -147,5 +147,5 @@ enum api_wait api_get_key(struct api_call *call, const struct http1_request *req
     }
     call->flags = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(RAW)) ? IS_RAW : 0;
     call->finish = finish_get;
-    return API_READ;
+    return rest_begin_read(call, request->query);
 }

@@ -23,7 +23,7 @@
 struct list {
     struct buffer prefix, after, separator;
     int64_t limit;
-    bool keys_only;
+    bool keys_only, serializable;
 };
 
 static void list_free(struct list *list)
@@ -37,6 +37,7 @@ static bool read_list(struct bytes query, struct list *list, struct buffer *why)
 {
     *list = (struct list){.limit = LIMIT_DEFAULT};
     return rest_read_flag(query, "keys_only", &list->keys_only, why) &&
+           rest_read_flag(query, "serializable", &list->serializable, why) &&
            rest_read_text(query, "prefix", &list->prefix, why) && rest_read_text(query, "after", &list->after, why) &&
            rest_read_text(query, "separator", &list->separator, why) &&
            rest_read_number(query, "limit", REST_LIMIT_MAX, &list->limit, why);
@@ -56,6 +57,7 @@ static void append_next(struct buffer *body, const struct list *list, store_revi
     buffer_append_format(&next, "/v1/data?revision=%lld", (long long)revision);
     if (list->limit != LIMIT_DEFAULT) buffer_append_format(&next, "&limit=%lld", (long long)list->limit);
     if (list->keys_only) buffer_append_string(&next, "&keys_only=true");
+    if (list->serializable) buffer_append_string(&next, "&serializable=true");
     if (list->prefix.size > 0) append_encoded(&next, "&prefix=", buffer_bytes(&list->prefix));
     if (list->separator.size > 0) append_encoded(&next, "&separator=", buffer_bytes(&list->separator));
     append_encoded(&next, "&after=", last);
@@ -202,7 +204,7 @@ enum api_wait api_list(struct api_call *call, const struct http1_request *reques
     buffer_clear(&call->key);
     if (request->query.size > 0) buffer_append(&call->key, request->query.data, request->query.size);
     call->finish = finish_list;
-    return API_READ;
+    return rest_begin_read(call, request->query);
 }
 
 /* ---- deleting ---- */

@@ -69,6 +69,18 @@ bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buff
     return true;
 }
 
+enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
+{
+    const struct api *api = call->api;
+    struct buffer why = {0};
+    bool serializable = false;
+    if (!rest_read_flag(query, "serializable", &serializable, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
+    /* The client may have a later revision from another member. A diverged member refuses the barrier. */
+    bool is_local = serializable && call->past.revision <= store_current_revision(kv_store(api->kv)) &&
+                    !replog_moment(api->replog)->diverged;
+    return is_local ? call->finish(call, &(struct kv_result){.error = ERR_OK}) : API_READ;
+}
+
 /* ---- conditions ---- */
 
 static bool read_tag(struct bytes text, const char *name, struct api_tag *tag, struct buffer *why)

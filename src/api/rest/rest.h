@@ -41,6 +41,9 @@ bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buff
 bool rest_read_past(const struct api_call *call, struct bytes query, struct api_past *out, struct buffer *why);
 /* Finds the revision that was asked for, after the read barrier. Errors: ERR_COMPACTED, ERR_FUTURE_REVISION. */
 enum error rest_find_past(const struct api *api, const struct api_past *past, store_revision *out, struct buffer *why);
+/* Ends the beginning of a read of call->past, which call->finish answers. That happens after a read barrier, or at once
+   if the query has serializable=true and this member has the revision. */
+enum api_wait rest_begin_read(struct api_call *call, struct bytes query);
 /* Reads If-Match and If-None-Match. An ETag is the revision of the key's last change. A write may name one ETag, and a
    get any number of them. */
 bool rest_read_condition(const struct http1_request *request, struct api_condition *out, struct buffer *why);

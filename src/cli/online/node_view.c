@@ -43,6 +43,8 @@ static void read_member(const struct json_value *row, struct member_view *out)
     out->match_index = read_number(row, "match_index");
     out->behind_known = json_get(row, "entries_behind") != NULL;
     out->entries_behind = read_number(row, "entries_behind");
+    out->priority_known = json_get(row, "priority") != NULL;
+    out->priority = read_number(row, "priority");
 }
 
 bool node_view_read(const char *text, struct node_view *out)

@@ -18,6 +18,8 @@ struct member_view {
     raft_index match_index;
     bool behind_known; /* the leader has reported entries_behind */
     uint64_t entries_behind;
+    bool priority_known;
+    uint64_t priority;
 };
 
 struct node_view {

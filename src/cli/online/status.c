@@ -72,6 +72,7 @@ static void print_members(const struct node_view *view, const struct node_view s
     int node = (int)strlen("NODE");
     int api = (int)strlen("API");
     int version = (int)strlen("VERSION");
+    bool has_priorities = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (strcmp(said[i].role, "leader") == 0) view = &said[i];
     }
@@ -79,9 +80,10 @@ static void print_members(const struct node_view *view, const struct node_view s
         node = wider(node, view->members[i].node_id);
         api = wider(api, view->members[i].api_address);
         version = wider(version, version_of(said, view->members[i].node_id));
+        has_priorities |= view->members[i].priority > 0;
     }
-    printf("\n%-*s  %-*s  %-*s  %-8s  %-9s  %s\n", node, "NODE", api, "API", version, "VERSION", "ROLE", "REACHABLE",
-           "BEHIND");
+    printf("\n%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, "NODE", api, "API", version, "VERSION", "ROLE", "REACHABLE",
+           has_priorities ? "PRIORITY  " : "", "BEHIND");
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct member_view *member = &view->members[i];
         char behind[32] = "-";
@@ -91,12 +93,14 @@ static void print_members(const struct node_view *view, const struct node_view s
             uint64_t entries = view->commit_index > member->match_index ? view->commit_index - member->match_index : 0;
             snprintf(behind, sizeof behind, "%" PRIu64, entries);
         }
-        printf("%-*s  %-*s  %-*s  %-8s  %-9s  %s\n", node, member->node_id, api,
+        char priority[32] = "-         ";
+        if (member->priority_known) snprintf(priority, sizeof priority, "%-8" PRIu64 "  ", member->priority);
+        printf("%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, member->node_id, api,
                member->api_address[0] != 0 ? member->api_address : "-", version, version_of(said, member->node_id),
                member->leads    ? "leader"
                : member->learns ? "learner"
                                 : "follower",
-               member->reachable ? "yes" : "no", behind);
+               member->reachable ? "yes" : "no", has_priorities ? priority : "", behind);
     }
 }
 
@@ -148,6 +152,7 @@ const struct call status_calls[] = {
      .description = "Prints the members, their versions and the leader. Also prints which members the leader can\n"
                     "reach, and how many entries each one is behind. \"-\" means that the node wasn't asked, or\n"
                     "didn't answer. --json prints only the answer of the first node.\n"
+                    "The column PRIORITY is there if a member was started with --priority.\n"
                     "Exit code 4: no node answers, or there is no leader.\n",
      .examples = "  coracle status\n"
                  "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777 --json\n",

@@ -130,9 +130,10 @@ static void settings_of_the_members_are_understood(void **state)
     assert_int_equal(config_number(&config, SETTING_STRICT_CHANGES), 0);
     assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 1);
     config_free(&config);
-    char *problems = load(&config, "--id=a\n--max-learners=3\n--auto-promote=later", "");
+    char *problems = load(&config, "--id=a\n--max-learners=3\n--auto-promote=later\n--priority=101", "");
     assert_non_null(strstr(problems, "max_learners: is out of range (3, from --max-learners)"));
     assert_non_null(strstr(problems, "auto_promote: "));
+    assert_non_null(strstr(problems, "priority: is out of range (101, from --priority)"));
     mem_free(problems);
     config_free(&config);
 }
@@ -253,7 +254,7 @@ static void every_setting_has_a_flag_a_variable_and_a_field(void **state)
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         const struct setting *setting = &settings_table[i];
         assert_non_null(setting->field);
-        assert_non_null(setting->help);
+        assert_true(setting->help != NULL || i == SETTING_AUTO_PROMOTE);
         assert_int_equal(settings_find_field(setting->field), i);
         char name[64];
         settings_environment_name(setting->flag, name);
@@ -624,7 +625,8 @@ static void help_names_every_flag(void **state)
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         char flag[64];
         snprintf(flag, sizeof flag, "  --%s", settings_table[i].flag);
-        assert_non_null(strstr((const char *)text.data, flag));
+        bool is_old_word = i == SETTING_AUTO_PROMOTE; /* for --learner */
+        assert_int_equal(strstr((const char *)text.data, flag) == NULL, is_old_word);
     }
     buffer_free(&text);
 }

@@ -190,6 +190,7 @@ static void node_start(struct sim_node *node)
     snprintf(config.member.node_id, sizeof config.member.node_id, "node-%u", node->member + 1);
     bool joins = cluster->nodes[node->member].joins;
     name_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
+    config.member.priority = node->priority;
     const char *host = cluster->network->hosts[node->number].name;
     config.listen = member_urls_of(host, SIM_API_PORT);
     config.member.listen = member_urls_of(host, node->rpc_port);

@@ -51,6 +51,7 @@ struct sim_node {
     struct sim_event end, start;
     time_ns down_for; /* how long it stays down after the current end */
     uint64_t starts;
+    uint32_t priority;
 };
 
 /* How often each log event occurred, over all nodes. This shows which states were reached. */

@@ -164,6 +164,32 @@ static unsigned draw_members(const struct sim_world *world, const struct sim_run
     return any && room > 0 ? (unsigned)random_between(&random, 1, room) : 0;
 }
 
+/* Share of the seeds with the etcd interface in which a learner serves clients until the faults end. */
+#define SECOND_SITE_PER_MILLE 300u
+
+static bool draw_second_site(const struct sim_world *world, const struct sim_run_options *options,
+                             const struct sim_workload_options *load)
+{
+    struct random random;
+    sim_world_random(world, "second site", 0, &random);
+    bool can_join = sim_faults_have(options->faults, SIM_FAULT_MEMBERS) && options->node_count < VOTERS_MAX;
+    return can_join && load->etcd_per_mille > 0 && random_chance(&random, SECOND_SITE_PER_MILLE);
+}
+
+/* Share of seeds in which the nodes have priorities. The pause between two moves is short, because runs are. */
+#define PRIORITIES_PER_MILLE 200u
+
+static void draw_priorities(struct sim_cluster *cluster)
+{
+    struct random random;
+    sim_world_random(cluster->world, "priorities", 0, &random);
+    if (!random_chance(&random, PRIORITIES_PER_MILLE)) return;
+    cluster->config.member.priority_pause = (time_ns)PICK(&random, 300, 1000, 5000) * TIME_NS_PER_MS;
+    cluster->config.member.steady_time = (time_ns)PICK(&random, 0, 100, 1000) * TIME_NS_PER_MS;
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        cluster->nodes[i].priority = (uint32_t)PICK(&random, 0, 1, 50, 100);
+}
+
 static const struct store *store_of(const struct sim_node *node)
 {
     bool running = node->state == SIM_NODE_UP && node->server != NULL && server_replog(node->server) != NULL;
@@ -187,6 +213,10 @@ static void begin_holders_and_watchers(struct run *run, const struct client_endp
     unsigned holders = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_HOLDERS_MAX) : 0;
     unsigned watchers = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_WATCHERS_MAX) : 0;
     bool compact = random_chance(&random, 300);
+    if (run->cluster.config.serves_as_learner) { /* watchers matter most, and the operator needs a process */
+        watchers = SIM_WATCHERS_MAX;
+        if (free > 0) free--;
+    }
     if (holders > free) holders = free;
     if (watchers > free - holders) watchers = free - holders;
     sim_holders_init(&run->holders, &run->world, &run->network, &run->cluster.checker, process, holders, endpoints,
@@ -642,10 +672,13 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     report->node_count = options.node_count;
     sim_net_init(&run->network, &run->world);
     run->network.peer_port = SIM_RPC_PORT;
-    unsigned further = draw_members(&run->world, &options), node_count = options.node_count + further;
+    config.serves_as_learner = draw_second_site(&run->world, &options, &load);
+    unsigned further = config.serves_as_learner ? 1 : draw_members(&run->world, &options);
+    unsigned node_count = options.node_count + further;
     if (further > 0) config.member.steady_time = (time_ns)PICK(&own, 0, 100, 1000) * TIME_NS_PER_MS;
     sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
     if (further > 0) sim_cluster_set_founders(&run->cluster, options.node_count);
+    draw_priorities(&run->cluster);
     for (unsigned i = 0; i < node_count; i++) {
         snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
         endpoints[i].port = SIM_API_PORT;

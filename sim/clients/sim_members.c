@@ -94,7 +94,7 @@ static void begin_to_add(struct sim_members *members)
         unsigned node = (first + i) % cluster->node_count;
         if (!cluster->nodes[node].absent || cluster->nodes[node].state != SIM_NODE_DOWN) continue;
         members->coming = node;
-        members->learns = random_chance(random, 300);
+        members->learns = random_chance(random, 300) || cluster->config.serves_as_learner;
         sim_keeper_new_node(members->keeper, node);
         if (members->learns || random_chance(random, 300)) add(members, node);
         sim_cluster_start(cluster, node);
@@ -148,7 +148,9 @@ static void go_on_with_row(struct sim_members *members)
 
 static void begin_a_change(struct sim_members *members)
 {
-    if (random_chance(&members->caller.random, 200)) {
+    if (members->cluster->config.serves_as_learner) {
+        begin_to_add(members);
+    } else if (random_chance(&members->caller.random, 200)) {
         begin_a_row(members);
     } else if (random_chance(&members->caller.random, 550)) {
         begin_to_add(members);
@@ -190,7 +192,7 @@ static void sim_members_due(struct sim_caller *caller)
     } else if (!members->asking && members->leaving < SIM_NODES_MAX) {
         if (members->active) remove_member(members);
     } else if (!members->asking && members->coming < SIM_NODES_MAX && members->learns) {
-        promote(members);
+        if (!members->active || !members->cluster->config.serves_as_learner) promote(members);
     } else if (!members->asking && idle && members->active && members->cluster->checker.commit > 0) {
         if (!moves_one(members)) begin_a_change(members);
         next = (time_ns)random_below(&caller->random, 2 * (uint64_t)members->pause);

@@ -6,6 +6,8 @@
  * So machines are replaced, and the cluster grows and shrinks. The operator repeats a request until it sees that the
  * change was made.
  *
+ * If learners serve clients, the operator only adds one, and promotes it once the faults have ended.
+ *
  * Sometimes machines are replaced in a row, as an orchestrator does it: one is lost with its disk, a new one joins in
  * its name, and the next one goes as soon as the new one says that it is ready.
  *

@@ -336,6 +336,7 @@ paths:
                   leader: {type: [string, 'null']}
                   role: {enum: [leader, follower, candidate, pre-candidate]}
                   term: {type: integer}
+                  last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
                   unencrypted_ports:
                     type: array

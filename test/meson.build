@@ -48,6 +48,7 @@ if get_option('unit_tests')
             'past',
             'ranges',
             'readme',
+            'recover',
             'rescue',
             'rest',
             'retention',

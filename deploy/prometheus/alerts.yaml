@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Only {{ $value }} members of {{ $labels.job }} answer: nothing can be written."
-          description: "Start the other members again, with their data. If their data are lost, see 'A quorum is lost' in docs/OPERATIONS.md."
+          description: "Start the other members again, with their data. If their data are lost, run `coracle recover` on a survivor."
 
       - alert: CoracleNoLeader
         expr: etcd_server_has_leader == 0

@@ -146,6 +146,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
         ",'first_index':%" PRIu64 ",'snapshot_index':%" PRIu64 ",'revision':%" PRId64 ",'apply_hash':'%016" PRIx64 "'",
         role_name(raft->role), raft->term, raft->commit, raft->applied, raft->last_index, raft->first_index,
         status->snapshot_index, store_current_revision(kv_store(api->kv)), status->apply_hash);
+    json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
     write_alarms(out, kv_alarms(api->kv));

@@ -342,6 +342,10 @@ static void summarize(const struct cluster_state *cluster, struct findings *out)
         out->level = FINDING_BAD;
         if (serving < quorum) {
             unsigned missing = quorum - serving;
+            struct finding *finding = add(out, FINDING_BAD, "The quorum is lost");
+            WHY(finding, "Bring members back with their data: then nothing is lost. If they are gone for good, this "
+                         "command shows the way back. It changes nothing by itself.");
+            COMMAND(finding, "coracle recover");
             set(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.", serving,
                 voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
         } else {

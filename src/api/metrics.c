@@ -98,6 +98,7 @@ static void write_consensus(struct buffer *out, const struct replog_status *stat
             status->proposals_failed);
     gauge(out, "coracle_raft_term", "The current term.", raft->term);
     gauge(out, "coracle_raft_last_index", "Index of the last entry of the log.", raft->last_index);
+    gauge(out, "coracle_raft_last_term", "Term of the last entry of the log.", raft->last_term);
     gauge(out, "coracle_raft_durable_index", "Index up to which this member's log is durable.", raft->durable_index);
     gauge(out, "coracle_raft_first_index", "Index of the first entry that the log still has.", raft->first_index);
     gauge(out, "coracle_raft_snapshot_index", "Index of this member's last snapshot.", status->snapshot_index);

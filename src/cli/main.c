@@ -54,6 +54,7 @@ static const struct cli_subcommand commands[] = {
     {.name = "backup"},
     {"archive", archive_command, "keep a backup that loses seconds, in a directory or in S3; check it"},
     {"restore", restore_command, "make a node's data from a backup, an archive, or those of an etcd"},
+    {.name = "recover"},
     {.name = "compare"},
     {"", NULL, "Tools"},
     {"bench", bench_command, "measure puts and gets"},

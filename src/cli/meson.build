@@ -96,6 +96,9 @@ cli_sources = files(
     'past/undo_plan.c',
     'past/writers.c',
     'program.c',
+    'recover/recover.c',
+    'recover/steps.c',
+    'recover/survey.c',
     'terminal.c',
 )
 completion = configuration_data()

@@ -32,12 +32,6 @@
     OPT_TEXT("cluster-dir", (directory), "DIR",                                                                        \
              "Where the cluster's configuration, logs and data are; also CORACLE_CLUSTER_DIR.")
 
-static const char *default_directory(void)
-{
-    const char *directory = getenv("CORACLE_CLUSTER_DIR");
-    return directory != NULL && directory[0] != '\0' ? directory : "local-cluster";
-}
-
 /* ---- ports ---- */
 
 #define PORTS_ROWS(api, rpc, least, default_text)                                                                      \
@@ -102,7 +96,7 @@ static bool list_members(const struct init_options *options, struct configuratio
 
 static int init_command(int argument_count, char **arguments)
 {
-    struct init_options options = {default_directory(), "node", 3, 7777, 6666, false, false};
+    struct init_options options = {local_cluster_default_directory(), "node", 3, 7777, 6666, false, false};
     const struct option_row rows[] = {
         DIRECTORY_ROW(&options.directory),
         OPT_NUMBER("cluster-size", &options.size, "N", "The number of nodes; an odd one is best.", .low = 1,
@@ -387,7 +381,7 @@ static int run_cluster(struct local_cluster *cluster, bool detach)
 
 static int up_command(int argument_count, char **arguments)
 {
-    const char *directory = default_directory();
+    const char *directory = local_cluster_default_directory();
     uint64_t api_port_start = 0, rpc_port_start = 0;
     bool detach = false;
     bool dry_run = false;
@@ -527,7 +521,7 @@ static int take_node_out(struct local_cluster *cluster, struct remote_options *o
 /* `table` has the command's texts. */
 static int fault_command(struct option_table table, enum fault fault, int argument_count, char **arguments)
 {
-    const char *directory = default_directory(), *name;
+    const char *directory = local_cluster_default_directory(), *name;
     struct remote_options options = remote_options_default();
     options.timeout_ms = 1000;
     const struct option_row rows[] = {DIRECTORY_ROW(&directory), CREDENTIALS_ROWS(&options.credentials)};
@@ -604,7 +598,7 @@ static int start_nodes(struct local_cluster *cluster, const char *name)
 
 static int start_command(int argument_count, char **arguments)
 {
-    const char *directory = default_directory(), *name = NULL;
+    const char *directory = local_cluster_default_directory(), *name = NULL;
     const struct option_row rows[] = {DIRECTORY_ROW(&directory)};
     const struct option_table table = {
         .usage = "coracle cluster start [NODE] [flags]",
@@ -629,7 +623,7 @@ static int start_command(int argument_count, char **arguments)
 
 static int down_command(int argument_count, char **arguments)
 {
-    const char *directory = default_directory();
+    const char *directory = local_cluster_default_directory();
     const struct option_row rows[] = {DIRECTORY_ROW(&directory)};
     const struct option_table table = {
         .usage = "coracle cluster down [flags]",
@@ -715,7 +709,7 @@ static void print_cluster(const struct local_cluster *cluster, const struct node
 
 static int cluster_status_command(int argument_count, char **arguments)
 {
-    const char *directory = default_directory();
+    const char *directory = local_cluster_default_directory();
     struct remote_options options = remote_options_default();
     options.timeout_ms = 2000;
     const struct option_row rows[] = {DIRECTORY_ROW(&directory), CREDENTIALS_ROWS(&options.credentials),

@@ -28,6 +28,12 @@
 
 /* ---- files ---- */
 
+const char *local_cluster_default_directory(void)
+{
+    const char *directory = getenv("CORACLE_CLUSTER_DIR");
+    return directory != NULL && directory[0] != '\0' ? directory : "local-cluster";
+}
+
 char *local_cluster_path(const char *directory, const char *first, const char *second)
 {
     struct buffer path = {0};

@@ -84,6 +84,9 @@ bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut);
    false after printing which node belongs to another user and still runs. */
 bool local_cluster_stop(struct local_cluster *cluster, uint64_t patience_ms);
 
+/* Returns CORACLE_CLUSTER_DIR, or else "local-cluster". */
+const char *local_cluster_default_directory(void);
+
 /* Returns "DIR/FIRST/SECOND", owned by the caller. `second` may be NULL. */
 char *local_cluster_path(const char *directory, const char *first, const char *second);
 

@@ -218,6 +218,10 @@ static int save_files(struct backup *backup, bool as_etcd)
     if (runs && backup->is_damaged) {
         exit_code = cli_fail_with(json, ERR_LOCKED, "a node runs on these data (%s is locked); stop it first",
                                   backup->config.lock_file);
+    } else if (backup->has_only_snapshot && node_data_is_witness(&backup->config)) {
+        exit_code = cli_fail_with(json, ERR_WITNESS,
+                                  "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
+                                  "--data-dir: then its log is saved, too");
     } else {
         exit_code = new_file_make(backup->path, json, write_files, backup);
     }

@@ -1,5 +1,7 @@
 #include "cli/offline/node_data.h"
 
+#include <sys/param.h>
+
 #include "base/mem.h"
 #include "base/random.h"
 #include "cli/offline/damaged_snapshot.h"
@@ -50,6 +52,21 @@ static void read_identity(struct reading *reading)
         reading->log_id = state.log_id;
     }
     buffer_free(&file);
+}
+
+static bool is_witness(const struct raft_state *identity)
+{
+    return identity->base.index > 0 || configuration_is_witness(&identity->members, identity->member);
+}
+
+bool node_data_is_witness(const struct config *config)
+{
+    struct os_disk disk;
+    struct reading reading = {.disk = &disk.port, .config = config};
+    os_disk_init(&disk);
+    read_identity(&reading);
+    os_disk_destroy(&disk);
+    return is_witness(&reading.identity);
 }
 
 /* ---- the log ---- */
@@ -313,6 +330,50 @@ static void replay(struct reading *reading)
     }
 }
 
+/* A witness drops entries without having a snapshot of them (replog/witness_files.h). What is left is no state at all, and
+   replaying it would make up one. Returns true, with the end of the log in the report, if this is so. */
+static bool lacks_state(const struct reading *reading)
+{
+    struct node_data_report *report = reading->report;
+    const struct log_base *base = &reading->identity.base;
+    raft_index first = log_salvage_first_index(reading->salvage), last = log_salvage_last_index(reading->salvage);
+    bool is_whole = first <= report->snapshot_index + 1 && MAX(last, report->snapshot_index) >= base->index;
+    if (is_whole || !is_witness(&reading->identity)) return false;
+    const struct log_salvaged *item = last >= first ? log_salvage_entry(reading->salvage, last) : NULL;
+    report->last_index = last;
+    report->last_term = item != NULL && item->whole ? entry_term(item->entry) : base->term;
+    report->commit_index = log_salvage_commit(reading->salvage);
+    return true;
+}
+
+static enum error replay_and_write(struct reading *reading, snapshot_taker *take, void *user,
+                                   char text[static ERROR_TEXT_BYTES])
+{
+    struct node_data_report *report = reading->report;
+    replay(reading);
+    struct offline_log *log = &reading->log;
+    if (reading->stand_in_count > 0) {
+        apply_own(log, (struct command){COMMAND_DELETE, .delete = {.key = STAND_IN_KEY}}, 1);
+    }
+    store_revision revision = report->revision = offline_log_revision(log);
+    report->last_term = log->term;
+    /* The history has changes that never were. */
+    if (report->missing.size > 0 && revision > 1) {
+        apply_own(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
+    }
+    /* `coracle restore` derives the new cluster's id from this id. */
+    uint64_t id = random_mix(log->chain ^ random_mix(reading->log_id ^ log->next_index)) | 1;
+    enum error error = log->next_index > 1 ? ERR_OK : ERR_NO_FILE;
+    if (error == ERR_OK && take != NULL) error = offline_log_write(log, id, take, user);
+    if (error == ERR_NO_FILE) {
+        disk_text_format(text, "neither a snapshot in %s nor a log in %s can be read; check --data-dir",
+                         reading->config->snapshot_directory, reading->config->log_directory);
+    } else if (error != ERR_OK && error != ERR_IO) {
+        disk_text_copy(text, error_text(error));
+    }
+    return error;
+}
+
 enum error node_data_read(const struct config *config, snapshot_taker *take, void *user,
                           struct node_data_report *report, char text[static ERROR_TEXT_BYTES])
 {
@@ -323,28 +384,16 @@ enum error node_data_read(const struct config *config, snapshot_taker *take, voi
     os_disk_init(&disk);
     read_identity(&reading);
     find_segments(&reading);
+    report->identity = reading.identity;
     load_state(&reading);
-    replay(&reading);
-    struct offline_log *log = &reading.log;
-    if (reading.stand_in_count > 0) {
-        apply_own(log, (struct command){COMMAND_DELETE, .delete = {.key = STAND_IN_KEY}}, 1);
-    }
-    store_revision revision = offline_log_revision(log);
-    /* The history has changes that never were. */
-    if (report->missing.size > 0 && revision > 1) {
-        apply_own(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
-    }
-    /* `coracle restore` derives the new cluster's id from this id. */
-    uint64_t id = random_mix(log->chain ^ random_mix(reading.log_id ^ log->next_index)) | 1;
-    enum error error = log->next_index > 1 ? offline_log_write(log, id, take, user) : ERR_NO_FILE;
-    if (error == ERR_NO_FILE) {
-        disk_text_format(text, "neither a snapshot in %s nor a log in %s can be read; check --data-dir",
-                         config->snapshot_directory, config->log_directory);
-    } else if (error != ERR_OK && error != ERR_IO) {
-        disk_text_copy(text, error_text(error));
+    report->lacks_state = lacks_state(&reading);
+    enum error error = report->lacks_state ? ERR_WITNESS : replay_and_write(&reading, take, user, text);
+    if (report->lacks_state) {
+        disk_text_copy(text, "these are the files of a witness that has dropped a part of its log, so they don't hold "
+                             "the data. Use the files of a data member, a backup or an archive");
     }
     log_salvage_free(reading.salvage);
-    offline_log_close(log);
+    offline_log_close(&reading.log);
     for (size_t i = 0; i < reading.segment_count; i++) mem_free(reading.segments[i].path);
     mem_free(reading.segments);
     os_disk_destroy(&disk);

@@ -14,23 +14,31 @@
 #define CORACLE_CLI_OFFLINE_NODE_DATA_H
 
 #include "node/config.h"
+#include "replog/files/raft_state.h"
 #include "replog/snapshot/snapshot.h"
 
 struct node_data_report {
     raft_index snapshot_index; /* of the snapshot that was loaded; 0 if there was none */
     raft_index first_index;    /* of the log's entries after the snapshot; larger than last_index if there are none */
     raft_index last_index;
-    raft_index commit_index; /* entries after this one may never have been acknowledged */
+    raft_term last_term;        /* of the last entry, in the log or else in the snapshot */
+    raft_index commit_index;    /* entries after this one may never have been acknowledged */
+    int64_t revision;           /* after the last entry */
+    struct raft_state identity; /* as the files have it; all zeros if they don't */
+    bool lacks_state;           /* these are a witness's files, which don't have all entries since their snapshot */
     uint64_t entries_lost;
     struct buffer missing; /* a line for each loss, ended by '\n'; empty if nothing is known to be missing */
 };
 
 /*
- * Reads the files that `config` names, and passes the result to `take`. Fills in `report`, whose `missing` the caller
- * frees, also after an error. Returns ERR_NO_FILE if nothing can be read, or ERR_NO_PERMISSION, …, with `text`. If `take`
+ * Reads the files that `config` names, and passes the result to `take`, unless this is NULL. Fills in `report`, whose `missing` the caller
+ * frees, also after an error. Returns ERR_NO_FILE if nothing can be read, ERR_WITNESS if `lacks_state`, or ERR_NO_PERMISSION, …, with `text`. If `take`
  * returned false, returns ERR_IO with an empty text.
  */
 enum error node_data_read(const struct config *config, snapshot_taker *take, void *user,
                           struct node_data_report *report, char text[static ERROR_TEXT_BYTES]);
+
+/* Returns true if these are the files of a witness, which may run. */
+bool node_data_is_witness(const struct config *config);
 
 #endif

@@ -7,8 +7,6 @@
 #include "cli/commands.h"
 #include "os/tls.h"
 
-#define DEFAULT_ENDPOINTS "127.0.0.1:7777"
-
 /* Returns the first of CORACLE_<name> and ETCDCTL_<name> that isn't empty, or NULL. */
 static const char *variable(const char *name)
 {
@@ -26,7 +24,7 @@ struct remote_options remote_options_default(void)
 {
     const char *endpoints = variable("ENDPOINTS"), *trusts = variable("INSECURE_SKIP_TLS_VERIFY");
     return (struct remote_options){
-        .endpoints = endpoints != NULL ? endpoints : DEFAULT_ENDPOINTS,
+        .endpoints = endpoints != NULL ? endpoints : REMOTE_DEFAULT_ENDPOINTS,
         .credentials = credentials_options_default(),
         .timeout_ms = REMOTE_TIMEOUT_MS,
         .tls = {.authorities = variable("CACERT"),

@@ -61,7 +61,8 @@ struct remote_options {
 #define REMOTE_FLAGS_TEXT                                                                                              \
     "`coracle connection` explains the flags for nodes, users and TLS, such as --endpoints and --user.\n"
 
-/* The default of --timeout. */
+/* The defaults of --endpoints and --timeout. */
+#define REMOTE_DEFAULT_ENDPOINTS "127.0.0.1:7777"
 #define REMOTE_TIMEOUT_MS 5000u
 
 #define REMOTE_UNREACHED_TEXT "no node could be reached"

@@ -59,7 +59,9 @@ static void test_sentences(void **state)
                  "node-3 can't be reached");
     lose(scene, 1);
     assert_finds(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", FINDING_BAD,
-                 "node-2 can't be reached");
+                 "The quorum is lost");
+    assert_string_equal(scene->findings.items[0].command, "coracle recover");
+    assert_string_equal(scene->findings.items[1].what, "node-2 can't be reached");
     scene = scene_new(5);
     lose(scene, 0);
     assert_finds(scene, "4 of 5 members serve. The cluster can lose 1 more.", FINDING_WARNING,

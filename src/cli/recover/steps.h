@@ -1,0 +1,45 @@
+/*
+ * steps.h - writes the commands that bring a cluster back, for each machine. Nothing is run here.
+ *
+ * On machines of their own, one member goes on alone (--force-new-cluster), and the others join it with tokens. So the cluster
+ * serves again before any lost machine is replaced, and nobody's settings change. If the data come from elsewhere, they are
+ * first restored on that member's machine.
+ *
+ * The nodes of a local cluster are all restored from one file. That needs no user, and no flag for a single start.
+ *
+ * No command deletes data: old directories get another name.
+ */
+#ifndef CORACLE_CLI_RECOVER_STEPS_H
+#define CORACLE_CLI_RECOVER_STEPS_H
+
+#include "cli/local/local_cluster.h"
+#include "cli/recover/survey.h"
+
+/* Each member is stopped, added and started. Data are saved and restored, and the result is checked. */
+#define STEPS_MAX (3 * MEMBERS_MAX + 3)
+
+/* Both texts end with a zero byte, which `size` doesn't count. */
+struct step {
+    const char *machine; /* a member's name, borrowed; NULL for the machine on which the command runs */
+    struct buffer what;
+    struct buffer commands; /* lines for a shell, each ended by '\n' */
+};
+
+/* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
+struct steps {
+    struct survey *survey;
+    uint32_t source;                     /* position of the member whose data go on, unless there is a `backup` */
+    const char *backup;                  /* a file or an archive, or NULL */
+    const char *data_dir;                /* of the nodes whose directories weren't seen */
+    const struct remote_options *remote; /* how the operator reaches nodes */
+
+    struct step items[STEPS_MAX];
+    uint32_t count;
+    char stamp[32]; /* makes the names of new files and old directories unique */
+};
+
+void steps_for_machines(struct steps *steps);
+void steps_for_local_cluster(struct steps *steps, const struct local_cluster *cluster);
+void steps_free(struct steps *steps);
+
+#endif

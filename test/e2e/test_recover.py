@@ -1,0 +1,353 @@
+"""`coracle recover`: majorities are lost, and the commands that it prints are pasted into a shell, on the machine that it names."""
+
+import contextlib
+import hashlib
+import json
+import os
+import re
+import shutil
+import ssl
+import subprocess
+
+import cluster as e2e
+
+# Stands in for systemd, for the node whose machine the shell is on. A start returns once the node says that it serves.
+SYSTEMCTL = """#!/usr/bin/env python3
+import fcntl, os, pathlib, socket, subprocess, sys
+machine = pathlib.Path(os.environ["MACHINE"])
+variables, pid, action = machine / "variables", machine / "pid", sys.argv[1]
+if action == "set-environment":
+    variables.write_text(sys.argv[2])
+elif action == "unset-environment":
+    assert variables.read_text().startswith(sys.argv[2] + "=")
+    variables.unlink()
+elif action == "stop" and pid.exists():
+    os.kill(int(pid.read_text()), 15)
+    fcntl.flock(open(machine / "running"), fcntl.LOCK_EX)
+    pid.unlink()
+elif action == "start":
+    running = open(machine / "running", "w")
+    fcntl.flock(running, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    notify = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    notify.bind(f"\\0coracle-recover-{os.getpid()}")
+    notify.settimeout(0.1)
+    environment = {**os.environ, "NOTIFY_SOCKET": f"@coracle-recover-{os.getpid()}"}
+    environment.update([variables.read_text().split("=", 1)] if variables.exists() else [])
+    log = open(machine / "server.log", "a")
+    node = subprocess.Popen(["coracle", "serve", f"--config-file={machine}/coracle.json"], env=environment,
+                            stdout=log, stderr=log, pass_fds=[running.fileno()])
+    pid.write_text(str(node.pid))
+    while "--no-block" not in sys.argv:
+        if node.poll() is not None:
+            pid.unlink()
+            sys.exit((machine / "server.log").read_text()[-2000:])
+        try:
+            if b"READY=1" in notify.recv(4096):
+                break
+        except TimeoutError:
+            pass
+"""
+# All machines share /var/tmp here, so a copy only has to name the file that is there.
+SCP = '#!/bin/sh\n[ -f "$1" ] && [ "$2" = "root@127.0.0.1:$1" ]\n'
+
+
+def digest(directory):
+    return {path: hashlib.sha256(path.read_bytes()).digest() for path in directory.rglob("*") if path.is_file()}
+
+
+class Site:
+    """Machines with a node each, as the package installs them. Each machine is a directory."""
+
+    def __init__(self, test, size, secure=False, witness=False):
+        self.test, self.root, ports = test, test.directory(), e2e.free_ports(2 * size)
+        self.names = [f"node-{i + 1}" for i in range(size)]
+        self.api = dict(zip(self.names, ports))
+        self.access, self.tls, self.user = [], None, None
+        founders = [
+            {"node_id": name, "api_url": f"127.0.0.1:{ports[i]}", "rpc_url": f"127.0.0.1:{ports[size + i]}"}
+            for i, name in enumerate(self.names)
+        ]
+        if witness:
+            founders[-1]["witness"] = True
+        (self.root / "cluster.json").write_text(json.dumps(founders))
+        (self.root / "bin").mkdir()
+        (self.root / "bin/coracle").symlink_to(e2e.BINARY)
+        for name, text in (("systemctl", SYSTEMCTL), ("scp", SCP)):
+            (self.root / "bin" / name).write_text(text)
+            (self.root / "bin" / name).chmod(0o755)
+        certs = test.make_certificates() if secure else None
+        for name in self.names:
+            settings = {"node_id": name, "cluster_config_path": f"{self.root}/cluster.json"}
+            settings["data_dir"] = str(self.data(name))
+            for port in ("", "peer_") if secure else ():
+                settings[f"{port}cert_file"], settings[f"{port}key_file"] = f"{certs}/{name}.crt", f"{certs}/{name}.key"
+            if secure:
+                settings["peer_trusted_ca_file"] = f"{certs}/ca.crt"
+                self.access, self.tls = [f"--cacert={certs}/ca.crt"], ssl.create_default_context(cafile=certs / "ca.crt")
+            self.data(name).mkdir(parents=True)
+            (self.root / name / "coracle.json").write_text(json.dumps(settings))
+            test.addCleanup(self.kill, name)
+        self.start(*self.names)
+        self.wait_until_ready()
+        self.put("first", "1")
+        self.wait_until_equal(*self.names)
+
+    def data(self, name):
+        return self.root / name / "data"
+
+    def shell(self, name, script):
+        environment = {**e2e.clean_environment(), "PATH": f"{self.root}/bin:{os.environ['PATH']}"}
+        environment["MACHINE"] = str(self.root / name)
+        done = subprocess.run(
+            ["sh", "-ec", script], env=environment, capture_output=True, text=True, timeout=e2e.WAIT_S, input=""
+        )
+        self.test.assertEqual(done.returncode, 0, f"on {name}: {script}\n{done.stdout}{done.stderr}")
+        return done.stdout
+
+    def start(self, *names):
+        for name in names:
+            self.shell(name, "systemctl start coracle --no-block")
+        for name in names:
+            e2e.wait_until(lambda: self.request(name, "GET", "/livez"), f"{name} runs")
+
+    def stop(self, *names):
+        for name in names:
+            self.shell(name, "systemctl stop coracle")
+
+    def kill(self, *names):
+        for pid in (self.root / name / "pid" for name in names):
+            if pid.exists():
+                subprocess.run(["sh", "-c", f"kill -KILL {pid.read_text()}"], capture_output=True)
+                e2e.run("flock", pid.with_name("running"), "true")
+                pid.unlink()
+
+    def lose(self, *names):
+        self.kill(*names)
+        for name in names:
+            shutil.rmtree(self.data(name) / "member")
+
+    def request(self, name, method, path, body=None):
+        """Returns the answer, or None unless it is a success."""
+        try:
+            with e2e.Client("127.0.0.1", self.api[name], tls=self.tls, user=self.user) as client:
+                response = client.request(method, path, body)
+        except e2e.Unavailable:
+            return None
+        return response if response.status == 200 else None
+
+    def view(self, name):
+        return e2e.wait_until(lambda: self.request(name, "GET", "/v1/cluster"), f"{name} answers").json()
+
+    def put(self, key, value, name="node-1"):
+        e2e.wait_until(lambda: self.request(name, "POST", "/v1/data", {"k": key, "v": value}), "a write")
+
+    def coracle(self, *arguments, name="node-1"):
+        return e2e.coracle(*arguments, f"--endpoints=127.0.0.1:{self.api[name]}", *self.access)
+
+    def recover(self, name, *flags, code=0):
+        """Runs the command on this machine."""
+        done = self.coracle("recover", f"--config-file={self.root}/{name}/coracle.json", *flags, name=name)
+        self.test.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done.stdout
+
+    def wait_until_ready(self):
+        """A founder that comes late catches up before it votes."""
+        for name in self.names:
+            e2e.wait_until(lambda: self.request(name, "GET", "/readyz"), f"{name} is ready")
+
+    def wait_until_equal(self, *names):
+        e2e.wait_until(lambda: len({self.view(name)["commit_index"] for name in names}) == 1, "all have everything")
+
+    def wait_for_no_leader(self, *names):
+        for name in names:
+            e2e.wait_until(lambda: b"\netcd_server_has_leader 0" in self.request(name, "GET", "/metrics").body, "no leader")
+
+    def paste(self, text, here):
+        """Does what the text says. Paths that are the same on all real machines differ here."""
+        token = None
+        for file in set(re.findall(r"/var/tmp/\S+snap", text)):
+            text = text.replace(file, f"{self.root}/saved.snap")
+        steps = re.findall(r"^\d+\. (?:On (\S+)|Here): .*\n((?:    .*\n)+)", text, re.M)
+        self.test.assertTrue(steps, text)
+        for machine, commands in steps:
+            name = machine or here
+            commands = commands.replace(str(self.data(here)), str(self.data(name))).replace("=TOKEN", f"={token}")
+            if found := re.search(r"--join-token=(\S+)", self.shell(name, commands)):
+                token = found[1]
+
+    def assert_whole(self, keys, witnesses=()):
+        """All members vote again, have the keys, and come back from a restart with their settings alone."""
+
+        def all_vote():
+            members = self.view("node-1")["members"]
+            voters = [row for row in members if not row["learner"] and not row.get("joining")]
+            return sorted((row["node_id"], row.get("witness", False)) for row in voters) == [
+                (name, name in witnesses) for name in self.names
+            ]
+
+        for restart in (True, False):
+            e2e.wait_until(all_vote, "all members vote")
+            self.wait_until_ready()
+            self.put("afterwards", "1")
+            for name in set(self.names) - set(witnesses):
+                for key, value in keys.items():
+                    self.test.assertEqual(self.coracle("get", key, name=name).stdout.strip(), value, (name, key))
+            if restart:
+                self.kill(*self.names)
+                self.start(*self.names)
+
+
+class MachinesTest(e2e.TestCase):
+    def test_two_of_three_are_lost_with_users_and_tls(self):
+        site = Site(self, 3, secure=True)
+        (site.root / "it's secret").write_text("hidden\n")
+        for command in (("user", "add", "root", f"--new-user-password-file={site.root}/it's secret"), ("auth", "enable")):
+            self.assertEqual(site.coracle(*command).returncode, 0)
+        site.access += ["--user=root", f"--password-file={site.root}/it's secret"]
+        site.user = "root:hidden"
+        site.put("second", "2")
+        site.wait_until_equal(*site.names)
+        self.assertIn("nothing to recover", site.recover("node-1", "--gone=node-2,node-3"))
+
+        site.lose("node-2", "node-3")
+        site.wait_for_no_leader("node-1")
+        refusal = site.recover("node-1", code=1)
+        self.assertIn("A majority could still come back", refusal)
+        self.assertIn("--gone=node-2,node-3\n", refusal)
+        self.assertNotIn("systemctl", refusal)
+        self.assertIn("could still come back", site.recover("node-1", "--gone=node-2", code=1))
+        site.recover("node-1", "--gone=node-7", code=2)
+        site.recover("node-1", "--gone=node-2,node-3", "--run", code=2)
+
+        site.stop("node-1")
+        site.start("node-1")  # it remembers no login, and can't check a password
+        access, site.access = site.access, site.access[:1]
+        self.assertNotIn("hidden", site.recover("node-1", "--gone=node-2,node-3", "--user=root:hidden", "--timeout=300"))
+        site.access = access
+        text = site.recover("node-1", "--gone=node-2,node-3")
+        self.assertRegex(text, r"node-1 +voter +intact .* it answers")
+        self.assertIn("May be lost", text)
+        site.paste(text, "node-1")
+        site.assert_whole({"first": "1", "second": "2"})
+        site.user = None
+        self.assertIsNone(site.request("node-2", "GET", "/v1/data/first"))
+
+    def test_three_of_five_are_lost_and_the_other_survivor_is_newer(self):
+        site = Site(self, 5)
+        site.stop("node-1")
+        site.put("missed", "by node-1", "node-4")
+        site.lose("node-2", "node-3", "node-5")
+        site.stop("node-4")
+        gone = "--gone=node-2,node-3,node-5"
+        before = digest(site.root)
+        answer = json.loads(site.recover("node-1", gone, "--json", code=1))
+        self.assertEqual((answer["verdict"], answer["steps"]), ("not_all_seen", []))
+        from_files = json.loads(site.recover("node-1", gone, "--json", f"--data-dir={site.data('node-4')}"))
+        self.assertEqual((from_files["verdict"], from_files["source"]), ("plan", "node-4"))
+        self.assertEqual(digest(site.root), before)
+
+        site.start("node-4")
+        findings = json.loads(site.coracle("doctor", "--json", name="node-4").stdout)["findings"]
+        self.assertIn("coracle recover", [finding["command"] for finding in findings])
+        asked = json.loads(site.recover("node-1", gone, "--json"))
+        self.assertEqual([row["answers"] for row in asked["members"]], [False, False, False, True, False])
+        for field in ("last_term", "last_index"):
+            self.assertEqual(asked["members"][3][field], from_files["members"][3][field])
+        site.paste(site.recover("node-1", gone), "node-1")
+        site.assert_whole({"first": "1", "missed": "by node-1"})
+        self.assertEqual(len(list(site.data("node-1").glob("member.old-*/state"))), 1)
+
+    def test_a_longer_log_of_an_older_term_is_not_the_newest(self):
+        site = Site(self, 5)
+        old = e2e.wait_until(lambda: site.view("node-1")["leader"], "a leader")
+        others = [name for name in site.names if name != old]
+        site.kill(*others)
+        for _ in range(20):  # these get into its log until it notices that it is alone
+            with e2e.Client("127.0.0.1", site.api[old], timeout_s=0.005) as writer, contextlib.suppress(e2e.Unavailable):
+                writer.put("never", "acknowledged")
+        site.kill(old)
+        site.start(*others)
+        site.put("acknowledged", "yes", others[0])
+        site.lose(*others[1:])
+        site.wait_for_no_leader(others[0])
+        answer = json.loads(site.recover(old, "--json", "--gone=" + ",".join(others[1:])))
+        self.assertEqual(answer["source"], others[0])
+
+    def test_the_disk_of_a_dead_machine_is_newer_than_the_survivor(self):
+        site = Site(self, 3)
+        site.stop("node-1")
+        site.put("missed", "by node-1", "node-2")
+        site.kill("node-2", "node-3")
+        disk = shutil.copytree(site.data("node-2"), site.root / "disk")
+        site.lose("node-2", "node-3")
+        text = site.recover("node-1", "--gone=node-2,node-3", f"--data-dir={disk}")
+        self.assertIn("node-2 has the newest data", text)
+        self.assertIn("No acknowledged write is lost", text)
+        site.paste(text, "node-1")
+        site.assert_whole({"first": "1", "missed": "by node-1"})
+
+    def test_the_survivor_is_damaged(self):
+        site = Site(self, 3)
+        site.put("hit", "by-a-bad-sector")
+        site.put("later", "2")
+        site.wait_until_equal(*site.names)
+        site.stop("node-1")
+        site.lose("node-2", "node-3")
+        segment = min((site.data("node-1") / "member/log").glob("log-*.seg"))
+        segment.write_bytes(segment.read_bytes().replace(b"by-a-bad-sector", b"by-a-sad-sector"))
+        text = site.recover("node-1", "--gone=node-2,node-3")
+        self.assertRegex(text, "node-1 +voter +damaged")
+        site.paste(text, "node-1")
+        site.assert_whole({"first": "1", "hit": "", "later": "2"})
+
+    def test_nothing_is_found(self):
+        done = e2e.coracle("recover", f"--data-dir={self.directory()}", f"--endpoints=127.0.0.1:{e2e.free_ports(1)[0]}")
+        self.assertEqual(done.returncode, 4, done)
+        self.assertIn("has no data of a member", done.stderr)
+
+
+class LocalClusterTest(e2e.TestCase):
+    def local(self, *arguments, code=0):
+        done = e2e.coracle(*arguments, environment={"CORACLE_CLUSTER_DIR": str(self.place)})
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done.stdout
+
+    def lose(self, *names):
+        for name in names:
+            self.local("cluster", "kill", name)
+            shutil.rmtree(self.place / name / "data")
+
+    def test_it_runs_the_commands_only_if_asked(self):
+        self.place, ports = self.directory() / "a cluster", e2e.free_ports(6)
+        self.local("cluster", "init", "--secure", f"--api-port-start={ports[0]}", f"--rpc-port-start={ports[3]}")
+        self.addCleanup(self.local, "cluster", "down")
+        self.local("cluster", "up", "--detach")
+        certs = self.place / "certs"
+        access = [f"--cacert={certs}/ca.crt", f"--cert={certs}/root.crt", f"--key={certs}/root.key"]
+        access.append(f"--endpoints=127.0.0.1:{ports[1]}")
+        backup = self.place / "old.snap"
+        for command in ("user add root --no-password", "auth enable", "put colour red"):
+            self.local(*command.split(), *access)
+        self.local("backup", backup, *access)
+        self.local("put", "colour", "blue", *access)
+
+        self.lose("node-1")
+        self.assertIn("A majority still has its data", self.local("recover", "--run", code=1))
+        self.lose("node-3")
+        self.local("cluster", "down")
+        before = digest(self.place)
+        self.assertIn("Add --run", self.local("recover"))
+        self.local("recover", "--run", f"--from={certs}/ca.crt", code=1)
+        self.assertEqual(digest(self.place), before)
+        answer = json.loads(self.local("recover", "--run", "--json"))
+        self.assertEqual((answer["source"], answer["has_run"]), ("node-2", True))
+        self.assertEqual(self.local("get", "colour", *access), "blue\n")
+
+        self.lose("node-1", "node-2", "node-3")
+        self.assertIn("--from=FILE", self.local("recover", "--run", code=1))
+        self.local("recover", "--run", f"--from={backup}")
+        self.assertEqual(self.local("get", "colour", *access), "red\n")
+
+
+if __name__ == "__main__":
+    e2e.main()

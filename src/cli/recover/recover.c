@@ -318,8 +318,9 @@ static void print_text(struct recovery *recovery)
         const struct step *step = &recovery->steps.items[i];
         printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
                step->machine != NULL ? step->machine : "", (const char *)step->what.data);
-        for (const char *line = (const char *)step->commands.data; *line != '\0'; line = strchr(line, '\n') + 1) {
-            printf("    %.*s\n", (int)strcspn(line, "\n"), line);
+        for (size_t at = 0; at < step->commands.size; at++) {
+            if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", stdout);
+            putchar(step->commands.data[at]);
         }
     }
     if (!given.run) printf("\nNothing was changed.%s\n", recovery->is_local ? " Add --run to run these commands." : "");

@@ -12,9 +12,12 @@ machine needs.
 
 import atexit
 import base64
+import collections
 import contextlib
 import dataclasses
+import fcntl
 import json
+import multiprocessing
 import os
 import pathlib
 import random
@@ -23,6 +26,7 @@ import shutil
 import signal
 import socket
 import ssl
+import struct
 import subprocess
 import tempfile
 import threading
@@ -594,6 +598,32 @@ def namespaces_work():
         run_ip("netns", "del", name, check=False)
 
 
+def _open_tap(name):
+    """Makes a network device that lives as long as the returned file, and whose frames go through that file."""
+    set_interface, tap_without_header = 0x400454CA, 0x1002  # TUNSETIFF; IFF_TAP | IFF_NO_PI
+    file = os.open("/dev/net/tun", os.O_RDWR)
+    fcntl.ioctl(file, set_interface, struct.pack("16sH22x", name.encode(), tap_without_header))
+    return file
+
+
+def _carry_late(one, other, delay_s):
+    """Carries frames between two such devices, each after a delay. Ends with the parent process."""
+    parent, under_way = os.getppid(), collections.deque()
+    while os.getppid() == parent:
+        wait_s = max(0, under_way[0][0] - time.monotonic()) if under_way else 1
+        for source in select.select([one, other], [], [], wait_s)[0]:
+            under_way.append((time.monotonic() + delay_s, other if source == one else one, os.read(source, 65536)))
+        while under_way and under_way[0][0] <= time.monotonic():
+            _, target, frame = under_way.popleft()
+            with contextlib.suppress(OSError):  # the cable is unplugged
+                os.write(target, frame)
+
+
+def long_cables_work():
+    """Returns True if Network.move_away can be used."""
+    return namespaces_work() and os.access("/dev/net/tun", os.R_OK | os.W_OK)
+
+
 class Network:
     """A network namespace for each node, with two cables: one to the other nodes, and one to the clients, which are in this
     process's namespace.
@@ -607,6 +637,7 @@ class Network:
         self.names = [f"cor{pid}n{i}" for i in range(size)]
         self.bridges = {"p": f"cor{pid}pb", "c": f"cor{pid}cb"}
         self.cut_links, self.cut_ways = set(), set()
+        self.carriers = []
         self.lock = threading.Lock()
         self.closed = False
         self._remove_left_overs()
@@ -658,6 +689,22 @@ class Network:
     def prefix(self, i):
         return ["ip", "netns", "exec", self.names[i]]
 
+    def move_away(self, i, round_trip_s):
+        """Gives node i a long cable to the other nodes. Its clients stay near it. Not every kernel has netem, so a process
+        carries the frames."""
+        port, name, inner = self._port("p", i), self.names[i], self._port("f", i)
+        run_ip("link", "del", port)
+        ends = _open_tap(port), _open_tap(inner)
+        run_ip("link", "set", port, "master", self.bridges["p"], "up")
+        run_ip("link", "set", inner, "netns", name, "name", "ethp")
+        run_ip("-n", name, "addr", "add", f"{self.peer_address(i)}/24", "dev", "ethp")
+        run_ip("-n", name, "link", "set", "ethp", "up")
+        carrier = multiprocessing.get_context("fork").Process(target=_carry_late, args=(*ends, round_trip_s / 2), daemon=True)
+        carrier.start()
+        self.carriers.append(carrier)
+        for end in ends:
+            os.close(end)
+
     def unplug(self, i):
         """Blocks everything between node i and the others."""
         self.cut_links.add(i)
@@ -682,6 +729,9 @@ class Network:
             return
         self.closed = True
         _everything.remove(self)
+        for carrier in self.carriers:
+            carrier.kill()
+            carrier.join()
         for i, name in enumerate(self.names):
             # The cables of a removed namespace disappear some time later, and keep their names until then.
             for kind in self.bridges:

@@ -180,7 +180,8 @@ const struct call node_calls[] = {
      .summary = "hand leadership to another node",
      .description =
          "Hands leadership to NODE, given by its name or id. It takes milliseconds, and loses no write. The\n"
-         "endpoints have to include the leader. A node that is stopped with SIGTERM hands over by itself.\n",
+         "endpoints have to include the leader. A node that is stopped with SIGTERM hands over by itself.\n"
+         "If the old leader has a higher --priority, it takes over again after ten minutes, or a restart.\n",
      .examples = "  coracle move-leader node-2\n",
      .run = move_leader},
     {0},

@@ -132,6 +132,11 @@ ROBUSTNESS = """
     TestCutOffPuts TestDelayKubernetes TestDropKubernetes TestKillKubernetes TestKillPuts TestReplaceKubernetes
     TestReplacePuts
 """
+# The same checkers, with two data members and a witness.
+ROBUSTNESS_WITNESS = """
+    TestWitnessCutOffPuts TestWitnessDelayKubernetes TestWitnessDropKubernetes TestWitnessKillKubernetes
+    TestWitnessKillPuts TestWitnessLostDiskKubernetes TestWitnessLostDiskPuts TestWitnessReplacePuts
+"""
 
 # These run with users, or both with and without encryption.
 A_FEW = "TestAuthLeaseRevoke TestAuthPrefixPerm TestAuthTxn TestRoleAdd_Simple TestTxnSucc TestWatch"
@@ -281,6 +286,9 @@ exec {pathlib.Path(BINARY).resolve()} etcd "$@"
 
         def test_robustness(self):
             self.run_package("robustness", ROBUSTNESS)
+
+        def test_robustness_witness(self):
+            self.run_package("robustness", ROBUSTNESS_WITNESS)
 
         def test_our_etcdctl(self):
             """Repeats the tests of etcdctl with our program under that name."""

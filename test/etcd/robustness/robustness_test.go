@@ -61,14 +61,21 @@ var load = traffic.Profile{
 	Watch: &traffic.WatchDefault,
 }
 
+var options = []e2e.EPClusterOption{
+	e2e.WithClusterSize(3), e2e.WithSnapshotCount(100), e2e.WithWatchProcessNotifyInterval(100 * time.Millisecond),
+	e2e.WithIsPeerTLS(true), e2e.WithPeerProxy(true),
+}
+
 func test(t *testing.T, requests traffic.Traffic, fault failpoint.Failpoint) {
 	e2e.BeforeTest(t)
-	log := zaptest.NewLogger(t)
-	cluster, err := e2e.NewEtcdProcessCluster(t.Context(), t, e2e.WithClusterSize(3), e2e.WithSnapshotCount(100),
-		e2e.WithWatchProcessNotifyInterval(100*time.Millisecond), e2e.WithIsPeerTLS(true), e2e.WithPeerProxy(true))
+	cluster, err := e2e.NewEtcdProcessCluster(t.Context(), t, options...)
 	require.NoError(t, err)
 	defer cluster.Close()
+	check(t, cluster, requests, fault)
+}
 
+func check(t *testing.T, cluster *e2e.EtcdProcessCluster, requests traffic.Traffic, fault failpoint.Failpoint) {
+	log := zaptest.NewLogger(t)
 	seen, watched := run(t, log, cluster, requests, fault)
 	require.NoError(t, client.CheckEndOfTestHashKV(t.Context(), cluster))
 

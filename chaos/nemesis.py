@@ -36,6 +36,7 @@ SETTINGS = {
     "log-segment-bytes": "4MiB",
     "log-tail-bytes": "128KiB",
     "log-cache-bytes": "64KiB",
+    "history-bytes": "8MiB",  # the default grows with the machine, and would hardly ever be reached
 }
 
 ROUND_S = 0.8

@@ -139,19 +139,25 @@ void replog_fetch_snapshot(struct replog *log, struct snapshot_wish wish)
 
 /* ---- between the leader and the witness ---- */
 
-/* Returns the index up to which this leader and all other data members have the committed log on their disks. Learners and
-   joining members count, too, since they may vote later. */
-static raft_index held_by_data_members(const struct replog *log)
+/* Returns the index up to which these members have this leader's log, or `held` if that is lower. Witnesses don't count. */
+static raft_index held_among(const struct replog *log, const struct configuration *members, raft_index held)
 {
-    struct raft_status status = raft_status(log->raft);
-    raft_index held = status.commit < status.durable_index ? status.commit : status.durable_index;
-    const struct configuration *members = raft_members(log->raft);
     for (uint32_t i = 0; i < members->count; i++) {
         if (members->items[i].witness || members->items[i].id == log->config.raft.self) continue;
         raft_index match = raft_peer_status(log->raft, members->items[i].id).match;
         if (match < held) held = match;
     }
     return held;
+}
+
+/* Returns the index up to which this leader and all other data members have the committed log on their disks. Learners and
+   joining members count, too, since they may vote later. A member counts until its removal is committed: if the removal is
+   lost with this leader, the member may be the only one with data that is left. */
+static raft_index held_by_data_members(const struct replog *log)
+{
+    struct raft_status status = raft_status(log->raft);
+    raft_index held = status.commit < status.durable_index ? status.commit : status.durable_index;
+    return held_among(log, raft_members(log->raft), held_among(log, raft_committed_members(log->raft), held));
 }
 
 void witness_tell(const struct replog *log, struct replog_effects *effects)

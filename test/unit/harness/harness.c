@@ -62,12 +62,14 @@ static void configure(struct harness *harness, struct harness_member *member)
         .learners_max = MEMBERS_MAX,
         .priority_pause = HARNESS_PRIORITY_PAUSE,
     };
+    member->config.raft.witness = member->id == options->witness;
     member->kv_config = (struct kv_config){.content_scrub = options->content_scrub};
     member->logger = (struct harness_logger){.base = {.write = harness_log}, .harness = harness, .id = member->id};
     member->founders.count = options->founders == 0 ? options->count : options->founders;
     for (uint32_t i = 0; i < member->founders.count; i++) {
         struct configured_member *named = &member->founders.items[i];
         named->id = i + 1;
+        named->witness = named->id == options->witness;
         if (i + options->learners >= member->founders.count) named->role = MEMBER_LEARNER;
         snprintf(named->node_id, sizeof named->node_id, "node-%u", i + 1);
         char host[16];

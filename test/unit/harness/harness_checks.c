@@ -163,7 +163,7 @@ static void take_lease_result(struct harness *harness, struct harness_request *r
 void harness_check_member(struct harness *harness, struct harness_member *member)
 {
     const struct raft_status *status = &member->status.raft;
-    if (status->applied >= harness->applied && !member->tampered) {
+    if (status->applied >= harness->applied && !member->tampered && !member->config.raft.witness) {
         harness->applied = status->applied;
         harness->revision = member->revision;
         if (!harness->options.any_commands) look_at_leases(harness, kv_store(member->kv));

@@ -8,7 +8,7 @@
  * end of a turn.
  *
  *     quietly COMMAND           leaves it out of the trace; `unflushed COMMAND` leaves out the flush
- *     cluster N [append|inflight|cache|unapplied=BYTES] [seed=S] [founders=N] [learners=N] [down]
+ *     cluster N [append|inflight|cache|unapplied=BYTES] [seed=S] [founders=N] [learners=N] [witness=ID] [down]
  *                               starts N nodes, if not `down`; the first ones are members, the last of those learners
  *     disk ID [term=T] [vote=V] [commit=C] [log=T,T,T]   of a member that is down; the terms of its entries
  *     damage ID INDEX [unknown] | wipe ID | start ID… | crash ID [silently] | restart ID
@@ -121,6 +121,7 @@ static void do_cluster(struct script *script)
         .count = (uint32_t)number(script, 1),
         .founders = (uint32_t)option_number(script, "founders"),
         .learners = (uint32_t)option_number(script, "learners"),
+        .witness = option_number(script, "witness"),
         .seed = option_number(script, "seed"),
         .append_bytes_max = option_number(script, "append"),
         .inflight_bytes_max = option_number(script, "inflight"),

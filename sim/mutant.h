@@ -93,6 +93,12 @@
     X(JUDGED_ONLY_WHEN_ASKED, "permissions are checked when a request arrives, but not when it is applied")            \
     X(OLD_TOKEN_COUNTS, "a token stays valid when its user gets another password")                                     \
     X(BEGINNING_IS_ENOUGH, "a range may be read if its first key may be read")                                         \
+    X(WITNESS_DROPS_EARLY, "a witness drops entries that only the leader has")                                         \
+    X(WITNESS_VOTES_FOR_SHORTER_LOG, "a witness votes for a candidate whose log is behind its own")                    \
+    X(WITNESS_HANDS_OVER_EARLY, "a witness hands leadership over before the other member has all entries")             \
+    X(WITNESS_ACKNOWLEDGES_EARLY, "a witness acknowledges an append before its sync")                                  \
+    X(WITNESS_KEEPS_HALF_A_SNAPSHOT, "a witness's snapshot counts before all of it is on the disk")                    \
+    X(WITNESS_SENDS_EMPTY_STATE, "a witness makes snapshots of its own, empty state, and sends these")                 \
     X(WATCHES_ON, "a watch continues after its permission was removed")
 
 #define MUTANT_ENUM(name, text) MUTANT_##name,

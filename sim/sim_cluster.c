@@ -176,6 +176,15 @@ static void name_members(const struct sim_cluster *cluster, struct configuration
     }
 }
 
+/* The list of founders never changes. A node that joins knows only what it is itself. */
+static void name_witness(const struct sim_cluster *cluster, struct configuration *out, unsigned member)
+{
+    for (unsigned i = 0; i < out->count; i++) {
+        out->items[i].witness =
+            out->joins ? i == member && cluster->nodes[i].witness : cluster->config.member.members.items[i].witness;
+    }
+}
+
 static void node_start(struct sim_node *node)
 {
     struct sim_cluster *cluster = node->cluster;
@@ -192,6 +201,7 @@ static void node_start(struct sim_node *node)
     name_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
     config.member.priority = node->priority;
     const char *host = cluster->network->hosts[node->number].name;
+    name_witness(cluster, &config.member.members, node->member);
     config.listen = member_urls_of(host, SIM_API_PORT);
     config.member.listen = member_urls_of(host, node->rpc_port);
     struct server_ports ports = {
@@ -252,7 +262,7 @@ static void turn_ended(void *user, unsigned number)
     /* Also checks a turn in which the node ended, because it may have acknowledged something before. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_look(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
-    if (cluster->changes != NULL && replog != NULL)
+    if (cluster->changes != NULL && replog != NULL && !cluster->nodes[number].witness)
         sim_changes_look(cluster->changes, kv_store(server_kv(cluster->nodes[number].server)));
     if (cluster->hooks != NULL && cluster->hooks->turned != NULL) cluster->hooks->turned(cluster->hooks_user, number);
 }
@@ -351,6 +361,20 @@ void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count)
     for (unsigned i = count; i < cluster->node_count; i++) {
         cluster->nodes[i].absent = cluster->nodes[i].stay_down = true;
     }
+}
+
+void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node)
+{
+    cluster->nodes[node].witness = cluster->config.member.members.items[node].witness = true;
+}
+
+bool sim_cluster_had_witness(const struct sim_cluster *cluster)
+{
+    const struct configuration *founders = &cluster->config.member.members;
+    for (unsigned i = 0; i < founders->count; i++) {
+        if (founders->items[i].witness) return true;
+    }
+    return false;
 }
 
 void sim_cluster_free(struct sim_cluster *cluster)

@@ -35,6 +35,7 @@ struct sim_node {
     bool stay_down;      /* not restarted automatically; nothing is expected of it any more */
     bool absent;         /* not a member: it never was one, or was removed */
     bool joins;          /* not a founder: it asks the others to add it, or has done so */
+    bool witness;        /* it starts as a witness; may change only together with an empty disk */
     bool damaged;        /* its disk is damaged: it may refuse to start if it names the file */
     bool beyond_repair;  /* it refused to start because of damage */
     char complaint[512]; /* its last message about damage */
@@ -99,6 +100,10 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
                       const struct server_config *config, unsigned node_count, struct sim_marks *marks);
 /* Makes only the first `count` nodes founders of the cluster. The others are absent. */
 void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count);
+/* Makes this founder the witness. Must be called before any node starts. */
+void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node);
+/* Returns true if the cluster was founded with a witness. */
+bool sim_cluster_had_witness(const struct sim_cluster *cluster);
 /* Ends all nodes at once. */
 void sim_cluster_free(struct sim_cluster *cluster);
 

@@ -18,6 +18,7 @@
 #define WRITE_WITHIN_S 60
 #define AGREE_WITHIN_S 60
 #define WATCHED_WITHIN_S 60
+#define DROPPED_WITHIN_S 60
 /* A lease may live longer than its TTL, by the time that a few changes of the leader take. */
 #define EXPIRED_WITHIN_S (SIM_HOLDERS_TTL_MAX_S + 60)
 /* A member reports every 30 s what it waits for. Clients send requests only for a part of this time. */
@@ -255,7 +256,8 @@ static bool is_quiet(struct run *run)
 
 static bool has_leader(struct run *run)
 {
-    return sim_cluster_leader(&run->cluster) < run->cluster.node_count;
+    unsigned leader = sim_cluster_leader(&run->cluster);
+    return leader < run->cluster.node_count && !run->cluster.nodes[leader].witness;
 }
 
 static bool never(struct run *run)
@@ -278,7 +280,7 @@ static bool leases_are_gone(struct run *run)
 {
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         const struct sim_node *node = &run->cluster.nodes[i];
-        if (node->stay_down) continue;
+        if (node->stay_down || node->witness) continue;
         const struct store *store = store_of(node);
         if (store == NULL || sim_contents_leases(store) > 0) return false;
     }
@@ -323,6 +325,21 @@ static unsigned node_of(const struct run *run, member_id id)
     return node;
 }
 
+/* Returns true if the witness has only one segment of its log left, or if a data member is away, which may need more. */
+static bool witness_has_dropped(struct run *run)
+{
+    const struct sim_cluster *cluster = &run->cluster;
+    const struct configuration *members = sim_cluster_members(cluster);
+    bool is_short = true;
+    for (uint32_t i = 0; i < members->count; i++) {
+        unsigned node = node_of(run, members->items[i].id);
+        bool is_away = node == cluster->node_count || cluster->nodes[node].stay_down;
+        if (is_away && !members->items[i].witness) return true;
+        if (!is_away && members->items[i].witness) is_short &= sim_keeper_segments(&run->nemesis.keeper, node) == 1;
+    }
+    return is_short;
+}
+
 /* Writes for example " members 1 2 (3) 4". Learners are in brackets. 0 is a member that hasn't started yet, or not
    since its disk was emptied. */
 static size_t describe_members(struct run *run, const struct configuration *members, char *out, size_t size)
@@ -349,14 +366,15 @@ static void describe(struct run *run, struct sim_run_report *report)
         }
         const struct raft_status *raft = &status.raft;
         at += (size_t)snprintf(report->text + at, sizeof report->text - at,
-                               "\n  node-%u: %s term %llu first %llu applied %llu commit %llu durable %llu last "
+                               "\n  node-%u: %s%s term %llu first %llu applied %llu commit %llu durable %llu last "
                                "%llu/%llu hash %016llx%s%s%s",
-                               i + 1, raft_role_name(raft->role), (unsigned long long)raft->term,
-                               (unsigned long long)raft->first_index, (unsigned long long)raft->applied,
-                               (unsigned long long)raft->commit, (unsigned long long)raft->durable_index,
-                               (unsigned long long)raft->last_index, (unsigned long long)raft->last_term,
-                               (unsigned long long)status.apply_hash, raft->recovering ? " recovering" : "",
-                               raft->may_serve ? " serves" : "", status.disk_full ? " full" : "");
+                               i + 1, run->cluster.nodes[i].witness ? "witness, " : "", raft_role_name(raft->role),
+                               (unsigned long long)raft->term, (unsigned long long)raft->first_index,
+                               (unsigned long long)raft->applied, (unsigned long long)raft->commit,
+                               (unsigned long long)raft->durable_index, (unsigned long long)raft->last_index,
+                               (unsigned long long)raft->last_term, (unsigned long long)status.apply_hash,
+                               raft->recovering ? " recovering" : "", raft->may_serve ? " serves" : "",
+                               status.disk_full ? " full" : "");
         if (at < sizeof report->text)
             at += describe_members(run, status.members, report->text + at, sizeof report->text - at);
         struct raft_peer_status peers[MEMBERS_MAX];
@@ -405,7 +423,7 @@ static bool check_contents(struct run *run, struct sim_run_report *report)
     const struct store *first = NULL;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         const struct sim_node *node = &run->cluster.nodes[i];
-        if (node->state != SIM_NODE_UP || node->stay_down) continue;
+        if (node->state != SIM_NODE_UP || node->stay_down || node->witness) continue;
         const struct store *store = kv_store(server_kv(node->server));
         if (first == NULL) {
             first = store;
@@ -432,9 +450,25 @@ static void draw_options(const struct sim_world *world, struct sim_run_options *
     uint32_t load = (uint32_t)random_between(&random, 0, SIM_LOAD_DRAWN_MAX);
     if (random_chance(&random, 100)) load /= 20;
     uint64_t tenths = random_between(&random, 0, 20);
+    bool has_witness = random_below(&random, 3) == 0;
+    if (options->witness == SIM_WITNESS_YES && node_count == 1) node_count = 3;
     if (options->node_count == 0) options->node_count = node_count;
+    if (options->witness == SIM_WITNESS_DRAWN && has_witness && options->node_count >= 3)
+        options->witness = SIM_WITNESS_YES;
+    if (options->node_count == 1) options->witness = SIM_WITNESS_NO;
     if (options->load == SIM_LOAD_DRAWN) options->load = load;
     if (options->duration_is_mean) options->duration = options->duration / 10 * (time_ns)tenths;
+}
+
+/* The limit of the witness's log is small, so that a short absence of a data member exceeds it. */
+static void draw_witness(struct sim_cluster *cluster, const struct sim_run_options *options)
+{
+    struct random random;
+    sim_world_random(cluster->world, "witness", 0, &random);
+    sim_cluster_set_witness(cluster, (unsigned)random_below(&random, options->node_count));
+    if (options->defaults) return;
+    struct member_config *config = &cluster->config.member;
+    config->witness_log_bytes_max = config->segment_bytes * PICK(&random, 0, 0, 1, 2, 1000);
 }
 
 static void describe_drawn(const struct sim_run_options *options, const struct server_config *config, char *out,
@@ -442,9 +476,10 @@ static void describe_drawn(const struct sim_run_options *options, const struct s
 {
     snprintf(
         out, size,
-        "%u node%s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of %llu KiB, "
+        "%u node%s%s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of %llu KiB, "
         "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
-        options->node_count, options->node_count == 1 ? "" : "s", options->load,
+        options->node_count, options->node_count == 1 ? "" : "s",
+        options->witness == SIM_WITNESS_YES ? " with a witness" : "", options->load,
         (long long)(options->duration / TIME_NS_PER_S), (long long)(config->member.election_timeout / TIME_NS_PER_MS),
         (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
         (unsigned long long)config->member.segment_bytes / 1024,
@@ -553,7 +588,7 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
         member_id self = run->cluster.checker.nodes[i].self;
         /* A removed node may take a moment to end. */
         bool removed = self != 0 && configuration_find(&run->cluster.checker.newest_members, self) == NULL;
-        if (!run->cluster.nodes[i].stay_down && !removed) nodes |= 1u << i;
+        if (!run->cluster.nodes[i].stay_down && !removed && !run->cluster.nodes[i].witness) nodes |= 1u << i;
     }
     sim_workload_write_through(&run->workload, nodes);
     bool written = run_until(run, WRITE_WITHIN_S * TIME_NS_PER_S, has_written_through);
@@ -585,6 +620,13 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     if (violated(run, report)) return;
     if (!agreed) {
         stuck(report, "the nodes have not applied the same %d s after the last write", AGREE_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    bool dropped = run_until(run, DROPPED_WITHIN_S * TIME_NS_PER_S, witness_has_dropped);
+    if (violated(run, report)) return;
+    if (!dropped) {
+        stuck(report, "the witness keeps log that all data members have, %d s after the last write", DROPPED_WITHIN_S);
         describe(run, report);
         return;
     }
@@ -679,6 +721,7 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
     if (further > 0) sim_cluster_set_founders(&run->cluster, options.node_count);
     draw_priorities(&run->cluster);
+    if (options.witness == SIM_WITNESS_YES) draw_witness(&run->cluster, &options);
     for (unsigned i = 0; i < node_count; i++) {
         snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
         endpoints[i].port = SIM_API_PORT;

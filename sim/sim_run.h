@@ -5,8 +5,10 @@
  *
  *     1. the nodes start with empty disks, clients start, and faults happen until enough was written or the time is
  *        over
- *     2. faults end and are repaired, or a minority stays down; there must be a leader within a time limit
- *     3. every key is read through the nodes; all nodes must reach equal applied indexes and hashes
+ *     2. faults end and are repaired, or a minority stays down; there must be a leader within a time limit, which
+ *        isn't a witness
+ *     3. every key is read through the nodes; all nodes must reach equal applied indexes and hashes; a witness
+ *        must drop its log, unless a data member stays down
  *     4. the history is checked
  */
 #ifndef CORACLE_SIM_RUN_H
@@ -18,9 +20,13 @@
 #define SIM_LOAD_DRAWN UINT32_MAX
 #define SIM_LOAD_DRAWN_MAX 200u
 
+/* Says whether one of the founders is a witness. If this is drawn, a third of the clusters of three or more have one. */
+enum sim_witness { SIM_WITNESS_DRAWN, SIM_WITNESS_YES, SIM_WITNESS_NO };
+
 struct sim_run_options {
     uint64_t seed;
-    unsigned node_count;     /* 0: draws 1, 3 or 5 */
+    unsigned node_count; /* 0: draws 1, 3 or 5 */
+    enum sim_witness witness;
     time_ns duration;        /* limit for the first part */
     bool duration_is_mean;   /* draws a duration of up to twice `duration` */
     uint32_t load;           /* operations a second; SIM_LOAD_DRAWN: draws 0 to SIM_LOAD_DRAWN_MAX */
@@ -36,7 +42,7 @@ enum sim_run_outcome { SIM_RUN_CLEAN, SIM_RUN_WRONG, SIM_RUN_STUCK, SIM_RUN_CRAS
 struct sim_run_report {
     enum sim_run_outcome outcome;
     char text[2560]; /* describes the violation */
-    char drawn[256]; /* describes what the seed drew */
+    char drawn[320]; /* describes what the seed drew */
     unsigned node_count;
     uint64_t trace_hash;
     uint64_t events;

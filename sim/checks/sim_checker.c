@@ -1,5 +1,7 @@
 #include "sim/checks/sim_checker.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "replog/files/raft_state.h"
@@ -21,7 +23,8 @@ struct sim_committed_in {
 
 struct sim_known_members {
     raft_index index;
-    uint64_t ids; /* a sum over the members' ids and roles */
+    uint64_t ids;                        /* a sum over the members' ids and roles */
+    member_id data_members[MEMBERS_MAX]; /* 0 in the place of a witness */
 };
 
 void sim_checker_init(struct sim_checker *checker, struct sim_world *world, unsigned node_count)
@@ -389,24 +392,127 @@ static void check_disk(struct sim_checker *checker, unsigned node, const struct 
     sim_disk_each_file(checker->view.disk(checker->user, node), checker->log_prefix, check_file, &look);
 }
 
+#define SNAPSHOT_PATH_BYTES 128
+
+/* Reads the metadata on the device, and gives the path of the snapshot that they name. */
+static bool read_snapshot_metadata(const struct sim_checker *checker, const struct sim_disk *disk,
+                                   struct snapshot_metadata *metadata, char path[static SNAPSHOT_PATH_BYTES])
+{
+    uint8_t slots[SLOT_COUNT * SLOT_BYTES];
+    char name[SNAPSHOT_NAME_BYTES], damage[SLOT_DAMAGE_BYTES];
+    uint64_t generation;
+    snprintf(path, SNAPSHOT_PATH_BYTES, "%s/metadata", checker->snapshot_directory);
+    size_t size = sim_disk_read_durable(disk, path, 0, slots, sizeof slots);
+    if (snapshot_metadata_decode(bytes_of(slots, size), metadata, &generation, damage) != ERR_OK) return false;
+    snapshot_name(metadata->epoch, name);
+    snprintf(path, SNAPSHOT_PATH_BYTES, "%s/%s", checker->snapshot_directory, name);
+    return true;
+}
+
 /* Checks contract rule 5 for the snapshot that the metadata on the device names. */
 static void check_snapshot(struct sim_checker *checker, unsigned node, raft_index index)
 {
     if (checker->view.disk == NULL || checker->nodes[node].damaged || index == 0) return;
     const struct sim_disk *disk = checker->view.disk(checker->user, node);
-    uint8_t slots[SLOT_COUNT * SLOT_BYTES];
-    char path[128], name[SNAPSHOT_NAME_BYTES], damage[SLOT_DAMAGE_BYTES];
+    char path[SNAPSHOT_PATH_BYTES];
     struct snapshot_metadata metadata;
-    uint64_t generation;
-    snprintf(path, sizeof path, "%s/metadata", checker->snapshot_directory);
-    size_t size = sim_disk_read_durable(disk, path, 0, slots, sizeof slots);
-    if (snapshot_metadata_decode(bytes_of(slots, size), &metadata, &generation, damage) != ERR_OK) return;
+    if (!read_snapshot_metadata(checker, disk, &metadata, path)) return;
     if (metadata.index != index) return; /* the next snapshot is about to count */
-    snapshot_name(metadata.epoch, name);
-    snprintf(path, sizeof path, "%s/%s", checker->snapshot_directory, name);
     if (sim_disk_find(disk, path) != NULL && sim_disk_file_is_durable(disk, path)) return;
     sim_checker_violated(checker, "node-%u has a snapshot of entry %llu that counts, but %s isn't synced with its name",
                          node + 1, number(index), path);
+}
+
+/* ---- a witness ---- */
+
+/* Returns true unless a node runs as this member, and has never had its log durable up to `index`. */
+static bool has_had(const struct sim_checker *checker, member_id id, raft_index index, unsigned *node)
+{
+    for (*node = 0; *node < checker->node_count; ++*node) {
+        const struct sim_checked_node *checked = &checker->nodes[*node];
+        if (checked->self == id) return checked->copied || checked->ever_durable >= index;
+    }
+    return true;
+}
+
+static void check_base(struct sim_checker *checker, unsigned witness, struct log_base base)
+{
+    uint32_t chain = committed_chain(checker, base.index);
+    if (base.index > checker->commit || (chain != 0 && chain != base.chain)) {
+        sim_checker_violated(checker, "node-%u, a witness, has entry %llu as its base, which isn't committed",
+                             witness + 1, number(base.index));
+    }
+    size_t at = checker->members_count;
+    while (at > 0 && checker->members[at - 1].index > base.index) at--;
+    for (unsigned i = 0, node; at > 0 && i < MEMBERS_MAX; i++) {
+        member_id id = checker->members[at - 1].data_members[i];
+        if (id == 0 || configuration_find(&checker->newest_members, id) == NULL) continue;
+        if (has_had(checker, id, base.index, &node)) continue;
+        sim_checker_violated(checker, "node-%u, a witness, has entry %llu as its base, and node-%u has only had %llu",
+                             witness + 1, number(base.index), node + 1, number(checker->nodes[node].ever_durable));
+    }
+}
+
+static void check_kept(struct sim_checker *checker, unsigned node, const struct snapshot_metadata *kept,
+                       const char *path)
+{
+    uint8_t *file = mem_alloc(kept->size_bytes);
+    size_t size = sim_disk_read_durable(checker->view.disk(checker->user, node), path, 0, file, kept->size_bytes);
+    struct snapshot_reader *reader = snapshot_reader_new();
+    struct snapshot_chunk chunk;
+    snapshot_reader_feed(reader, bytes_of(file, size));
+    while (snapshot_reader_next(reader, &chunk) == ERR_OK) {}
+    uint64_t hash = kept->index < checker->hash_capacity ? checker->hashes[kept->index] : 0;
+    if (!snapshot_reader_complete(reader)) {
+        sim_checker_violated(checker, "node-%u, a witness, keeps a snapshot of entry %llu, but %s isn't complete",
+                             node + 1, number(kept->index), path);
+    } else if (hash > 1 && hash != snapshot_reader_header(reader)->apply_hash) {
+        sim_checker_violated(checker, "node-%u, a witness, keeps a snapshot of entry %llu that no data member made",
+                             node + 1, number(kept->index));
+    }
+    snapshot_reader_free(reader);
+    mem_free(file);
+}
+
+/* Checks a witness's base and snapshot when they reach the device, and that it has dropped nothing else. */
+static void check_witness_files(struct sim_checker *checker, unsigned node, const struct raft_status *raft)
+{
+    struct sim_checked_node *checked = &checker->nodes[node];
+    const struct sim_disk *disk = checker->view.disk(checker->user, node);
+    if (checked->syncs != disk->counters.syncs) {
+        checked->syncs = disk->counters.syncs;
+        uint8_t slots[SLOT_COUNT * SLOT_BYTES];
+        char path[SNAPSHOT_PATH_BYTES], damage[SLOT_DAMAGE_BYTES];
+        struct raft_state state;
+        struct snapshot_metadata kept;
+        uint64_t generation;
+        size_t size = sim_disk_read_durable(disk, checker->state_file, 0, slots, sizeof slots);
+        if (raft_state_decode(bytes_of(slots, size), &state, &generation, damage) == ERR_OK) {
+            if (state.base.index > checked->base_index) check_base(checker, node, state.base);
+            checked->base_index = state.base.index;
+        }
+        if (read_snapshot_metadata(checker, disk, &kept, path)) {
+            if (kept.snapshot_id != checked->kept_id && !checked->damaged) check_kept(checker, node, &kept, path);
+            checked->kept_id = kept.snapshot_id;
+            checked->kept_index = kept.index;
+        }
+    }
+    if (checked->damaged || raft->first_index <= MAX(checked->base_index, checked->kept_index) + 1) return;
+    sim_checker_violated(checker, "node-%u, a witness, dropped entry %llu, but its base is %llu and its snapshot %llu",
+                         node + 1, number(raft->first_index - 1), number(checked->base_index),
+                         number(checked->kept_index));
+}
+
+/* Checks a leader that has just told another member to campaign. */
+static void check_handover(struct sim_checker *checker, unsigned leader, const struct raft_status *raft)
+{
+    unsigned node;
+    if (configuration_is_witness(checker->view.members(checker->user, leader), raft->handed_to)) {
+        sim_checker_violated(checker, "node-%u hands term %llu over to a witness", leader + 1, number(raft->term));
+    } else if (checker->nodes[leader].witness && !has_had(checker, raft->handed_to, raft->last_index, &node)) {
+        sim_checker_violated(checker, "node-%u, a witness, hands over to node-%u, which lacks entry %llu", leader + 1,
+                             node + 1, number(raft->last_index));
+    }
 }
 
 /* ---- the rest ---- */
@@ -594,6 +700,9 @@ static void check_members(struct sim_checker *checker, unsigned node, const stru
     memmove(checker->members + at + 1, checker->members + at,
             (checker->members_count++ - at) * sizeof *checker->members);
     checker->members[at] = (struct sim_known_members){.index = members->index, .ids = ids};
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (!members->items[i].witness) checker->members[at].data_members[i] = members->items[i].id;
+    }
 }
 
 void sim_checker_look(struct sim_checker *checker, unsigned node)
@@ -641,7 +750,10 @@ void sim_checker_look(struct sim_checker *checker, unsigned node)
     check_debt(checker, node, raft);
     check_lost_vote(checker, node, raft);
     check_leader(checker, node, &status);
-    check_hash(checker, node, &status);
+    checked->witness |= configuration_is_witness(status.members, status.self);
+    checked->ever_durable = MAX(checked->ever_durable, raft->durable_index);
+    if (!checked->witness) check_hash(checker, node, &status);
+    if (raft->handed_to != 0 && raft->handed_to != checked->last.handed_to) check_handover(checker, node, raft);
     check_change(checker, node, &status);
     check_members(checker, node, &status);
     if (status.diverged)
@@ -650,6 +762,7 @@ void sim_checker_look(struct sim_checker *checker, unsigned node)
     checked->known = true;
     checked->was_recovering |= raft->recovering;
     check_commit(checker, node, raft);
+    if (checked->witness && checker->view.disk != NULL) check_witness_files(checker, node, raft);
 }
 
 void sim_checker_started(struct sim_checker *checker, unsigned node)

@@ -29,6 +29,15 @@
  * members only after an entry of its own term and the previous change are committed. Nodes that have committed the same
  * entries name the same members.
  *
+ * A witness has no state, so its apply hash isn't compared. These rules apply instead:
+ *
+ *   - its base is a committed entry, which each data member has had on its disk, unless the member was added later;
+ *   - it drops entries only up to its base or its snapshot, as these are on the device;
+ *   - a snapshot that it keeps is complete, and has the apply hash that data members had at its index. A data member
+ *     that installs such a snapshot is compared with the others, as always;
+ *   - it tells a member to campaign only if that member has had the whole log on its disk;
+ *   - no leader hands over to a witness.
+ *
  * Each entry is checked once on each node. Everything else takes constant time for each turn.
  */
 #ifndef CORACLE_SIM_CHECKS_SIM_CHECKER_H
@@ -57,6 +66,13 @@ struct sim_checked_node {
     raft_index proven_last; /* the last entry of its log that was ever durable */
     raft_index snapshot_index;
     raft_index members_index; /* index of the newest members in its log at the last check */
+    raft_index ever_durable;  /* the highest durable index of this member, whatever has happened to its disk since */
+
+    /* Of a witness: its base and its snapshot on the device, after this number of syncs. */
+    bool witness;
+    uint64_t syncs;
+    raft_index base_index, kept_index;
+    uint64_t kept_id;
 
     /* The contents of both slots when it stopped. */
     bool has_saved;

@@ -23,6 +23,35 @@ static bool is_voter(const struct sim_members *members, unsigned node)
     return member != NULL && member->role == MEMBER_VOTER && member->replaces == 0;
 }
 
+/* Returns true if a node other than `node` is a witness, or is about to become one. */
+static bool has_other_witness(const struct sim_members *members, unsigned node)
+{
+    const struct sim_cluster *cluster = members->cluster;
+    const struct configuration *newest = sim_cluster_members(cluster);
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (i != node && cluster->nodes[i].witness && !cluster->nodes[i].absent) return true;
+    }
+    for (uint32_t i = 0; i < newest->count; i++) {
+        if (newest->items[i].witness && &newest->items[i] != member_at(members, node)) return true;
+    }
+    return false;
+}
+
+static bool has_other_data_member(const struct sim_members *members, unsigned node)
+{
+    for (unsigned i = 0; i < members->cluster->node_count; i++) {
+        if (i != node && is_voter(members, i) && !members->cluster->nodes[i].witness) return true;
+    }
+    return false;
+}
+
+/* Returns true if the next machine in this node's place is to be a witness. */
+static bool draw_witness(struct sim_members *members, unsigned node)
+{
+    return sim_cluster_had_witness(members->cluster) && !has_other_witness(members, node) &&
+           has_other_data_member(members, node) && random_chance(&members->caller.random, 600);
+}
+
 /* Stores the smaller of the current and the next number of voters. The keeper calculates with it (sim_keeper.h). */
 static void note_voters(struct sim_members *members)
 {
@@ -96,7 +125,9 @@ static void begin_to_add(struct sim_members *members)
         members->coming = node;
         members->learns = random_chance(random, 300) || cluster->config.serves_as_learner;
         sim_keeper_new_node(members->keeper, node);
-        if (members->learns || random_chance(random, 300)) add(members, node);
+        cluster->nodes[node].witness = !members->learns && draw_witness(members, node);
+        /* The etcd interface can't add a witness. */
+        if (!cluster->nodes[node].witness && (members->learns || random_chance(random, 300))) add(members, node);
         sim_cluster_start(cluster, node);
         return;
     }
@@ -115,6 +146,7 @@ static void begin_to_remove(struct sim_members *members)
     const struct configuration *newest = sim_cluster_members(cluster);
     unsigned node = (unsigned)random_below(&members->caller.random, cluster->node_count);
     if (newest == NULL || !is_voter(members, node) || configuration_votes(newest, UINT32_MAX) < 2) return;
+    if (sim_cluster_had_witness(cluster) && !has_other_data_member(members, node)) return;
     if (!sim_keeper_can_spare(members->keeper, node, configuration_votes(newest, UINT32_MAX) - 1)) return;
     members->leaving = node;
     members->leaving_id = members->cluster->checker.nodes[node].self;
@@ -127,7 +159,11 @@ static void begin_to_remove(struct sim_members *members)
 static void replace(struct sim_members *members, unsigned node)
 {
     time_ns down_for = (time_ns)random_below(&members->caller.random, (uint64_t)DOWN_NS_MAX);
-    if (is_voter(members, node) && sim_keeper_replace(members->keeper, node, down_for)) members->replaced = node;
+    if (!is_voter(members, node)) return;
+    bool witness = draw_witness(members, node);
+    if (!sim_keeper_replace(members->keeper, node, down_for)) return;
+    members->replaced = node;
+    members->cluster->nodes[node].witness = witness;
 }
 
 static void begin_a_row(struct sim_members *members)

@@ -11,6 +11,9 @@
  * Sometimes machines are replaced in a row, as an orchestrator does it: one is lost with its disk, a new one joins in
  * its name, and the next one goes as soon as the new one says that it is ready.
  *
+ * In a cluster that was founded with a witness, a new machine may be a witness if there is no other one. So a witness
+ * joins, or takes the place of a witness or of a data member, and a data member takes the place of a witness.
+ *
  * The operator follows docs/OPERATIONS.md: it removes a member only if the remaining ones can tolerate the damaged ones
  * among them (sim_keeper.h). A removed node may run on for a while, or come back later, and must not disturb the
  * others. In some clusters, the operator moves one of the nodes back and forth between two addresses.

@@ -22,6 +22,7 @@
     X(POWER_ALL, "power-all", CRASHES, "all nodes without power at once")                                              \
     X(CRASH_AT_WRITE, "crash-at-write", CRASHES, "power lost at a disk operation")                                     \
     X(AMBUSH, "ambush", CRASHES, "a crash at a critical moment")                                                       \
+    X(IN_TURNS, "in-turns", CRASHES, "beside a witness, a member down for long, then the leader")                      \
     X(ISOLATE, "isolate", NETWORK, "one node cut off")                                                                 \
     X(ONE_WAY, "one-way", NETWORK, "a link blocked one way")                                                           \
     X(BRIDGE, "bridge", NETWORK, "two nodes that reach each other only through others")                                \

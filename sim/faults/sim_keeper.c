@@ -215,7 +215,7 @@ static bool may_be_suspect(struct sim_keeper *keeper, unsigned node)
 }
 
 /* Returns the last index that is covered by the valid snapshot on the device, or 0 if there is no snapshot. */
-static raft_index covered_index(const struct sim_disk *disk)
+static raft_index snapshot_index(const struct sim_disk *disk)
 {
     uint8_t file[SLOT_COUNT * SLOT_BYTES];
     struct snapshot_metadata metadata;
@@ -230,6 +230,15 @@ static raft_index covered_index(const struct sim_disk *disk)
     snapshot_name(metadata.epoch, name);
     snprintf(path, sizeof path, "%s%s", SNAPSHOT_DIRECTORY, name);
     return sim_disk_file_is_durable(disk, path) && sim_damage_sectors(disk, path) > 0 ? metadata.index : 0;
+}
+
+/* Returns the last entry that a start doesn't read: the snapshot's last one, or a witness's base. */
+static raft_index covered_index(const struct sim_disk *disk)
+{
+    struct raft_state state;
+    raft_index index = snapshot_index(disk);
+    bool is_saved = slot_generation(disk, STATE_FILE, 0) == slot_generation(disk, STATE_FILE, 1);
+    return is_saved && device_state(disk, &state) && state.base.index > index ? state.base.index : index;
 }
 
 /* Returns true if the log no longer uses the file. The file may become a spare without being checked again. */
@@ -355,6 +364,20 @@ static void list_file(void *user, const char *path)
     struct file_list *list = user;
     if (kind_of(path) != list->kind || list->count == FILES_MAX || strlen(path) >= SIM_KEEPER_PATH_BYTES) return;
     strcpy(list->paths[list->count++], path);
+}
+
+unsigned sim_keeper_segments(const struct sim_keeper *keeper, unsigned node)
+{
+    const struct sim_disk *disk = &keeper->cluster->nodes[node].disk;
+    struct file_list list = {.kind = FILE_LOG};
+    sim_disk_each_file(disk, LOG_DIRECTORY, list_file, &list);
+    unsigned count = 0;
+    for (unsigned i = 0; i < list.count; i++) {
+        struct log_file file;
+        count += log_segment_name_parse(name_of(list.paths[i]), &file) && !is_given_up(disk, file) &&
+                 sim_checker_segment_begun(disk, list.paths[i]);
+    }
+    return count;
 }
 
 static bool any_place_in(struct sim_keeper *keeper, unsigned node, enum file_kind kind, struct place *out)

@@ -24,6 +24,9 @@
  * whose entries are covered by a valid snapshot, if the log continues in a later segment (docs/RECOVERY.md). Such
  * damage makes no member suspect. If a member starts recovering because of it, that is a violation.
  *
+ * A witness has no copy of the entries that it has dropped. Rule 1 still leaves one: all data members had these entries
+ * (sim_checker.h), and one of these members isn't suspect. Damage before a witness's base is harmless, too.
+ *
  * With SIM_KEEPER_ANYBODY, rule 1 is off, and all members are damaged at different entries. Then there may be no quorum
  * of certain members and no good copy. The cluster may halt, but it must not forget what it has acknowledged, and must
  * not give wrong answers.
@@ -138,6 +141,8 @@ void sim_keeper_ruin(struct sim_keeper *keeper);
 
 /* Returns how many members may stay down so that the others can still elect a leader, serve, and recover. */
 unsigned sim_keeper_spare(const struct sim_keeper *keeper);
+/* Returns how many segments the node's log has on its disk, without spares. */
+unsigned sim_keeper_segments(const struct sim_keeper *keeper, unsigned node);
 /* Returns the node's last message that names a damaged file or a lost entry. If the node had nothing that could be
    damaged, returns its last message that names the missing members. Returns "" if there is none. */
 const char *sim_keeper_complaint(const struct sim_keeper *keeper, unsigned node);

@@ -3,6 +3,7 @@
 #include "base/check.h"
 
 #define DOWN_NS_MAX (3 * TIME_NS_PER_S)
+#define ABSENCE_NS_MAX (15 * TIME_NS_PER_S)
 #define HEAL_NS_MAX (4 * TIME_NS_PER_S)
 #define PAUSE_NS_MAX (3 * TIME_NS_PER_S)
 #define JUMP_NS_MAX (3600 * TIME_NS_PER_S)
@@ -176,6 +177,32 @@ static void versions_heal_event(struct sim_event *event)
     heal_versions(nemesis);
 }
 
+/* Takes as many data members down as the cluster can spare. The others lose power just before these are back. Then the
+   witness has entries that no running data member has. */
+static void begin_turns(struct sim_nemesis *nemesis, unsigned first)
+{
+    struct sim_cluster *cluster = nemesis->cluster;
+    if (sim_event_scheduled(&nemesis->turn)) return;
+    time_ns absence = up_to(nemesis, ABSENCE_NS_MAX);
+    unsigned left = (cluster->voters - 1) / 2;
+    for (unsigned i = 0; i < cluster->node_count && left > 0; i++) {
+        unsigned number = (first + i) % cluster->node_count;
+        if (cluster->nodes[number].witness || cluster->nodes[number].state != SIM_NODE_UP) continue;
+        sim_cluster_crash(cluster, number, true, absence + 1);
+        left--;
+    }
+    sim_world_schedule(cluster->world, &nemesis->turn, cluster->world->now + absence);
+}
+
+static void turn_event(struct sim_event *event)
+{
+    struct sim_nemesis *nemesis = (struct sim_nemesis *)((char *)event - offsetof(struct sim_nemesis, turn));
+    for (unsigned i = 0; i < nemesis->cluster->node_count; i++) {
+        if (!nemesis->cluster->nodes[i].witness)
+            sim_cluster_crash(nemesis->cluster, i, true, up_to(nemesis, HEAL_NS_MAX));
+    }
+}
+
 /* ---- disks ---- */
 
 /* Restarts the node in half of the cases, so that it finds the damage soon. */
@@ -218,6 +245,9 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
         break;
     case SIM_FAULT_AMBUSH:
         sim_ambush_lay(&nemesis->ambush);
+        break;
+    case SIM_FAULT_IN_TURNS:
+        begin_turns(nemesis, number);
         break;
     case SIM_FAULT_REIGNS:
     case SIM_FAULT_HOLD_BACK:
@@ -448,6 +478,12 @@ static void turned(void *user, unsigned node)
 
 static const struct sim_cluster_hooks hooks = {.logged = sim_nemesis_logged, .turned = turned};
 
+/* Returns true if the seed draws how often this fault comes. */
+static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
+{
+    return fault == SIM_FAULT_IN_TURNS ? sim_cluster_had_witness(nemesis->cluster) : fault != SIM_FAULT_MEMBERS;
+}
+
 /* Gives most of the weight to one kind of storm, and reduces the others. */
 static void focus(struct sim_nemesis *nemesis)
 {
@@ -456,7 +492,7 @@ static void focus(struct sim_nemesis *nemesis)
     enum sim_fault kind = kinds[random_below(random, ARRAY_COUNT(kinds))];
     unsigned others = 0;
     for (unsigned fault = 0; fault < SIM_FAULT_COUNT; fault++) {
-        if (fault == SIM_FAULT_MEMBERS) continue;
+        if (!has_weight(nemesis, fault)) continue;
         if (random_chance(random, 600)) nemesis->weights[fault] = 0;
         if (fault != kind) others += nemesis->weights[fault];
     }
@@ -475,6 +511,7 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
     nemesis->next =
         (struct sim_event){.run = sim_nemesis_next_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     nemesis->heal = (struct sim_event){.run = heal_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
+    nemesis->turn = (struct sim_event){.run = turn_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     nemesis->disks_heal =
         (struct sim_event){.run = disks_heal_event, .kind = SIM_EVENT_NEMESIS, .process = SIM_NO_PROCESS};
     nemesis->versions_heal =
@@ -486,7 +523,7 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, 
     struct random *random = &nemesis->random;
     sim_world_random(cluster->world, "nemesis", 0, random);
     for (unsigned fault = 0; fault < SIM_FAULT_COUNT; fault++) {
-        if (fault == SIM_FAULT_MEMBERS) continue;
+        if (!has_weight(nemesis, fault)) continue;
         unsigned weight = random_chance(random, 650) ? 1u << random_below(random, 5) : 0;
         if (!sim_faults_have(allowed, (enum sim_fault)fault)) continue;
         if (is_possible((enum sim_fault)fault, cluster->node_count)) nemesis->weights[fault] = weight;
@@ -526,6 +563,7 @@ void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down)
     struct sim_cluster *cluster = nemesis->cluster;
     struct sim_world *world = cluster->world;
     sim_world_cancel(world, &nemesis->next);
+    sim_world_cancel(world, &nemesis->turn);
     sim_world_cancel(world, &nemesis->heal);
     sim_world_cancel(world, &nemesis->disks_heal);
     sim_world_cancel(world, &nemesis->versions_heal);

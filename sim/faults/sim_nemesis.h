@@ -19,7 +19,7 @@ struct sim_nemesis {
     struct sim_ambush ambush;
     struct sim_storm storm;
     struct random random;
-    struct sim_event next, heal, disks_heal, versions_heal;
+    struct sim_event next, turn, heal, disks_heal, versions_heal;
     sim_fault_set allowed;
     unsigned weights[SIM_FAULT_COUNT];
     time_ns interval; /* mean time between faults; 0: no faults */

@@ -69,6 +69,19 @@ static bool read_drawn(const char *name, const char *text, uint64_t low, uint64_
     return false;
 }
 
+static const char *const witness_words[] = {
+    [SIM_WITNESS_DRAWN] = "drawn", [SIM_WITNESS_YES] = "yes", [SIM_WITNESS_NO] = "no"};
+
+bool sim_options_parse_witness(const char *text, enum sim_witness *out)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(witness_words); i++) {
+        if (strcmp(text, witness_words[i]) != 0) continue;
+        *out = (enum sim_witness)i;
+        return true;
+    }
+    return false;
+}
+
 static void read_mutant(const char *name, struct sim_options *out, struct buffer *problems)
 {
     if (!mutant_is_built()) {
@@ -106,7 +119,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
 {
     long cores = sysconf(_SC_NPROCESSORS_ONLN);
     uint64_t seconds = SECONDS_DEFAULT, seconds_mean = 0, number = 0;
-    const char *seed = NULL, *nodes = "drawn", *load = "drawn", *mutant = NULL;
+    const char *seed = NULL, *nodes = "drawn", *witness = "drawn", *load = "drawn", *mutant = NULL;
     bool once = false, twice = false, fresh = false, drawn;
     *out = (struct sim_options){
         .first = 1,
@@ -126,6 +139,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
         OPT_NUMBER("seconds-mean", &seconds_mean, "N", "Draw the length of each run from its seed, with this mean.",
                    .low = 1, .high = 10000000),
         OPT_TEXT("nodes", &nodes, "N", "Members of the cluster, 1 to 7; drawn: 1, 3 or 5."),
+        OPT_TEXT("witness", &witness, "WORD", "yes: one founder is a witness; no; drawn: in a third of the clusters."),
         OPT_TEXT("load", &load, "N", "Client operations a simulated second; drawn: 0 to 200."),
         OPT_NUMBER("writes", &out->run.writes_max, "N",
                    "End load and faults after N acknowledged writes. 0 means no limit."),
@@ -189,6 +203,11 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
     if (read_drawn("nodes", nodes, 1, VOTERS_MAX, &drawn, &number, problems)) {
         out->run.node_count = drawn ? 0 : (unsigned)number;
     }
+    if (!sim_options_parse_witness(witness, &out->run.witness)) {
+        buffer_append_format(problems, "--witness: is neither yes, no nor drawn (\"%s\")\n", witness);
+    } else if (out->run.witness == SIM_WITNESS_YES && out->run.node_count == 1) {
+        buffer_append_string(problems, "--witness: needs a member with data beside it; give more --nodes\n");
+    }
     if (read_drawn("load", load, 0, 1000000, &drawn, &number, problems)) {
         out->run.load = drawn ? SIM_LOAD_DRAWN : (uint32_t)number;
     }
@@ -242,6 +261,7 @@ void sim_options_replay(const struct sim_run_options *run, enum mutant mutant, s
         buffer_append_format(out, " --seconds=%llu", seconds);
     }
     if (run->node_count != 0) buffer_append_format(out, " --nodes=%u", run->node_count);
+    if (run->witness != SIM_WITNESS_DRAWN) buffer_append_format(out, " --witness=%s", witness_words[run->witness]);
     if (run->load != SIM_LOAD_DRAWN) buffer_append_format(out, " --load=%u", run->load);
     if (run->writes_max != 0) buffer_append_format(out, " --writes=%llu", (unsigned long long)run->writes_max);
     append_faults(run->faults, out);

@@ -32,4 +32,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
 /* Appends the flags that run this seed again, for a command line. `run` may be a row of a seed file. */
 void sim_options_replay(const struct sim_run_options *run, enum mutant mutant, struct buffer *out);
 
+/* Reads "yes", "no" or "drawn". Returns false for any other text. */
+bool sim_options_parse_witness(const char *text, enum sim_witness *out);
+
 #endif

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "sim/program/sim_options.h"
 
 #define HEAD "coracle-seeds "
 #define SECONDS_DEFAULT 60
@@ -45,6 +46,8 @@ static void read_field(struct reading *reading, const char *name, const char *va
     } else if (strcmp(name, "nodes") == 0) {
         if (strcmp(value, "drawn") == 0) return;
         if (read_number(reading, name, value, 1, VOTERS_MAX, &number)) run->node_count = (unsigned)number;
+    } else if (strcmp(name, "witness") == 0) {
+        if (!sim_options_parse_witness(value, &run->witness)) problem(reading, "witness is neither yes, no nor drawn");
     } else if (strcmp(name, "load") == 0) {
         if (strcmp(value, "drawn") == 0) return;
         if (read_number(reading, name, value, 0, 1000000, &number)) run->load = (uint32_t)number;

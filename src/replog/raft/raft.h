@@ -278,7 +278,8 @@ struct raft_status {
     raft_term no_vote_before_term; /* this member lost the votes that it gave in earlier terms; 0 if it lost none */
     /* A leader has another entry at this index, but this member can't replace its own; 0 if there is none. */
     raft_index contradicted_index;
-    bool may_serve; /* true for a leader with a committed entry of its own term */
+    bool may_serve;      /* true for a leader with a committed entry of its own term */
+    member_id handed_to; /* the member that this leader has told to campaign; 0 if there is none */
     uint64_t unapplied_bytes;
     uint64_t cached_bytes;
     uint64_t undurable_bytes; /* of the entries after durable_index */

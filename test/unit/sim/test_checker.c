@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "base/release.h"
 #include "replog/files/raft_state.h"
 #include "replog/snapshot/snapshot.h"
 
@@ -674,6 +675,73 @@ static void test_a_snapshot_that_counts_is_durable(void **state)
     }
 }
 
+/* Makes node 3 a witness. Entries 1 and 2 are committed, and entry 3 isn't. Node 2 has the entries up to `last_of_2`. */
+static void begin_with_witness(raft_index last_of_2)
+{
+    begin();
+    f.members.items[2].witness = true;
+    lead(1, 2);
+    for (raft_index index = 1; index <= 3; index++) {
+        append(1, index, 2, 1);
+        append(3, index, 2, 1);
+        if (index <= last_of_2) append(2, index, 2, 1);
+    }
+    commit(1, 2);
+}
+
+static void test_a_witness_drops_only_what_all_data_members_had(void **state)
+{
+    (void)state;
+    static const struct {
+        raft_index last_of_2, base, first;
+        const char *found;
+    } cases[] = {{2, 2, 3, NULL},
+                 {1, 2, 3, "has entry 2 as its base, and node-2 has only had 1"},
+                 {3, 3, 3, "has entry 3 as its base, which isn't committed"},
+                 {2, 1, 3, "dropped entry 2, but its base is 1"}};
+    static uint8_t slots[SLOT_COUNT * SLOT_BYTES];
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        begin_with_witness(cases[i].last_of_2);
+        f.checker.view.disk = fake_disk;
+        struct raft_state saved = {.cluster_id = 1, .member = 3, .log_id = 1, .node_id = "node-3", .term = 2};
+        saved.members = f.members;
+        saved.members.release = release_of(CORACLE_VERSION);
+        for (unsigned node = 0; node < NODES; node++) {
+            snprintf(saved.members.items[node].node_id, NODE_ID_BYTES_MAX, "node-%u", node + 1);
+            saved.members.items[node].peer_urls = member_urls_of("host", (uint16_t)(node + 1));
+        }
+        saved.base = (struct log_base){cases[i].base, 2, f.nodes[2].log[cases[i].base].chain};
+        for (unsigned slot = 0; slot < SLOT_COUNT; slot++)
+            raft_state_encode(&saved, 1, slots + (size_t)slot * SLOT_BYTES);
+        assert_int_equal(disk_make_directories(&f.nodes[2].disk.disk, "/data"), ERR_OK);
+        write_file(&f.nodes[2].disk, "/data/state", bytes_of(slots, sizeof slots));
+        sim_disk_sync_all(&f.nodes[2].disk);
+        f.nodes[2].disk.counters.syncs++;
+        raft_of(3)->first_index = cases[i].first;
+        if (cases[i].found == NULL) {
+            assert_true(clean());
+        } else {
+            assert_found(cases[i].found);
+        }
+    }
+}
+
+static void test_a_witness_hands_over_late_and_gets_no_leadership(void **state)
+{
+    (void)state;
+    begin_with_witness(2);
+    lead(3, 3);
+    raft_of(3)->handed_to = 1;
+    assert_true(clean());
+    begin_with_witness(2);
+    lead(3, 3);
+    raft_of(3)->handed_to = 2;
+    assert_found("node-3, a witness, hands over to node-2, which lacks entry 3");
+    begin_with_witness(2);
+    raft_of(1)->handed_to = 3;
+    assert_found("node-1 hands term 2 over to a witness");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -695,6 +763,8 @@ int main(void)
         cmocka_unit_test(test_votes_are_on_the_device),
         cmocka_unit_test(test_term_and_vote_outlive_restarts),
         cmocka_unit_test(test_durable_means_synced),
+        cmocka_unit_test(test_a_witness_drops_only_what_all_data_members_had),
+        cmocka_unit_test(test_a_witness_hands_over_late_and_gets_no_leadership),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

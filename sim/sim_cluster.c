@@ -200,6 +200,7 @@ static void node_start(struct sim_node *node)
     bool joins = cluster->nodes[node->member].joins;
     name_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
     config.member.priority = node->priority;
+    config.member.learns = joins && config.serves_as_learner;
     const char *host = cluster->network->hosts[node->number].name;
     name_witness(cluster, &config.member.members, node->member);
     config.listen = member_urls_of(host, SIM_API_PORT);

@@ -264,7 +264,7 @@ void sim_members_run(struct sim_members *members)
 {
     if (members->cluster == NULL) return;
     members->active = true;
-    sim_caller_plan(&members->caller, members->pause);
+    sim_caller_plan(&members->caller, members->cluster->config.serves_as_learner ? 0 : members->pause);
 }
 
 void sim_members_quiet(struct sim_members *members)

@@ -193,9 +193,15 @@ static enum error respect_open_files_limit(struct context *context, char text[st
     return ERR_OK;
 }
 
+static bool is_witness(const struct context *context)
+{
+    return member_config_self(&context->server_config.member)->witness;
+}
+
 static enum error start_limits(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
+    if (is_witness(context)) os_keep_heap_small();
     memory_share_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
     return respect_open_files_limit(context, text);
 }
@@ -322,6 +328,7 @@ static enum error start_disk(void *user, char text[static ERROR_TEXT_BYTES])
     os_disk_init(&context->writer_disk);
     context->bootstrap_disk.logger = context->writer_disk.logger = context->logger;
     context->writer_disk.waits_for_files = true;
+    context->bootstrap_disk.avoid_read_ahead = is_witness(context); /* it takes 4 MB */
     char *unmade = places_unfinished_marker(context->config);
     if (unmade != NULL) {
         snprintf(text, ERROR_TEXT_BYTES,
@@ -456,7 +463,7 @@ static void context_server_ready(void *user)
     char *directory = path_directory(context->config->raft_state_file);
     os_disk_watch_for_copies(&context->bootstrap_disk, directory);
     mem_free(directory);
-    os_notify("READY=1\nSTATUS=serves clients");
+    os_notify(is_witness(context) ? "READY=1\nSTATUS=is a witness" : "READY=1\nSTATUS=serves clients");
 }
 
 /* The service manager may go on and start the next machine. */
@@ -496,8 +503,9 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
     struct member_config *member = &context->server_config.member;
     if (context->admission.has_secret) member->secret = &context->admission.secret;
     if (context->admission.has_token) member->token = &context->admission.token;
-    context->passwords = os_passwords_new(context->loop, (unsigned)config_number(context->config, SETTING_BCRYPT_COST));
-    if (context->passwords == NULL) {
+    unsigned cost = (unsigned)config_number(context->config, SETTING_BCRYPT_COST);
+    if (!is_witness(context)) context->passwords = os_passwords_new(context->loop, cost);
+    if (!is_witness(context) && context->passwords == NULL) {
         free_server(context);
         return threads_are_refused(text);
     }
@@ -510,7 +518,7 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
         .loop = os_loop_port(context->loop),
         .keys = &os_keys,
         .logger = context->logger,
-        .passwords = os_passwords_port(context->passwords),
+        .passwords = context->passwords != NULL ? os_passwords_port(context->passwords) : NULL,
         .signer = context->signer != NULL ? os_signer_port(context->signer) : NULL,
         .audit = context->audit,
         .refresh_host = context_refresh_host,
@@ -519,9 +527,9 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
     static const struct server_handler handler = {
         .ended = context_server_ended, .ready = context_server_ready, .waits = context_server_waits};
     context->server = server_new(&context->server_config, &ports, &handler, context);
-    struct heap_ahead *ahead = heap_ahead_begin();
+    struct heap_ahead *ahead = is_witness(context) ? NULL : heap_ahead_begin();
     error = server_start(context->server, text);
-    heap_ahead_end(ahead);
+    if (ahead != NULL) heap_ahead_end(ahead);
     if (error != ERR_OK) free_server(context);
     return error;
 }

@@ -3,6 +3,9 @@
 /* With less memory, the process may be killed under an ordinary load. */
 #define LIMIT_BYTES_ADVISED (128u * 1024 * 1024)
 
+#define KIB 1024u
+#define MIB (1024u * KIB)
+
 #define STORE_SHARE 3u
 #define HISTORY_SHARE 4u
 #define CLIENTS_SHARE 8u
@@ -17,9 +20,26 @@ static void lower(uint64_t *value, uint64_t high)
     if (*value > high) *value = high;
 }
 
+static void fit_witness(const struct config *config, struct server_config *server)
+{
+    struct member_config *member = &server->member;
+    if (!is_set(config, SETTING_SEGMENT_BYTES)) member->segment_bytes = 4 * MIB;
+    if (!is_set(config, SETTING_CACHE_BYTES)) member->cache_bytes_max = 256 * KIB;
+    if (!is_set(config, SETTING_LOG_TAIL_BYTES)) member->log_tail_bytes = 0;
+    member->inflight_bytes_max = member->unapplied_bytes_max = MIB;
+    /* Only checks of health come, and clients that are sent away. */
+    if (!is_set(config, SETTING_MAX_CONNECTIONS)) server->connections_max = 256;
+    if (!is_set(config, SETTING_CONNECTION_MEMORY)) server->connection_memory_max = 4 * MIB;
+    server->quota_bytes = 0;
+}
+
 void memory_share_apply(const struct config *config, uint64_t limit_bytes, struct server_config *server,
                         struct logger *logger)
 {
+    if (member_config_self(&server->member)->witness) {
+        fit_witness(config, server);
+        return;
+    }
     if (limit_bytes < LIMIT_BYTES_ADVISED) {
         logger_warn(logger, "limit of memory is low",
                     "limit_bytes=%llu advised_bytes=%llu remedy=\"raise the "

@@ -7,6 +7,8 @@
  *                        that the live keys leave.
  *     clients            at most an eighth, unless it is set
  *     all the rest       the log's cache, entries that aren't applied yet, the allocator
+ *
+ * A witness has neither a store nor clients. It gets small limits, whatever its machine has.
  */
 #ifndef CORACLE_NODE_MEMORY_SHARE_H
 #define CORACLE_NODE_MEMORY_SHARE_H

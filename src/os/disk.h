@@ -24,7 +24,7 @@ struct os_disk {
     _Atomic bool
         waits_for_files;   /* if too many files are open, opening one waits instead of failing; needs the logger */
     bool avoid_direct;     /* never use O_DIRECT, as if no file system supported it */
-    bool avoid_read_ahead; /* for reads that close the file after each slice */
+    bool avoid_read_ahead; /* for reads that close the file after each slice, or to save memory */
     int listings;          /* tells if another process lists the node's directory (inotify(7)); -1 if nobody watches */
     time_ns listed_at, copied_since; /* the last listing, and the first one of those that may belong to a copy */
 };

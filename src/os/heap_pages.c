@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -33,6 +34,7 @@
 #define MMAP_THRESHOLD_BYTES (4 * 1024 * 1024)
 #define TRIM_THRESHOLD_BYTES (2 * MMAP_THRESHOLD_BYTES)
 #define TOP_PAD_BYTES_DEFAULT (128 * 1024)
+#define SMALL_THRESHOLD_BYTES (256 * 1024)
 
 void os_prefer_huge_pages(char **arguments)
 {
@@ -46,6 +48,15 @@ void os_prefer_huge_pages(char **arguments)
     if (setenv(TUNABLES, "glibc.malloc.hugetlb=1", 1) != 0) return;
     execv(program, arguments);
     unsetenv(TUNABLES);
+}
+
+void os_keep_heap_small(void)
+{
+    prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+    mallopt(M_ARENA_MAX, 1);
+    mallopt(M_MMAP_THRESHOLD, SMALL_THRESHOLD_BYTES);
+    mallopt(M_TRIM_THRESHOLD, 2 * SMALL_THRESHOLD_BYTES);
+    malloc_trim(0);
 }
 
 struct heap_ahead {

@@ -18,6 +18,9 @@
  */
 void os_prefer_huge_pages(char **arguments);
 
+/* The opposite, for a process that has to stay small: no huge pages from now on, and freed memory is returned soon. */
+void os_keep_heap_small(void);
+
 struct heap_ahead;
 
 /* Until heap_ahead_end, the heap grows in larger steps, and a thread touches the new pages. */

@@ -31,7 +31,8 @@ static struct server_config share(char *setting, uint64_t limit_bytes)
     char id[] = "--id=a";
     char *arguments[] = {id, setting}, *none[] = {NULL};
     struct config config;
-    struct configuration cluster = {.count = 0};
+    struct configuration cluster = {.count = 1, .items = {{.node_id = "a"}}};
+    cluster.items[0].witness = setting != NULL && strcmp(setting, "--witness") == 0;
     struct buffer problems = {0};
     struct server_config server;
     struct logger logger = {.level = LOGGER_LEVEL_DEBUG, .write = count_warning};
@@ -96,12 +97,25 @@ static void hardly_any_memory_is_worth_a_warning(void **state)
     assert_int_equal(warnings, 1);
 }
 
+static void a_witness_is_content_with_a_small_machine(void **state)
+{
+    (void)state;
+    char witness[] = "--witness";
+    struct server_config server = share(witness, 64 * MIB);
+    assert_int_equal(warnings, 0);
+    assert_int_equal(server.member.segment_bytes, 4 * MIB);
+    assert_true(server.connection_memory_max + server.member.cache_bytes_max < 5 * MIB);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_small_machine_gets_a_small_quota),   cmocka_unit_test(a_large_machine_has_the_defaults),
-        cmocka_unit_test(a_quota_that_does_not_fit_is_lowered), cmocka_unit_test(what_is_set_for_others_stays),
+        cmocka_unit_test(a_small_machine_gets_a_small_quota),
+        cmocka_unit_test(a_large_machine_has_the_defaults),
+        cmocka_unit_test(a_quota_that_does_not_fit_is_lowered),
+        cmocka_unit_test(what_is_set_for_others_stays),
         cmocka_unit_test(hardly_any_memory_is_worth_a_warning),
+        cmocka_unit_test(a_witness_is_content_with_a_small_machine),
     };
     return cmocka_run_group_tests(tests, own_directory_enter, own_directory_leave);
 }

@@ -9,6 +9,8 @@ info:
   description: |
     A replicated key-value store. You can send any request to any member. If a request needs the leader, the member forwards it.
 
+    A witness answers only `/v1/cluster`, `/version`, `/metrics` and the checks of health, and `/v1/findings` while there is no leader. It refuses all other requests with 409 and `is_a_witness`.
+
     Every change has a revision. The ETag of a key is the revision of its last change. So a put with `If-Match` is a compare-and-set, and a put
     with `If-None-Match: *` only creates the key. HEAD works wherever GET does. In requests and answers, a key or value that isn't UTF-8 is encoded
     as `k_base64` or `v_base64`.
@@ -326,7 +328,7 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [cluster_id, node_id, member_id, version, cluster_release, leader, role, term, revision, alarms, members]
+                required: [cluster_id, node_id, member_id, version, cluster_release, leader, role, term, members]
                 properties:
                   cluster_id: {$ref: '#/components/schemas/Id'}
                   node_id: {type: string}
@@ -336,6 +338,7 @@ paths:
                   leader: {type: [string, 'null']}
                   role: {enum: [leader, follower, candidate, pre-candidate]}
                   term: {type: integer}
+                  witness: {const: true, description: 'This member is a witness. Only then `revision` and `alarms` are missing'}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
                   unencrypted_ports:
@@ -474,6 +477,7 @@ paths:
                 peer_urls: {$ref: '#/components/schemas/PeerUrls'}
                 replaces: {type: string, minLength: 1, description: 'Name or id of the member that the new one replaces. Without `peer_urls`, the new member has the same address'}
                 learner: {type: boolean, default: false, description: The member has no vote until it is promoted}
+                witness: {type: boolean, default: false, description: 'The member votes, but has no data. It can''t be a learner'}
                 force: {type: boolean, default: false, description: Adds the member even if too few members are connected}
                 token_key: {type: string, format: byte, minLength: 44, maxLength: 44, description: 'The public key that `coracle member add` makes from a token. Only a node that is started with this token becomes the member'}
                 token_ends: {type: integer, format: int64, minimum: 0, default: 0, description: 'When the token ends, in seconds since 1970. 0 means never'}
@@ -849,6 +853,7 @@ components:
           learner: {type: boolean, description: The member has no vote until it is promoted}
           serves_clients: {const: true, description: The learner was started with --serve-clients}
           priority: {type: integer, minimum: 0, maximum: 100, description: The healthy voter with the highest one should lead. Missing while the member isn't reachable}
+          witness: {const: true, description: 'The member votes, but has no data and serves no clients'}
           joining: {const: true, description: The member gets its vote once it has caught up}
           replaces: {$ref: '#/components/schemas/Id', description: The member that leaves once this one votes}
           round_trip_us: {type: integer, minimum: 0, description: 'From the leader to the member and back, as the leader last reported it'}
@@ -905,7 +910,7 @@ components:
               members: {$ref: '#/components/schemas/Members'}
     MemberConflict:
       description: |
-        This change of the members isn't possible. The code is `url_taken`, `name_taken`, `member_exists`, `too_many_members`, `too_many_learners`, `not_a_learner`, `learner_behind` or `last_voter`.
+        This change of the members isn't possible. The code is `url_taken`, `name_taken`, `member_exists`, `too_many_members`, `too_many_learners`, `too_many_witnesses`, `not_a_learner`, `learner_behind` or `last_voter`.
         While too few members are connected, the answer is 503 with `unhealthy_cluster`.
       content:
         application/json:

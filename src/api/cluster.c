@@ -51,14 +51,21 @@ static void write_progress(struct buffer *out, const struct api_host *host, memb
     }
 }
 
+/* Only users may learn the addresses and figures of the members, and a witness can't tell who is a user. */
+static bool is_withheld(const struct api *api, bool self)
+{
+    return api->host->is_witness && !self && !replog_heard_open(api->replog);
+}
+
 static void write_member(struct buffer *out, const struct api *api, const struct replog_status *status,
                          const struct configured_member *member)
 {
-    bool self = member->id == status->self;
+    static const struct member_urls nowhere;
+    bool self = member->id == status->self, withheld = is_withheld(api, self);
     const struct peer_figures *peer = api_find_peer(api->host, member->id);
     json_append_format(out, ",{'node_id':%s,'member_id':'%016" PRIx64 "'", member->node_id, member->id);
-    write_address(out, "rpc_address", &member->peer_urls);
-    const struct member_urls *client_urls = api_client_urls(api->host, member);
+    write_address(out, "rpc_address", withheld ? &nowhere : &member->peer_urls);
+    const struct member_urls *client_urls = withheld ? &nowhere : api_client_urls(api->host, member);
     write_address(out, "api_address", client_urls);
     if (client_urls->count > 0 && client_urls->items[0].https) json_append_format(out, ",'api_tls':true");
     const char *version = self ? api->host->version : peer != NULL ? peer->version : "";
@@ -75,16 +82,15 @@ static void write_member(struct buffer *out, const struct api *api, const struct
         json_append_format(out, ",'entries_behind':%" PRIu64, progress.entries_behind);
     }
     struct member_report report;
-    bool has_report = api->kv != NULL && api_find_report(api, member->id, &report);
+    bool has_report = !withheld && api->kv != NULL && api_find_report(api, member->id, &report);
     if (status->raft.role == RAFT_LEADER && !self) {
         write_progress(out, api->host, member->id);
     } else if (has_report) {
         json_append_format(out, ",'match_index':%" PRIu64, report.durable_index);
     }
-    if (has_report) {
-        json_append_format(out, ",'log_sync_us':%" PRIu64 ",'data_bytes':%" PRIu64, report.log_sync_us,
-                           report.data_bytes);
-        json_append_format(out, ",'priority':%" PRIu64, report.priority);
+    if (has_report) json_append_format(out, ",'log_sync_us':%" PRIu64, report.log_sync_us);
+    if (has_report && !member->witness) {
+        json_append_format(out, ",'data_bytes':%" PRIu64 ",'priority':%" PRIu64, report.data_bytes, report.priority);
         if (learns && report.serves_as_learner != 0) json_append_format(out, ",'serves_clients':true");
     }
     if (has_report && report.disk_needed_bytes > 0) {
@@ -140,16 +146,21 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
                        "','version':%s,'cluster_release':%s",
                        status->cluster_id, api->host->node_id, status->self, api->host->version, release);
     write_leader(out, status);
-    json_append_format(
-        out,
-        ",'role':%s,'term':%" PRIu64 ",'commit_index':%" PRIu64 ",'applied_index':%" PRIu64 ",'last_index':%" PRIu64
-        ",'first_index':%" PRIu64 ",'snapshot_index':%" PRIu64 ",'revision':%" PRId64 ",'apply_hash':'%016" PRIx64 "'",
-        role_name(raft->role), raft->term, raft->commit, raft->applied, raft->last_index, raft->first_index,
-        status->snapshot_index, store_current_revision(kv_store(api->kv)), status->apply_hash);
+    json_append_format(out,
+                       ",'role':%s,'term':%" PRIu64 ",'commit_index':%" PRIu64 ",'applied_index':%" PRIu64
+                       ",'last_index':%" PRIu64 ",'first_index':%" PRIu64 ",'snapshot_index':%" PRIu64,
+                       role_name(raft->role), raft->term, raft->commit, raft->applied, raft->last_index,
+                       raft->first_index, status->snapshot_index);
+    if (api->host->is_witness) {
+        json_append_format(out, ",'witness':true");
+    } else {
+        json_append_format(out, ",'revision':%" PRId64 ",'apply_hash':'%016" PRIx64 "'",
+                           store_current_revision(kv_store(api->kv)), status->apply_hash);
+    }
     json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
-    write_alarms(out, kv_alarms(api->kv));
+    if (!api->host->is_witness) write_alarms(out, kv_alarms(api->kv));
     write_exposed_ports(out, api->host);
     buffer_append_string(out, ",\"members\":");
     api_write_members(api, out);

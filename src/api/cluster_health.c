@@ -35,15 +35,29 @@ static uint64_t excess(uint64_t value, uint64_t over)
     return value > over ? value - over : 0;
 }
 
+/* Returns the size of the state that this member's snapshots have. A witness keeps those of the others. */
+static uint64_t state_bytes_of(const struct api *api)
+{
+    const struct api_host *host = api->host;
+    if (!host->is_witness) return api->kv != NULL ? store_memory_bytes(kv_store(api->kv)) : 0;
+    uint64_t largest = host->member.snapshot_bytes;
+    for (uint32_t i = 0; i < host->member.peer_count; i++) {
+        struct member_report report;
+        if (member_report_decode(host->member.peers[i].report, &report) && report.data_bytes > largest)
+            largest = report.data_bytes;
+    }
+    return largest;
+}
+
 struct disk_room api_disk_room(const struct api *api)
 {
     const struct api_host *host = api->host;
     const struct disk_space *space = &host->disk_space;
     if (!space->is_known) return (struct disk_room){0};
     const struct member_config *config = host->member_config;
-    uint64_t state_bytes = store_memory_bytes(kv_store(api->kv));
+    uint64_t state_bytes = state_bytes_of(api);
     /* The log grows until a snapshot is due, keeps a tail for peers, and always needs room for the next segment. */
-    uint64_t due_bytes = state_bytes / 100 * config->snapshot_state_percent;
+    uint64_t due_bytes = host->is_witness ? state_bytes : state_bytes / 100 * config->snapshot_state_percent;
     if (due_bytes < config->snapshot_log_bytes_min) due_bytes = config->snapshot_log_bytes_min;
     uint64_t growth_bytes = excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
     struct disk_room log = {space->log_free_bytes, growth_bytes + config->segment_bytes};
@@ -80,7 +94,7 @@ static struct member_report own_report(const struct api *api)
         .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
         .machine = host->machine,
         .log_sync_us = (uint64_t)host->member.log_sync_lately / 1000,
-        .data_bytes = store_memory_bytes(store),
+        .data_bytes = host->is_witness ? 0 : store_memory_bytes(store),
         .quota_bytes = host->quota_bytes,
         .quota_used_bytes = store_memory_bytes(store) - store_history_bytes(store),
         .disk_free_bytes = room.free_bytes,
@@ -159,6 +173,9 @@ static void describe(struct api *api, struct cluster_state *state, struct member
         *out = (struct member_state){.member = member,
                                      .is_reachable = is_self || (peer != NULL && peer->reachable),
                                      .entries_behind = UINT64_MAX};
+        /* Reports are also missing from release 0.3, and for a moment after a start. */
+        out->is_empty = !state->has_leader && configuration_has_keys(log->members) && peer != NULL && peer->reachable &&
+                        peer->report.size == 0;
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
         if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
         struct member_progress progress;
@@ -186,6 +203,7 @@ enum api_wait api_findings(struct api_call *call, const struct http1_request *re
     struct api *api = call->api;
     (void)request;
     enum error error = users_identify(kv_users(api->kv), &call->awaited_request.caller);
+    if (api->host->is_witness && api_log(api)->raft.leader != 0) error = ERR_WITNESS;
     if (error != ERR_OK) return api_fail(call, error, NULL);
     api->refresh_host(api->user);
     struct cluster_state state;
@@ -194,6 +212,8 @@ enum api_wait api_findings(struct api_call *call, const struct http1_request *re
     struct buffer body = {0};
     describe(api, &state, reports);
     findings_make(&state, findings);
+    /* A witness may be the only one that can say for whom the cluster waits. The rest is for users only. */
+    if (api->host->is_witness) findings->count = 0;
     write_findings(findings, &body);
     mem_free(findings);
     work_add(body.size * WORK_JSON_BYTE);

@@ -73,6 +73,12 @@ static bool votes(const struct member_state *state)
     return state->member->role == MEMBER_VOTER;
 }
 
+/* A node that has lost its whole disk reports nothing until it has heard from the others. */
+static bool is_recovering(const struct member_state *state)
+{
+    return state->report != NULL ? state->report->is_recovering != 0 : state->is_empty;
+}
+
 /* ---- rules for one member ---- */
 
 static void check_reach(const struct member_state *state, struct findings *out)
@@ -113,9 +119,13 @@ static void check_disk(const struct member_state *state, struct findings *out)
             add(out, FINDING_WARNING, "The disk of %s has %llu MB free, and the member needs %llu MB", name_of(state),
                 (unsigned long long)(report->disk_free_bytes / 1000000),
                 (unsigned long long)(report->disk_needed_bytes / 1000000 + 1));
-        WHY(finding, "Its log and two snapshots of its state must fit, or it will stop storing writes. Remove files of "
-                     "other programs, enlarge the disk, or delete keys. In its data directory you may only delete "
-                     "*.damaged-<n>.");
+        WHY(finding,
+            "%s Remove files of other programs, enlarge the disk, or delete keys. In its data directory you may only "
+            "delete *.damaged-<n>.",
+            state->member->witness
+                ? "While another member is away, the witness keeps a long log and two snapshots of the cluster's data. "
+                  "If they don't fit, writes stop."
+                : "Its log and two snapshots of its state must fit, or it will stop storing writes.");
         COMMAND(finding, "df -h");
     }
     if (report->log_sync_us >= SLOW_SYNC_US) {
@@ -183,8 +193,9 @@ static void check_certificate(const struct member_state *state, struct findings 
 
 static void check_access(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
 {
-    bool is_plain = (state->report->exposed_ports & 1) != 0;
-    uint64_t unguarded = state->report->unguarded_ports;
+    uint64_t ports = state->member->witness ? 2 : 3; /* a witness serves no clients */
+    bool is_plain = (state->report->exposed_ports & ports & 1) != 0;
+    uint64_t unguarded = state->report->unguarded_ports & ports;
     struct finding *finding;
     if (cluster->has_authentication) {
         if (!is_plain) return;
@@ -326,14 +337,56 @@ static void check_alarms(const struct cluster_state *cluster, struct findings *o
 
 /* ---- the sentence ---- */
 
+/* Names the voters that are away. A member that has lost its data needs all of them (replog/raft/raft.h, 'Recovering'). */
+static void say_who_is_awaited(const struct cluster_state *cluster, unsigned missing, struct findings *out)
+{
+    struct buffer names = {0};
+    unsigned away = 0;
+    bool needs_all = false;
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_state *state = &cluster->members[i];
+        if (!votes(state)) continue;
+        needs_all |= is_recovering(state);
+        if (!state->is_reachable) buffer_append_format(&names, "%s%s", away++ > 0 ? ", " : "", name_of(state));
+    }
+    buffer_append_byte(&names, '\0');
+    if (away > 0 && (needs_all || missing >= away)) {
+        set(out->sentence, sizeof out->sentence, "Nothing is written. The cluster waits for %s.", (char *)names.data);
+    } else if (away > 0) {
+        set(out->sentence, sizeof out->sentence, "Nothing is written. The cluster waits for %u of these: %s.", missing,
+            (char *)names.data);
+    }
+    buffer_free(&names);
+}
+
+/* `voters` and `serving` count the members with data. */
+static void summarize_with_witness(unsigned voters, unsigned serving, bool witness_votes, unsigned spare,
+                                   const char *refused, struct findings *out)
+{
+    char who[48], margin[48] = "";
+    set(who, sizeof who, "%u of %u data members serve%s", serving, voters, serving == 1 ? "s" : "");
+    if (serving == voters) set(who, sizeof who, "All %u data members serve", voters);
+    if (serving == voters && voters <= 2)
+        set(who, sizeof who, "%s", voters == 1 ? "The only data member serves" : "Both data members serve");
+    if (serving < voters || !witness_votes) {
+        set(margin, sizeof margin, " The cluster can lose %u more.", spare);
+        if (spare == 0) set(margin, sizeof margin, " The cluster can't lose another member.");
+    }
+    set(out->sentence, sizeof out->sentence, "%s, %s.%s%s", who,
+        witness_votes ? "and the witness votes" : "but the witness doesn't vote", margin, refused);
+}
+
 static void summarize(const struct cluster_state *cluster, struct findings *out)
 {
-    unsigned voters = 0, serving = 0;
+    unsigned voters = 0, serving = 0, witnesses = 0, witnesses_up = 0;
     for (uint32_t i = 0; i < cluster->member_count; i++) {
         const struct member_state *state = &cluster->members[i];
         if (!votes(state)) continue;
         voters++;
-        serving += state->is_reachable && (state->report == NULL || state->report->is_recovering == 0);
+        bool is_up = state->is_reachable && !is_recovering(state);
+        serving += is_up;
+        witnesses += state->member->witness;
+        witnesses_up += state->member->witness && is_up;
     }
     unsigned quorum = voters / 2 + 1;
     char *sentence = out->sentence;
@@ -348,6 +401,7 @@ static void summarize(const struct cluster_state *cluster, struct findings *out)
             COMMAND(finding, "coracle recover");
             set(sentence, size, "Only %u of %u members %s up. The cluster serves again once %u more %s back.", serving,
                 voters, serving == 1 ? "is" : "are", missing, missing == 1 ? "is" : "are");
+            if (witnesses > 0) say_who_is_awaited(cluster, missing, out);
         } else {
             set(sentence, size, "The members are electing a leader. Until then, nothing is written.");
         }
@@ -356,7 +410,9 @@ static void summarize(const struct cluster_state *cluster, struct findings *out)
     out->level = out->count == 0 ? FINDING_NOTE : out->items[0].level;
     const char *refused = cluster->is_over_quota || cluster->is_corrupt ? " Writes are refused." : "";
     unsigned spare = serving - quorum;
-    if (serving == voters) {
+    if (witnesses > 0) {
+        summarize_with_witness(voters - witnesses, serving - witnesses_up, witnesses_up > 0, spare, refused, out);
+    } else if (serving == voters) {
         if (voters == 1) set(sentence, size, "The only member serves.%s", refused);
         if (voters > 1) set(sentence, size, "All %u members serve.%s", voters, refused);
     } else if (spare == 0) {

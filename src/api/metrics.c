@@ -435,7 +435,9 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     const struct api *api = call->api;
     api->refresh_host(api->user);
     struct buffer body = {0};
-    if (api->kv != NULL) {
+    if (api->kv != NULL && api->host->is_witness) {
+        write_consensus(&body, api_log(api));
+    } else if (api->kv != NULL) {
         enum error error = api_write_folder_metrics(call, request, &body);
         if (error != ERR_OK) return api_fail(call, error, NULL);
         write_consensus(&body, api_log(api));
@@ -452,10 +454,12 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     } else {
         write_has_leader(&body, false);
     }
+    gauge(&body, "coracle_is_witness", "1 if this member is a witness, which has no metrics of data.",
+          api->host->is_witness);
     if (api->audit != NULL) write_audit(&body, api->audit);
     write_disk(&body, api);
     write_damage(&body, api->host);
-    write_quota(&body, api->host->quota_bytes);
+    if (!api->host->is_witness) write_quota(&body, api->host->quota_bytes);
     write_busy(&body, api->host);
     if (api->kv != NULL) write_connections(&body, api_log(api)->self, &api->host->member);
     write_peers(&body, api->host->member.peers, api->host->member.peer_count);

@@ -49,7 +49,7 @@ static const struct route {
     {"/v1/audit", READS, api_audit, NEEDS_LOG, {"from_revision", "to_revision"}},
     {"/v1/snapshot", METHOD(HTTP1_POST), api_snapshot, NEEDS_LOG | MAY_WAIT, {NULL}},
     {"/v1/cluster", READS, api_cluster, NEEDS_LOG | WITHOUT_DATA, {NULL}},
-    {"/v1/findings", READS, api_findings, NEEDS_LOG, {NULL}},
+    {"/v1/findings", READS, api_findings, NEEDS_LOG | WITHOUT_DATA, {NULL}},
     {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, NEEDS_LOG, {NULL}},
     {"/v1/cluster/members", READS, api_members, NEEDS_LOG, {NULL}},
     {"/v1/cluster/members", METHOD(HTTP1_POST), api_member_add, NEEDS_LOG, {NULL}},
@@ -122,7 +122,7 @@ static bool is_cross_origin_write(const struct http1_request *request)
 
 bool api_lacks_replog(const struct api *api, const struct http1_request *request)
 {
-    if (api->kv != NULL || api->host->shutting_down) return false;
+    if (api->kv != NULL || api->host->shutting_down || api->host->is_witness) return false;
     const struct route *route = find_route(request->path, METHOD(request->method));
     return (route != NULL && route->properties & MAY_WAIT) || etcd_is_json_path(request->path);
 }

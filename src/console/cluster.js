@@ -98,14 +98,14 @@ function finding({ level, what, why, command }) {
 }
 
 function memberRow(member, cluster) {
-  const role = !member.reachable ? "unreachable" : member.is_leader ? "leader" : member.joining ? "joining" : member.learner ? "learner" : "follower";
+  const role = !member.reachable ? "unreachable" : member.witness ? "witness" : member.is_leader ? "leader" : member.joining ? "joining" : member.learner ? "learner" : "follower";
   const self = member.member_id === cluster.member_id;
   const dash = (value, format) => (value == null ? "–" : format(value));
   return row(
     [
       member.node_id || "not started yet",
       ["role", role],
-      ["mono wide", self ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
+      ["mono wide", self || member.witness ? member.api_address : h("a", { href: consoleOf(member) }, member.api_address)],
       ["n", dash(member.round_trip_us, (us) => milliseconds(us / 1e6))],
       ["n", dash(member.entries_behind, number)],
       ["n wide", dash(member.log_sync_us || null, (us) => milliseconds(us / 1e6))],
@@ -166,7 +166,7 @@ export async function show(page, _, signal) {
     } catch (error) {
       if (signal.aborted) return;
       say(error.status === 0 ? `${last?.node_id ?? "This node"} doesn't answer.` : `The cluster's state can't be shown: ${error.message}.`, "bad");
-      const others = last?.members.filter((member) => member.member_id !== last.member_id) ?? [];
+      const others = last?.members.filter((member) => member.member_id !== last.member_id && !member.witness) ?? [];
       const links = others.flatMap((member) => [" ", h("a", { href: consoleOf(member) }, member.node_id)]);
       under.replaceChildren(...(error.status === 0 && links.length > 0 ? ["This page asks again each second. Other members have it, too:", ...links] : []));
     }

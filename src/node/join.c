@@ -341,6 +341,9 @@ static void note_witness(const struct config *config, const struct configuration
     } else if (wanted && !self->witness) {
         config_problem(config, problems, SETTING_WITNESS, "is given, but the list of founders doesn't say so",
                        "write \"witness\": true for this node, in the list on all machines");
+    } else if (self->witness && config_number(config, SETTING_LEARNER) != 0) {
+        config_problem(config, problems, SETTING_LEARNER, "can't be given for a witness, which is only there to vote",
+                       "leave it out");
     }
 }
 

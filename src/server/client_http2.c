@@ -510,6 +510,19 @@ static bool begin(struct client_call *call, struct bytes token)
     return identify(call, token, NULL);
 }
 
+/* A witness gives etcd's clients a learner's refusal, since they try another member after that one. Coracle's own
+   client is told the real reason. */
+static bool is_own_client(const struct http2_request *http)
+{
+    static const char prefix[] = "coracle/";
+    for (uint32_t i = 0; i < http->header_count; i++) {
+        struct bytes value = http->headers[i].value;
+        if (bytes_equal(http->headers[i].name, bytes_of_string("user-agent")))
+            return value.size >= strlen(prefix) && memcmp(value.data, prefix, strlen(prefix)) == 0;
+    }
+    return false;
+}
+
 static void client_http2_on_call(void *user, struct http2_stream *http, const struct grpc_request *request)
 {
     struct client_connection *client = user;
@@ -529,6 +542,11 @@ static void client_http2_on_call(void *user, struct http2_stream *http, const st
         return;
     }
     count_start(call);
+    if (clients->api->host->is_witness && !call->method->for_witnesses) {
+        begin_audit(call, request->token);
+        fail(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
+        return;
+    }
     call->waits_for_replog = clients->api->kv == NULL && !clients->stopped;
     if (!call->waits_for_replog && begin(call, request->token)) return;
     if (call->waits_for_replog) {

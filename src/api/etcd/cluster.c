@@ -23,7 +23,7 @@ static void append_member(struct buffer *out, uint32_t field, const struct api_h
     protobuf_append_number(&body, 1, member->id);
     protobuf_append_bytes(&body, 2, bytes_of_string(member->node_id));
     append_urls(&body, 3, &member->peer_urls);
-    if (member->node_id[0] != 0) append_urls(&body, 4, api_client_urls(host, member));
+    if (member->node_id[0] != 0 && !member->witness) append_urls(&body, 4, api_client_urls(host, member));
     protobuf_append_number(&body, 5, member->role == MEMBER_LEARNER);
     protobuf_append_bytes_present(out, field, buffer_bytes(&body));
     buffer_free(&body);

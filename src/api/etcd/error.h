@@ -37,6 +37,7 @@
     X(LEARNER_BEHIND, 9, "etcdserver: can only promote a learner member which is in sync with leader")                 \
     X(TOO_MANY_LEARNERS, 9, "etcdserver: too many learner members in cluster")                                         \
     X(LEARNER, 9, "etcdserver: rpc not supported for learner")                                                         \
+    X(WITNESS, 9, "coracle: a witness serves no clients")                                                              \
     X(REQUEST_TOO_LARGE, 3, "etcdserver: request is too large")                                                        \
     X(TOO_MANY_REQUESTS, 8, "etcdserver: too many requests")                                                           \
     X(AUTH_NOT_ENABLED, 9, "etcdserver: authentication is not enabled")                                                \

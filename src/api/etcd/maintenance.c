@@ -67,15 +67,16 @@ static enum api_wait status_begin(struct etcd_call *call)
     struct buffer *out = call->out;
     const struct replog_status *log = api_log(api);
     const struct store *store = kv_store(api->kv);
-    etcd_append_header_now(call);
+    bool has_data = !api->host->is_witness;
+    etcd_append_header_at(call, has_data ? store_current_revision(store) : 0);
     protobuf_append_bytes(out, 2, bytes_of_string(ETCD_VERSION));
-    protobuf_append_number(out, 3, store_memory_bytes(store));
+    protobuf_append_number(out, 3, has_data ? store_memory_bytes(store) : 0);
     protobuf_append_number(out, 4, log->raft.leader);
     protobuf_append_number(out, 5, log->raft.commit);
     protobuf_append_number(out, 6, log->raft.term);
     protobuf_append_number(out, 7, log->raft.applied);
     append_errors(api, log, out);
-    protobuf_append_number(out, 9, store_used_bytes(store));
+    protobuf_append_number(out, 9, has_data ? store_used_bytes(store) : 0);
     protobuf_append_number(out, 10, etcd_is_learner(api));
     protobuf_append_bytes(out, 11, bytes_of_string(API_ETCD_STORAGE_VERSION));
     protobuf_append_number(out, 12, api->host->quota_bytes);
@@ -98,7 +99,8 @@ static enum api_wait move_leader_begin(struct etcd_call *call)
     const struct replog_status *log = api_log(call->api);
     if (log->raft.leader != log->self) return etcd_fail(call, ETCD_ERROR_NOT_LEADER);
     const struct configured_member *member = configuration_find(log->members, target);
-    if (member == NULL || member->role == MEMBER_LEARNER) return etcd_fail(call, ETCD_ERROR_BAD_TRANSFEREE);
+    if (member == NULL || member->role == MEMBER_LEARNER || member->witness)
+        return etcd_fail(call, ETCD_ERROR_BAD_TRANSFEREE);
     call->awaited_request.member = target;
     return API_MOVE_LEADER;
 }

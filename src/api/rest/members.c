@@ -98,7 +98,8 @@ static enum error read_token_key(struct rest_body *body, struct public_key *out)
 static enum error read_change(const struct api *api, struct bytes text, struct member_change *change,
                               struct buffer *why)
 {
-    static const char *const adding[] = {"peer_urls", "learner", "replaces", "force", "token_key", "token_ends", NULL};
+    static const char *const adding[] = {"peer_urls", "learner",   "witness",    "replaces",
+                                         "force",     "token_key", "token_ends", NULL};
     static const char *const updating[] = {"peer_urls", NULL};
     struct rest_body body;
     const char *name;
@@ -118,6 +119,8 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
             error = read_token_key(&body, &change->member.key);
         } else if (strcmp(name, "token_ends") == 0) {
             error = rest_body_number(&body, name, &token_ends);
+        } else if (strcmp(name, "witness") == 0) {
+            error = read_flag(&body, name, &change->member.witness);
         } else {
             error = read_flag(&body, name, strcmp(name, "learner") == 0 ? &learner : &change->forced);
         }
@@ -127,6 +130,10 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
     if (old != NULL && change->member.peer_urls.count == 0) change->member.peer_urls = old->peer_urls;
     if (error == ERR_OK && change->member.peer_urls.count == 0) {
         buffer_append_string(why, "\"peer_urls\" is missing: the URLs where other members can reach this one");
+        error = ERR_BAD_REQUEST;
+    }
+    if (error == ERR_OK && learner && change->member.witness) {
+        buffer_append_string(why, "a witness can't be a learner: it is only there to vote");
         error = ERR_BAD_REQUEST;
     }
     change->member.role = learner ? MEMBER_LEARNER : MEMBER_JOINING;

@@ -696,11 +696,13 @@ static bool report_joining(const struct membership *membership)
         bool listed = configuration_find_name(&membership->members, own->node_id) != NULL;
         char address[ADDRESS_TEXT_BYTES];
         address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
-        logger_warn(membership->ports->logger,
-                    "the cluster doesn't let this node in, since the node hasn't proven that it belongs there",
-                    "node=%s advice=\"run `coracle member %s %s`, and start this node with the --join-token that this "
-                    "prints\"",
-                    own->node_id, listed ? "replace" : "add", listed ? own->node_id : address);
+        logger_warn(
+            membership->ports->logger,
+            "the cluster doesn't let this node in, since the node hasn't proven that it belongs there",
+            "node=%s advice=\"run `coracle member %s %s%s`, and start this node with the --join-token that this "
+            "prints\"",
+            own->node_id, listed ? "replace" : "add", listed ? own->node_id : address,
+            own->witness ? " --witness" : "");
         return true;
     }
     if (membership->joins) {

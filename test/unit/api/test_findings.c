@@ -49,6 +49,23 @@ static void assert_finds(struct scene *scene, const char *sentence, enum finding
     assert_string_equal(scene->findings.count > 0 ? scene->findings.items[0].what : "", first);
 }
 
+/* The port of a witness gives no keys away, however open it is. */
+static void test_a_witness(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(3);
+    scene->members[2].witness = true;
+    scene->reports[2].exposed_ports = scene->reports[2].unguarded_ports = 1;
+    assert_finds(scene, "Both data members serve, and the witness votes.", FINDING_NOTE, "");
+    lose(scene, 1);
+    scene->reports[0].is_recovering = 1;
+    assert_finds(scene, "Nothing is written. The cluster waits for node-2.", FINDING_BAD,
+                 "node-1 is recovering, and doesn't vote");
+    lose(scene, 0);
+    assert_finds(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", FINDING_BAD,
+                 "node-1 can't be reached");
+}
+
 static void test_sentences(void **state)
 {
     (void)state;
@@ -197,6 +214,7 @@ int main(void)
         cmocka_unit_test(test_sentences), cmocka_unit_test(test_one_problem_each),
         cmocka_unit_test(test_limits),    cmocka_unit_test(test_archive),
         cmocka_unit_test(test_order),     cmocka_unit_test(test_reports),
+        cmocka_unit_test(test_a_witness),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

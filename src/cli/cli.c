@@ -65,6 +65,7 @@ enum cli_exit cli_exit_of(enum error error)
     case ERR_OVERLOADED:
     case ERR_UNHEALTHY:
     case ERR_LEARNER_BEHIND:
+    case ERR_WITNESS:
         return CLI_UNAVAILABLE;
     default:
         return CLI_FAILED;

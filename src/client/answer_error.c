@@ -22,7 +22,8 @@ static const struct {
     {"etcdserver: not leader", ERR_NO_LEADER}, /* another member may be the leader, and this one did nothing */
     {"etcdserver: leader changed", ERR_LEADER_CHANGED},
     {"etcdserver: rpc not supported for learner", ERR_LEARNER}, /* a voting member can serve the call */
-    {"etcdserver: user name is empty", ERR_ANONYMOUS},          /* of the caller, or of a user that is to be added */
+    {"coracle: a witness serves no clients", ERR_WITNESS},
+    {"etcdserver: user name is empty", ERR_ANONYMOUS}, /* of the caller, or of a user that is to be added */
     {"etcdserver: invalid auth token", ERR_BAD_TOKEN},
     {"etcdserver: revision of auth store is old", ERR_OLD_TOKEN},
     {"etcdserver: authentication failed, invalid user ID or password", ERR_BAD_PASSWORD},

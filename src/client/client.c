@@ -353,6 +353,7 @@ static void client_call_message(void *user, struct http2_client_call *http2_call
 static void note_attempt(struct client_call *call, enum error error, enum grpc_status status, struct bytes text)
 {
     if (call->in_doubt) return;
+    if (error == ERR_WITNESS && call->error != ERR_NETWORK) return; /* what another member said tells more */
     call->error = error;
     call->status = status;
     buffer_clear(&call->text);
@@ -393,6 +394,7 @@ static void client_call_closed(void *user, struct http2_client_call *http2_call,
     struct buffer message = {0};
     struct client_outcome outcome = outcome_of(connection, http2, &message);
     bool again = error_may_retry(outcome.error) || (call->idempotent && outcome.status == GRPC_UNAVAILABLE);
+    if (outcome.error == ERR_WITNESS && client->endpoints.count == 1) again = false; /* it stays a witness */
     bool new_token = !call->answered && needs_new_token(call, outcome.text);
     if ((again || new_token) && !call->answered) {
         if (new_token) {

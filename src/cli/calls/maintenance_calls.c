@@ -25,7 +25,7 @@ struct node_hash {
 
 /* Prints the hash of the node to which the session belongs. With `follow`, the revision is the newest one of another node,
    which this node may have to wait for. Returns an exit code. */
-static int ask_hash(struct call_run *run, struct node_hash *node, bool follow)
+static int ask_hash(struct call_run *run, struct node_hash *node, bool follow, bool has_others)
 {
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     struct session *session = run->session;
@@ -35,6 +35,10 @@ static int ask_hash(struct call_run *run, struct node_hash *node, bool follow)
     while ((answer = session_ask(session, ETCD_HASH_KV, &request.base, 0)) == NULL && follow &&
            session_error(session) == ERR_FUTURE_REVISION && session_now(session) < end) {
         session_wait(session, session_now(session) + FOLLOW_PAUSE);
+    }
+    if (answer == NULL && session_error(session) == ERR_WITNESS && has_others) {
+        fprintf(stderr, "%s is a witness, which has no contents\n", node->endpoint);
+        return CLI_OK;
     }
     if (answer == NULL) return session_fail(session, NULL);
     node->hash = answer->hash;
@@ -59,13 +63,14 @@ static int hashkv(struct call_run *run)
         client_endpoint_text(&endpoints[i], node.endpoint);
         run->remote.endpoints = node.endpoint;
         run->session = session_new(&run->remote, false);
-        int exit_code = run->session != NULL ? ask_hash(run, &node, follow) : CLI_USAGE;
+        int exit_code = run->session != NULL ? ask_hash(run, &node, follow, endpoint_count > 1) : CLI_USAGE;
         session_free(run->session);
         run->session = NULL;
         if (exit_code != CLI_OK) {
             if (run->exit_code != CLI_FAILED) run->exit_code = exit_code;
             continue;
         }
+        if (node.revision == 0) continue; /* a witness */
         if (revision == 0) revision = (uint64_t)node.revision;
         if (first.revision == 0) first = node;
         if (node.hash != first.hash && node.compacted == first.compacted)
@@ -156,6 +161,10 @@ static int move_leader(struct call_run *run)
     if (answer == NULL && session_error(run->session) == ERR_NO_LEADER) {
         return session_fail_with(run->session, ERR_NO_LEADER,
                                  "only the leader can hand leadership over, and the endpoints don't include it");
+    }
+    if (answer == NULL && strstr(session_error_text(run->session), "bad leader transferee") != NULL) {
+        return session_fail_with(run->session, ERR_BAD_REQUEST,
+                                 "a witness or a learner can't lead; name a member that has the data and votes");
     }
     if (answer == NULL) return call_fail(run);
     if (!call_print_answer(run, ETCD_MOVE_LEADER, answer)) printf("%s leads\n", wanted);

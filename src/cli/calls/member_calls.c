@@ -20,7 +20,7 @@
 /* Longer than a node tries (--api-timeout), so that nothing happens after the command has given up. */
 #define TIMEOUT_MS 10000u
 
-static bool learner, force, detach;
+static bool learner, witness, force, detach;
 static const char *with;
 
 /* Sends a request, whose answer has the members. `body` is a JSON object, or NULL. Returns the answer, which lives in
@@ -86,6 +86,7 @@ static const char *state_of(const struct json_value *member)
     if (json_get_text(member, "node_id")[0] == 0) return "not started";
     if (json_get_flag(member, "joining")) return "catching up";
     if (json_get_flag(member, "learner")) return "learner";
+    if (json_get_flag(member, "witness")) return "witness";
     return json_get_flag(member, "is_leader") ? "leader" : "voter";
 }
 
@@ -221,6 +222,7 @@ static int add_member(struct call_run *run, const char *urls, const struct json_
     char token[KEY_TEXT_BYTES] = "";
     /* Until an upgrade from 0.3 is finished, members have no keys. */
     if (release_of(json_get_text(now, "cluster_release")) >= CONFIGURATION_KEYS_RELEASE) add_token(body, token);
+    if (witness) buffer_append_string(body, ",\"witness\":true");
     buffer_append(body, "}", 2);
     const struct json_value *root = ask(run, &run->arena, "POST", MEMBERS_PATH, body), *member = first_member(now);
     if (root == NULL) {
@@ -232,9 +234,9 @@ static int add_member(struct call_run *run, const char *urls, const struct json_
     if (run->remote.json) {
         print_json(root, token);
     } else {
-        printf("added %s; start its node%s with --join=%s%s%s\n", json_get_text(root, "member_id"),
-               token[0] != 0 ? " within an hour," : "", address_to_join(root), token[0] != 0 ? " --join-token=" : "",
-               token);
+        printf("added %s; start its node%s with %s--join=%s%s%s\n", json_get_text(root, "member_id"),
+               token[0] != 0 ? " within an hour," : "", witness ? "--witness " : "", address_to_join(root),
+               token[0] != 0 ? " --join-token=" : "", token);
     }
     fflush(stdout); /* `member replace` goes on, and the node needs the token */
     return run->exit_code;
@@ -313,6 +315,7 @@ static int replace(struct call_run *run)
     const char *old_id = json_get_text(find_member(root, member, false), "member_id");
     const struct json_value *successor = find_member(root, member, true);
     bool begun = successor != NULL && (with == NULL || strcmp(json_get_text(successor, "rpc_address"), with) == 0);
+    begun = begun && json_get_flag(successor, "witness") == witness;
     if (old_id[0] == '\0')
         return cli_fail(CLI_NOT_FOUND, "there is no member \"%s\"; see `coracle member list`", member);
     if (begun) {
@@ -351,6 +354,7 @@ static const struct option_row add_flags[] = {
     OPT_SWITCH("learner", &learner,
                "Add a learner, which gets its vote by `coracle member promote`. By default, a member votes once it "
                "has caught up."),
+    OPT_SWITCH("witness", &witness, "Add a witness, which votes, but has no data and serves no clients."),
     FORCE_ROW("Do it even if less than a majority has been connected for 5 s."),
 };
 static const struct option_row remove_flags[] = {
@@ -359,6 +363,8 @@ static const struct option_row remove_flags[] = {
 static const struct option_row replace_flags[] = {
     OPT_TEXT("with", &with, "HOST:PORT",
              "The new node's address for the other members. By default it is that of the old node."),
+    OPT_SWITCH("witness", &witness,
+               "The new node is a witness. Without this flag it has data, whatever the old one was."),
     OPT_SWITCH("detach", &detach, "Don't wait until it is done."),
 };
 

@@ -94,7 +94,7 @@ static int find_nodes(const struct bench_options *options, struct nodes *out)
 {
     struct session *session = session_new(&options->remote, false);
     if (session == NULL) return CLI_USAGE;
-    const char *answer = session_ask_rest(session, "GET", NODE_VIEW_PATH, ""), *endpoint = session_endpoint(session);
+    const char *answer = node_view_ask(session), *endpoint = session_endpoint(session);
     struct node_view view;
     int exit_code = CLI_OK;
     if (answer == NULL || !node_view_read(answer, &view)) {
@@ -104,13 +104,14 @@ static int find_nodes(const struct bench_options *options, struct nodes *out)
             const struct member_view *member = &view.members[i];
             /* The address that just worked is better than the one that the cluster reports. */
             bool answered = strcmp(member->node_id, view.node_id) == 0;
-            if (!member->leads || !(answered || node_view_may_ask(&options->remote, member))) continue;
+            if (!member->leads || member->is_witness || !(answered || node_view_may_ask(&options->remote, member)))
+                continue;
             add_node(out, member->node_id, answered ? endpoint : member->api_address);
         }
         if (out->count == 0) exit_code = cli_fail(CLI_FAILED, "%s knows no leader", endpoint);
         for (uint32_t i = 0; i < view.member_count; i++) {
             const struct member_view *member = &view.members[i];
-            if (member->leads || !node_view_may_ask(&options->remote, member)) continue;
+            if (member->leads || member->is_witness || !node_view_may_ask(&options->remote, member)) continue;
             add_node(out, member->node_id, member->api_address);
         }
     }

@@ -69,7 +69,7 @@ struct init_options {
     const char *directory;
     const char *prefix;
     uint64_t size, api_port_start, rpc_port_start;
-    bool secure, dry_run;
+    bool secure, witness, dry_run;
 };
 
 /* Lists the members that the options describe. Returns false after printing the reason. */
@@ -91,12 +91,17 @@ static bool list_members(const struct init_options *options, struct configuratio
         member->peer_urls = member->client_urls = member_urls_of("127.0.0.1", 0);
         member->client_urls.items[0].https = options->secure;
     }
+    if (options->witness && out->count < 3) {
+        cli_fail(CLI_USAGE, "a witness is the third or the fifth node: give --cluster-size=3 or 5");
+        return false;
+    }
+    out->items[out->count - 1].witness = options->witness;
     return set_ports(out, options->api_port_start, options->rpc_port_start);
 }
 
 static int init_command(int argument_count, char **arguments)
 {
-    struct init_options options = {local_cluster_default_directory(), "node", 3, 7777, 6666, false, false};
+    struct init_options options = {local_cluster_default_directory(), "node", 3, 7777, 6666, false, false, false};
     const struct option_row rows[] = {
         DIRECTORY_ROW(&options.directory),
         OPT_NUMBER("cluster-size", &options.size, "N", "The number of nodes; an odd one is best.", .low = 1,
@@ -105,6 +110,7 @@ static int init_command(int argument_count, char **arguments)
         PORTS_ROWS(&options.api_port_start, &options.rpc_port_start, 1, ""),
         OPT_SWITCH("secure", &options.secure,
                    "Also make certificates. All connections are then encrypted, and every client needs a certificate."),
+        OPT_SWITCH("witness", &options.witness, "The last node is a witness: it votes, but has no data."),
         OPT_SWITCH("dry-run", &options.dry_run, "Print the files that would be made, and make nothing."),
     };
     const struct option_table table = {
@@ -126,7 +132,8 @@ static int init_command(int argument_count, char **arguments)
     for (uint32_t i = 0; i < members.count; i++) {
         const struct configured_member *member = &members.items[i];
         const struct member_url *client = &member->client_urls.items[0], *peer = &member->peer_urls.items[0];
-        printf("  %s  api %s:%u  rpc %s:%u\n", member->node_id, client->host, client->port, peer->host, peer->port);
+        printf("  %s  api %s:%u  rpc %s:%u%s\n", member->node_id, client->host, client->port, peer->host, peer->port,
+               member->witness ? "  witness" : "");
     }
     printf("run it: coracle cluster up --cluster-dir=%s\n", options.directory);
     return CLI_OK;
@@ -661,9 +668,9 @@ static void print_row(const struct local_cluster *cluster, uint32_t i, const str
     if (cluster->nodes[i].pid != 0) snprintf(pid, sizeof pid, "%d", (int)cluster->nodes[i].pid);
     if (read_view(cluster, i, answer, &view)) {
         printf("%-*s  %-8s %-14s %-11s %-*s  %6" PRIu64 " %10" PRIu64 " %10" PRIu64 "  %s\n", width, node_id, pid,
-               view.role, cluster->nodes[i].is_cut ? "cut off" : node_view_health(&view), width,
-               view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
-               view.apply_hash);
+               view.is_witness ? "witness" : view.role, cluster->nodes[i].is_cut ? "cut off" : node_view_health(&view),
+               width, view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
+               view.is_witness ? "-" : view.apply_hash);
     } else if (error_http_status(answer->error) == 401) {
         printf("%-*s  %-8s %-14s %sauthentication is on; give --user and its password\n", width, node_id, pid, "-",
                cluster->nodes[i].is_cut ? "cut off; " : "");

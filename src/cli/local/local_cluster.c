@@ -155,7 +155,8 @@ static struct buffer cluster_json(const struct configuration *members)
         address_format(rpc, sizeof rpc, peer->host, peer->port);
         size_t scheme = (size_t)snprintf(api, sizeof api, "%s", client->https ? "https://" : "");
         address_format(api + scheme, sizeof api - scheme, client->host, client->port);
-        json_append_format(&out, ",\n  {'node_id': %s, 'rpc_url': %s, 'api_url': %s}", member->node_id, rpc, api);
+        json_append_format(&out, ",\n  {'node_id': %s, 'rpc_url': %s, 'api_url': %s", member->node_id, rpc, api);
+        buffer_append_string(&out, member->witness ? ", \"witness\": true}" : "}");
     }
     buffer_append_string(&out, "\n]\n");
     return out;

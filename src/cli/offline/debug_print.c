@@ -391,6 +391,7 @@ static void print_snapshot_header(struct debug_print *print, const struct snapsh
         field_urls(print, "peer_urls", &member->peer_urls);
         field_urls(print, "client_urls", &member->client_urls);
         field_bool(print, "learner", member->role == MEMBER_LEARNER);
+        if (member->witness) field_bool(print, "witness", true);
         line_end(print);
     }
 }

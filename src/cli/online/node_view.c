@@ -39,6 +39,7 @@ static void read_member(const struct json_value *row, struct member_view *out)
     out->reachable = json_get_flag(row, "reachable");
     out->leads = json_get_flag(row, "is_leader");
     out->learns = json_get_flag(row, "learner") || json_get_flag(row, "joining");
+    out->is_witness = json_get_flag(row, "witness");
     out->match_known = json_get(row, "match_index") != NULL;
     out->match_index = read_number(row, "match_index");
     out->behind_known = json_get(row, "entries_behind") != NULL;
@@ -66,6 +67,7 @@ bool node_view_read(const char *text, struct node_view *out)
     out->commit_index = read_number(root, "commit_index");
     out->applied_index = read_number(root, "applied_index");
     out->revision = read_number(root, "revision");
+    out->is_witness = json_get_flag(root, "witness");
     out->recovering = json_get_flag(root, "recovering");
     out->diverged = json_get_flag(root, "diverged");
     out->disk_full = json_get_flag(root, "disk_full");
@@ -80,6 +82,15 @@ bool node_view_read(const char *text, struct node_view *out)
     }
     arena_free(&arena);
     return true;
+}
+
+const char *node_view_ask(struct session *session)
+{
+    struct node_view view;
+    const char *text = session_ask_rest(session, "GET", NODE_VIEW_PATH, "");
+    if (text == NULL || !node_view_read(text, &view) || !view.is_witness) return text;
+    session_use_next_node(session);
+    return session_ask_rest(session, "GET", NODE_VIEW_PATH, "");
 }
 
 bool node_view_json(const char *text, const char *endpoint, struct buffer *out)

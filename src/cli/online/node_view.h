@@ -7,13 +7,14 @@
 #include "base/bytes.h"
 #include "base/types.h"
 #include "cli/online/remote.h"
+#include "cli/online/session.h"
 
 struct member_view {
     char node_id[NODE_ID_BYTES_MAX + 1];
     char api_address[ADDRESS_BYTES_MAX + 1];
     bool api_tls; /* clients have to use TLS there */
     bool reachable;
-    bool leads, learns;
+    bool leads, learns, is_witness;
     bool match_known;
     raft_index match_index;
     bool behind_known; /* the leader has reported entries_behind */
@@ -31,6 +32,7 @@ struct node_view {
     char role[32];
     uint64_t term, commit_index, applied_index, revision;
     char apply_hash[32];
+    bool is_witness; /* then it has no revision, hash or alarms */
     bool recovering, diverged, disk_full;
     bool over_quota, corrupt; /* the cluster's alarms */
     bool is_exposed;          /* other machines can connect to it without TLS */
@@ -39,6 +41,9 @@ struct node_view {
 };
 
 #define NODE_VIEW_PATH "/v1/cluster"
+
+/* Asks for the answer, as session_ask_rest does. A witness's answer is returned only if no other endpoint gives one. */
+const char *node_view_ask(struct session *session);
 
 /* Returns false if the text isn't such an answer. */
 bool node_view_read(const char *text, struct node_view *out);

@@ -500,6 +500,7 @@ bool session_stream_ended(const struct session_stream *stream)
 
 bool session_stream_broke(const struct session_stream *stream)
 {
+    if (stream->error == ERR_WITNESS && strchr(stream->session->options->endpoints, ',') == NULL) return false;
     bool broke = error_may_retry(stream->error) || stream->error == ERR_TIMEOUT || stream->error == ERR_LEADER_CHANGED;
     return session_stream_ended(stream) && broke && !session_is_untrusted(stream->session);
 }

@@ -97,9 +97,10 @@ static void print_members(const struct node_view *view, const struct node_view s
         if (member->priority_known) snprintf(priority, sizeof priority, "%-8" PRIu64 "  ", member->priority);
         printf("%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, member->node_id, api,
                member->api_address[0] != 0 ? member->api_address : "-", version, version_of(said, member->node_id),
-               member->leads    ? "leader"
-               : member->learns ? "learner"
-                                : "follower",
+               member->is_witness ? "witness"
+               : member->leads    ? "leader"
+               : member->learns   ? "learner"
+                                  : "follower",
                member->reachable ? "yes" : "no", has_priorities ? priority : "", behind);
     }
 }
@@ -124,8 +125,12 @@ static int print_status(const struct remote_options *options, const char *answer
     printf("leader    %s\n", view.leader[0] != '\0' ? view.leader : "none known");
     printf("term      %" PRIu64 "\n", view.term);
     printf("committed %" PRIu64 "\n", view.commit_index);
-    printf("applied   %" PRIu64 "\n", view.applied_index);
-    printf("revision  %" PRIu64 "\n", view.revision);
+    if (view.is_witness) {
+        printf("data      none, since this node is a witness\n");
+    } else {
+        printf("applied   %" PRIu64 "\n", view.applied_index);
+        printf("revision  %" PRIu64 "\n", view.revision);
+    }
     if (view.is_exposed) printf("warning   other machines can connect to this node without TLS\n");
     struct node_view said[MEMBERS_MAX] = {0};
     ask_members(options, &view, said);
@@ -141,7 +146,7 @@ static int print_status(const struct remote_options *options, const char *answer
 static int status(struct call_run *run)
 {
     if (!call_begin(run, false)) return run->exit_code;
-    const char *answer = session_ask_rest(run->session, "GET", NODE_VIEW_PATH, "");
+    const char *answer = node_view_ask(run->session);
     if (answer == NULL) return session_fail(run->session, NULL);
     return print_status(&run->remote, answer, session_endpoint(run->session));
 }

@@ -195,7 +195,7 @@ static store_revision ask_members(struct writers *writers, const char *path)
     uint32_t members[MEMBERS_MAX], count = 0;
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct member_view *member = &view->members[i];
-        if (writers->gave_up[i] || member->node_id[0] == '\0') continue;
+        if (writers->gave_up[i] || member->is_witness || member->node_id[0] == '\0') continue;
         if (strcmp(member->node_id, view->node_id) == 0) {
             const char *text = session_ask_rest(session, "GET", path, "");
             writers->is_denied = text == NULL && session_error(session) == ERR_DENIED;
@@ -225,7 +225,7 @@ static store_revision ask_members(struct writers *writers, const char *path)
 static void look_in_members(struct writers *writers)
 {
     if (!writers->has_view) {
-        const char *text = session_ask_rest(writers->run->session, "GET", NODE_VIEW_PATH, "");
+        const char *text = node_view_ask(writers->run->session);
         writers->has_view = text != NULL && node_view_read(text, &writers->view);
     }
     store_revision from = oldest_unknown(writers, 0);

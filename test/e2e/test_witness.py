@@ -1,19 +1,44 @@
 """Tests two members with data and a witness, as real processes."""
 
 import json
+import pathlib
+import re
+import subprocess
+import unittest
 
+import archiver
 import cluster as e2e
+from test_members import FAST, Machines, is_ready, member_command, members, peer_address, wait_for_members
 
 SMALL = {"log-segment-bytes": 4 << 20, "snapshot-log-bytes": 8 << 20, "log-tail-bytes": 0}
 
 
+ROOT = "root:secret"
+
+
+def switch_users_on(node):
+    archiver.call(node, "auth/user/add", {"name": "root", "password": "secret"})
+    archiver.call(node, "auth/user/grant", {"user": "root", "role": "root"})
+    archiver.call(node, "auth/enable", {})
+
+
+def command(nodes, *arguments, **named):
+    return e2e.coracle(arguments[0], "--endpoints=" + ",".join(node.endpoint() for node in nodes), *arguments[1:], **named)
+
+
+def wait_for_doctor(nodes, text):
+    """Waits until the doctor says this. Returns all that it says."""
+    return e2e.wait_until(lambda: text in (said := command(nodes, "doctor").stdout) and said, f"the doctor says {text!r}")
+
+
 class TwoAndOne(e2e.TestCase):
-    def found(self, **settings):
+    def found(self, witness_prefix=(), **settings):
         """Sets self.leader, self.other and self.witness."""
         self.all = self.cluster(3, SMALL | settings)
         members = json.loads(self.all.config_file.read_text())
         members[2]["witness"] = True
         self.all.config_file.write_text(json.dumps(members))
+        self.all.nodes[2].prefix = list(witness_prefix)
         self.all.start()
         self.witness = self.all.nodes[2]
         self.leader = self.all.wait_for_leader(self.all.nodes[:2])
@@ -98,6 +123,7 @@ class FailuresTest(TwoAndOne):
         self.leader.start()
         e2e.wait_until(lambda: f"missing={self.other.name}" in self.leader.log().replace('"', ""), "the node says for whom it waits")
         self.assertNotEqual(self.leader.request("GET", "/readyz").status, 200)
+        self.assertEqual(self.leader.metrics()["etcd_server_has_leader"], 0)
         self.other.start()
         self.assert_complete(self.leader)
 
@@ -110,6 +136,301 @@ class FailuresTest(TwoAndOne):
         e2e.wait_until(lambda: "log is complete again" in self.witness.log(), "the witness votes again")
         self.leader.kill()
         self.assert_complete(self.other)
+
+    def test_an_orderly_stop_hands_over_to_the_other_data_member(self):
+        self.found()
+        self.write(self.leader, 20)
+        term = self.leader.cluster()["term"]
+        self.assertEqual(self.leader.stop(), 0)
+        self.assert_complete(self.other)
+        self.assertEqual(self.other.cluster()["term"], term + 1)
+        self.assertEqual(self.other.stop(), 0)  # there is nobody to hand over to
+        self.assertNotIn("became leader", self.witness.log())
+
+    def test_a_lock_is_kept_while_the_witness_leads(self):
+        self.found()
+        held = self.directory() / "held"
+        holder = subprocess.Popen([e2e.BINARY, "lock", "--ttl=12", f"--endpoints={self.all.endpoints()}", "job", "--", "sh", "-c",
+                                   f"touch {held}; exec sleep 1000"], env=e2e.clean_environment())
+        self.addCleanup(holder.wait)
+        self.addCleanup(holder.terminate)
+        e2e.wait_until(held.exists, "the lock is held")
+        self.other.kill()
+        self.write(self.leader, 5)
+        self.leader.kill()
+        self.other.start()
+        self.assert_complete(self.other)
+        self.assertIn("became leader", self.witness.log())
+        e2e.wait_until(lambda: self.other.metrics()["etcd_debugging_lease_renewed_total"] > 0, "the new leader renews the lease")
+        self.assertIsNone(holder.poll())
+        self.assertEqual(len(self.other.request("GET", "/v1/data?prefix=job/").json()["data"]), 1)
+
+    def test_both_data_members_stop_if_their_contents_differ(self):
+        self.found(**FAST)
+        value = b"a value that goes bad in memory"
+        self.assertEqual(self.leader.request("PUT", "/v1/data/a", value).status, 200)
+        self.assertEqual(self.other.request("GET", "/v1/data/a").status, 200)
+        self.other.pause()
+        with open(f"/proc/{self.other.process.pid}/mem", "r+b", buffering=0) as memory:
+            for line in pathlib.Path(f"/proc/{self.other.process.pid}/maps").read_text().splitlines():
+                begin, end = (int(text, 16) for text in line.split()[0].split("-"))
+                if " rw-p " not in line or end - begin > 100 << 20:
+                    continue
+                memory.seek(begin)
+                for found in re.finditer(value, memory.read(end - begin)):
+                    memory.seek(begin + found.start())
+                    memory.write(b"A")
+        self.other.resume()
+        with self.leader.client() as client:
+            e2e.wait_until(lambda: client.put("b", "b").status != 200 and self.leader.cluster()["diverged"], "the leader stops", interval=0)
+        e2e.wait_until(lambda: self.other.cluster()["diverged"], "the other one stops")
+        for node in (self.leader, self.other):
+            self.assertNotEqual(node.request("GET", "/v1/data/a").status, 200)
+
+    def test_it_stays_small(self):
+        self.found(**{"snapshot-state-percent": 10})
+        self.write_without_the_other_member(1000)
+        e2e.wait_until(lambda: "snapshot counts" in self.witness.log(), "the witness has a snapshot")
+        self.assert_memory(self.witness.peak_bytes(), 15e6)
+        self.lose_the_leaders_disk()
+        self.assert_memory(self.witness.peak_bytes(), 15e6)
+
+
+class ClientsTest(TwoAndOne):
+    def test_a_stranger_gets_nothing_from_it(self):
+        self.found(**FAST)
+        self.assertEqual(self.leader.request("PUT", "/v1/data/classified", b"classified").status, 200)
+        switch_users_on(self.leader)
+        e2e.wait_until(lambda: is_ready(self.witness), "the witness knows the leader")
+        requests = [("GET", f"/v1/{path}") for path in ("data/classified", "data", "history?prefix=", "watch?prefix=", "usage", "audit",
+                                                        "findings", "cluster/members")]
+        requests += [("POST", f"/v1/{path}") for path in ("data", "txn", "snapshot", "cluster/upgrade", "cluster/members")]
+        requests += [("PUT", "/v1/data/a"), ("DELETE", "/v1/data?prefix="), ("DELETE", "/v1/cluster/members/node-1"), ("GET", "/console/")]
+        for method, path in requests:
+            self.assert_json_error(self.witness.request(method, path, {} if method == "POST" else None), 409, "is_a_witness")
+        paths = {found for file in (e2e.REPOSITORY / "src/api/etcd").glob("*.c")
+                 for found in re.findall(r'"((?:kv|lease|auth|maintenance|lock|election)/[a-z/-]+)"', file.read_text())}
+        paths = paths - {"maintenance/status"} | {"watch", "auth/authenticate", "auth/user/list", "auth/disable"}
+        paths |= {f"cluster/member/{verb}" for verb in ("list", "add", "remove", "update", "promote")}
+        self.assertLessEqual({"kv/range", "kv/put", "maintenance/snapshot"}, paths)
+        for path in sorted(paths):
+            self.assertIn(b"rpc not supported for learner", self.witness.request("POST", f"/v3/{path}", {}).body, path)
+
+        for path in ("/health", "/livez", "/readyz", "/version"):
+            e2e.wait_until(lambda: self.witness.request("GET", path).status == 200, path)
+        metrics = self.witness.request("GET", "/metrics?folders").body.decode()
+        self.assertIn("\ncoracle_is_witness 1\n", metrics)
+        self.assertNotRegex(metrics, "classified|mvcc_db_|mvcc_keys|_revision|quota_backend|coracle_store|coracle_folder|coracle_alarms")
+        status = archiver.call(self.witness, "maintenance/status", {})
+        self.assertEqual({"dbSize", "dbSizeInUse", "dbSizeQuota", "revision"} & {*status, *status["header"]}, set())
+        e2e.wait_until(lambda: peer_address(self.leader) not in json.dumps(self.witness.cluster()), "it withholds the addresses")
+        status = self.witness.cluster()
+        self.assertTrue(status["witness"])
+        self.assertNotRegex(json.dumps(status), "revision|apply_hash|alarms|data_bytes")
+
+        machines = Machines(self, 1)
+        stranger = machines.join(machines.nodes[0], "stranger", [self.witness])
+        e2e.wait_until(lambda: "doesn't let this node in" in stranger.log(), "the stranger isn't let in")
+        self.witness.kill()  # now it hasn't heard yet that the cluster is closed
+        self.witness.start()
+        e2e.wait_until(lambda: is_ready(self.witness), "the witness is back")
+        self.leader.user = ROOT
+        self.assertEqual([row["node_id"] for row in members(self.leader)], ["node-1", "node-2", "node-3"])
+        self.assertIsNone(stranger.cluster())
+
+    def test_commands_go_on_to_another_member(self):
+        self.found()
+        nodes, directory = [self.witness, self.other, self.leader], self.directory()
+        for user in ((), (f"--user={ROOT}",)):
+            if user:
+                switch_users_on(self.leader)
+
+            def run(name, *arguments):
+                done = command(nodes, name, *user, *arguments)
+                self.assertEqual(done.returncode, 0, done)
+                self.assertNotIn("node-3", done.stderr)
+                return done.stdout
+
+            run("put", "colour", "blue")
+            self.assertEqual(run("get", "colour"), "blue\n")
+            self.assertIn("colour", run("history", "colour"))
+            self.assertIn("blue", self.watch(nodes, *user))
+            self.assertEqual(run("lock", "job", "--", "echo", "mine"), "mine\n")
+            run("backup", directory / f"{len(user)}.snap")
+            self.assertRegex(run("status"), r"(?s)^node-[12] .*\nrevision .*\nnode-3 +\S+ +\S+ +witness +yes")
+            self.assertEqual(len(run("hashkv").splitlines()), 2)
+            self.assertIn("data members serve", command(nodes, "doctor", *user).stdout)
+            endpoints = ",".join(node.endpoint() for node in nodes)
+            archiver.Archiver(self, directory / f"archive-{len(user)}", endpoints, *user).wait_for_copies(1).wait_until_safe().stop()
+            for alone in (["get", "a"], ["put", "a", "b"], ["watch", "a"], ["lock", "a"], ["history", "a"], ["doctor"], ["hashkv"],
+                          ["backup", directory / "none"]):
+                done = command([self.witness], *alone, *user)
+                self.assertEqual(done.returncode, 4, done)
+                self.assertIn("a witness has no data", done.stderr)
+            self.assertRegex(command([self.witness], "status", *user).stdout, "\ndata +none, since this node is a witness")
+
+    def watch(self, nodes, *flags):
+        """Returns the first change that `coracle watch` prints."""
+        endpoints = "--endpoints=" + ",".join(node.endpoint() for node in nodes)
+        words = [e2e.BINARY, "watch", "colour", "--rev=1", endpoints, *flags]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as watcher:
+            lines = [watcher.stdout.readline() for _ in range(3)]
+            watcher.terminate()
+        return "".join(lines)
+
+    def test_operators_see_what_it_is(self):
+        self.found(**FAST)
+        nodes = [self.leader, self.other]
+        self.write(self.leader, 1)
+        said = wait_for_doctor(nodes, "Both data members serve, and the witness votes.\n")
+        self.assertNotRegex(said, "warning|bad")
+        self.assertRegex(member_command("list", nodes=nodes).stdout, "node-3 +witness +yes")
+        listed = archiver.call(self.leader, "cluster/member/list", {})["members"]
+        self.assertEqual({row["name"]: "clientURLs" in row for row in listed}, {"node-1": True, "node-2": True, "node-3": False})
+        done = e2e.coracle("etcdctl", f"--endpoints={self.leader.endpoint()}", "endpoint", "hashkv", "--cluster")
+        self.assertEqual((done.returncode, len(done.stdout.splitlines())), (0, 2), done)
+        self.assertIn("a witness or a learner can't lead", command(self.all.nodes, "move-leader", "node-3").stderr)
+        self.assertEqual(command(self.all.nodes[::-1], "move-leader", self.other.name).returncode, 0)
+
+        self.witness.kill()
+        wait_for_doctor(nodes, "Both data members serve, but the witness doesn't vote. The cluster can't lose another member.")
+        self.witness.start()
+        self.other.kill()
+        wait_for_doctor(nodes, "1 of 2 data members serves, and the witness votes. The cluster can't lose another member.")
+        self.leader.kill()
+        self.leader.wipe()
+        self.leader.start()
+        wait_for_doctor(self.all.nodes, f"Nothing is written. The cluster waits for {self.other.name}.")
+
+    @unittest.skipUnless(e2e.mounts_work(), "needs mount namespaces")
+    def test_the_doctor_warns_if_two_snapshots_do_not_fit(self):
+        script = 'for a; do case $a in --data-dir=*) d=${a#*=};; esac; done; mkdir -p $d; mount -t tmpfs -o size=60m none $d; exec "$@"'
+        self.found(["unshare", "--mount", "sh", "-c", script, "sh"])
+        self.assertNotIn("The disk of", wait_for_doctor([self.leader], "the witness votes"))
+        self.write(self.leader, 500)
+        self.assertIn("two snapshots of the cluster's data", " ".join(wait_for_doctor([self.leader], "The disk of node-3 has").split()))
+
+    def test_a_local_trial(self):
+        ports = e2e.free_ports(6)
+        environment = {"CORACLE_CLUSTER_DIR": str(self.directory() / "trial"), "CORACLE_ENDPOINTS": f"127.0.0.1:{ports[0]},127.0.0.1:{ports[1]}"}
+        self.assertEqual(e2e.coracle("cluster", "init", "--witness", "--cluster-size=1", environment=environment).returncode, 2)
+        self.addCleanup(e2e.coracle, "cluster", "down", environment=environment)
+        page = (e2e.REPOSITORY / "docs/WITNESS.md").read_text()
+        output = ""
+        for line in re.search(r"(?s)```sh\n(.*?)```", page)[1].splitlines():
+            words = line.partition("#")[0].split()[1:]
+            if "init" in words:
+                words += [f"--api-port-start={ports[0]}", f"--rpc-port-start={ports[3]}"]
+            done = e2e.coracle(*words, environment=environment)
+            self.assertEqual(done.returncode, 0, done)
+            output += done.stdout
+        self.assertRegex(output, r"node-3 +\S+ +\S+ +witness +yes")
+
+
+class MembersTest(e2e.TestCase):
+    def machines(self, count, **settings):
+        return Machines(self, count, FAST | {"strict-reconfig-check": "false"} | settings)
+
+    def grow(self, machines, count):
+        """Returns data members that have joined one by one, and a witness that has joined last."""
+        nodes = machines.nodes[: count + 1]
+        machines.start(nodes[0], "node-1")
+        e2e.wait_until_writable(nodes[0])
+        self.assertEqual(nodes[0].request("PUT", "/v1/data/first", b"kept").status, 200)
+        for i in range(1, count + 1):
+            machines.join(nodes[i], f"node-{i + 1}", nodes[:1], *["--witness"] * (i == count))
+            wait_for_members(nodes[: i + 1])
+        self.assert_witnesses(nodes[0], [nodes[-1].name])
+        return nodes
+
+    def assert_witnesses(self, node, names):
+        self.assertEqual([row["node_id"] for row in members(node) if row.get("witness")], names)
+
+    def assert_serves(self, node):
+        e2e.wait_until_writable(node)
+        self.assertEqual(node.request("GET", "/v1/data/first").json()["v"], "kept")
+
+    def assert_ends(self, node, text):
+        self.assertNotEqual(node.wait(), 0)
+        self.assertIn(text, node.log())
+
+    def invite(self, nodes, *arguments):
+        """Runs `coracle member`. Returns the flags for the new node, as they were printed."""
+        done = member_command(*arguments, nodes=nodes)
+        self.assertEqual(done.returncode, 0, done)
+        return re.findall(r"--\S+", done.stdout)
+
+    def test_one_node_grows_to_two_and_a_witness(self):
+        machines = self.machines(4)
+        one, two, witness = self.grow(machines, 2)
+        second = machines.join(machines.nodes[3], "node-4", [one], "--witness")
+        self.assertIn("has a witness already", member_command("add", "127.0.0.1:1", "--witness", nodes=[one]).stderr)
+        self.assertIn("can't be a learner", member_command("add", "127.0.0.1:1", "--witness", "--learner", nodes=[one]).stderr)
+        self.assertIn("can't be given for a witness", e2e.coracle("serve", "--id=a", "--witness", "--learner", "--join=127.0.0.1:1", cwd=self.directory()).stderr)
+        self.assert_ends(second, "has a witness already")
+        for node, flags, advice in ((witness, witness.flags[:-1], "start it with --witness"), (two, [*two.flags, "--witness"], "without --witness")):
+            node.kill()
+            node.flags, before = flags, node.flags
+            node.start()
+            self.assert_ends(node, advice)
+            node.flags = before
+            node.start()
+        one.kill()
+        self.assert_serves(two)
+        self.assertEqual(member_command("remove", "node-1", nodes=[two]).returncode, 0)
+        self.assertIn("no other member with data", member_command("remove", "node-2", "--force", nodes=[two]).stderr)
+        self.assert_serves(two)
+
+    def test_four_and_a_witness_lose_any_two(self):
+        nodes = self.grow(self.machines(5), 4)
+        wait_for_doctor(nodes, "All 4 data members serve, and the witness votes.")
+        nodes[0].kill()
+        nodes[1].kill()
+        self.assert_serves(nodes[2])
+        nodes[2].kill()
+        wait_for_doctor(nodes[3:], "The cluster waits for 1 of these: node-1, node-2, node-3.")
+        nodes[0].start()
+        self.assert_serves(nodes[0])
+
+    def test_witnesses_and_data_members_replace_each_other(self):
+        machines = self.machines(6)
+        one, two, old = self.grow(machines, 2)
+        for new, flags in zip(machines.nodes[3:], (["--witness"], [], ["--witness"])):
+            printed = self.invite([one], "replace", "node-3", f"--with={peer_address(new)}", "--detach", *flags)
+            machines.start(new, "node-3", *printed)
+            wait_for_members([one, two, new])
+            self.assert_witnesses(one, ["node-3"] * len(flags))
+            old.wait()
+            old = new
+            if not flags:
+                self.assert_serves(new)
+        one.kill()
+        self.assert_serves(two)
+
+    def test_it_joins_with_a_token_if_users_are_on(self):
+        machines = self.machines(3)
+        one, two = machines.found(2)
+        switch_users_on(one)
+        one.user = two.user = ROOT
+        witness = machines.join(machines.nodes[2], "node-3", [one], "--witness")
+        e2e.wait_until(lambda: f"`coracle member add {peer_address(witness)} --witness`" in witness.log(), "it says how it can join")
+        witness.kill()
+        printed = self.invite([one], "add", peer_address(witness), "--witness", f"--user={ROOT}")
+        machines.start(witness, "node-3", *printed[1:])
+        self.assert_ends(witness, "start it with --witness")
+        machines.start(witness, "node-3", *printed)
+        wait_for_members([one, two, witness])
+        one.kill()
+        e2e.wait_until_writable(two)
+
+    def test_it_joins_with_the_secret_and_tls(self):
+        certificates = self.make_certificates()
+        (certificates / "secret").write_text("a secret that all nodes share\n")
+        machines = self.machines(3, **{"cluster-secret-file": certificates / "secret", "peer-trusted-ca-file": certificates / "ca.crt",
+                                       "peer-cert-file": certificates / "node-1.crt", "peer-key-file": certificates / "node-1.key"})
+        one, two, _ = self.grow(machines, 2)
+        one.kill()
+        self.assert_serves(two)
 
 
 if __name__ == "__main__":

@@ -385,12 +385,18 @@ static void submit_tidy(struct log_manager *manager, bool outdated)
     submit_chore(manager, LOG_CHORE_REMOVE);
 }
 
+/* Small segments, such as a witness's, are for small machines. */
+static size_t hurried_slice_bytes(const struct log_manager *manager)
+{
+    return manager->config.segment_bytes > SLICE_BYTES_IN_A_HURRY ? SLICE_BYTES_IN_A_HURRY : CHECK_BYTES;
+}
+
 static void submit_check(struct log_manager *manager)
 {
     struct log_chore *chore = &manager->chore;
     const struct log_retired *retired = &manager->retired[0];
     uint64_t left = retired->size_bytes - retired->checked_bytes;
-    size_t slice = manager->write.waiting ? SLICE_BYTES_IN_A_HURRY : CHECK_BYTES;
+    size_t slice = manager->write.waiting ? hurried_slice_bytes(manager) : CHECK_BYTES;
     chore->path = log_segment_path(manager, retired->file);
     chore->checked_file = retired->file;
     chore->log_id = manager->log_id;
@@ -441,7 +447,7 @@ static void submit_fill(struct log_manager *manager)
     chore->offset = spare->filled_bytes;
     /* Slices are small so that other writes can run between them. If a write waits for this segment, they are
        larger. */
-    size_t slice = manager->write.waiting ? SLICE_BYTES_IN_A_HURRY : manager->config.fill_bytes;
+    size_t slice = manager->write.waiting ? hurried_slice_bytes(manager) : manager->config.fill_bytes;
     chore->bytes = left < slice ? (size_t)left : slice;
     chore->data = mem_alloc_aligned(DISK_ALIGNMENT, chore->bytes);
     memset(chore->data, 0, chore->bytes);

@@ -108,7 +108,7 @@ struct raft_config {
     time_ns listen_time;
     uint64_t seed;               /* for the randomised timeouts */
     uint64_t append_bytes_max;   /* of records in one append message, unless a single one is longer */
-    uint64_t inflight_bytes_max; /* of records sent to a follower and not acknowledged */
+    uint64_t inflight_bytes_max; /* of records sent to a follower and not acknowledged; a quarter for a witness */
     uint64_t cache_bytes_max;    /* of records that a leader keeps in memory for peers */
     /* Proposals are refused (ERR_OVERLOADED) while more bytes than this aren't applied, or aren't durable here. */
     uint64_t unapplied_bytes_max;

@@ -92,12 +92,13 @@ static void test_leader(void **state)
         "\"role\":\"leader\","
         "\"term\":7,\"commit_index\":100,"
         "\"applied_index\":99,\"last_index\":102,\"first_index\":91,\"snapshot_index\":90,\"revision\":1,"
-        "\"apply_hash\":\"ffffffffffffffff\",\"recovering\":false,\"diverged\":false,\"disk_full\":false,"
+        "\"apply_hash\":\"ffffffffffffffff\",\"last_term\":0,\"recovering\":false,\"diverged\":false,\"disk_full\":"
+        "false,"
         "\"alarms\":[],\"unencrypted_ports\":[],\"members\":["
         "{\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"version\":\"1.2.3\",\"reachable\":true,\"is_leader\":true,\"learner\":false,"
         "\"entries_behind\":0,\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",
-        "},"
+        ",\"priority\":0},"
         "{\"node_id\":\"node-2\",\"member_id\":\"0000000000000022\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"reachable\":true,\"is_leader\":false,\"learner\":false,"
         "\"round_trip_us\":250,\"entries_behind\":2,\"match_index\":98,\"needs_snapshot\":false},"
@@ -130,12 +131,12 @@ static void test_follower_without_leader(void **state)
         "\"term\":7,\"commit_"
         "index\":100,"
         "\"applied_index\":99,\"last_index\":102,\"first_index\":91,\"snapshot_index\":90,\"revision\":1,"
-        "\"apply_hash\":\"ffffffffffffffff\",\"recovering\":true,\"diverged\":true,\"disk_full\":true,"
+        "\"apply_hash\":\"ffffffffffffffff\",\"last_term\":0,\"recovering\":true,\"diverged\":true,\"disk_full\":true,"
         "\"alarms\":[\"NOSPACE\",\"CORRUPT\"],\"unencrypted_ports\":[],\"members\":["
         "{\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"version\":\"1.2.3\",\"reachable\":true,\"is_leader\":false,\"learner\":true,"
         "\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",
-        "}]}");
+        ",\"priority\":0}]}");
 }
 
 /* Asks for the cluster, and returns a number of the member at `index`, or -1 if it is missing. */

@@ -66,8 +66,8 @@ void progress_free_inflight(struct progress *peer, raft_index acked)
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer)
 {
     /* A witness has little memory, and holds each entry twice until its disk has it. */
-    if (peer->inflight_bytes > raft->config.inflight_bytes_max / 4 &&
-        configuration_is_witness(raft_members(raft), peer->id))
+    const struct configuration *members = raft->configurations[raft->configuration_count - 1];
+    if (peer->inflight_bytes > raft->config.inflight_bytes_max / 4 && configuration_is_witness(members, peer->id))
         return false;
     return peer->inflight_count < PROGRESS_INFLIGHT_MAX && peer->inflight_bytes < raft->config.inflight_bytes_max;
 }

@@ -306,6 +306,68 @@ class MachinesTest(e2e.TestCase):
         self.assertIn("has no data of a member", done.stderr)
 
 
+class WitnessTest(e2e.TestCase):
+    GONE = "--gone=node-1,node-2"
+
+    def test_both_data_members_are_lost_and_the_witness_has_everything(self):
+        site = Site(self, 3, witness=True)
+        site.lose("node-2")
+        site.put("second", "2")
+        site.lose("node-1")
+        site.wait_for_no_leader("node-3")
+        done = e2e.coracle("backup", site.root / "no.snap", f"--data-dir={site.data('node-3')}")
+        self.assertIn("files of a witness", done.stderr)
+        self.assertEqual((done.returncode == 0, (site.root / "no.snap").exists()), (False, False))
+        text = site.recover("node-3", self.GONE)
+        self.assertIn("All data members are gone, and the witness node-3 can't go on alone", text)
+        site.paste(text, "node-3")
+        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+
+    def fill_until_the_witness_drops_its_log(self, site):
+        def has_dropped():
+            site.put("filler", "x" * 500_000)
+            # Listing the directory would look like the begin of a copy, for which a node keeps its files.
+            return not (site.data("node-3") / "member/log/log-0000000000000001.seg").exists()
+
+        e2e.wait_until(has_dropped, "the witness drops a segment")
+
+    def test_both_data_members_are_lost_and_a_backup_is_needed(self):
+        site = Site(self, 3, witness=True)
+        backup = site.root / "monday.snap"
+        self.assertEqual(site.coracle("backup", backup).returncode, 0)
+        self.fill_until_the_witness_drops_its_log(site)
+        site.lose("node-1", "node-2")
+        site.wait_for_no_leader("node-3")
+        asked = site.coracle("recover", self.GONE, "--json", name="node-3")
+        self.assertEqual(json.loads(asked.stdout)["verdict"], "needs_backup")
+        site.stop("node-3")
+        for flags in ([], ["--damaged"]):
+            done = e2e.coracle("backup", site.root / "no.snap", f"--data-dir={site.data('node-3')}", *flags)
+            self.assertIn("don't hold the data", done.stderr)
+            self.assertEqual((done.returncode, (site.root / "no.snap").exists()), (1, False))
+        self.assertIn("--from=FILE", site.recover("node-3", self.GONE, code=1))
+        site.paste(site.recover("node-3", self.GONE, f"--from={backup}"), "node-3")
+        site.assert_whole({"first": "1", "filler": ""}, witnesses=["node-3"])
+
+    def test_founders_with_a_witness_are_restored(self):
+        site = Site(self, 3, witness=True)
+        backup = site.root / "monday.snap"
+        self.assertEqual(site.coracle("backup", backup).returncode, 0)
+        site.lose(*site.names)
+        for name in site.names:
+            site.shell(name, f"coracle restore {backup} --config-file={site.root}/{name}/coracle.json")
+        site.start("node-1", "node-3")
+        site.put("second", "2")  # this needs the witness's vote
+        site.start("node-2")
+        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+
+        # The witness keeps the restored snapshot, and has the log from there on.
+        site.lose("node-1", "node-2")
+        site.wait_for_no_leader("node-3")
+        site.paste(site.recover("node-3", self.GONE), "node-3")
+        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+
+
 class LocalClusterTest(e2e.TestCase):
     def local(self, *arguments, code=0):
         done = e2e.coracle(*arguments, environment={"CORACLE_CLUSTER_DIR": str(self.place)})

@@ -186,6 +186,9 @@ class FailuresTest(TwoAndOne):
         e2e.wait_until(lambda: self.other.cluster()["diverged"], "the other one stops")
         for node in (self.leader, self.other):
             self.assertNotEqual(node.request("GET", "/v1/data/a").status, 200)
+            local = {"key": "YQ==", "serializable": True}
+            self.assertNotEqual(node.request("POST", "/v3/kv/range", local).status, 200)
+            self.assertNotEqual(node.request("POST", "/v3/kv/txn", {"success": [{"request_range": local}]}).status, 200)
 
     def test_it_stays_small(self):
         self.found(**{"snapshot-state-percent": 10})

@@ -34,9 +34,9 @@ void etcd_append_header_at(struct etcd_call *call, store_revision revision)
     etcd_append_header(call->out, &header);
 }
 
-bool etcd_has_revision(const struct api *api, store_revision revision)
+bool etcd_may_read_locally(const struct api *api, store_revision revision)
 {
-    return revision <= store_current_revision(kv_store(api->kv));
+    return revision <= store_current_revision(kv_store(api->kv)) && !replog_moment(api->replog)->diverged;
 }
 
 bool etcd_is_learner(const struct api *api)

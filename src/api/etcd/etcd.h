@@ -114,9 +114,9 @@ struct etcd_header etcd_header_at(const struct api *api, store_revision revision
 /* Append such a header to the answer. */
 void etcd_append_header_now(struct etcd_call *call);
 void etcd_append_header_at(struct etcd_call *call, store_revision revision);
-/* Returns true if this member has reached the revision. If not, the revision may still exist, because the client may
-   have it from another member. A read barrier then gives the answer. */
-bool etcd_has_revision(const struct api *api, store_revision revision);
+/* Returns true if a serializable read needs no read barrier. It needs one for a revision that this member hasn't reached,
+   which the client may have from another member. A diverged member needs one, too, and refuses it. */
+bool etcd_may_read_locally(const struct api *api, store_revision revision);
 enum api_wait etcd_fail(struct etcd_call *call, enum etcd_error error);
 enum api_wait etcd_fail_with(struct etcd_call *call, enum grpc_status status, const char *text);
 /* Fails a call with an error that etcd finds only when it applies the command. If an alarm refuses such commands, the

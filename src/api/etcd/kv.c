@@ -70,7 +70,7 @@ static enum api_wait range_begin(struct etcd_call *call)
     enum etcd_error error = etcd_read_range(call->received, &request);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
     if (!request.serializable && etcd_refuses_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
-    if (request.serializable && etcd_has_revision(api, request.revision)) {
+    if (request.serializable && etcd_may_read_locally(api, request.revision)) {
         answer_range(call, &request);
         return call->too_large ? API_STREAM : API_DONE;
     }
@@ -201,7 +201,8 @@ static enum api_wait do_txn(struct etcd_call *call, const struct txn *txn)
 {
     bool confirmed = call->number & TXN_IS_CONFIRMED;
     if (call->number & TXN_ONLY_READS) {
-        return confirmed || etcd_txn_is_serializable(txn) ? answer_read_only(call, txn, confirmed) : API_READ;
+        bool is_local = etcd_txn_is_serializable(txn) && etcd_may_read_locally(call->api, 0);
+        return confirmed || is_local ? answer_read_only(call, txn, confirmed) : API_READ;
     }
     if (takes_too_much(call, txn)) return API_DONE;
     return api_propose(&call->awaited_request, &(struct command){COMMAND_TXN, .txn = *txn});

@@ -82,6 +82,7 @@ static void append_fields(const struct peer_message *message, struct buffer *out
     case PEER_APPEND:
         buffer_append_format(out, " prev=%llu/%llu commit=%llu", (ull)message->index, (ull)message->log_term,
                              (ull)message->commit);
+        if (message->held_index > 0) buffer_append_format(out, " held=%llu", (ull)message->held_index);
         break;
     case PEER_APPEND_REPLY:
         buffer_append_format(out, message->rejected ? " rejected=%llu" : " ack=%llu", (ull)message->index);

@@ -460,7 +460,10 @@ static void draw_options(const struct sim_world *world, struct sim_run_options *
     if (options->duration_is_mean) options->duration = options->duration / 10 * (time_ns)tenths;
 }
 
-/* The limit of the witness's log is small, so that a short absence of a data member exceeds it. */
+/* Share of the seeds with a witness that have small segments and frequent snapshots. */
+#define SHORT_LOG_PER_MILLE 500u
+
+/* The limit of the witness's log is mostly small, so that a short absence of a data member exceeds it. */
 static void draw_witness(struct sim_cluster *cluster, const struct sim_run_options *options)
 {
     struct random random;
@@ -468,6 +471,10 @@ static void draw_witness(struct sim_cluster *cluster, const struct sim_run_optio
     sim_cluster_set_witness(cluster, (unsigned)random_below(&random, options->node_count));
     if (options->defaults) return;
     struct member_config *config = &cluster->config.member;
+    if (random_chance(&random, SHORT_LOG_PER_MILLE)) {
+        config->segment_bytes = operations_of(options->load, 1) * OPERATION_FILE_BYTES / PICK(&random, 1, 2, 4);
+        config->snapshot_log_bytes_min = config->segment_bytes * random_between(&random, 1, 4);
+    }
     config->witness_log_bytes_max = config->segment_bytes * PICK(&random, 0, 0, 1, 2, 1000);
 }
 
@@ -710,7 +717,6 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     if (has_users || random_chance(&own, 500)) config.member.secret = &secret;
     sim_world_random(&run->world, "progress", 0, &own);
     config.watch_progress_interval = (time_ns)PICK(&own, 1, 3, 10) * TIME_NS_PER_S;
-    describe_drawn(&options, &config, report->drawn, sizeof report->drawn);
     report->node_count = options.node_count;
     sim_net_init(&run->network, &run->world);
     run->network.peer_port = SIM_RPC_PORT;
@@ -722,6 +728,7 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     if (further > 0) sim_cluster_set_founders(&run->cluster, options.node_count);
     draw_priorities(&run->cluster);
     if (options.witness == SIM_WITNESS_YES) draw_witness(&run->cluster, &options);
+    describe_drawn(&options, &run->cluster.config, report->drawn, sizeof report->drawn);
     for (unsigned i = 0; i < node_count; i++) {
         snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
         endpoints[i].port = SIM_API_PORT;

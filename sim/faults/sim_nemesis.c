@@ -484,12 +484,15 @@ static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
     return fault == SIM_FAULT_IN_TURNS ? sim_cluster_had_witness(nemesis->cluster) : fault != SIM_FAULT_MEMBERS;
 }
 
-/* Gives most of the weight to one kind of storm, and reduces the others. */
+/* Gives most of the weight to one kind of storm, or to absences beside a witness, and reduces the others. */
 static void focus(struct sim_nemesis *nemesis)
 {
     static const enum sim_fault kinds[] = {SIM_FAULT_REIGNS, SIM_FAULT_HOLD_BACK, SIM_FAULT_OVERTAKE, SIM_FAULT_AMBUSH};
     struct random *random = &nemesis->random;
     enum sim_fault kind = kinds[random_below(random, ARRAY_COUNT(kinds))];
+    if (sim_cluster_had_witness(nemesis->cluster) && sim_faults_have(nemesis->allowed, SIM_FAULT_IN_TURNS) &&
+        random_chance(random, 400))
+        kind = SIM_FAULT_IN_TURNS;
     unsigned others = 0;
     for (unsigned fault = 0; fault < SIM_FAULT_COUNT; fault++) {
         if (!has_weight(nemesis, fault)) continue;

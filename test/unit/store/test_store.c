@@ -296,7 +296,7 @@ static void deleted_long_keys_are_copied_only_when_they_are_read(void **state)
     char key[KEY_BYTES + 1];
     struct store *store = store_new();
     for (int i = 0; i < KEYS; i++) {
-        snprintf(key, sizeof key, "%06d%0*d", i, KEY_BYTES - 6, 0);
+        snprintf(key, sizeof key, "%06u%0*d", (unsigned)i % 1000000, KEY_BYTES - 6, 0);
         put(store, key, "");
     }
     store_begin(store);

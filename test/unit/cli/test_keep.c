@@ -21,7 +21,7 @@ static void run_until(const char *rule, uint64_t now_ms)
     head.number = now_ms / 1000;
     head.copies[head.copy_count++] =
         (struct archive_copy){.line = 1, .first_file = head.number, .made_ms = now_ms, .listed_ms = now_ms};
-    keep_apply(&keep, &head);
+    keep_apply(&keep, DAY_MS, &head);
 }
 
 static bool is_obsolete(const char *kind, uint64_t day)
@@ -46,7 +46,7 @@ static void test_days_and_weeks(void **state)
     struct keep keep;
     assert_true(keep_read("1s", &keep));
     head.position.cut_ms = 1000 * DAY_MS;
-    keep_apply(&keep, &head);
+    keep_apply(&keep, DAY_MS, &head);
     assert_int_equal(head.copy_count, 1);
     assert_false(is_obsolete(ARCHIVE_COPY, 100) || is_obsolete(ARCHIVE_CHANGES, 100));
 }

@@ -63,11 +63,21 @@ static enum error check_witnesses(const struct configuration *members)
     return count > 1 ? ERR_TOO_MANY_WITNESSES : ERR_OK;
 }
 
+/* Returns true if the newcomer is a member already, also under another id. A node may ask to be added, and then find that an
+   operator has added it. If its request were still carried out, an id that nobody has would replace the member. */
+static bool is_member(const struct configuration *members, const struct configured_member *newcomer)
+{
+    for (uint32_t i = 0; i < members->count && !public_key_is_none(&newcomer->key); i++) {
+        if (public_key_is(&members->items[i].key, &newcomer->key)) return true;
+    }
+    return configuration_find(members, newcomer->id) != NULL;
+}
+
 static enum error add(const struct configured_member *newcomer, uint32_t learners_max, struct configuration *members)
 {
     if (newcomer->peer_urls.count == 0 || newcomer->role == MEMBER_VOTER) return ERR_BAD_REQUEST;
     if (newcomer->witness && newcomer->role == MEMBER_LEARNER) return ERR_BAD_REQUEST;
-    if (configuration_find(members, newcomer->id) != NULL) return ERR_MEMBER_EXISTS;
+    if (is_member(members, newcomer)) return ERR_MEMBER_EXISTS;
     if (configuration_has_removed(members, newcomer->id)) return ERR_REMOVED;
     struct configured_member member = *newcomer;
     const struct configured_member *old = configuration_find(members, member.replaces);

@@ -96,6 +96,10 @@ static void test_members_that_cannot_be_added(void **state)
     assert_int_equal(add(4, MEMBER_VOTER, 0, 4), ERR_BAD_REQUEST); /* it would vote with an empty log */
     struct configured_member nowhere = {.id = 4, .role = MEMBER_JOINING};
     assert_int_equal(apply(MEMBER_ADD, &nowhere), ERR_BAD_REQUEST);
+    struct configured_member late = member_at(4, 3); /* an old request of the node that is member 3 by now */
+    late.replaces = 3;
+    late.key = members.items[2].key = (struct public_key){{7}};
+    assert_int_equal(apply(MEMBER_ADD, &late), ERR_MEMBER_EXISTS);
     assert_int_equal(members.count, 3);
 }
 

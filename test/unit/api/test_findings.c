@@ -59,11 +59,12 @@ static void test_a_witness(void **state)
     assert_finds(scene, "Both data members serve, and the witness votes.", FINDING_NOTE, "");
     lose(scene, 1);
     scene->reports[0].is_recovering = 1;
-    assert_finds(scene, "Nothing is written. The cluster waits for node-2.", FINDING_BAD,
-                 "node-1 is recovering, and doesn't vote");
+    assert_finds(scene, "Nothing is written. The cluster waits for node-2.", FINDING_BAD, "The quorum is lost");
+    assert_string_equal(scene->findings.items[1].what, "node-1 is recovering, and doesn't vote");
     lose(scene, 0);
     assert_finds(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", FINDING_BAD,
-                 "node-1 can't be reached");
+                 "The quorum is lost");
+    assert_string_equal(scene->findings.items[1].what, "node-1 can't be reached");
 }
 
 static void test_sentences(void **state)

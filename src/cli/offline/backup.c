@@ -144,6 +144,13 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
     return error;
 }
 
+/* The usual exit code for a witness says that another try may succeed. With its files, it won't. */
+static int refuse_witness(bool json, const char *text)
+{
+    cli_fail_with(json, ERR_WITNESS, "%s", text);
+    return CLI_FAILED;
+}
+
 static int write_files(void *user, struct new_file *file)
 {
     struct backup *backup = user;
@@ -153,6 +160,7 @@ static int write_files(void *user, struct new_file *file)
     enum error error = backup->has_only_snapshot
                            ? read_newest_snapshot(backup, text)
                            : node_data_read(&backup->config, backup_take_chunk, backup, &backup->report, text);
+    if (error == ERR_WITNESS) return refuse_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
     if (missing->size == 0 || backup->is_damaged) return CLI_OK;
     return cli_fail_with(file->json, ERR_DAMAGED, "not all data can be read (%.*s); add --damaged to save the rest",
@@ -219,9 +227,9 @@ static int save_files(struct backup *backup, bool as_etcd)
         exit_code = cli_fail_with(json, ERR_LOCKED, "a node runs on these data (%s is locked); stop it first",
                                   backup->config.lock_file);
     } else if (backup->has_only_snapshot && node_data_is_witness(&backup->config)) {
-        exit_code = cli_fail_with(json, ERR_WITNESS,
-                                  "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
-                                  "--data-dir: then its log is saved, too");
+        exit_code =
+            refuse_witness(json, "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
+                                 "--data-dir: then its log is saved, too");
     } else {
         exit_code = new_file_make(backup->path, json, write_files, backup);
     }

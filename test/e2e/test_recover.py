@@ -227,6 +227,8 @@ class MachinesTest(e2e.TestCase):
         text = site.recover("node-1", "--gone=node-2,node-3")
         self.assertRegex(text, r"node-1 +voter +intact .* it answers")
         self.assertIn("May be lost", text)
+        survivor = json.loads((site.root / "cluster.json").read_text())[0]["rpc_url"]
+        self.assertEqual(text.count(f"must name a member that runs, such as node-1 ({survivor})"), 2)
         site.paste(text, "node-1")
         site.assert_whole({"first": "1", "second": "2"})
         site.user = None

@@ -198,7 +198,13 @@ static void join_first(struct steps *steps, uint32_t first, uint32_t position)
     if (member->witness) type(steps, " --witness");
     if (member->role == MEMBER_LEARNER) type(steps, " --learner");
     type_access(steps, &steps->survey->members.items[first]);
-    add_step(steps, member->node_id, "Let it join without data. Put that token in the place of TOKEN.");
+    /* A survivor that joined later isn't in the list of founders, and a new node would look for it forever. */
+    url = &steps->survey->members.items[first].peer_urls.items[0];
+    address_format(address, sizeof address, url->host, url->port);
+    add_step(steps, member->node_id,
+             "Let it join without data. Its cluster.json or its `join` must name a member that runs, such as %s (%s). "
+             "Put that token in the place of TOKEN.",
+             steps->survey->members.items[first].node_id, address);
     if (is_gone) type(steps, "systemctl stop coracle\n");
     move_aside(steps, directory_of(steps, position));
     start_with(steps, "CORACLE_JOIN_TOKEN", "TOKEN");

@@ -198,7 +198,8 @@ class ArchiveTest(e2e.TestCase):
             self.assertIn("no archiver saw the cluster", errors)
             return False
         place = bisect.bisect(writer.puts, revision, key=lambda put: put.revision)
-        self.assertLess(writer.puts[place - 1].sent, second, "a change from after the moment")
+        if place > 0:  # the archiver may have been killed before it had the first put
+            self.assertLess(writer.puts[place - 1].sent, second, "a change from after the moment")
         lacked = writer.first_after(revision)
         is_exact = lacked is None or lacked.answered >= second - PROMISE_S
         self.assertTrue(is_exact or "later changes may be missing" in errors, f"{second} lacks {lacked} without a warning")

@@ -809,7 +809,7 @@ class OperatorTest(e2e.TestCase):
     def test_the_last_member_stays(self):
         machines = Machines(self, 1)
         (one,) = machines.found(1)
-        self.assert_refused(member_command("remove", "node-1", nodes=[one]), 1, "no other member votes")
+        self.assert_refused(member_command("remove", "node-1", nodes=[one]), 1, "no other member with data votes")
         self.assert_refused(member_command("remove", "node-1", "--force", nodes=[one]), 1, "no other member votes")
         e2e.wait_until_writable(one)
 

@@ -126,7 +126,7 @@ static void print_json(const struct undo_plan *plan)
 {
     struct buffer out = {0};
     json_append_format(&out, "{'to_revision':%ld,'from_revision':%ld,'done':%hhd,'unchanged':%lu,'keys':[", plan->then,
-                       plan->now, plan->done == plan->count, plan->unchanged_count);
+                       plan->now, (bool)(plan->done == plan->count), plan->unchanged_count);
     for (size_t i = 0; i < plan->count; i++) {
         const struct undo_step *step = &plan->steps[i];
         json_append_format(&out, ",{");

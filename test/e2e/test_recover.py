@@ -10,6 +10,7 @@ import ssl
 import subprocess
 
 import cluster as e2e
+from archiver import Archiver
 
 # Stands in for systemd, for the node whose machine the shell is on. A start returns once the node says that it serves.
 SYSTEMCTL = """#!/usr/bin/env python3
@@ -350,6 +351,26 @@ class WitnessTest(e2e.TestCase):
         self.assertIn("--from=FILE", site.recover("node-3", self.GONE, code=1))
         site.paste(site.recover("node-3", self.GONE, f"--from={backup}"), "node-3")
         site.assert_whole({"first": "1", "filler": ""}, witnesses=["node-3"])
+
+    def test_both_data_members_are_lost_and_an_archive_has_the_last_write(self):
+        site = Site(self, 3, witness=True)
+        archiver = Archiver(self, site.root / "archive", f"127.0.0.1:{site.api['node-1']}")
+        archiver.wait_for_copies(1)
+        self.fill_until_the_witness_drops_its_log(site)
+        site.put("second", "2")
+        archiver.wait_until_safe()
+        archiver.stop()
+        site.lose("node-1", "node-2")
+        site.wait_for_no_leader("node-3")
+        site.paste(site.recover("node-3", self.GONE, f"--from={site.root}/archive"), "node-3")
+        site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
+
+    def test_three_of_four_data_members_are_lost(self):
+        site = Site(self, 5, witness=True)
+        site.lose("node-2", "node-3", "node-4")
+        site.wait_for_no_leader("node-1", "node-5")
+        site.paste(site.recover("node-1", "--gone=node-2,node-3,node-4"), "node-1")
+        site.assert_whole({"first": "1"}, witnesses=["node-5"])
 
     def test_founders_with_a_witness_are_restored(self):
         site = Site(self, 3, witness=True)

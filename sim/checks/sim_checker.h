@@ -68,7 +68,7 @@ struct sim_checked_node {
     raft_index members_index; /* index of the newest members in its log at the last check */
     raft_index ever_durable;  /* the highest durable index of this member, whatever has happened to its disk since */
 
-    /* Of a witness: its base and its snapshot on the device, after this number of syncs. */
+    /* A witness's base and snapshot, as they were on the device after this number of syncs. */
     bool witness;
     uint64_t syncs;
     raft_index base_index, kept_index;

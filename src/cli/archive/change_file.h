@@ -30,7 +30,7 @@
 
 #define ARCHIVE_CHECKSUM_BYTES 32u
 #define ARCHIVE_COPIES_MAX 256u
-/* What may wait for the target, and one more message of the largest size. */
+/* A file holds at most the changes that may wait to be written, plus one message of the largest size. */
 #define CHANGE_FILE_BYTES_MAX ((size_t)1280 << 20)
 
 /* The beginnings of names. A number follows. An end mark is an empty file; it says that a file of changes exists. */

@@ -26,7 +26,7 @@ struct encrypted {
     bool is_key_proven; /* the key has fitted a file */
 };
 
-/* What sealing and opening one file have in common. */
+/* The state for encrypting or decrypting one file. */
 struct cipher {
     const char *name;
     struct header header;

@@ -27,8 +27,9 @@
 
 #define LIBCURL_FUNCTIONS(X)                                                                                           \
     X(global_init)                                                                                                     \
-    X(easy_init) X(easy_reset) X(easy_setopt) X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror)          \
-        X(easy_cleanup) X(slist_append) X(slist_free_all)
+    X(easy_init)                                                                                                       \
+    X(easy_reset) X(easy_setopt) X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror) X(easy_cleanup)       \
+        X(slist_append) X(slist_free_all)
 
 static struct {
 #define DECLARE(name) __typeof__(curl_##name) *name;
@@ -137,7 +138,7 @@ struct exchange {
     char body_hash[2 * SHA256_DIGEST_SIZE + 1];
     uint64_t delivered_bytes; /* to the sink */
 
-    /* Of this attempt: */
+    /* These fields describe the current attempt. */
     uint64_t sent_bytes, received_bytes;
     struct buffer answer;   /* unless it goes to the sink */
     enum error local_error; /* of the source or the sink */

@@ -281,6 +281,8 @@ static bool is_harmless(const struct sim_keeper *keeper, unsigned node, const st
     const struct sim_disk *disk = &keeper->cluster->nodes[node].disk;
     struct successor_search search = {.disk = disk};
     if (keeper->nodes[node].suspect || kind_of(place->path) != FILE_LOG) return false;
+    /* A copy under way may have taken an older snapshot. Then it needs the sector, and has no peer to get it from. */
+    if (disk->copied && keeper->cluster->node_count == 1) return false;
     struct log_file file;
     if (!log_segment_name_parse(name_of(place->path), &file) || is_given_up(disk, file)) return false;
     search.number = file.number;

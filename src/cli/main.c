@@ -25,8 +25,7 @@ static const char rarely_needed[] = "Rarely needed";
 static const struct cli_subcommand commands[] = {
     {"", NULL, "Run"},
     {"serve", serve_command, "run one node (the default if there are only flags)"},
-    {"cluster", cluster_command,
-     "make, run and stop a cluster on this machine: init, up, kill, cut, start, down, status"},
+    {"cluster", cluster_command, "make and run a cluster on this machine: init, up, kill, cut, start, down, status"},
     {"cert", cert_command, "make and check certificates for nodes and clients: init, node, client, show"},
     {"etcd", etcd_command, "run one node with etcd's flags, in the place of an etcd"},
     {"", NULL, "Keys"},

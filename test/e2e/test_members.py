@@ -810,7 +810,7 @@ class OperatorTest(e2e.TestCase):
         machines = Machines(self, 1)
         (one,) = machines.found(1)
         self.assert_refused(member_command("remove", "node-1", nodes=[one]), 1, "no other member with data votes")
-        self.assert_refused(member_command("remove", "node-1", "--force", nodes=[one]), 1, "no other member votes")
+        self.assert_refused(member_command("remove", "node-1", "--force", nodes=[one]), 1, "no other member with data votes")
         e2e.wait_until_writable(one)
 
     def test_two_operators_at_once(self):

@@ -57,7 +57,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
         note_complaint(node->complaint, event, fields);
     }
     bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "asked to be added") != NULL ||
-                 strstr(event, "looking for a member") != NULL;
+                 strstr(event, "looking for a member") != NULL || strstr(event, "doesn't let this node in") != NULL;
     if (waits) note_complaint(node->waits_for, event, fields);
     const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";
     sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);

@@ -222,7 +222,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
 
 /* ---- reading ---- */
 
-/* Believes only a caller who could make an archive. Of several archivers, the one that is furthest counts. */
+/* Accepts a report only from a caller who could make an archive. If several report, the most advanced one counts. */
 static void take_archive_report(struct etcd_call *call)
 {
     struct bytes message = buffer_bytes(&call->message);

@@ -59,7 +59,7 @@ enum error target_read(struct target *target, const char *name, size_t bytes_max
 enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES]);
 
 /*
- * Creates a file if no file has this name; otherwise returns ERR_EXISTS. Of several callers with different contents,
+ * Creates a file if no file has this name; otherwise returns ERR_EXISTS. If callers race with different contents,
  * at most one succeeds. Nobody ever sees a part of the file, and it is durable when the call returns ERR_OK.
  *
  * After another error, the file may exist all the same, or appear later. A new call then returns ERR_EXISTS, and the

@@ -330,8 +330,8 @@ static void replay(struct reading *reading)
     }
 }
 
-/* A witness drops entries without having a snapshot of them (replog/witness_files.h). What is left is no state at all, and
-   replaying it would make up one. Returns true, with the end of the log in the report, if this is so. */
+/* Returns true if a witness has dropped entries that no snapshot covers (replog/witness_files.h), and puts the end of
+   the log into the report. Replaying the remaining entries would give a state that never existed. */
 static bool lacks_state(const struct reading *reading)
 {
     struct node_data_report *report = reading->report;

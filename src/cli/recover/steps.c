@@ -230,7 +230,7 @@ void steps_for_machines(struct steps *steps)
         for (uint32_t i = 0; i < count; i++) {
             int own_round = survey->members.items[i].witness ? 2 : survey_member(survey, i)->is_gone ? 1 : 0;
             if (i == first || own_round != round || survey->members.items[i].node_id[0] == '\0') continue;
-            /* Of two members with one name, one is about to replace the other. */
+            /* If two members have the same name, one is about to replace the other. */
             if (configuration_find_name(&survey->members, survey->members.items[i].node_id) !=
                     &survey->members.items[i] ||
                 strcmp(survey->members.items[i].node_id, survey->members.items[first].node_id) == 0)

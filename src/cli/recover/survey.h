@@ -17,7 +17,7 @@
 
 #define SURVEY_NOTE_BYTES 200u
 
-/* What is known of one member. */
+/* The survey's findings about one member. */
 struct sighting {
     member_id member;
     bool answers;    /* its node runs, and has told what it has */

@@ -10,6 +10,7 @@ base_sources = files(
     'mark.c',
     'mem.c',
     'nearest.c',
+    'node_id.c',
     'options.c',
     'protobuf.c',
     'random.c',

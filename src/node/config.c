@@ -111,12 +111,3 @@ void config_free(struct config *config)
     buffer_free(&config->given);
     *config = (struct config){0};
 }
-
-bool config_node_id_is_valid(struct bytes node_id)
-{
-    if (node_id.size == 0 || node_id.size > NODE_ID_BYTES_MAX) return false;
-    for (size_t i = 0; i < node_id.size; i++) {
-        if (!member_url_is_host_byte(node_id.data[i])) return false;
-    }
-    return strchr("-_.", node_id.data[0]) == NULL;
-}

@@ -87,10 +87,6 @@ void config_note_given(struct config *config, const char *name, const char *valu
    the path. */
 char *config_data_directory(const char *directory);
 
-/* Returns true if the id is valid: letters, digits, '-', '_' and '.', at most NODE_ID_BYTES_MAX, and a letter or a
-   digit first. */
-bool config_node_id_is_valid(struct bytes node_id);
-
 bool config_is_directory(const char *path);
 /* Resolves a path by the rule above; owned by the caller. */
 char *config_resolve_path(const char *path, const char *file_name);

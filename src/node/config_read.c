@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/node_id.h"
 #include "base/options.h"
 #include "node/join.h"
 #include "node/places.h"
@@ -350,7 +351,7 @@ static void validate_node_id(struct config *config, struct buffer *problems)
     }
     if (value->text == NULL) {
         config_problem(config, problems, SETTING_NODE_ID, "is required", "give --id or NODE_ID");
-    } else if (value->valid && !config_node_id_is_valid(bytes_of_string(value->text))) {
+    } else if (value->valid && !node_id_is_valid(bytes_of_string(value->text))) {
         value->valid = false;
         config_problem(config, problems, SETTING_NODE_ID, "is not a node's name",
                        "use at most 255 letters, digits, '-', '_' and '.', beginning with a letter or digit");

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/node_id.h"
 #include "node/config.h"
 #include "node/settings_file.h"
 
@@ -82,7 +83,7 @@ static void read_member(struct reading *reading, size_t number, const struct jso
         return;
     }
     const char *node_id = read_text(reading, number, "node_id", json_get(row, "node_id"));
-    if (node_id != NULL && config_node_id_is_valid(bytes_of_string(node_id))) {
+    if (node_id != NULL && node_id_is_valid(bytes_of_string(node_id))) {
         configured_member_set_name(member, node_id);
     } else if (node_id != NULL) {
         member_problem(reading, number, "node_id is not a node's name", node_id,

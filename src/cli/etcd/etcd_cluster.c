@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/node_id.h"
 #include "node/encryption.h"
 #include "os/srv.h"
 #include "replog/files/disk_tools.h"
@@ -116,7 +117,7 @@ static void read_members(struct etcd_given *given, struct configuration *out)
     while (etcd_next_part(&text, &part)) {
         const uint8_t *equals = memchr(part.data, '=', part.size);
         struct bytes name = bytes_of(part.data, equals == NULL ? 0 : (size_t)(equals - part.data));
-        if (equals == NULL || !config_node_id_is_valid(name)) {
+        if (equals == NULL || !node_id_is_valid(name)) {
             etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "isn't a list of NAME=URL",
                              "a name has letters, digits, '-', '_' and '.'");
             return;
@@ -140,8 +141,7 @@ static void read_srv_records(struct etcd_given *given, bool https, struct config
     if (count == 0) buffer_append_format(why, "%s%s", why->size > 0 ? "; " : "", text);
     for (size_t i = 0; i < count && i < ARRAY_COUNT(found); i++) {
         struct bytes first = bytes_of(found[i].host, strcspn(found[i].host, "."));
-        struct configured_member *member =
-            config_node_id_is_valid(first) ? take_member(given, FLAG_SRV, first, out) : NULL;
+        struct configured_member *member = node_id_is_valid(first) ? take_member(given, FLAG_SRV, first, out) : NULL;
         if (member == NULL || member->peer_urls.count == MEMBER_URLS_MAX) continue;
         struct member_urls url = member_urls_of(found[i].host, found[i].port);
         url.items[0].https = https;
@@ -237,7 +237,7 @@ static void take_self(struct etcd_given *given, const char *name, struct configu
 void etcd_cluster_read(struct etcd_given *given, struct configuration *members, struct join_listen *listen)
 {
     const char *name = etcd_value_or(given, FLAG_NAME, "default");
-    bool name_is_valid = config_node_id_is_valid(bytes_of_string(name)), known = etcd_cluster_is_known(given);
+    bool name_is_valid = node_id_is_valid(bytes_of_string(name)), known = etcd_cluster_is_known(given);
     read_urls(given, FLAG_LISTEN_PEER, "http://localhost:2380", &listen->peers);
     read_urls(given, FLAG_LISTEN_CLIENT, "http://localhost:2379", &listen->clients);
     read_urls(given, FLAG_LISTEN_CLIENT_HTTP, "", &listen->clients);

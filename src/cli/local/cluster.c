@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "base/node_id.h"
 #include "cli/local/local_cluster.h"
 #include "cli/offline/slots_file.h"
 #include "cli/online/ask_nodes.h"
@@ -82,7 +83,7 @@ static bool list_members(const struct init_options *options, struct configuratio
         struct configured_member *member = &out->items[i];
         char node_id[NODE_ID_BYTES_MAX + 1];
         int size = snprintf(node_id, sizeof node_id, "%s%s%u", options->prefix, separator, i + 1);
-        if (size >= (int)sizeof node_id || !config_node_id_is_valid(bytes_of_string(node_id))) {
+        if (size >= (int)sizeof node_id || !node_id_is_valid(bytes_of_string(node_id))) {
             cli_fail(CLI_USAGE, "\"%s\" can't begin a node's name: use letters, digits, '-', '_' and '.'",
                      options->prefix);
             return false;

@@ -8,6 +8,7 @@ base_tests = [
     'logger',
     'mem',
     'nearest',
+    'node_id',
     'options',
     'random',
     'shares',

@@ -1,7 +1,7 @@
 project(
     'coracle',
     'c',
-    version: '0.4.0',
+    version: '0.5.0',
     license: 'Apache-2.0',
     meson_version: '>=1.0.0',
     default_options: [
@@ -27,14 +27,8 @@ add_project_arguments(
     ),
     language: 'c',
 )
-# The oldest data format of a cluster that this release can upgrade: OPERATIONS.md, 'Upgrades'. A new cluster of 0.3 wrote
-# the format of 0.2.
-oldest_release = '0.2'
-add_project_arguments(
-    '-DCORACLE_VERSION="@0@"'.format(meson.project_version()),
-    '-DCORACLE_OLDEST_RELEASE="@0@"'.format(oldest_release),
-    language: 'c',
-)
+# The oldest release of a cluster that this one can upgrade: OPERATIONS.md, 'Upgrades'.
+oldest_release = '0.4'
 
 if get_option('simulation')
     add_project_arguments('-DCORACLE_SIMULATION', language: 'c')
@@ -113,6 +107,8 @@ if filesystem.exists('src/cli/main.c')
     )
     if not get_option('simulation') # nobody installs that
         subdir('deploy')
+        # For the upgrade tests. Its own version object takes precedence over the one in the base library.
+        executable('coracle-next', 'src/cli/main.c', next_version_source, dependencies: cli_dep, build_by_default: false)
     endif
 endif
 subdir('bench')

@@ -1,4 +1,4 @@
-# Build from the repository's root: docker build -f deploy/Dockerfile -t coracle:0.4.0 .
+# Build from the repository's root: docker build -f deploy/Dockerfile -t coracle:0.5.0 .
 FROM debian:12 AS build
 RUN apt-get update -qq \
     && apt-get install -y -qq --no-install-recommends gcc libc6-dev pkg-config meson ninja-build libuv1-dev liburing-dev \

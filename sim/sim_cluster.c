@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/release.h"
+#include "base/version.h"
 #include "sim/ports/sim_keys.h"
 
 #define START_AGAIN_NS_MAX (2 * TIME_NS_PER_S)
@@ -166,7 +167,7 @@ static const struct server_handler server_handler = {.ended = sim_cluster_server
 /* Names the founders, or all nodes that may exist if the node joins. */
 static void name_members(const struct sim_cluster *cluster, struct configuration *out, unsigned count, bool joins)
 {
-    *out = (struct configuration){.count = count, .joins = joins, .release = release_of(CORACLE_VERSION)};
+    *out = (struct configuration){.count = count, .joins = joins, .release = release_of(version_string())};
     for (unsigned i = 0; i < count; i++) {
         char name[16];
         snprintf(name, sizeof name, "node-%u", i + 1);
@@ -348,7 +349,7 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
     shared->member.raft_state_file = "/data/state";
     shared->member.snapshot_directory = "/data/snapshot";
     shared->member.lock_file = "/data/lock";
-    shared->member.version = CORACLE_VERSION "-sim";
+    shared->member.version = version_string();
     for (unsigned i = 0; i <= node_count; i++) cluster->nodes[i].rpc_port = SIM_RPC_PORT;
     name_members(cluster, &shared->member.members, node_count, false);
     for (unsigned i = 0; i < node_count; i++) init_node(cluster, i, shared->member.members.items[i].node_id);

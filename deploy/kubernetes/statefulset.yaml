@@ -44,7 +44,7 @@ spec:
                   app: coracle
       containers:
         - name: coracle
-          image: coracle:0.4.0
+          image: coracle:0.5.0
           args:
             - serve
             - --join-mode=k8s

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/version.h"
 #include "sim/ports/sim_keys.h"
 
 #define NAME "stranger"
@@ -41,7 +42,7 @@ static void sim_stranger_greeting(void *user, const struct peer_greeting *theirs
                                   .receiver = theirs->member,
                                   .term = random_below(&stranger->random, 1000)};
     snprintf(out->node_id, sizeof out->node_id, "%s", own->node_id);
-    snprintf(out->product, sizeof out->product, "coracle %s", CORACLE_VERSION);
+    snprintf(out->product, sizeof out->product, "coracle %s", version_string());
     if (stranger->cluster_id == 0) return;
     forge_members(stranger, own->id);
     out->members = buffer_bytes(&stranger->forged);

@@ -20,3 +20,18 @@ base_sources = files(
     'types.c',
     'work.c',
 )
+base_sources += configure_file(
+    input: 'version.c.in',
+    output: 'version.c',
+    configuration: {'version': meson.project_version(), 'oldest_release': oldest_release},
+)
+
+version_numbers = meson.project_version().split('.')
+next_version_source = configure_file(
+    input: 'version.c.in',
+    output: 'next_version.c',
+    configuration: {
+        'version': '@0@.@1@.0'.format(version_numbers[0], version_numbers[1].to_int() + 1),
+        'oldest_release': '@0@.@1@'.format(version_numbers[0], version_numbers[1]),
+    },
+)

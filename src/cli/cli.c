@@ -11,11 +11,12 @@
 #include "base/mem.h"
 #include "base/options.h"
 #include "base/types.h"
+#include "base/version.h"
 #include "json/json.h"
 
 const char *cli_version(void)
 {
-    return CORACLE_VERSION;
+    return version_string();
 }
 
 char *cli_program_path(void)

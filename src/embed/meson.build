@@ -4,10 +4,12 @@ replog_objects = [
     replog_library.extract_all_objects(recursive: false),
     os_library.extract_objects(os_replog_sources),
 ]
+replog_arguments = ['-DREPLOG_VERSION="@0@"'.format(meson.project_version())]
 
 replog_shared = shared_library(
     'replog',
     'replog_node.c',
+    c_args: replog_arguments,
     objects: replog_objects,
     include_directories: include_roots,
     dependencies: [libuv, liburing, hogweed, nettle, threads],
@@ -20,6 +22,7 @@ replog_shared = shared_library(
 replog_parts = static_library(
     'replog_parts',
     'replog_node.c',
+    c_args: replog_arguments,
     objects: replog_objects,
     include_directories: include_roots,
     dependencies: [libuv, liburing, hogweed, nettle, threads],

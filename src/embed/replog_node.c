@@ -543,7 +543,7 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
-    config->version = "replog " CORACLE_VERSION;
+    config->version = "replog " REPLOG_VERSION;
     if (options->member_count == 0 || options->member_count > VOTERS_MAX) {
         snprintf(text, REPLOG_TEXT_BYTES, "a cluster has 1 to %d members, and not %zu", VOTERS_MAX,
                  options->member_count);

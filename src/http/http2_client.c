@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/version.h"
 #include "http/http2_internal.h"
 
 #define STREAM_WINDOW_BYTES (1024u * 1024)
@@ -331,7 +332,7 @@ struct http2_client *http2_client_new(const char *authority, bool secured, size_
         [AUTHORITY] = {":authority", client->authority},
         [CONTENT_TYPE] = {"content-type", "application/grpc"},
         [TE] = {"te", "trailers"},
-        [USER_AGENT] = {"user-agent", "coracle/" CORACLE_VERSION},
+        [USER_AGENT] = {"user-agent", version_user_agent()},
     };
     for (size_t i = 0; i < FIXED_FIELDS; i++) {
         client->fields[i] = (struct http2_field){bytes_of_string(fields[i][0]), bytes_of_string(fields[i][1]), true};

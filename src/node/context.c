@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/version.h"
 #include "node/admission.h"
 #include "node/audit_writer.h"
 #include "node/auth_token.h"
@@ -125,7 +126,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.lenient = config_number(config, SETTING_STRICT_CHANGES) == 0;
     out->token_ttl = (time_ns)config_number(config, SETTING_AUTH_TOKEN_TTL) * TIME_NS_PER_S;
     out->member.version = version;
-    out->member.oldest_release = CORACLE_OLDEST_RELEASE;
+    out->member.oldest_release = version_oldest_release();
     out->member.upgrade_wait = (time_ns)config_number(config, SETTING_UPGRADE_WAIT) * TIME_NS_PER_MS;
     out->member.witness_log_bytes_max = out->member.snapshot_log_bytes_min;
 }

@@ -35,6 +35,7 @@ import unittest
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 BINARY = os.environ.get("CORACLE_BINARY", str(REPOSITORY / "build/release/coracle"))
+BINARY_NEXT = f"{BINARY}-next"  # the same objects, linked with the next release number
 BINARY_CHECKED = os.environ.get("CORACLE_BINARY_CHECKED", BINARY)
 QUICK = os.environ.get("CORACLE_TEST_QUICK", "") not in ("", "0")
 KEEP = os.environ.get("CORACLE_TEST_KEEP", "") not in ("", "0")
@@ -385,10 +386,10 @@ def clean_environment():
     }
 
 
-def coracle(*arguments, environment=None, prefix=(), seconds=WAIT_S, stdin=None, cwd=None):
+def coracle(*arguments, environment=None, prefix=(), seconds=WAIT_S, stdin=None, cwd=None, binary=BINARY):
     """Runs a command to its end. Returns stdout and stderr as text."""
     return subprocess.run(
-        [*prefix, BINARY, *map(str, arguments)],
+        [*prefix, binary, *map(str, arguments)],
         env={**clean_environment(), **(environment or {})},
         input=stdin,
         stdin=subprocess.DEVNULL if stdin is None else None,

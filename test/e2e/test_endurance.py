@@ -21,18 +21,15 @@ import statistics
 import subprocess
 import threading
 import time
-import unittest
 
 import cluster as e2e
 from test_cli import CommandLine
 from test_members import Clients, Machines, Replacer, wait_for_members
 from test_snapshot import MIB
-from test_upgrade import THIS_RELEASE, last_release
-
-# needs: git
+from test_upgrade import NEXT_RELEASE
 
 SECONDS = 20 if e2e.QUICK else float(os.environ.get("CORACLE_TEST_HOURS", 3)) * 3600
-UPGRADE_SHARE = 0.2  # share of the time; until then, other members sometimes go back to the last release
+UPGRADE_SHARE = 0.2  # share of the time; until then, other members sometimes go back to the older release
 TABLE = os.devnull if e2e.QUICK else e2e.REPOSITORY / "build" / "endurance.txt"
 PASSWORD = "secret"
 ROOT_USER = f"root:{PASSWORD}"
@@ -199,21 +196,16 @@ class EnduranceTest(CommandLine):
 
     # ---- what happens ----
 
-    def begin_with_last_release(self):
-        try:
-            self.old = last_release()
-        except unittest.SkipTest as reason:
-            print(f"there is no upgrade: {reason}")
-            self.old = e2e.BINARY
-        for node in self.machines.nodes[:3]:
-            node.binary = self.old
+    def begin_with_an_upgrade(self):
+        for node in self.machines.nodes[3:]:
+            node.binary = e2e.BINARY_NEXT
         founders = self.machines.found(3)
         self.replacer = CalmReplacer(self.machines, founders, self.rng)
         self.lasting = founders[0]
         with Clients(self.machines, self.seed) as clients:
             for node in founders:
                 clients.wait_for_more(100)
-                self.restart(node, e2e.BINARY)
+                self.restart(node, e2e.BINARY_NEXT)
             clients.wait_for_more(100)
         clients.judge(founders)
 
@@ -234,9 +226,9 @@ class EnduranceTest(CommandLine):
 
     def finish_upgrade(self):
         """From now on, every client must log in."""
-        e2e.wait_until(lambda: e2e.coracle("upgrade", "finish").returncode == 0, "the upgrade is finished")
+        e2e.wait_until(lambda: e2e.coracle("upgrade", "finish", binary=e2e.BINARY_NEXT).returncode == 0, "the upgrade is finished")
         for node in self.replacer.there:
-            self.assertEqual(node.cluster()["cluster_release"], THIS_RELEASE)
+            self.assertEqual(node.cluster()["cluster_release"], NEXT_RELEASE)
         self.run_ok("user", "add", "root", "--new-user-password-file=-", stdin=PASSWORD)
         self.run_ok("auth", "enable")
         self.finished = True
@@ -250,9 +242,9 @@ class EnduranceTest(CommandLine):
             e2e.wait_until(lambda: e2e.coracle("move-leader", leader).returncode == 0, f"{leader} leads")
             one, other = self.rng.sample(self.others(), 2)
             if not self.finished:
-                self.restart(one, self.old)
+                self.restart(one, e2e.BINARY)
                 clients.wait_for_more(100)
-            self.restart(one, e2e.BINARY)
+            self.restart(one, e2e.BINARY_NEXT)
             clients.wait_for_more(100)
             other.kill()
             clients.wait_for_more(100)
@@ -350,7 +342,7 @@ class EnduranceTest(CommandLine):
         self.assertEqual(grown, [])
 
     def test_all_levels_off(self):
-        self.begin_with_last_release()
+        self.begin_with_an_upgrade()
         self.run_ok("bench", "--quiet", "--op=fill", *CROWD, f"--endpoints={self.endpoints()}")
         self.watcher = Watcher("cycle-", self.revision() + 1)
         self.addCleanup(self.watcher.end)

@@ -1,7 +1,5 @@
 """Replays what Jepsen found in TigerBeetle 0.16.11 to 0.16.30. docs/REPLAYS.md has the story of each test."""
 
-# needs: git
-
 import random
 import signal
 import socket
@@ -12,7 +10,6 @@ from replay import (
     PATIENT, UNSUSPECTING, Replay, call, configure, decoded, drop_log, e2e, encoded, fill, find, flip, get, kill, put, send,
     status, succeed, wait_for_log, wait_until_certain,
 )  # fmt: skip
-from test_upgrade import last_release
 
 SLOT_BYTES = 8192  # src/replog/files/slots.h
 
@@ -156,7 +153,8 @@ class Servers(Replay):
 
     def test_snapshot_from_a_newer_release(self):
         *upgraded, late = nodes = self.begin(3, start=False)
-        late.binary = last_release()
+        for node in upgraded:
+            node.binary = e2e.BINARY_NEXT
         self.start(nodes)
         written = fill(upgraded[0], "before")
         self.members.wait_until_writable()
@@ -167,7 +165,7 @@ class Servers(Replay):
         self.assert_hold(nodes, written)
         wait_for_log(late, "installed a leader's snapshot")
         late.kill()
-        late.binary = e2e.BINARY
+        late.binary = e2e.BINARY_NEXT
         late.start()
         self.assert_hold(nodes, written | fill(late, "afterwards"))
 

@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
+#include "base/version.h"
 #include "cli/archive/s3_xml.h"
 
 #define ATTEMPTS_MAX 5
@@ -29,8 +30,8 @@
     X(global_init)                                                                                                     \
     X(easy_init)                                                                                                       \
     X(easy_reset)                                                                                                      \
-    X(easy_setopt) X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror) X(easy_cleanup) X(slist_append)     \
-        X(slist_free_all)
+    X(easy_setopt)                                                                                                     \
+    X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror) X(easy_cleanup) X(slist_append) X(slist_free_all)
 
 static struct {
 #define DECLARE(name) __typeof__(curl_##name) *name;
@@ -269,7 +270,7 @@ static CURLcode perform(struct exchange *exchange)
     if (request->sink != NULL) SET(RANGE, range);
     SET(HTTPHEADER, headers);
     SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    SET(USERAGENT, "coracle/" CORACLE_VERSION);
+    SET(USERAGENT, version_user_agent());
     SET(AWS_SIGV4, signing);
     SET(USERNAME, client->key_id);
     SET(PASSWORD, client->secret);

@@ -28,6 +28,7 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/release.h"
+#include "base/version.h"
 #include "cli/archive/archive.h"
 #include "cli/archive/archive_state.h"
 #include "cli/cli.h"
@@ -134,7 +135,7 @@ static void write_header(struct restore *restore, const struct snapshot_header *
     header->cluster_id = restore->cluster_id;
     header->snapshot_id = restore->snapshot_id;
     /* An older program than the one that wrote the backup can't read everything in it, and refuses to start. */
-    uint32_t own = release_of(CORACLE_VERSION), written = from->members.release;
+    uint32_t own = release_of(version_string()), written = from->members.release;
     restore->cluster->release = written > own ? written : own;
     if ((restore->what & RESTORE_HISTORY) == 0) header->position = header->floor = from->position + REVISIONS_LEAPT;
     restore->revision = header->position;

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "base/version.h"
 #include "grpc_rig.h"
 #include "http/http2_internal.h"
 
@@ -146,9 +147,12 @@ static void test_plain_requests(void **state)
                      "a");
     carry(&rig);
     expect(&rig, "closed a 0 answered: body=2\n");
-    rig_expect_events(&rig.server, "http 1 method=3 /v1/a query=x=1 body=2 content-type=application/json te=trailers "
-                                   "user-agent=coracle/" CORACLE_VERSION
-                                   " authorization=Bearer t.1 host=node:2379\nhttp_closed 1 0\n");
+    char events[256];
+    snprintf(events, sizeof events,
+             "http 1 method=3 /v1/a query=x=1 body=2 content-type=application/json te=trailers "
+             "user-agent=coracle/%s authorization=Bearer t.1 host=node:2379\nhttp_closed 1 0\n",
+             version_string());
+    rig_expect_events(&rig.server, events);
     memcpy(path, "/v1/b", 5);
     http2_client_ask(rig.client, "GET", bytes_of_string(path), (struct bytes){0}, (struct bytes){0}, "b");
     unary(&rig, "/t/Unary", "c", bytes_of_string("beside"));

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/release.h"
+#include "base/version.h"
 #include "replog/files/raft_state.h"
 #include "replog/snapshot/snapshot.h"
 
@@ -705,7 +706,7 @@ static void test_a_witness_drops_only_what_all_data_members_had(void **state)
         f.checker.view.disk = fake_disk;
         struct raft_state saved = {.cluster_id = 1, .member = 3, .log_id = 1, .node_id = "node-3", .term = 2};
         saved.members = f.members;
-        saved.members.release = release_of(CORACLE_VERSION);
+        saved.members.release = release_of(version_string());
         for (unsigned node = 0; node < NODES; node++) {
             snprintf(saved.members.items[node].node_id, NODE_ID_BYTES_MAX, "node-%u", node + 1);
             saved.members.items[node].peer_urls = member_urls_of("host", (uint16_t)(node + 1));

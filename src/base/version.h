@@ -1,0 +1,19 @@
+/*
+ * version.h - the version of this binary.
+ *
+ * Meson writes it into one object file (version.c.in). A new version therefore costs one compilation and a link, and the
+ * upgrade tests link the same objects as `coracle-next`, with the next release number. All strings are static.
+ */
+#ifndef CORACLE_BASE_VERSION_H
+#define CORACLE_BASE_VERSION_H
+
+/* Returns a version such as "0.5.0". */
+const char *version_string(void);
+
+/* Returns the value of HTTP's User-Agent header, such as "coracle/0.5.0" (RFC 9110 §10.1.5). */
+const char *version_user_agent(void);
+
+/* Returns the oldest release of a cluster that this binary can upgrade, such as "0.4" (OPERATIONS.md, "Upgrades"). */
+const char *version_oldest_release(void);
+
+#endif

@@ -54,6 +54,7 @@ struct net_stream {
 struct sim_connection {
     struct net_stream ends[2]; /* ends[0] asked for the connection */
     struct sim_net *network;
+    uint64_t id; /* unique in the network */
     struct sim_event syn, established;
     time_ns give_up_at;
     uint16_t port;
@@ -429,6 +430,7 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     struct sim_net *network = host->network;
     struct sim_connection *connection = mem_alloc_zero(sizeof *connection);
     connection->network = network;
+    connection->id = ++network->last_connection_id;
     connection->port = port;
     LIST_INSERT_HEAD(&network->connections, connection, in_network);
     unsigned target = 0;
@@ -639,6 +641,13 @@ static void operation_abort(struct net_stream *stream)
     connection_bury(stream->connection);
 }
 
+static bool operation_exporter(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES])
+{
+    /* The ID is repeated, so that every part of the value differs between connections. */
+    for (unsigned i = 0; i < NET_EXPORTER_BYTES; i++) out[i] = (uint8_t)(stream->connection->id >> (i % 8 * 8));
+    return true;
+}
+
 static const struct net_operations operations = {
     .listen = operation_listen,
     .listener_port = operation_listener_port,
@@ -650,6 +659,7 @@ static const struct net_operations operations = {
     .pause = operation_pause,
     .close = sim_net_operation_close,
     .abort = operation_abort,
+    .exporter = operation_exporter,
 };
 
 /* ---- the network itself ---- */

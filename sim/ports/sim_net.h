@@ -74,6 +74,7 @@ struct sim_net {
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_link links[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
     LIST_HEAD(, sim_connection) connections, grave;
+    uint64_t last_connection_id;
     struct sim_net_counters counters;
 };
 

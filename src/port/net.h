@@ -17,6 +17,8 @@
 /* `drained` is certain to be called only if more than this number of bytes was queued. */
 #define NET_DRAINED_BYTES_MIN (16u * 1024)
 
+#define NET_EXPORTER_BYTES 32u
+
 struct net_stream; /* defined by the implementation, as is the next */
 struct net_listener;
 
@@ -101,6 +103,8 @@ struct net_operations {
     /* See net_covers. NULL if the result is always true, as in the simulator, and for clients, whose hosts aren't
        compared. */
     bool (*covers)(struct net *net, const struct net_stream *stream, const char *host);
+    /* See net_exporter. NULL if streams never have one. */
+    bool (*exporter)(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES]);
 };
 
 static inline enum error net_listen(struct net *net, const char *host, uint16_t port,
@@ -146,8 +150,8 @@ static inline void net_abort(struct net *net, struct net_stream *stream)
 {
     net->operations->abort(stream);
 }
-/* Returns the common name of the peer's verified certificate, or NULL if the peer has no certificate. The name is known
-   from `accepted` on, and lives as long as the stream. */
+/* Returns the common name of the peer's verified certificate, or NULL if no certificate was verified against a trusted
+   CA. The name is known from `accepted` on, and lives as long as the stream. */
 static inline const char *net_common_name(struct net *net, const struct net_stream *stream)
 {
     return net->operations->common_name != NULL ? net->operations->common_name(stream) : NULL;
@@ -158,6 +162,14 @@ static inline const char *net_common_name(struct net *net, const struct net_stre
 static inline bool net_covers(struct net *net, const struct net_stream *stream, const char *host)
 {
     return net->operations->covers == NULL || net->operations->covers(net, stream, host);
+}
+/* Writes the stream's tls-exporter channel binding (RFC 9266): a value that both ends share, and that no other connection
+   has. The two halves of a relay that terminates TLS have different values. Call it after `accepted` or `connected`.
+   Returns false unless the stream uses TLS 1.3. */
+static inline bool net_exporter(struct net *net, const struct net_stream *stream,
+                                uint8_t out[static NET_EXPORTER_BYTES])
+{
+    return net->operations->exporter != NULL && net->operations->exporter(stream, out);
 }
 
 #endif

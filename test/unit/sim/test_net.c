@@ -559,6 +559,23 @@ static void test_a_host_greets_with_another_version(void **state)
     tear_down();
 }
 
+static void test_each_connection_has_its_own_exporter(void **state)
+{
+    (void)state;
+    uint8_t dialed[2][NET_EXPORTER_BYTES], accepted[NET_EXPORTER_BYTES];
+    set_up(1);
+    for (unsigned i = 0; i < 2; i++) {
+        client.connected = false;
+        connect_client();
+        run_for(TIME_NS_PER_S);
+        assert_true(net_exporter(nets[A], client.stream, dialed[i]));
+        assert_true(net_exporter(nets[B], server.stream, accepted));
+        assert_memory_equal(dialed[i], accepted, NET_EXPORTER_BYTES);
+    }
+    assert_memory_not_equal(dialed[0], dialed[1], NET_EXPORTER_BYTES);
+    tear_down();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -568,6 +585,7 @@ int main(void)
         cmocka_unit_test(test_closing_within_a_callback),
         cmocka_unit_test(test_failed_connections),
         cmocka_unit_test(test_ports),
+        cmocka_unit_test(test_each_connection_has_its_own_exporter),
         cmocka_unit_test(test_a_partition_holds_bytes_back),
         cmocka_unit_test(test_a_clogged_link_is_late),
         cmocka_unit_test(test_a_killed_process_ends_its_streams),

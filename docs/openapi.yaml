@@ -343,7 +343,7 @@ paths:
                   revision: {$ref: '#/components/schemas/Revision'}
                   unencrypted_ports:
                     type: array
-                    items: {type: string, enum: [api_port, rpc_port]}
+                    items: {type: string, enum: [api_port]}
                     description: Other machines can connect to these ports without TLS.
                   alarms:
                     description: Alarms of the cluster, which last until somebody disarms them. NOSPACE means that the quota was exceeded

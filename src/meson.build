@@ -14,7 +14,7 @@ folders = {
     'api': ['kv', 'store', 'replog', 'http', 'json', 'console', 'base'],
     'server': ['api', 'etcd_files', 'http', 'kv', 'replog', 'base'],
     'os': ['base'],
-    'client': ['replog', 'http', 'json', 'base'],
+    'client': ['http', 'json', 'base'],
     'node': ['server', 'replog', 'os', 'json', 'base'],
     'sim': ['server', 'client', 'base'],
     'cli': ['node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base'],

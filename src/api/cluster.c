@@ -132,7 +132,6 @@ static void write_exposed_ports(struct buffer *out, const struct api_host *host)
 {
     buffer_append_string(out, ",\"unencrypted_ports\":[");
     if (host->encryption[API_CLIENT_PORT].is_exposed) json_append_format(out, ",'api_port'");
-    if (host->encryption[API_MEMBER_PORT].is_exposed) json_append_format(out, ",'rpc_port'");
     buffer_append_byte(out, ']');
 }
 

@@ -103,8 +103,7 @@ static struct member_report own_report(const struct api *api)
         .open_files_max = host->open_files_max,
         .thread_room = host->thread_room,
         .certificate_days = certificate_days(host),
-        .exposed_ports = (host->encryption[API_CLIENT_PORT].is_exposed ? 1u : 0u) |
-                         (host->encryption[API_MEMBER_PORT].is_exposed ? 2u : 0u),
+        .exposed_ports = host->encryption[API_CLIENT_PORT].is_exposed ? 1u : 0u,
         .unguarded_ports = (host->encryption[API_CLIENT_PORT].is_unguarded ? 1u : 0u) |
                            (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
         .early_compactions = status.early_compactions,

@@ -4,7 +4,6 @@
 #include <strings.h>
 
 #include "base/check.h"
-#include "replog/peers/peer_codec.h"
 
 static bool parse_port(const char *text, size_t size, uint16_t *port)
 {
@@ -201,11 +200,8 @@ static bool wants_tls(struct bytes first)
 
 enum client_trouble client_trouble_of_bytes(struct bytes first)
 {
-    if (wants_tls(first)) return CLIENT_WANTS_TLS;
-    struct peer_frame frame;
-    size_t size;
-    bool greets = peer_frame_next(first, &frame, &size) == ERR_OK && frame.kind == PEER_FRAME_GREETING;
-    return greets ? CLIENT_MEMBERS_PORT : CLIENT_STRANGER;
+    if (memmem(first.data, first.size, "(rpc_port)", strlen("(rpc_port)")) != NULL) return CLIENT_MEMBERS_PORT;
+    return wants_tls(first) ? CLIENT_WANTS_TLS : CLIENT_STRANGER;
 }
 
 void client_endpoints_explain(const struct client_endpoints *endpoints, struct buffer *out)

@@ -120,12 +120,10 @@ function facts(cluster) {
   const quota = metrics.get("etcd_server_quota_backend_bytes");
   const used = metrics.get("etcd_mvcc_db_total_size_in_bytes") - metrics.get("coracle_store_history_bytes");
   const days = [...metrics].filter(([key]) => key.startsWith("coracle_certificate_days_left")).map(([, value]) => value);
-  const names = { api_port: "clients", rpc_port: "members" };
-  const open = cluster.unencrypted_ports?.map((port) => names[port] ?? port);
   const list = [
     ["Alarms", cluster.alarms.join(", ") || "none"],
     ["Quota used", quota > 0 ? `${((100 * used) / quota).toFixed(1)} % of ${bytes(quota)}` : "–"],
-    ["Open without TLS", open?.length > 0 ? `the port for ${open.join(" and ")}` : "none"],
+    ["Open without TLS", cluster.unencrypted_ports?.length > 0 ? "the port for clients" : "none"],
     ["Certificates end", days.length > 0 ? `in ${duration(86400 * Math.max(0, Math.min(...days)))}` : "there are none"],
   ];
   return h("dl", { class: "frame" }, list.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));

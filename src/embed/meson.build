@@ -12,7 +12,7 @@ replog_shared = shared_library(
     c_args: replog_arguments,
     objects: replog_objects,
     include_directories: include_roots,
-    dependencies: [libuv, liburing, hogweed, nettle, threads],
+    dependencies: [libuv, liburing, openssl, hogweed, nettle, threads],
     gnu_symbol_visibility: 'hidden',
     version: meson.project_version(),
     install: true,
@@ -25,7 +25,7 @@ replog_parts = static_library(
     c_args: replog_arguments,
     objects: replog_objects,
     include_directories: include_roots,
-    dependencies: [libuv, liburing, hogweed, nettle, threads],
+    dependencies: [libuv, liburing, openssl, hogweed, nettle, threads],
     gnu_symbol_visibility: 'hidden',
 )
 custom_target(
@@ -43,6 +43,6 @@ import('pkgconfig').generate(
     replog_shared,
     name: 'replog',
     description: 'A replicated log: several processes apply the same commands in the same order',
-    libraries_private: [libuv, liburing, hogweed, nettle, threads],
+    libraries_private: [libuv, liburing, openssl, hogweed, nettle, threads],
 )
 install_man('../../docs/replog.3')

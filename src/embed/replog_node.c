@@ -21,6 +21,7 @@
 #include "os/loop.h"
 #include "os/net.h"
 #include "os/thread.h"
+#include "os/tls.h"
 #include "replog/running_member.h"
 
 _Static_assert(REPLOG_MEMBERS_MAX == VOTERS_MAX, "the public limit is the real one");
@@ -66,6 +67,7 @@ struct replog_node {
     struct os_disk disk, writer_disk;
     struct os_disk_queue *disk_queue;
     struct os_net *net;
+    struct os_tls *tls;
     uv_async_t wake;
     volatile sig_atomic_t stop_asked;
 
@@ -590,7 +592,7 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
     return true;
 }
 
-/* Returns false if the system refuses the thread for the disk. */
+/* Returns false if the system refuses a thread. */
 static bool open_ports(struct replog_node *node)
 {
     node->loop = os_loop_new(NULL, NULL);
@@ -600,7 +602,7 @@ static bool open_ports(struct replog_node *node)
     node->net = os_net_new(node->loop, &node->logger);
     node->wake.data = node;
     CHECK(uv_async_init(os_loop_uv(node->loop), &node->wake, replog_node_on_wake) == 0);
-    return node->disk_queue != NULL;
+    return node->disk_queue != NULL && os_thread_start_pool(os_loop_uv(node->loop));
 }
 
 struct replog_node *replog_open(const struct replog_options *options, const struct replog_functions *functions,
@@ -627,9 +629,14 @@ struct replog_node *replog_open(const struct replog_options *options, const stru
         replog_close(node);
         return NULL;
     }
+    node->tls = os_tls_new(&(struct os_tls_settings){.is_peer_port = true}, &node->logger, text);
+    if (node->tls == NULL) {
+        replog_close(node);
+        return NULL;
+    }
     struct member_ports ports = {.disk = &node->disk.port,
                                  .disk_queue = os_disk_queue_port(node->disk_queue),
-                                 .net = os_net_port(node->net),
+                                 .net = os_net_secured_port(node->net, os_tls_security(node->tls)),
                                  .loop = loop_of(node),
                                  .keys = &os_keys,
                                  .logger = &node->logger};
@@ -697,6 +704,7 @@ void replog_close(struct replog_node *node)
         os_net_free(node->net);
         uv_close((uv_handle_t *)&node->wake, NULL);
         os_loop_free(node->loop);
+        os_tls_free(node->tls);
         os_disk_destroy(&node->writer_disk);
         os_disk_destroy(&node->disk);
     }

@@ -48,8 +48,9 @@ struct context {
     struct os_disk_queue *disk_queue;
     struct os_net *net;
     struct net *member_net;
-    struct cut_switch *cut_switch;          /* NULL unless `coracle cluster` started the node */
-    struct os_tls *client_tls, *member_tls; /* NULL if the port isn't encrypted */
+    struct cut_switch *cut_switch; /* NULL unless `coracle cluster` started the node */
+    struct os_tls *client_tls;     /* NULL if the port isn't encrypted */
+    struct os_tls *member_tls;
     struct os_passwords *passwords;
     struct os_signer *signer; /* for users' tokens; NULL if there is none */
     struct admission admission;
@@ -213,69 +214,65 @@ static enum error threads_are_refused(char text[static ERROR_TEXT_BYTES])
     return ERR_OVERLOADED;
 }
 
-static bool is_exposed(const struct member_urls *listen, bool all_encrypted)
+/* Returns true if other machines can connect to the client port without TLS. */
+static bool is_exposed(const struct member_urls *listen)
 {
     for (uint32_t i = 0; i < listen->count; i++) {
-        if (!all_encrypted && !listen->items[i].https && !join_host_is_loopback(listen->items[i].host)) return true;
+        if (!listen->items[i].https && !join_host_is_loopback(listen->items[i].host)) return true;
     }
     return false;
 }
 
-/* Returns true if other machines can connect without showing a certificate. */
-static bool admits_anybody(const struct config *config, enum encryption_port port, const struct member_urls *listen,
-                           bool all_encrypted)
+/* Returns true if other machines can connect without a certificate of a trusted CA. */
+static bool admits_anybody(const struct config *config, enum encryption_port port, const struct member_urls *listen)
 {
-    if (encryption_requires_certificates(config, port)) return is_exposed(listen, all_encrypted);
+    bool is_optional = port == ENCRYPTION_OF_MEMBERS && config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0;
+    if (encryption_requires_certificates(config, port) && !is_optional) {
+        return port == ENCRYPTION_OF_CLIENTS && is_exposed(listen);
+    }
     for (uint32_t i = 0; i < listen->count; i++) {
         if (!join_host_is_loopback(listen->items[i].host)) return true;
     }
     return false;
 }
 
-static void refresh_encryption(const struct member_urls *listen, const struct os_tls *tls, bool all_encrypted,
-                               struct api_encryption *out)
+static struct api_encryption certificate_status(const struct os_tls *tls)
 {
-    *out = (struct api_encryption){.is_exposed = is_exposed(listen, all_encrypted)};
-    if (tls == NULL) return;
-    struct os_tls_report report = os_tls_report(tls);
-    out->has_certificate = true;
-    out->certificate_days_left = (double)(report.ends_at - (int64_t)time(NULL)) / 86400;
-    out->certificates_refused = report.refused_reloads;
+    struct os_tls_report report = tls != NULL ? os_tls_report(tls) : (struct os_tls_report){0};
+    if (report.ends_at == 0) return (struct api_encryption){0};
+    return (struct api_encryption){.has_certificate = true,
+                                   .certificate_days_left = (double)(report.ends_at - (int64_t)time(NULL)) / 86400,
+                                   .certificates_refused = report.refused_reloads};
 }
 
 static void warn_of_exposure(struct context *context)
 {
-    const struct server_config *server = &context->server_config;
-    if (is_exposed(&server->listen, false)) {
+    const struct config *config = context->config;
+    if (is_exposed(&context->server_config.listen)) {
         logger_warn(context->logger, "other machines can connect without TLS",
                     "port=api_port remedy=\"give --cert-file and --key-file, or --auto-tls\"");
     }
-    if (is_exposed(&server->member.listen, context->member_tls != NULL)) {
-        logger_warn(context->logger, "other machines can connect without TLS",
-                    "port=rpc_port remedy=\"give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file\"");
+    if (config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0) {
+        logger_warn(context->logger, "peer certificates are optional",
+                    "remedy=\"remove --peer-tls-optional once all members have their certificates\"");
+    } else if (encryption_is_on(config, ENCRYPTION_OF_MEMBERS) &&
+               !encryption_requires_certificates(config, ENCRYPTION_OF_MEMBERS)) {
+        logger_warn(context->logger, "certificates of connecting peers aren't verified",
+                    "remedy=\"give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file\"");
     }
-}
-
-/* Encryption alone doesn't keep anybody out. */
-static void warn_of_strangers(struct context *context)
-{
-    if (context->member_tls == NULL || encryption_requires_certificates(context->config, ENCRYPTION_OF_MEMBERS)) return;
-    logger_warn(context->logger, "anybody who reaches rpc_port can act as a node",
-                "remedy=\"give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file\"");
 }
 
 static void context_refresh_host(void *user, struct api_host *host)
 {
     const struct context *context = user;
     const struct server_config *server = &context->server_config;
-    refresh_encryption(&server->listen, context->client_tls, false, &host->encryption[API_CLIENT_PORT]);
-    refresh_encryption(&server->member.listen, context->member_tls, context->member_tls != NULL,
-                       &host->encryption[API_MEMBER_PORT]);
+    host->encryption[API_CLIENT_PORT] = certificate_status(context->client_tls);
+    host->encryption[API_MEMBER_PORT] = certificate_status(context->member_tls);
+    host->encryption[API_CLIENT_PORT].is_exposed = is_exposed(&server->listen);
     host->encryption[API_CLIENT_PORT].is_unguarded =
-        admits_anybody(context->config, ENCRYPTION_OF_CLIENTS, &server->listen, false);
+        admits_anybody(context->config, ENCRYPTION_OF_CLIENTS, &server->listen);
     host->encryption[API_MEMBER_PORT].is_unguarded =
-        server->member.secret == NULL &&
-        admits_anybody(context->config, ENCRYPTION_OF_MEMBERS, &server->member.listen, context->member_tls != NULL);
+        server->member.secret == NULL && admits_anybody(context->config, ENCRYPTION_OF_MEMBERS, &server->member.listen);
     struct os_usage usage = os_usage();
     struct rlimit files;
     host->resident_bytes = usage.resident_bytes;
@@ -373,18 +370,23 @@ static enum error stop_disk_queue(void *user, char text[static ERROR_TEXT_BYTES]
 
 /* ---- network ---- */
 
-/* *out stays NULL if the port isn't encrypted. Returns false if it should be and can't, with the reason in `text`. */
-static bool start_tls(struct context *context, enum encryption_port port, struct os_tls **out,
-                      char text[static ERROR_TEXT_BYTES])
+/* Returns false with the reason in `text`. */
+static bool start_tls(struct context *context, char text[static ERROR_TEXT_BYTES])
 {
-    if (!encryption_is_on(context->config, port)) return true;
-    const struct server_config *server = &context->server_config;
-    const struct member_urls *listen = port == ENCRYPTION_OF_CLIENTS ? &server->listen : &server->member.listen;
-    if (encryption_prepare(context->config, port, listen, text) != ERR_OK) return false;
-    bool allows_plaintext = port == ENCRYPTION_OF_CLIENTS && server_config_shares_address(&server->listen);
-    *out = encryption_start(context->config, port, allows_plaintext, context->logger, text);
-    if (*out != NULL) os_tls_watch(*out, context->loop);
-    return *out != NULL;
+    const struct config *config = context->config;
+    const struct member_urls *listen = &context->server_config.listen;
+    if (encryption_is_on(config, ENCRYPTION_OF_CLIENTS)) {
+        if (encryption_prepare(config, listen, text) != ERR_OK) return false;
+        context->client_tls = encryption_start(config, ENCRYPTION_OF_CLIENTS, server_config_shares_address(listen),
+                                               context->logger, text);
+        if (context->client_tls == NULL) return false;
+        os_tls_watch(context->client_tls, context->loop);
+    }
+
+    context->member_tls = encryption_start(config, ENCRYPTION_OF_MEMBERS, false, context->logger, text);
+    if (context->member_tls == NULL) return false;
+    if (config_text(config, SETTING_PEER_CERT_FILE) != NULL) os_tls_watch(context->member_tls, context->loop);
+    return true;
 }
 
 static void free_tls(struct context *context)
@@ -406,22 +408,19 @@ static enum error stop_net(void *user, char text[static ERROR_TEXT_BYTES])
     return ERR_OK;
 }
 
-/* Returns a new port, which is encrypted unless `tls` is NULL. */
 static struct net *new_port(struct context *context, struct os_tls *tls)
 {
-    return os_net_secured_port(context->net, tls != NULL ? os_tls_security(tls) : NULL);
+    return os_net_secured_port(context->net, os_tls_security(tls));
 }
 
 static enum error start_net(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    if (!start_tls(context, ENCRYPTION_OF_CLIENTS, &context->client_tls, text) ||
-        !start_tls(context, ENCRYPTION_OF_MEMBERS, &context->member_tls, text)) {
+    if (!start_tls(context, text)) {
         free_tls(context);
         return ERR_CONFIG;
     }
     warn_of_exposure(context);
-    warn_of_strangers(context);
     context->net = os_net_new(context->loop, context->logger);
     context->member_net = new_port(context, context->member_tls);
     context->cut_switch = cut_switch_new(context->loop, context->member_net, context->logger);

@@ -66,11 +66,10 @@ bool encryption_knows_nodes(const struct config *config)
 /* ---- certificates that the node makes itself ---- */
 
 /* Returns "DATA/fixtures/client/cert.pem", as in etcd; owned by the caller. */
-static char *automatic_path(const struct config *config, enum encryption_port port, const char *name)
+static char *automatic_path(const struct config *config, const char *name)
 {
     struct buffer path = {0};
-    buffer_append_format(&path, "%s/fixtures/%s/%s", config_text(config, SETTING_DATA_DIR),
-                         port == ENCRYPTION_OF_CLIENTS ? "client" : "peer", name);
+    buffer_append_format(&path, "%s/fixtures/client/%s", config_text(config, SETTING_DATA_DIR), name);
     buffer_append_byte(&path, '\0');
     return (char *)path.data;
 }
@@ -127,12 +126,11 @@ static enum error make_certificate(const struct config *config, const struct mem
     return error;
 }
 
-enum error encryption_prepare(const struct config *config, enum encryption_port port, const struct member_urls *listen,
+enum error encryption_prepare(const struct config *config, const struct member_urls *listen,
                               char text[static ERROR_TEXT_BYTES])
 {
-    if (!is_automatic(config, port)) return ERR_OK;
-    char *certificate_file = automatic_path(config, port, "cert.pem"),
-         *key_file = automatic_path(config, port, "key.pem");
+    if (!is_automatic(config, ENCRYPTION_OF_CLIENTS)) return ERR_OK;
+    char *certificate_file = automatic_path(config, "cert.pem"), *key_file = automatic_path(config, "key.pem");
     enum error error = ERR_OK;
     if (!is_still_good(certificate_file, key_file)) {
         error = make_directories(certificate_file, text)
@@ -151,14 +149,16 @@ struct os_tls *encryption_start(const struct config *config, enum encryption_por
 {
     static const enum os_tls_version versions[] = {OS_TLS_1_2, OS_TLS_1_3};
     const struct encryption_ids *ids = &all_ids[port];
-    bool automatic = is_automatic(config, port);
-    char *own[2] = {automatic_path(config, port, "cert.pem"), automatic_path(config, port, "key.pem")};
+    bool automatic = port == ENCRYPTION_OF_CLIENTS && is_automatic(config, port);
+    char *own[2] = {automatic_path(config, "cert.pem"), automatic_path(config, "key.pem")};
     const struct os_tls_settings settings = {
+        .is_peer_port = port == ENCRYPTION_OF_MEMBERS,
         .certificate_file = automatic ? own[0] : text_of(config, ids->certificate),
         .key_file = automatic ? own[1] : text_of(config, ids->key),
         .dialling_certificate_file = text_of(config, ids->dialling_certificate),
         .dialling_key_file = text_of(config, ids->dialling_key),
         .skips_verification = automatic,
+        .allows_self_signed = is_set(config, ids->optional),
         .authorities_file = text_of(config, ids->authorities),
         .revocations_file = text_of(config, ids->revocations),
         .requires_certificates = encryption_requires_certificates(config, port),
@@ -168,10 +168,9 @@ struct os_tls *encryption_start(const struct config *config, enum encryption_por
         .cipher_suites = config_text(config, SETTING_CIPHER_SUITES),
         .version_min = versions[config_number(config, SETTING_TLS_MIN_VERSION)],
         .version_max = versions[config_number(config, SETTING_TLS_MAX_VERSION)],
-        .protocols = port == ENCRYPTION_OF_CLIENTS ? "h2,http/1.1" : NULL,
-        .allows_plaintext = allows_plaintext || is_set(config, ids->optional),
-        .failure_event = port == ENCRYPTION_OF_CLIENTS ? "rejected connection on client endpoint"
-                                                       : "rejected connection on peer endpoint",
+        .protocols = "h2,http/1.1",
+        .allows_plaintext = allows_plaintext,
+        .failure_event = "rejected connection on client endpoint",
     };
     struct os_tls *tls = os_tls_new(&settings, logger, text);
     for (size_t i = 0; i < ARRAY_COUNT(own); i++) mem_free(own[i]);
@@ -180,7 +179,7 @@ struct os_tls *encryption_start(const struct config *config, enum encryption_por
 
 /* ---- checking ---- */
 
-/* Reports rules without encryption. These would keep nobody out, and look as if they did. */
+/* Reports rules for a port without a certificate. These would keep nobody out, and look as if they did. */
 static void check_needless(const struct config *config, const struct encryption_ids *ids, struct buffer *problems)
 {
     const enum setting_id rules[] = {ids->key,         ids->authorities, ids->revocations, ids->names,

@@ -183,8 +183,8 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Accept only clients whose certificate is for one of these hosts, with commas between them."},
     [SETTING_PEER_CERT_FILE] = {
         "peer_cert_file", "peer-cert-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "The certificate that this node shows to the other nodes, also when it connects to them, unless peer_client_cert_file is given. With a "
-        "certificate, nodes connect by TLS only."},
+        "The certificate that this node shows to the other nodes, also when it connects to them, unless peer_client_cert_file is given. Without "
+        "one, nodes use TLS with a self-signed certificate."},
     [SETTING_PEER_KEY_FILE] = {
         "peer_key_file", "peer-key-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "The private key of peer_cert_file."},
@@ -215,25 +215,25 @@ const struct setting settings_table[SETTING_COUNT] = {
         "Also accept nodes that connect from an address that their certificate doesn't cover."},
     [SETTING_PEER_TLS_OPTIONAL] = {
         "peer_tls_optional", "peer-tls-optional", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Also connect to nodes without TLS, and take their connections: only while a running cluster is moved to TLS."},
+        "Also accept nodes with a self-signed certificate: only while a running cluster moves to certificates of a CA."},
     [SETTING_AUTO_TLS] = {
         "auto_tls", "auto-tls", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Encrypt clients' connections with a certificate that the node makes and signs itself, unless cert_file is given. Clients can't verify it."},
     [SETTING_PEER_AUTO_TLS] = {
         "peer_auto_tls", "peer-auto-tls", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "The same for the other nodes, unless peer_cert_file is given. Anybody who reaches the port can still act as a node."},
+        "Allow https:// peer URLs without peer_cert_file. Nodes then use a self-signed certificate, as they do with http://."},
     [SETTING_SELF_SIGNED_CERT_VALIDITY] = {
         "self_signed_cert_validity", "self-signed-cert-validity", NULL, NULL, SETTING_IS_NUMBER, "1", 1, 99, NULL,
-        "How many years such a certificate is valid. One that has less than 30 days left is replaced at the start."},
+        "How many years the certificate of auto_tls is valid. One that has less than 30 days left is replaced at the start."},
     [SETTING_TLS_MIN_VERSION] = {
         "tls_min_version", "tls-min-version", NULL, NULL, SETTING_IS_CHOICE, "TLS1.2", 0, 0, "TLS1.2|TLS1.3",
-        "The lowest version of TLS, on both ports."},
+        "The lowest version of TLS for clients. Members always use TLS 1.3."},
     [SETTING_TLS_MAX_VERSION] = {
         "tls_max_version", "tls-max-version", NULL, NULL, SETTING_IS_CHOICE, "TLS1.3", 0, 0, "TLS1.2|TLS1.3",
-        "The highest version of TLS, on both ports."},
+        "The highest version of TLS for clients. Members always use TLS 1.3."},
     [SETTING_CIPHER_SUITES] = {
         "cipher_suites", "cipher-suites", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "The cipher suites to choose from, on both ports: names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, with commas between them."},
+        "The cipher suites to choose from for clients: names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, with commas between them."},
     [SETTING_CLUSTER_TOKEN] = {
         "initial_cluster_token", "initial-cluster-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
         "A name for a new cluster, the same for all of its nodes. A node that was emptied and started with another one "

@@ -94,6 +94,12 @@ static bool plain_covers(const struct connection *connection, const char *host, 
     return true;
 }
 
+static bool plain_exporter(const struct connection *connection, uint8_t out[static NET_EXPORTER_BYTES])
+{
+    (void)connection, (void)out;
+    return false;
+}
+
 struct connection connection_plain(int fd)
 {
     static const struct connection_operations operations = {
@@ -104,6 +110,7 @@ struct connection connection_plain(int fd)
         .close = plain_close,
         .common_name = plain_no_text,
         .covers = plain_covers,
+        .exporter = plain_exporter,
         .failure = plain_no_text,
     };
     return (struct connection){.operations = &operations, .fd = fd};

@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "port/net.h"
 
 #define CONNECTION_PARTS_MAX 64u /* the most parts of one `send` */
 
@@ -49,6 +50,8 @@ struct connection_operations {
     const char *(*common_name)(const struct connection *connection);
     /* See net_covers. */
     bool (*covers)(const struct connection *connection, const char *host, char text[static ERROR_TEXT_BYTES]);
+    /* See net_exporter. */
+    bool (*exporter)(const struct connection *connection, uint8_t out[static NET_EXPORTER_BYTES]);
     /* Returns the reason why the handshake failed, or why the peer refused the connection after it. Returns NULL if
        there is nothing to report. The text lives as long as the connection. */
     const char *(*failure)(const struct connection *connection);
@@ -69,8 +72,6 @@ struct connection_security {
     /* Takes over the socket. `host` is the name that was dialled, and is copied. NULL means that the socket was
        accepted. */
     struct connection (*secure)(struct connection_security *security, int fd, const char *host);
-    /* If true, a port that answers with CONNECTION_WRONG_PROTOCOL is dialled again without security. */
-    bool allows_plaintext;
     const char *failure_event; /* the event that is logged if an accepted connection fails the handshake */
 };
 

@@ -26,9 +26,10 @@ os_sources = files(
     'tls_context.c',
 )
 os_dependencies = [libuv, liburing, threads, libcrypt, openssl, hogweed, nettle, resolv]
-# The sources that the log's library (src/embed) needs. The library has no TLS, and so no OpenSSL.
+# The sources that the log's library (src/embed) needs.
 os_replog_sources = files(
     'background_write.c',
+    'certificate.c',
     'connection.c',
     'disk.c',
     'disk_queue.c',
@@ -40,4 +41,6 @@ os_replog_sources = files(
     'net_address.c',
     'read_ahead.c',
     'thread.c',
+    'tls.c',
+    'tls_context.c',
 )

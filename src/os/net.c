@@ -44,7 +44,6 @@ struct attempt {
     struct connection_security *security; /* NULL if the connection isn't secured */
     struct handshake *handshake;          /* has the socket while it is under way */
     bool secures;                         /* the handshake begins when libuv has released the socket */
-    bool plain, plain_next;               /* this address, or the next one that is tried, isn't secured */
     struct os_addresses addresses;
 };
 
@@ -577,8 +576,6 @@ static void try_next_address(struct net_stream *stream)
 {
     struct attempt *attempt = stream->attempt;
     while (attempt->next < attempt->addresses.count) {
-        attempt->plain = attempt->plain_next;
-        attempt->plain_next = false;
         if (try_address(stream, &attempt->addresses.at[attempt->next++])) {
             if (!stream->closing) set_deadline(stream, NET_CONNECT_MS);
             watch(stream);
@@ -676,10 +673,6 @@ static void dialled_handshake_done(void *user, const struct handshake_outcome *o
     attempt->failure = outcome->step == CONNECTION_FAILED ? NET_UNTRUSTED : NET_UNSECURED;
     snprintf(stream->port->error_text, sizeof stream->port->error_text, "%s",
              outcome->why != NULL ? outcome->why : "the connection ended during the handshake");
-    if (outcome->step == CONNECTION_WRONG_PROTOCOL && attempt->security->allows_plaintext) {
-        attempt->next--;
-        attempt->plain_next = true;
-    }
     try_next_address(stream);
 }
 
@@ -708,7 +701,7 @@ static void connect_ready(struct net_stream *stream)
         return;
     }
     if (!stream->closing) stream->deadline_ms = 0;
-    if (stream->attempt->security != NULL && !stream->attempt->plain) {
+    if (stream->attempt->security != NULL) {
         stream->attempt->secures = true;
         stream->watched = 0;
         uv_close((uv_handle_t *)&stream->poll, poll_closed);
@@ -784,6 +777,11 @@ static bool net_port_covers(struct net *net, const struct net_stream *stream, co
 {
     CHECK(stream->connection.fd >= 0);
     return stream->connection.operations->covers(&stream->connection, host, net->error_text);
+}
+
+static bool net_port_exporter(const struct net_stream *stream, uint8_t out[static NET_EXPORTER_BYTES])
+{
+    return stream->connection.fd >= 0 && stream->connection.operations->exporter(&stream->connection, out);
 }
 
 static void net_port_pause(struct net_stream *stream, bool paused)
@@ -878,6 +876,7 @@ static const struct net_operations operations = {
     .abort = net_port_abort,
     .common_name = net_port_common_name,
     .covers = net_port_covers,
+    .exporter = net_port_exporter,
 };
 
 struct os_net *os_net_new(struct os_loop *loop, struct logger *logger)

@@ -87,7 +87,11 @@ bool os_thread_start_pool(uv_loop_t *loop)
     if (atomic_load(&started)) return true;
     if (!has_room_for_pool()) return false;
     uv_work_t *job = mem_alloc(sizeof *job);
+    sigset_t all, before;
+    sigfillset(&all);
+    CHECK(pthread_sigmask(SIG_SETMASK, &all, &before) == 0); /* the pool's threads inherit the mask */
     CHECK(uv_queue_work(loop, job, do_nothing, free_job) == 0);
+    CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
     atomic_store(&started, true);
     return true;
 }

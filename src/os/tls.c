@@ -24,6 +24,10 @@
 #define FILES_COUNT 6u
 
 #define NO_TLS_TEXT "the server doesn't speak TLS; connect without it, or give the server a certificate"
+#define NO_PEER_TLS_TEXT "the other end doesn't speak TLS; if it is a node of release 0.4 or older, upgrade it"
+#define NO_PEER_PROTOCOL_TEXT                                                                                          \
+    "the other end isn't a member: it lacks the ALPN protocol " OS_TLS_PEER_PROTOCOL                                   \
+    "; members use rpc_port, clients use api_port"
 
 /* Identifies a version of the files. */
 struct files_state {
@@ -71,6 +75,7 @@ struct session {
     bool peer_ended_socket;
     bool pending; /* there may be decrypted data, or an end, to receive */
     bool dialled;
+    bool is_verified;  /* see tls_verdict */
     bool has_received; /* shows that the peer has accepted the connection */
     char *common_name;
     char *why;
@@ -183,7 +188,14 @@ static void explain_alert(struct session *session, int alert)
     const struct os_tls_settings *settings = &session->tls->settings;
     const char *other = session->dialled ? "server" : "client", *own = settings->certificate_file;
     if (session->dialled && settings->dialling_certificate_file != NULL) own = settings->dialling_certificate_file;
+    if (own == NULL && settings->is_peer_port) own = "this node's self-signed certificate";
     switch (alert) {
+    case SSL_AD_NO_APPLICATION_PROTOCOL:
+        set_why(session, "%s",
+                settings->is_peer_port
+                    ? NO_PEER_PROTOCOL_TEXT
+                    : "the server doesn't speak HTTP on this port; clients use api_port, not rpc_port");
+        break;
     case SSL_AD_CERTIFICATE_REQUIRED:
         set_why(session, "the server wants a certificate; give one with --cert and --key");
         break;
@@ -210,15 +222,27 @@ static void explain_alert(struct session *session, int alert)
 /* Sends a readable answer to a client that uses HTTP without TLS. */
 static void answer_http(struct session *session)
 {
-    static const char answer[] = "HTTP/1.1 400 Bad Request\r\n"
-                                 "Content-Type: text/plain\r\n"
-                                 "Content-Length: 54\r\n"
-                                 "Connection: close\r\n"
-                                 "\r\n"
-                                 "This port speaks TLS; write https:// instead of http:\n";
-    _Static_assert(sizeof "This port speaks TLS; write https:// instead of http:\n" == 55, "Content-Length says so");
-    ssize_t sent = send(session->fd, answer, sizeof answer - 1, MSG_NOSIGNAL);
+    /* client/endpoints.c recognizes these texts by "rpc_port" and "TLS". */
+    const char *body = session->tls->settings.is_peer_port
+                           ? "This port is for the other members (rpc_port); clients use api_port\n"
+                           : "This port speaks TLS; write https:// instead of http:\n";
+    char response[256];
+    int size = snprintf(response, sizeof response,
+                        "HTTP/1.1 400 Bad Request\r\n"
+                        "Content-Type: text/plain\r\n"
+                        "Content-Length: %zu\r\n"
+                        "Connection: close\r\n"
+                        "\r\n%s",
+                        strlen(body), body);
+    ssize_t sent = send(session->fd, response, (size_t)size, MSG_NOSIGNAL);
     (void)sent;
+}
+
+static enum connection_step explain_missing_tls(struct session *session)
+{
+    const char *text = session->dialled ? NO_TLS_TEXT : "the client doesn't speak TLS; let it use TLS";
+    set_why(session, "%s", session->tls->settings.is_peer_port ? NO_PEER_TLS_TEXT : text);
+    return CONNECTION_WRONG_PROTOCOL;
 }
 
 static enum connection_step explain_failure(struct session *session, int ssl_error)
@@ -235,14 +259,29 @@ static enum connection_step explain_failure(struct session *session, int ssl_err
         explain_alert(session, reason - SSL_AD_REASON_OFFSET);
         return CONNECTION_FAILED;
     }
+    if (settings->is_peer_port) {
+        /* Members hang up whenever they stop or abandon an attempt. The layer above reports those that stay away. */
+        if (session->peer_ended_socket || ssl_error == SSL_ERROR_SYSCALL) return CONNECTION_WRONG_PROTOCOL;
+        if (reason == SSL_R_UNSUPPORTED_PROTOCOL || reason == SSL_R_VERSION_TOO_LOW) {
+            set_why(session, "the other end lacks TLS 1.3, which members always use; clients use api_port");
+            return CONNECTION_FAILED;
+        }
+        if (reason == SSL_R_NO_APPLICATION_PROTOCOL) {
+            set_why(session, NO_PEER_PROTOCOL_TEXT);
+            return CONNECTION_FAILED;
+        }
+    }
     switch (reason) {
     case SSL_R_WRONG_VERSION_NUMBER:
     case SSL_R_PACKET_LENGTH_TOO_LONG:
     case SSL_R_UNKNOWN_PROTOCOL:
     case SSL_R_BAD_RECORD_TYPE:
-        set_why(session, "%s", dialled ? NO_TLS_TEXT : "the client doesn't speak TLS; let it use TLS");
-        return CONNECTION_WRONG_PROTOCOL;
+        return explain_missing_tls(session);
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
+        if (!settings->requires_certificates) {
+            set_why(session, "the client showed no certificate, so it isn't a member; clients use api_port");
+            return CONNECTION_FAILED;
+        }
         set_why(session, "the client showed no certificate, which this port wants; give it one of an authority in %s",
                 settings->authorities_file != NULL ? settings->authorities_file : "the system's list");
         return CONNECTION_FAILED;
@@ -256,8 +295,7 @@ static enum connection_step explain_failure(struct session *session, int ssl_err
         break;
     }
     if (dialled && ssl_error == SSL_ERROR_SSL && SSL_get_state(session->ssl) == TLS_ST_CW_CLNT_HELLO) {
-        set_why(session, NO_TLS_TEXT);
-        return CONNECTION_WRONG_PROTOCOL;
+        return explain_missing_tls(session);
     }
     if (reason != 0 || ssl_error == SSL_ERROR_SSL) {
         const char *text = ERR_reason_error_string(error);
@@ -272,8 +310,7 @@ static enum connection_step explain_failure(struct session *session, int ssl_err
 
 enum first_bytes { FIRST_ARE_TLS, FIRST_ARE_PLAIN, FIRST_ARE_HTTP, FIRST_ARE_MISSING, FIRST_WILL_COME };
 
-/* A TLS connection begins with a handshake record: 0x16, 0x03 and a small number. A frame of another member begins with
-   its length (replog/peers/peer_codec.h), and that of a greeting has a zero as its third byte. */
+/* A TLS connection begins with a handshake record: 0x16, 0x03 and a small number. */
 static enum first_bytes look_at_first_bytes(int fd)
 {
     uint8_t first[3] = {0x16, 0x03, 0x01};
@@ -324,18 +361,31 @@ static bool start_ssl(struct session *session)
 static void note_peer(struct session *session)
 {
     X509 *x509 = SSL_get0_peer_certificate(session->ssl);
-    bool is_verified = SSL_get_verify_mode(session->ssl) != SSL_VERIFY_NONE;
-    struct certificate *certificate = x509 != NULL && is_verified ? certificate_of_x509(x509) : NULL;
+    const struct os_tls_settings *settings = &session->tls->settings;
+    session->is_verified = session->verdict->is_verified;
+    /* Without a CA for members, a dialed member is verified against the system's CAs, whose names mean nothing here. */
+    bool has_name = session->is_verified && (!settings->is_peer_port || settings->requires_certificates);
+    struct certificate *certificate = has_name ? certificate_of_x509(x509) : NULL;
     if (certificate != NULL && certificate->common_name[0] != '\0') {
         session->common_name = mem_copy_string(certificate->common_name);
     }
     certificate_free(certificate);
-    session->pending = SSL_has_pending(session->ssl) != 0;
+    /* A member's first message follows its handshake immediately, and may be in the socket by now. */
+    session->pending = settings->is_peer_port || SSL_has_pending(session->ssl) != 0;
+}
+
+static bool has_peer_protocol(const struct session *session)
+{
+    const unsigned char *name;
+    unsigned size;
+    SSL_get0_alpn_selected(session->ssl, &name, &size);
+    return size == strlen(OS_TLS_PEER_PROTOCOL) && memcmp(name, OS_TLS_PEER_PROTOCOL, size) == 0;
 }
 
 static enum connection_step tls_handshake(struct connection *connection)
 {
     struct session *session = connection->session;
+    bool is_peer_port = session->tls->settings.is_peer_port;
     if (session->ssl == NULL && !session->dialled) {
         enum first_bytes first = look_at_first_bytes(session->fd);
         if (first == FIRST_WILL_COME) return CONNECTION_WAITS_TO_READ;
@@ -348,9 +398,11 @@ static enum connection_step tls_handshake(struct connection *connection)
         }
         if (first == FIRST_ARE_HTTP) {
             answer_http(session);
-            set_why(session, "the client speaks HTTP without TLS; let it use https://");
+            set_why(session, "the client speaks HTTP without TLS; %s",
+                    is_peer_port ? "this port is for members, clients use api_port" : "let it use https://");
             return CONNECTION_WRONG_PROTOCOL;
         }
+        if (first == FIRST_ARE_PLAIN && is_peer_port) return explain_missing_tls(session);
     }
     ERR_clear_error();
     if (session->ssl == NULL && !start_ssl(session)) {
@@ -360,6 +412,10 @@ static enum connection_step tls_handshake(struct connection *connection)
     ERR_clear_error();
     session->socket_is_empty = false;
     int outcome = SSL_do_handshake(session->ssl);
+    if (outcome == 1 && is_peer_port && !has_peer_protocol(session)) {
+        set_why(session, NO_PEER_PROTOCOL_TEXT);
+        return CONNECTION_FAILED;
+    }
     if (outcome == 1) {
         /* No data follows that could carry the acknowledgement, and some clients wait for it before they send their
            request. */
@@ -519,12 +575,21 @@ static bool tls_covers(const struct connection *connection, const char *host, ch
     const struct session *session = connection->session;
     const struct os_tls_settings *settings = &session->tls->settings;
     if (!settings->requires_certificates || settings->skips_verification || settings->ignores_hosts) return true;
+    if (!session->is_verified) return settings->allows_self_signed;
     struct certificate *certificate = certificate_of_x509(SSL_get0_peer_certificate(session->ssl));
     CHECK(certificate != NULL); /* without one, the handshake would have failed */
     bool covered = certificate_covers_host(certificate, host);
     if (!covered) tls_context_explain_host(certificate, host, text);
     certificate_free(certificate);
     return covered;
+}
+
+static bool tls_exporter(const struct connection *connection, uint8_t out[static NET_EXPORTER_BYTES])
+{
+    static const char label[] = "EXPORTER-Channel-Binding"; /* RFC 9266 §2 */
+    const struct session *session = connection->session;
+    return SSL_version(session->ssl) == TLS1_3_VERSION &&
+           SSL_export_keying_material(session->ssl, out, NET_EXPORTER_BYTES, label, sizeof label - 1, NULL, 0, 0) == 1;
 }
 
 static const char *tls_failure(const struct connection *connection)
@@ -544,6 +609,7 @@ static struct connection tls_secure(struct connection_security *security, int fd
         .close = tls_close,
         .common_name = tls_peer_common_name,
         .covers = tls_covers,
+        .exporter = tls_exporter,
         .failure = tls_failure,
     };
     struct os_tls *tls = (struct os_tls *)security;
@@ -707,13 +773,25 @@ static const char *copy(const char *text)
     return text != NULL ? mem_copy_string(text) : NULL;
 }
 
-struct os_tls *os_tls_new(const struct os_tls_settings *settings, struct logger *logger,
+static struct os_tls_settings with_peer_rules(struct os_tls_settings settings)
+{
+    if (!settings.is_peer_port) return settings;
+    settings.version_min = settings.version_max = OS_TLS_1_3;
+    settings.cipher_suites = NULL;
+    settings.protocols = OS_TLS_PEER_PROTOCOL;
+    settings.allows_plaintext = false;
+    settings.skips_verification |= settings.certificate_file == NULL;
+    settings.failure_event = "rejected connection on peer endpoint"; /* as in etcd */
+    return settings;
+}
+
+struct os_tls *os_tls_new(const struct os_tls_settings *given, struct logger *logger,
                           char text[static ERROR_TEXT_BYTES])
 {
+    const struct os_tls_settings effective = with_peer_rules(*given), *settings = &effective;
     struct os_tls *tls = mem_alloc_zero(sizeof *tls);
     tls->security = (struct connection_security){
         .secure = tls_secure,
-        .allows_plaintext = settings->allows_plaintext,
         .failure_event = settings->failure_event != NULL ? settings->failure_event : "TLS handshake failed",
     };
     tls->settings = *settings;

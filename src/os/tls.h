@@ -15,6 +15,14 @@
  * - Sessions aren't resumed, so every connection is checked against the current files. Connections are neither
  *   renegotiated nor compressed.
  * - The peer's certificates can have OS_TLS_CHAIN_BYTES_MAX in all, and OS_TLS_CHAIN_DEPTH_MAX authorities.
+ *
+ * A peer port (os_tls_settings.is_peer_port) has fixed rules, which OpenSSL's configuration file doesn't change:
+ *
+ * - It uses only TLS 1.3, and both ends must agree on OS_TLS_PEER_PROTOCOL by ALPN (RFC 7301).
+ * - Both ends present a certificate. Without a certificate file, it is a self-signed one that is the same for all nodes
+ *   except for its serial number and its key, which exists only in memory. Such a port verifies nobody by default. The
+ *   layer above authenticates the peer, and binds its proof to the connection with net_exporter.
+ * - net_common_name returns a name only if the port requires certificates, and this one was verified.
  */
 #ifndef CORACLE_OS_TLS_H
 #define CORACLE_OS_TLS_H

@@ -6,6 +6,7 @@
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
+#include <sys/auxv.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -15,6 +16,8 @@
 #include "os/certificate.h"
 
 #define HOSTS_TEXT_BYTES 200 /* for the names of a certificate; a longer list is cut */
+
+#define PEER_READ_AHEAD_BYTES (68u * 1024) /* four full records, so that one recv fills net.c's buffer */
 
 /* ---- lists with commas ---- */
 
@@ -127,6 +130,13 @@ static void explain(struct tls_verdict *verdict, const struct certificate *certi
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
+        if (settings->is_peer_port && error == X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT) {
+            set_why(verdict,
+                    "the certificate of %s is self-signed, and isn't in %s; give that node --peer-cert-file, and "
+                    "until then start this one with --peer-tls-optional",
+                    certificate->subject, authorities_text(settings));
+            break;
+        }
         if (dialled && settings->authorities_file == NULL) {
             set_why(verdict,
                     "the certificate of %s was issued by %s, which this machine doesn't know; give the file with that "
@@ -225,24 +235,45 @@ static int verify(int good, X509_STORE_CTX *store)
     return good;
 }
 
+static bool must_verify(const struct tls_verdict *verdict)
+{
+    const struct os_tls_settings *settings = verdict->settings;
+    return verdict->host == NULL ? settings->requires_certificates : !settings->skips_verification;
+}
+
+/* Decides whether the handshake continues with the peer's certificate. Nothing else sets `is_verified`. */
+static int verify_chain(X509_STORE_CTX *store, void *user)
+{
+    (void)user;
+    SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    struct tls_verdict *verdict = SSL_get_app_data(ssl);
+    if (verdict == NULL) return 0; /* the handshake is over */
+    if (!must_verify(verdict)) return 1;
+
+    verdict->is_verified = X509_verify_cert(store) == 1;
+    if (verdict->is_verified) return 1;
+
+    if (!verdict->settings->allows_self_signed || X509_self_signed(X509_STORE_CTX_get0_cert(store), 0) != 1) return 0;
+    verdict->why[0] = '\0';
+    ERR_clear_error();
+    return 1;
+}
+
 bool tls_context_verify(SSL *ssl, struct tls_verdict *verdict)
 {
     const struct os_tls_settings *settings = verdict->settings;
     SSL_set_app_data(ssl, verdict);
     if (verdict->host == NULL) {
-        int mode =
-            settings->requires_certificates ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE;
-        SSL_set_verify(ssl, mode, verify);
+        bool asks = settings->requires_certificates || settings->is_peer_port;
+        SSL_set_verify(ssl, asks ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE, verify);
         return true;
     }
+
     bool is_address = X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), verdict->host) == 1;
     if (!is_address) SSL_set_tlsext_host_name(ssl, verdict->host);
-    if (settings->skips_verification) {
-        SSL_set_verify(ssl, SSL_VERIFY_NONE, NULL);
-        return true;
-    }
-    SSL_set_hostflags(ssl, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     SSL_set_verify(ssl, SSL_VERIFY_PEER, verify);
+    if (!must_verify(verdict)) return true;
+    SSL_set_hostflags(ssl, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     return is_address || SSL_set1_host(ssl, verdict->host) == 1;
 }
 
@@ -254,11 +285,26 @@ static const char *reason(void)
     return text != NULL ? text : "it isn't as OpenSSL expects it";
 }
 
+/* Makes a self-signed certificate with a new key. Its name and dates are constants, since anybody can fetch it. */
+static bool use_ephemeral_certificate(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES])
+{
+    const struct certificate_request request = {.common_name = "coracle",
+                                                .uses = CERTIFICATE_SERVER | CERTIFICATE_CLIENT,
+                                                .now_s = CERTIFICATE_CLOCK_SKEW_S,
+                                                .days = CERTIFICATE_DAYS_MAX};
+    struct certificate_pair pair;
+    if (certificate_make(&request, NULL, &pair, text) != ERR_OK) return false;
+    bool good = SSL_CTX_use_cert_and_key(ssl, pair.certificate->x509, pair.key, NULL, 1) == 1;
+    if (!good)
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL rejects a new certificate (%s); check its configuration", reason());
+    certificate_pair_free(&pair);
+    return good;
+}
+
 /* Loads the certificate, its issuers and the key. */
 static bool load_own(struct tls_context *context, SSL_CTX *ssl, const char *certificate_file, const char *key_file,
                      char text[static ERROR_TEXT_BYTES])
 {
-    if (certificate_file == NULL) return true;
     struct certificate_pair pair;
     struct certificate_file file = {0};
     bool good = certificate_pair_read(certificate_file, key_file, &pair, text) == ERR_OK;
@@ -301,6 +347,7 @@ static int has_issued(X509_STORE_CTX *context, X509 *x509, X509 *issuer)
 static void set_trust(SSL_CTX *ssl)
 {
     X509_STORE *store = SSL_CTX_get_cert_store(ssl);
+    SSL_CTX_set_cert_verify_callback(ssl, verify_chain, NULL);
     X509_STORE_set_check_issued(store, has_issued);
     X509_STORE_set_flags(store,
                          X509_V_FLAG_PARTIAL_CHAIN); /* an intermediate authority may be trusted without its root */
@@ -309,7 +356,11 @@ static void set_trust(SSL_CTX *ssl)
 
 static bool load_authorities(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
-    if (settings->authorities_file == NULL) return SSL_CTX_set_default_verify_paths(ssl) == 1;
+    if (settings->authorities_file == NULL) {
+        /* Reading the system's CAs takes tens of milliseconds and a megabyte. */
+        bool verifies = settings->requires_certificates || !settings->skips_verification;
+        return !verifies || SSL_CTX_set_default_verify_paths(ssl) == 1;
+    }
     struct certificate_file file;
     if (certificate_file_read(settings->authorities_file, &file, text) != ERR_OK) return false;
     if (file.certificate_count == 0) {
@@ -406,7 +457,8 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
     unsigned char own[128], *chosen = NULL;
     unsigned own_size = format_protocols(settings->protocols, own);
     int outcome = SSL_select_next_proto(&chosen, out_size, own, own_size, offered, offered_size);
-    if (outcome != OPENSSL_NPN_NEGOTIATED) return SSL_TLSEXT_ERR_NOACK;
+    if (outcome != OPENSSL_NPN_NEGOTIATED)
+        return settings->is_peer_port ? SSL_TLSEXT_ERR_ALERT_FATAL : SSL_TLSEXT_ERR_NOACK;
     /* `chosen` points into `own`, which ends with this function. So the same protocol is looked for in `offered`. */
     for (unsigned i = 0; i < offered_size; i += 1u + offered[i]) {
         if (offered[i] != *out_size || memcmp(offered + i + 1, chosen, *out_size) != 0) continue;
@@ -416,8 +468,46 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
     return SSL_TLSEXT_ERR_NOACK;
 }
 
+static bool cpu_has_aes(void)
+{
+#if defined(__x86_64__) || defined(__i386__)
+    return __builtin_cpu_supports("aes");
+#elif defined(__aarch64__)
+    return (getauxval(AT_HWCAP) & HWCAP_AES) != 0;
+#else
+    return false;
+#endif
+}
+
+/* Replaces everything that OpenSSL's configuration file may have set, so that any two members can connect. */
+static bool set_peer_algorithms(SSL_CTX *ssl, char text[static ERROR_TEXT_BYTES])
+{
+    static const char aes_first[] = "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256",
+                      chacha_first[] = "TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256",
+                      signatures[] =
+                          "ecdsa_secp256r1_sha256:ecdsa_secp384r1_sha384:ecdsa_secp521r1_sha512:ed25519:ed448:"
+                          "rsa_pss_rsae_sha256:rsa_pss_rsae_sha384:rsa_pss_rsae_sha512:"
+                          "rsa_pss_pss_sha256:rsa_pss_pss_sha384:rsa_pss_pss_sha512:"
+                          "rsa_pkcs1_sha256:rsa_pkcs1_sha384:rsa_pkcs1_sha512";
+    SSL_CTX_clear_options(ssl, SSL_CTX_get_options(ssl));
+    SSL_CTX_set_options(ssl, SSL_OP_PRIORITIZE_CHACHA);
+    SSL_CTX_set_block_padding(ssl, 0);
+    SSL_CTX_set_default_read_buffer_len(ssl, PEER_READ_AHEAD_BYTES);
+
+    /* A FIPS provider has no X25519. */
+    bool good = (SSL_CTX_set1_groups_list(ssl, "X25519:P-256") == 1 || SSL_CTX_set1_groups_list(ssl, "P-256") == 1) &&
+                SSL_CTX_set_ciphersuites(ssl, cpu_has_aes() ? aes_first : chacha_first) == 1 &&
+                SSL_CTX_set1_sigalgs_list(ssl, signatures) == 1 &&
+                SSL_CTX_set1_client_sigalgs_list(ssl, signatures) == 1;
+    if (!good) {
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL lacks the algorithms of TLS 1.3 (%s); check its providers", reason());
+    }
+    return good;
+}
+
 static bool set_rules(SSL_CTX *ssl, const struct os_tls_settings *settings, char text[static ERROR_TEXT_BYTES])
 {
+    if (settings->is_peer_port && !set_peer_algorithms(ssl, text)) return false;
     SSL_CTX_set_options(ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
                                  SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_num_tickets(ssl, 0);
@@ -448,12 +538,22 @@ static SSL_CTX *load(struct tls_context *context, const struct os_tls_settings *
                      const char *key_file, char text[static ERROR_TEXT_BYTES])
 {
     SSL_CTX *ssl = SSL_CTX_new(TLS_method());
-    CHECK(ssl != NULL);
+    if (ssl == NULL) {
+        snprintf(text, ERROR_TEXT_BYTES, "OpenSSL can't start (%s); check its configuration file and OPENSSL_CONF",
+                 reason());
+        ERR_clear_error();
+        return NULL;
+    }
     ERR_clear_error();
     snprintf(text, ERROR_TEXT_BYTES, "OpenSSL failed");
     set_trust(ssl);
-    bool good = set_rules(ssl, settings, text) && load_own(context, ssl, certificate_file, key_file, text) &&
-                load_authorities(ssl, settings, text) && load_revocations(ssl, settings, text);
+    bool good = set_rules(ssl, settings, text);
+    if (certificate_file != NULL) {
+        good = good && load_own(context, ssl, certificate_file, key_file, text);
+    } else if (settings->is_peer_port) {
+        good = good && use_ephemeral_certificate(ssl, text);
+    }
+    good = good && load_authorities(ssl, settings, text) && load_revocations(ssl, settings, text);
     ERR_clear_error();
     if (good) return ssl;
     SSL_CTX_free(ssl);

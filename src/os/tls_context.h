@@ -17,6 +17,7 @@
 struct tls_verdict {
     const struct os_tls_settings *settings;
     const char *host;        /* the host that was dialled; NULL if the connection was accepted */
+    bool is_verified;        /* the peer's certificate passed all checks of the settings */
     char why[TLS_WHY_BYTES]; /* "" if nothing is wrong */
 };
 

@@ -676,7 +676,7 @@ watch-progress-notify-interval: 5000000000
             (["--listen-client-urls=https://h:1"], "--listen-client-urls: asks for encryption"),
             (["--listen-metrics-urls=https://h:1"], "--cert-file, --key-file) must be provided for metrics secure url"),
             (["--listen-client-urls=nonsense"], "--listen-client-urls: isn't a valid URL (\"nonsense\")"),
-            (["--listen-peer-urls=https://h:1"], "--listen-peer-urls: asks for encryption"),
+            (["--listen-peer-urls=https://h:1"], "--listen-peer-urls: asks for a certificate"),
             (["--initial-cluster=a=http://h:1"], '--name: "default" is not in --initial-cluster'),
             (["--initial-cluster=http://h:1"], "--initial-cluster: isn't a list of NAME=URL"),
             (["--initial-cluster=default=http://h:1,b=http://h:1"], "--initial-cluster: has one URL for two members"),

@@ -17,6 +17,7 @@ import unittest
 
 import cluster as e2e
 import peer_frames
+import peer_tls
 
 # The command line that users of the original program have. D is a directory, and three such nodes share one machine.
 LAUNCH_LINE = (
@@ -601,11 +602,11 @@ class WrongPeersTest(e2e.TestCase):
         self.members.wait_until_equal()
 
     def greeting_of(self, node):
-        with socket.create_connection((node.rpc_host, node.rpc_port), e2e.WAIT_S) as stream:
+        with peer_tls.connect(node) as stream:
             return peer_frames.read_greeting(self.receive(stream, 1))
 
     def connect(self):
-        return socket.create_connection((self.target.rpc_host, self.target.rpc_port), e2e.WAIT_S)
+        return peer_tls.connect(self.target)
 
     def receive(self, stream, count):
         data = b""

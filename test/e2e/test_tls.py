@@ -1,4 +1,4 @@
-"""Tests clusters with encrypted connections: who gets access, how a running cluster switches to TLS, and how all certificates are
+"""Tests clusters with encrypted connections: who gets access, how a running cluster switches to a CA, and how all certificates are
 replaced without a restart. Clients write meanwhile, and no write may fail.
 """
 
@@ -154,8 +154,8 @@ class Test(e2e.TestCase):
             self.assertEqual(plain.recv(100), b"")
         cluster.wait_until_equal()
 
-    def test_a_running_cluster_moves_to_tls(self):
-        """Each member is restarted twice: first it uses TLS but still accepts members without it, then it requires TLS."""
+    def test_a_running_cluster_moves_to_certificates_of_a_ca(self):
+        """Each member is restarted twice: first it has its certificate but still accepts self-signed ones, then it doesn't."""
         certificates = self.make_certificates()
         cluster = self.cluster(3, FAST)
         cluster.start().wait_until_writable()
@@ -175,9 +175,12 @@ class Test(e2e.TestCase):
         with cluster.nodes[0].client() as client:
             for i in range(writer.written):
                 self.assertEqual(client.get(f"w{i}").json()["v"], str(i))
-        with socket.create_connection((cluster.nodes[0].rpc_host, cluster.nodes[0].rpc_port), e2e.WAIT_S) as plain:
-            plain.sendall(bytes(64))
-            self.assertEqual(plain.recv(100), b"")
+
+        node = cluster.nodes[0]
+        self.assertEqual(node.stop(), 0)
+        node.flags = plain_flags[0]
+        node.start()
+        e2e.wait_until(lambda: "is self-signed, and isn't in" in cluster.nodes[1].log(), "a self-signed certificate is rejected")
 
     def install(self, cluster, *changes):
         """Copies (source, name) to each node's directory, one file after the other, and waits until all nodes have loaded
@@ -337,7 +340,7 @@ class Test(e2e.TestCase):
         cluster.start().wait_until_writable()
         self.assertEqual(self.command(cluster, "put", "k", "v", "--insecure-skip-verify").stdout, "ok\n")
         node = cluster.nodes[0]
-        self.assertIn("anybody who reaches rpc_port can act as a node", node.log())
+        self.assertIn("certificates of connecting peers aren't verified", node.log())
         own = node.data_dir / "fixtures" / "client" / "cert.pem"
         before = own.read_bytes()
         self.assertEqual(e2e.coracle("get", "k", f"--endpoints={node.endpoint()}", f"--cacert={own}").stdout, "v\n")

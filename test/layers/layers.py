@@ -19,7 +19,7 @@ MAY_INCLUDE = {
     "api": {"kv", "store", "replog", "http", "json", "console", "base"},
     "server": {"api", "etcd_files", "http", "kv", "replog", "port", "base"},
     "os": {"port", "base"},
-    "client": {"replog", "http", "json", "port", "base"},
+    "client": {"http", "json", "port", "base"},
     "embed": {"include", "replog", "os", "port", "base"},
     "node": {"server", "replog", "os", "json", "port", "base"},
     "cli": {"node", "client", "os", "api", "etcd_files", "json", "kv", "replog", "store", "port", "base"},
@@ -40,7 +40,6 @@ FACE = {
         "replog/snapshot/snapshot_handler.h",
     },
     "node": {"replog/replog.h", "replog/log/entry.h", "replog/cluster/configuration.h", "replog/files/disk_tools.h"},
-    "client": {"replog/peers/peer_codec.h"},  # to distinguish a member's port from a client's
 }
 
 # The files in these folders are deterministic: they make no system calls and read no clock. In replog, this applies to all files

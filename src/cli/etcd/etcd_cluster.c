@@ -294,12 +294,12 @@ static void check_encryption(struct etcd_given *given, const struct config *conf
                          "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url");
     }
     if (etcd_has_https(&listen->peers) && !peers) {
-        etcd_add_problem(given, FLAG_LISTEN_PEER, "asks for encryption",
+        etcd_add_problem(given, FLAG_LISTEN_PEER, "asks for a certificate",
                          "give --peer-cert-file and --peer-key-file, or --peer-auto-tls");
     }
     for (uint32_t i = 0; i < members->count && !etcd_has_https(&listen->peers); i++) {
         if (!etcd_has_https(&members->items[i].peer_urls)) continue;
-        etcd_add_problem(given, members_flag(given), "asks for encryption",
+        etcd_add_problem(given, members_flag(given), "asks for a certificate",
                          "give --listen-peer-urls an https:// address, too");
         return;
     }

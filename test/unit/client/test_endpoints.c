@@ -10,20 +10,17 @@
 #include <cmocka.h>
 
 #include "client/endpoints.h"
-#include "replog/peers/peer_codec.h"
 
 static void each_endpoints_trouble_is_named(void **state)
 {
     (void)state;
     struct client_endpoint list[] = {{"a", 1}, {"b", 2}, {"c", 3}};
     struct client_endpoints endpoints = client_endpoints_of(list, 3, 0);
-    struct buffer text = {0}, greeting = {0};
+    struct buffer text = {0};
     client_endpoints_explain(&endpoints, &text);
     assert_int_equal(text.size, 0);
-    struct peer_greeting member = {.version_min = 1, .version_max = 1, .member = 1, .node_id = "a"};
-    peer_greeting_encode(&member, &greeting);
     endpoints.troubles[0] = client_trouble_of_end(NET_NO_ADDRESS);
-    endpoints.troubles[2] = client_trouble_of_bytes(buffer_bytes(&greeting));
+    endpoints.troubles[2] = client_trouble_of_bytes(bytes_of_string("This port is for the other members (rpc_port)"));
     client_endpoints_explain(&endpoints, &text);
     buffer_append_byte(&text, 0);
     assert_non_null(strstr((const char *)text.data, "a:1: the name has no address"));
@@ -41,7 +38,6 @@ static void each_endpoints_trouble_is_named(void **state)
     buffer_append_byte(&text, 0);
     assert_non_null(strstr((const char *)text.data, "b:2: the certificate is for d"));
     buffer_free(&text);
-    buffer_free(&greeting);
 }
 
 static void endpoints_are_a_list(void **state)

@@ -474,28 +474,119 @@ static void who_speaks_something_else_is_told(void **state)
     end();
 }
 
-static void both_are_taken_while_a_cluster_moves_to_tls(void **state)
+static void a_shared_address_accepts_both_but_no_client_falls_back(void **state)
 {
     (void)state;
-    struct os_tls_settings moving = tls_files_settings("ca", "server"), moved = moving;
-    moving.allows_plaintext = true;
-    moving.requires_certificates = moved.requires_certificates = true;
+    struct os_tls_settings both = tls_files_settings("ca", "server");
+    both.allows_plaintext = true;
     const struct {
         const struct os_tls_settings *server, *client;
-        bool good, is_secured;
-    } cases[] = {
-        {NULL, &moving, true, false},  {&moving, NULL, true, false},  {&moving, &moving, true, true},
-        {&moved, &moving, true, true}, {&moving, &moved, true, true}, {&moved, &moved, true, true},
-        {&moved, NULL, false, false},  {NULL, &moved, false, false},
-    };
+        bool good;
+    } cases[] = {{&both, NULL, true}, {&both, &both, true}, {NULL, &both, false}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         begin(cases[i].server, cases[i].client);
-        test.on_accepted = echo_all;
         if (talk("localhost") != cases[i].good) fail_msg("case %zu: %s", i, client_net->error_text);
-        if (cases[i].good) {
-            bool is_secured = net_common_name(client_net, test.clients[0].stream) != NULL;
-            assert_int_equal(is_secured, cases[i].is_secured);
+        end();
+    }
+}
+
+/* ---- peer ports ---- */
+
+static const struct os_tls_settings self_signed = {.is_peer_port = true};
+
+static struct os_tls_settings peer_settings(const char *certificate)
+{
+    struct os_tls_settings settings = tls_files_settings("ca", certificate);
+    settings.is_peer_port = settings.requires_certificates = true;
+    return settings;
+}
+
+static void peers_have_a_name_only_if_it_was_verified(void **state)
+{
+    (void)state;
+    struct os_tls_settings strict = peer_settings("server"), moving = strict, other_rule = strict;
+    struct os_tls_settings foreign = peer_settings("stranger"), expired = peer_settings("ended");
+    moving.allows_self_signed = other_rule.allows_self_signed = true;
+    other_rule.allowed_names = "somebody-else";
+    const struct {
+        const struct os_tls_settings *one, *other;
+        bool good, has_names;
+    } cases[] = {
+        {&self_signed, &self_signed, true, false},
+        {&self_signed, &moving, true, false},
+        {&moving, &moving, true, true},
+        {&moving, &strict, true, true},
+        {&strict, &self_signed, false, false},
+        {&moving, &foreign, false, false},
+        {&moving, &expired, false, false},
+        {&other_rule, &strict, false, false},
+    };
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(cases); i++) {
+        const struct os_tls_settings *ends[] = {cases[i / 2].one, cases[i / 2].other};
+        begin(ends[i % 2], ends[1 - i % 2]);
+        if (talk("localhost") != cases[i / 2].good) fail_msg("case %zu: %s", i, client_net->error_text);
+        if (cases[i / 2].good) {
+            assert_int_equal(net_common_name(client_net, test.clients[0].stream) != NULL, cases[i / 2].has_names);
+            assert_int_equal(net_common_name(test.net, test.servers[0].stream) != NULL, cases[i / 2].has_names);
+            assert_true(net_covers(test.net, test.servers[0].stream, "localhost"));
         }
+        end();
+    }
+}
+
+static void peers_connect_only_to_peers(void **state)
+{
+    (void)state;
+    struct os_tls_settings lax = self_signed, https = tls_files_settings("ca", "server");
+    lax.allows_plaintext = lax.allows_self_signed = https.skips_verification = true;
+    lax.version_max = OS_TLS_1_2;
+    struct os_tls_settings old = https;
+    old.version_max = OS_TLS_1_2;
+    old.protocols = OS_TLS_PEER_PROTOCOL;
+    const struct os_tls_settings *others[] = {NULL, &https, &old};
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
+        begin(others[i], &lax);
+        assert_false(talk("localhost"));
+        assert_false(waiting->connected);
+        end();
+
+        begin(&lax, others[i]);
+        test.on_accepted = echo_all;
+        write_text(dial("localhost"), "hello");
+        await_line("rejected connection on peer endpoint");
+        assert_int_equal(test.server_count, 0);
+        end();
+    }
+}
+
+/* A relay that terminates TLS is the server of one connection and the client of another. */
+static void only_the_ends_of_one_connection_share_an_exporter(void **state)
+{
+    (void)state;
+    uint8_t dialed[2][NET_EXPORTER_BYTES], accepted[2][NET_EXPORTER_BYTES];
+    begin(&self_signed, &self_signed);
+    for (size_t i = 0; i < 2; i++) {
+        assert_true(talk("localhost"));
+        assert_true(net_exporter(client_net, test.clients[i].stream, dialed[i]));
+        assert_true(net_exporter(test.net, test.servers[i].stream, accepted[i]));
+        assert_memory_equal(dialed[i], accepted[i], NET_EXPORTER_BYTES);
+    }
+    assert_memory_not_equal(dialed[0], accepted[1], NET_EXPORTER_BYTES);
+    end();
+}
+
+static void there_is_no_exporter_below_tls_1_3(void **state)
+{
+    (void)state;
+    struct os_tls_settings old = tls_files_settings("ca", "server");
+    old.version_max = OS_TLS_1_2;
+    const struct os_tls_settings *cases[] = {NULL, &old};
+    uint8_t exporter[NET_EXPORTER_BYTES];
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        begin(cases[i], cases[i]);
+        assert_true(talk("localhost"));
+        assert_false(net_exporter(client_net, test.clients[0].stream, exporter));
+        assert_false(net_exporter(test.net, test.servers[0].stream, exporter));
         end();
     }
 }
@@ -791,7 +882,11 @@ int main(void)
         cmocka_unit_test(certificates_cover_hosts),
         cmocka_unit_test(revoked_certificates_are_refused),
         cmocka_unit_test(who_speaks_something_else_is_told),
-        cmocka_unit_test(both_are_taken_while_a_cluster_moves_to_tls),
+        cmocka_unit_test(a_shared_address_accepts_both_but_no_client_falls_back),
+        cmocka_unit_test(peers_have_a_name_only_if_it_was_verified),
+        cmocka_unit_test(peers_connect_only_to_peers),
+        cmocka_unit_test(only_the_ends_of_one_connection_share_an_exporter),
+        cmocka_unit_test(there_is_no_exporter_below_tls_1_3),
         cmocka_unit_test(changed_files_are_taken_and_connections_stay),
         cmocka_unit_test(a_link_that_points_elsewhere_is_a_change),
         cmocka_unit_test(bad_settings_name_the_file),

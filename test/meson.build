@@ -63,6 +63,7 @@ if get_option('unit_tests')
             'snapshot',
             'tls',
             'upgrade',
+            'upgrade_from_0_4',
             'witness',
             'usage',
         ],

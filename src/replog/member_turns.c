@@ -552,7 +552,6 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     enum error error = lock_data(member, text);
     if (error == ERR_OK) error = bootstrap_state(&member->bootstrap, &member->state, text);
     if (error != ERR_OK) return error;
-    if (!member_config_fits(member->config, &member->state.members, member->state.member, text)) return ERR_BAD_VERSION;
     membership_begin(&member->membership);
     member_id self = member->state.member;
     member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);

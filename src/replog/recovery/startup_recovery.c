@@ -273,6 +273,8 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
             config->raft_state_file, config->members.count);
         return ERR_CONFIG;
     }
+    /* Before anything is written, so that the release that the message names can still use the files. */
+    if (!member_config_fits(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
     if (loaded == ERR_DAMAGED) error = copy_aside(bootstrap, text);
     if (error != ERR_OK) return error;
     if (loaded == ERR_DAMAGED || (loaded == ERR_NO_FILE && state->recovering)) {

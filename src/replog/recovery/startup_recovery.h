@@ -31,7 +31,7 @@ struct bootstrap {
  * member must catch up first. If the identity is lost, too, the member waits for a cluster that the others have founded
  * (founding_nonce 0). Errors: ERR_DAMAGED if both are lost and there are no other members (no file is changed);
  * ERR_CONFIG if the data don't fit the configuration, for example if they belong to another node; ERR_REMOVED if this
- * member has left its cluster.
+ * member has left its cluster; ERR_BAD_VERSION if member_config_fits rejects the cluster (no file is changed).
  */
 enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state *state,
                            char text[static ERROR_TEXT_BYTES]);

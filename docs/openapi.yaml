@@ -437,7 +437,7 @@ paths:
               properties:
                 release: {$ref: '#/components/schemas/Release', description: 'By default, the release of the node that gets the request'}
             examples:
-              next: {value: {release: '0.3'}}
+              next: {value: {release: '0.5'}}
       responses:
         '200': {$ref: '#/components/responses/Members'}
         '400': {$ref: '#/components/responses/Error'}

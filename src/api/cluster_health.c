@@ -172,9 +172,8 @@ static void describe(struct api *api, struct cluster_state *state, struct member
         *out = (struct member_state){.member = member,
                                      .is_reachable = is_self || (peer != NULL && peer->reachable),
                                      .entries_behind = UINT64_MAX};
-        /* Reports are also missing from release 0.3, and for a moment after a start. */
-        out->is_empty = !state->has_leader && configuration_has_keys(log->members) && peer != NULL && peer->reachable &&
-                        peer->report.size == 0;
+        /* Reports are also missing for a moment after a start. */
+        out->is_empty = !state->has_leader && peer != NULL && peer->reachable && peer->report.size == 0;
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
         if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
         struct member_progress progress;

@@ -7,7 +7,6 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "base/mem.h"
 #include "base/nearest.h"
 #include "base/types.h"
 #include "cli/calls/call_table.h"
@@ -81,34 +80,13 @@ static const struct cli_subcommand *find_command(const char *name)
     return NULL;
 }
 
-/* Names that release 0.3 had, and the words that replace them. They go with release 0.5. */
-static struct old_name {
-    const char *words[2];
-    char new_words[2][20];
-} old_names[] = {
-    {{"snapshot", "save"}, {"backup"}},     {{"snapshot", "status"}, {"backup", "--check"}},
-    {{"snapshot", "restore"}, {"restore"}}, {{"export"}, {"backup", "--format=etcd"}},
-    {{"rescue"}, {"backup", "--damaged"}},  {{"import"}, {"restore", "--keep-revisions"}},
-    {{"compaction"}, {"compact"}},
-};
-
-/* Returns the old name with which the words begin, or NULL. */
-static struct old_name *find_old_name(int word_count, char **words)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(old_names); i++) {
-        const char *second = old_names[i].words[1];
-        if (strcmp(words[0], old_names[i].words[0]) != 0) continue;
-        if (second == NULL || (word_count > 1 && strcmp(words[1], second) == 0)) return &old_names[i];
-    }
-    return NULL;
-}
-
 /* Commands that etcdctl has under another name, or that aren't needed here. */
 static const struct {
     const char *name, *instead;
 } elsewhere[] = {
     {"endpoint", "`coracle status` shows the cluster, and `coracle etcdctl endpoint` is etcdctl's"},
     {"make-mirror", "`coracle mirror` copies keys to another cluster, and `coracle etcdctl make-mirror` is etcdctl's"},
+    {"compaction", "`coracle compact` drops old revisions"},
     {"defrag", "there is no need to: memory is freed while the nodes serve"},
     {"snapshot", "`coracle backup` saves the data and checks a backup, and `coracle restore` makes new nodes from it"},
 };
@@ -147,27 +125,13 @@ static int version_command(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-static int run_row(const struct cli_subcommand *command, int argument_count, char **arguments)
-{
-    if (command->run == NULL) return call_command(command->name, argument_count, arguments);
-    return command->run(argument_count, arguments);
-}
-
 /* Runs the command that the first word names, with the other words. */
 static int run_command(int word_count, char **words)
 {
-    struct old_name *old = find_old_name(word_count, words);
-    if (old == NULL) {
-        const struct cli_subcommand *command = find_command(words[0]);
-        return command == NULL ? fail_unknown(words[0]) : run_row(command, word_count - 1, words + 1);
-    }
-    int dropped = old->words[1] != NULL ? 2 : 1, added = old->new_words[1][0] != '\0' ? 1 : 0;
-    char **arguments = mem_alloc(((size_t)word_count + 1) * sizeof *arguments);
-    arguments[0] = old->new_words[1];
-    memcpy(arguments + added, words + dropped, (size_t)(word_count - dropped) * sizeof *arguments);
-    int exit_code = run_row(find_command(old->new_words[0]), added + word_count - dropped, arguments);
-    mem_free(arguments);
-    return exit_code;
+    const struct cli_subcommand *command = find_command(words[0]);
+    if (command == NULL) return fail_unknown(words[0]);
+    if (command->run == NULL) return call_command(command->name, word_count - 1, words + 1);
+    return command->run(word_count - 1, words + 1);
 }
 
 static int help_command(int argument_count, char **arguments)
@@ -205,9 +169,7 @@ static const char *find_late_command(int argument_count, char **arguments)
 {
     for (int i = 2; i < argument_count && strcmp(arguments[i], "--") != 0; i++) {
         bool may_be_value = arguments[i - 1][0] == '-' && strchr(arguments[i - 1], '=') == NULL;
-        bool is_command =
-            find_command(arguments[i]) != NULL || find_old_name(argument_count - i, arguments + i) != NULL;
-        if (!may_be_value && is_command) return arguments[i];
+        if (!may_be_value && find_command(arguments[i]) != NULL) return arguments[i];
     }
     return NULL;
 }

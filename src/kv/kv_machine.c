@@ -62,8 +62,6 @@ static void kv_on_proposal(void *machine, struct replog_effects *effects)
     int64_t second = (kv->moment->now + kv->wall_clock_offset) / TIME_NS_PER_S;
     if (!may_change || kv->wall_clock_offset == 0) return;
     if (!revision_times_accept(&kv->times, second, store_compacted_revision(kv->store))) return;
-    uint32_t release = replog_members(kv->log)->release;
-    if (release != 0 && release < REVISION_TIMES_RELEASE) return;
     struct raft_status status;
     replog_consensus(kv->log, &status);
     if (status.term == kv->second_term && second == kv->second_proposed) return;

@@ -21,8 +21,6 @@
 #include "base/error.h"
 #include "base/types.h"
 
-/* Members of older releases can read neither the command nor the chunk. */
-#define REVISION_TIMES_RELEASE 4u
 #define REVISION_TIMES_MARK_BYTES 16u
 /* Six days with a change in each second. Beyond that, the oldest eighth is dropped. */
 #define REVISION_TIMES_MARKS_MAX (512u * 1024)

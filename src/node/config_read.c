@@ -23,15 +23,10 @@
 #define RETENTION_MS_HIGH (UINT64_C(10) * 365 * 24 * 3600 * 1000)
 #define RETENTION_REVISIONS_HIGH ((uint64_t)INT64_MAX)
 
-/* A setting of release 0.3, which the next release will refuse. */
-#define OLD_FIELD "io_threads"
-#define OLD_FLAG "io-threads"
-
 /* The values of the arguments, before they take effect. All of them are borrowed. */
 struct flags {
     const char *values[SETTING_COUNT];
     const char *config_file;
-    const char *old;
 };
 
 static void note_all_given(struct config *config)
@@ -109,7 +104,7 @@ static const char *placeholder(const struct setting *setting)
 }
 
 /* Flags that aren't settings. */
-#define REQUEST_COUNT 5u
+#define REQUEST_COUNT 4u
 #define FLAG_COUNT (REQUEST_COUNT + SETTING_COUNT)
 
 /* Makes the rows for the flags of `serve`, which are set in `config` and `flags`. All values are texts here, since
@@ -123,7 +118,6 @@ static void make_rows(struct config *config, struct flags *flags, struct option_
                    "Print the effective settings as JSON, and where each comes from; don't run."),
         OPT_SWITCH("check", &config->check, "Only check whether settings, cluster configuration and paths are good."),
         OPT_SWITCH("version", &config->version, NULL),
-        OPT_TEXT(OLD_FLAG, &flags->old, "N", NULL),
     };
     memcpy(rows, requests, sizeof requests);
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
@@ -149,14 +143,8 @@ static void read_flags(struct config *config, int count, char **arguments, struc
     buffer_free(&help);
 }
 
-static void warn_of_old(struct config *config, const char *origin)
-{
-    config_warn(config, OLD_FIELD ": has no effect any more (from %s); remove it before the next upgrade", origin);
-}
-
 static void apply_flags(struct config *config, const struct flags *flags)
 {
-    if (flags->old != NULL) warn_of_old(config, "--" OLD_FLAG);
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         if (flags->values[i] == NULL) continue;
         char origin[64];
@@ -276,10 +264,6 @@ static void apply_field(struct config *config, const char *file, const struct js
 {
     const char *field = value->name;
     enum setting_id id = settings_find_field(field);
-    if (strcmp(field, OLD_FIELD) == 0) {
-        warn_of_old(config, file);
-        return;
-    }
     if (id == SETTING_COUNT) {
         const char *nearest = settings_nearest_field(field);
         config_add_problem(problems, "%s: there is no such field (in %s); %s%s%s", field, file,

@@ -119,8 +119,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.force_new_cluster = config_number(config, SETTING_FORCE_NEW_CLUSTER) != 0;
     out->member.may_join = config_number(config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S;
     out->member.names_founders = !out->member.may_join && config_text(config, SETTING_CLUSTER_CONFIG_PATH) != NULL;
-    out->member.learns =
-        config_number(config, SETTING_LEARNER) != 0 || config_number(config, SETTING_AUTO_PROMOTE) == 0;
+    out->member.learns = config_number(config, SETTING_LEARNER) != 0;
     out->serves_as_learner = config_number(config, SETTING_SERVE_CLIENTS) != 0;
     out->member.priority = (uint32_t)config_number(config, SETTING_PRIORITY);
     out->member.learners_max = (uint32_t)config_number(config, SETTING_MAX_LEARNERS);

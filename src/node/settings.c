@@ -249,8 +249,6 @@ const struct setting settings_table[SETTING_COUNT] = {
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Join as a learner, which gets all data but no vote until `coracle member promote`. No effect on a node that is a member already."},
-    [SETTING_AUTO_PROMOTE] = { /* false is the word of earlier releases for `learner` */
-        "auto_promote", "auto-promote", NULL, NULL, SETTING_IS_SWITCH, "true", 0, 1, NULL, NULL},
     [SETTING_SERVE_CLIENTS] = {
         "serve_clients", "serve-clients", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Serve clients also as a learner: answer serializable reads and watches from this node's copy, and pass all else on to the "

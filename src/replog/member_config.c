@@ -38,8 +38,8 @@ bool member_config_fits(const struct member_config *config, const struct configu
                  release, config->version, release);
     } else if (members->release != 0 && members->release < member_config_oldest_release(config)) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "the cluster is at release %s, and this program is %s, which has to follow %s: run %s on all nodes "
-                 "first, and then `coracle upgrade finish`",
+                 "the cluster is at release %s, but version %s only upgrades clusters at %s or later: first run "
+                 "release %s on all nodes, and then `coracle upgrade finish`",
                  release, config->version, oldest, oldest);
     } else if (listed != NULL && listed->witness && !is_witness) {
         snprintf(text, ERROR_TEXT_BYTES,
@@ -56,9 +56,6 @@ bool member_config_fits(const struct member_config *config, const struct configu
     } else if (is_witness && config->force_new_cluster) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "a witness has no data, so it can't go on alone: `coracle recover` shows what can be done");
-    } else if (is_witness && members->count > 0 && !configuration_has_keys(members)) {
-        snprintf(text, ERROR_TEXT_BYTES, "the cluster is at release %s, which has no witnesses: upgrade it first",
-                 release);
     } else {
         return true;
     }

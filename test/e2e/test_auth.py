@@ -127,7 +127,7 @@ write      keys from "x" on
             ('may not watch "greeting"', "watch greeting"),
             ('may not read and write keys that begin with "nightly/"', "lock nightly true"),
             ("only users with the role root may", "user list"),
-            ("may not read all keys", "snapshot save -"),
+            ("may not read all keys", "backup -"),
         ):
             with self.subTest(command):
                 self.run_failing(1, f'user "alice" {denied}' if denied.startswith("may") else denied, *command.split())

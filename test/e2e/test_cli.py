@@ -381,26 +381,6 @@ class KeysTest(CommandLine):
         alone.wait_until_writable()
         self.assertEqual(self.run_ok("get", "kept"), "new\n")
 
-    def test_names_of_the_last_release(self):
-        """Scripts go on working for one release."""
-        self.begin(1)
-        node, place = self.nodes.nodes[0], self.directory()
-        data, new = f"--data-dir={node.data_dir}", ["--id=new", f"--data-dir={place}/new"]
-        self.run_ok("put", "k", "v")
-        keys = f"{int(self.run_ok('get', '', '--prefix', '--count-only'))} key"
-        self.assertIn("compacted at 2", self.run_ok("compaction", 2))
-        for saving in (["snapshot", "save"], ["export"], ["backup", data, "--now"]):
-            self.run_ok(*saving, place / "saved")
-            self.assertIn("good", self.run_ok("snapshot", "status", place / "saved"))
-            for restoring in (["snapshot", "restore"], ["import"]):
-                restored = self.run_ok(*restoring, place / "saved", *new)
-                self.assertIn(keys, restored)
-                self.assertEqual("at revision 1000000" in restored, restoring != ["import"])
-                shutil.rmtree(place / "new")
-        self.assertEqual(node.stop(), 0)
-        self.assertIn("nothing is known to be missing", self.run_ok("rescue", place / "saved", data))
-        self.assertEqual(self.run_ok("help", "import"), self.run_ok("restore", "--help"))
-
     def test_backups_of_files(self):
         """The files of a stopped node have everything, in both formats. Those of a running node have a snapshot."""
         self.begin(1)

@@ -415,7 +415,7 @@ class LearnerTest(e2e.TestCase):
         e2e.wait_until_writable(one)
         machines.join(learner, "node-2", [one], "--learner")
         e2e.wait_until(lambda: [row["learner"] for row in members(one)] == [False, True], "it learns")
-        machines.join(another, "node-3", [one], "--auto-promote=false")  # as earlier releases said it
+        machines.join(another, "node-3", [one], "--learner")
         e2e.wait_until(lambda: "asked to be added to the cluster, and waits for that" in another.log(), "it has to wait")
         self.assertEqual(len(members(one)), 2)  # --max-learners is 1
         # The learner has no vote, so the cluster continues without it.

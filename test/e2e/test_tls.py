@@ -117,7 +117,7 @@ class Test(e2e.TestCase):
             for command in (
                 "get k --timeout=3600000",
                 "status --timeout=3600000",
-                f"backup nowhere --now --data-dir={node.data_dir}",
+                "backup nowhere",
                 "etcdctl get k --command-timeout=1h",
                 "etcdctl watch k",
             ):

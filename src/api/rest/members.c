@@ -138,7 +138,6 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
     }
     change->member.role = learner ? MEMBER_LEARNER : MEMBER_JOINING;
     change->member.token_ends = (uint64_t)token_ends;
-    if (!configuration_has_keys(api_log(api)->members)) change->member.key = (struct public_key){{0}};
     rest_body_close(&body);
     return error;
 }
@@ -267,7 +266,7 @@ enum api_wait api_member_add(struct api_call *call, const struct http1_request *
     return error == ERR_OK ? propose(call, &change) : refuse(call, error, &why);
 }
 
-/* Reads {"release": "0.3"}. If there is no release, this node's is used. */
+/* Reads {"release": "0.5"}. If there is no release, this node's is used. */
 static enum error read_release(const struct api *api, struct bytes text, uint32_t *out, struct buffer *why)
 {
     static const char *const names[] = {"release", NULL};
@@ -282,11 +281,11 @@ static enum error read_release(const struct api *api, struct bytes text, uint32_
         char release[RELEASE_TEXT_BYTES] = "";
         error = rest_body_member(&body, names, &seen, &name);
         if (error != ERR_OK || name == NULL) break;
-        error = rest_body_expect(&body, JSON_TOKEN_STRING, name, "a release like \"0.3\"", &value);
+        error = rest_body_expect(&body, JSON_TOKEN_STRING, name, "a release like \"0.5\"", &value);
         if (error != ERR_OK) break;
         if (value.size < sizeof release) memcpy(release, value.data, value.size);
         *out = release_of(release);
-        if (*out == 0) error = rest_body_refuse(&body, JSON_TOKEN_STRING, name, "a release like \"0.3\"");
+        if (*out == 0) error = rest_body_refuse(&body, JSON_TOKEN_STRING, name, "a release like \"0.5\"");
     }
     if (error == ERR_OK) error = rest_body_end(&body);
     rest_body_close(&body);

@@ -220,8 +220,7 @@ static bool has_address(const char *urls, const char *address)
 static int add_member(struct call_run *run, const char *urls, const struct json_value *now, struct buffer *body)
 {
     char token[KEY_TEXT_BYTES] = "";
-    /* Until an upgrade from 0.3 is finished, members have no keys. */
-    if (release_of(json_get_text(now, "cluster_release")) >= CONFIGURATION_KEYS_RELEASE) add_token(body, token);
+    add_token(body, token);
     if (witness) buffer_append_string(body, ",\"witness\":true");
     buffer_append(body, "}", 2);
     const struct json_value *root = ask(run, &run->arena, "POST", MEMBERS_PATH, body), *member = first_member(now);

@@ -406,14 +406,9 @@ uint32_t local_cluster_connected_count(const struct local_cluster *cluster)
     return count;
 }
 
-/* Called in the new process, which becomes the node. Its ports are given in case that config.json has others: until 0.3,
-   that file had them, too. */
-static _Noreturn void become_node(const char *program, const struct local_node *node,
-                                  const struct configured_member *member, bool bound, pid_t parent)
+/* Called in the new process, which becomes the node. */
+static _Noreturn void become_node(const char *program, const struct local_node *node, bool bound, pid_t parent)
 {
-    char api[24], rpc[24];
-    snprintf(api, sizeof api, "--api-port=%u", member->client_urls.items[0].port);
-    snprintf(rpc, sizeof rpc, "--rpc-port=%u", member->peer_urls.items[0].port);
     sigset_t none;
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
@@ -431,7 +426,7 @@ static _Noreturn void become_node(const char *program, const struct local_node *
     if (null > 2) close(null);
     if (log > 2) close(log);
     setenv(CUT_SWITCH_VARIABLE, node->cut_file, 1);
-    execl(program, "coracle", "serve", "--config-file", node->config_file, api, rpc, (char *)NULL);
+    execl(program, "coracle", "serve", "--config-file", node->config_file, (char *)NULL);
     perror(program);
     _exit(CLI_FAILED);
 }
@@ -444,7 +439,7 @@ bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bo
     unlink(node->cut_file); /* a cut ends with its process */
     fflush(NULL);
     pid_t pid = fork();
-    if (pid == 0) become_node(program, node, &cluster->members.items[i], bound, parent);
+    if (pid == 0) become_node(program, node, bound, parent);
     mem_free(program);
     if (pid < 0) {
         cli_fail(CLI_FAILED, "can't start a process: %s", strerror(errno));

@@ -35,7 +35,7 @@ struct backup {
     struct call_run *run;
     const char *path, *format;
     const char *places[PLACE_COUNT]; /* NULL if not given */
-    bool only_check, is_damaged, now;
+    bool only_check, is_damaged;
     struct config config;   /* of the node whose files are read */
     bool has_only_snapshot; /* later writes are missing */
     struct node_data_report report;
@@ -253,7 +253,7 @@ static int save(struct backup *backup)
 {
     bool to_stdout = new_file_is_stdout(backup->path), as_etcd = strcmp(backup->format, "etcd") == 0;
     bool from_files = false;
-    for (unsigned i = 0; i < PLACE_COUNT; i++) from_files |= backup->places[i] != NULL && !backup->now;
+    for (unsigned i = 0; i < PLACE_COUNT; i++) from_files |= backup->places[i] != NULL;
     if (to_stdout) backup->run->remote.json = false; /* failures go to stderr */
     if (!as_etcd && strcmp(backup->format, "coracle") != 0)
         return cli_fail(CLI_USAGE, "--format: \"%s\" is neither coracle nor etcd", backup->format);
@@ -296,8 +296,6 @@ static const struct option_row backup_flags[] = {
     OPT_TEXT("format", &given.format, "coracle|etcd",
              "etcd: FILE becomes an etcd's backup, which `etcdutl snapshot restore` takes."),
     OPT_SWITCH("check", &given.only_check, "Save nothing. Check FILE, also one from an etcd, and print what is in it."),
-    /* A flag of release 0.3, which goes with 0.5: asks the running node, whatever --data-dir says. */
-    OPT_SWITCH("now", &given.now, NULL),
 };
 
 const struct call backup_calls[] = {

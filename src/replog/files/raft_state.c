@@ -82,7 +82,7 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     buffer_append(out, payload, FIXED_BYTES + id_bytes);
     append_members(&state->members, out);
     append_lives(state, out);
-    if (configuration_has_keys(&state->members)) buffer_append(out, state->key.bytes, KEY_BYTES);
+    buffer_append(out, state->key.bytes, KEY_BYTES);
     if (state->base.index == 0) return;
     buffer_append_u64(out, state->base.index);
     buffer_append_u64(out, state->base.term);
@@ -147,6 +147,8 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->recovering = recovering == 1;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
+    /* Releases before 0.4 ended here. Such a file isn't corrupt, and must not be repaired: member_config_fits rejects it
+       by its release, and says how to upgrade. */
     if (reader_left(&reader) == 0) return true;
     struct bytes key = reader_bytes(&reader, KEY_BYTES);
     if (!reader.failed) memcpy(out->key.bytes, key.data, KEY_BYTES);
@@ -169,7 +171,7 @@ bool raft_state_same_identity(const struct raft_state *a, const struct raft_stat
     append_members(&a->members, &members[0]);
     append_members(&b->members, &members[1]);
     bool same = bytes_equal(buffer_bytes(&members[0]), buffer_bytes(&members[1]));
-    if (configuration_has_keys(&a->members)) same &= memcmp(&a->key, &b->key, sizeof a->key) == 0;
+    same &= memcmp(&a->key, &b->key, sizeof a->key) == 0;
     buffer_free(&members[0]);
     buffer_free(&members[1]);
     return same;

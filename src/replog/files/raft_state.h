@@ -29,7 +29,7 @@
  * id, incarnation, term, last term, last index; u64 incarnation below which all of this member's own lives are
  * accounted for; u8 count of its own earlier lives from there on, and the u64 incarnation of each, the newest first.
  *
- * Then the member's private key (port/keys.h), unless the cluster is still at release 0.3.
+ * Then the member's private key (port/keys.h).
  *
  * Then, if this is a witness that has dropped entries, its base (replog/witness_files.h): u64 index, u64 term, u32 chain.
  */
@@ -77,7 +77,6 @@ struct raft_state {
     uint64_t file_identity;               /* 0 if unknown */
     uint64_t lives[RAFT_STATE_LIVES_MAX]; /* the newest first */
     uint32_t life_count;
-    /* Made anew at each start until the cluster is at release 0.4, since no other member knows it before. */
     struct private_key key;
     struct log_base base;
 };

@@ -185,8 +185,8 @@ static void each_command_is_one_request(void **state)
          "{\"member_id\": \"0000000000000004\", \"members\": []}\n"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        bool adds = strncmp(cases[i].line, "add", 3) == 0; /* the command asks first if members have keys */
-        static const struct answer now = {200, "{\"cluster_release\":\"0.4\",\"members\":[]}"}, done = {200, MEMBERS()};
+        bool adds = strncmp(cases[i].line, "add", 3) == 0; /* the command asks for the members first */
+        static const struct answer now = {200, "{\"members\":[]}"}, done = {200, MEMBERS()};
         assert_int_equal(
             run(cases[i].line, (struct answer[]){adds ? now : done, adds ? done : (struct answer){0}, {0}}), CLI_OK);
         assert_string_equal(node.asked[adds], cases[i].asked);

@@ -85,7 +85,7 @@ static void defaults_are_the_documented_ones(void **state)
     assert_int_equal(config_number(&config, SETTING_MAX_REQUEST_BYTES), 1536 * 1024);
     assert_int_equal(config_number(&config, SETTING_FORCE_START), 0);
     assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 0);
-    assert_int_equal(config_number(&config, SETTING_AUTO_PROMOTE), 1);
+    assert_int_equal(config_number(&config, SETTING_LEARNER), 0);
     assert_int_equal(config_number(&config, SETTING_MAX_LEARNERS), 1);
     assert_int_equal(config_number(&config, SETTING_STRICT_CHANGES), 1);
     assert_null(config_text(&config, SETTING_JOIN));
@@ -121,33 +121,20 @@ static void settings_of_the_members_are_understood(void **state)
     (void)state;
     struct config config;
     load_good(&config,
-              "--id=a\n--join=b:1,c:2\n--auto-promote=false\n--max-learners=0\n--strict-reconfig-check=false\n"
+              "--id=a\n--join=b:1,c:2\n--learner\n--max-learners=0\n--strict-reconfig-check=false\n"
               "--force-new-cluster",
               "");
     assert_string_equal(config_text(&config, SETTING_JOIN), "b:1,c:2");
-    assert_int_equal(config_number(&config, SETTING_AUTO_PROMOTE), 0);
+    assert_int_equal(config_number(&config, SETTING_LEARNER), 1);
     assert_int_equal(config_number(&config, SETTING_MAX_LEARNERS), 0);
     assert_int_equal(config_number(&config, SETTING_STRICT_CHANGES), 0);
     assert_int_equal(config_number(&config, SETTING_FORCE_NEW_CLUSTER), 1);
     config_free(&config);
-    char *problems = load(&config, "--id=a\n--max-learners=3\n--auto-promote=later\n--priority=101", "");
+    char *problems = load(&config, "--id=a\n--max-learners=3\n--learner=later\n--priority=101", "");
     assert_non_null(strstr(problems, "max_learners: is out of range (3, from --max-learners)"));
-    assert_non_null(strstr(problems, "auto_promote: "));
+    assert_non_null(strstr(problems, "learner: "));
     assert_non_null(strstr(problems, "priority: is out of range (101, from --priority)"));
     mem_free(problems);
-    config_free(&config);
-}
-
-static void an_old_setting_is_a_warning(void **state)
-{
-    (void)state;
-    struct config config;
-    own_directory_write("old.json", "{\"io_threads\": 2}");
-    load_good(&config, "--id=a\n--config-file=old.json\n--io-threads=2", "");
-    buffer_append_byte(&config.warnings, '\0');
-    assert_string_equal((const char *)config.warnings.data,
-                        "io_threads: has no effect any more (from old.json); remove it before the next upgrade\n"
-                        "io_threads: has no effect any more (from --io-threads); remove it before the next upgrade\n");
     config_free(&config);
 }
 
@@ -254,7 +241,7 @@ static void every_setting_has_a_flag_a_variable_and_a_field(void **state)
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         const struct setting *setting = &settings_table[i];
         assert_non_null(setting->field);
-        assert_true(setting->help != NULL || i == SETTING_AUTO_PROMOTE);
+        assert_non_null(setting->help);
         assert_int_equal(settings_find_field(setting->field), i);
         char name[64];
         settings_environment_name(setting->flag, name);
@@ -625,8 +612,7 @@ static void help_names_every_flag(void **state)
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         char flag[64];
         snprintf(flag, sizeof flag, "  --%s", settings_table[i].flag);
-        bool is_old_word = i == SETTING_AUTO_PROMOTE; /* for --learner */
-        assert_int_equal(strstr((const char *)text.data, flag) == NULL, is_old_word);
+        assert_non_null(strstr((const char *)text.data, flag));
     }
     buffer_free(&text);
 }
@@ -652,7 +638,6 @@ int main(void)
         cmocka_unit_test(defaults_are_the_documented_ones),
         cmocka_unit_test(the_specified_launch_line_is_understood),
         cmocka_unit_test(settings_of_the_members_are_understood),
-        cmocka_unit_test(an_old_setting_is_a_warning),
         cmocka_unit_test(flag_beats_environment_beats_file_beats_default),
         cmocka_unit_test(what_is_around_a_value_by_mistake_is_removed),
         cmocka_unit_test(the_original_images_variables_are_read),

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include "replog/log/log_metadata.h"
+#include "replog/member_config.h"
 
 static uint8_t file[SLOT_COUNT * SLOT_BYTES];
 static char damage[SLOT_DAMAGE_BYTES];
@@ -44,6 +45,30 @@ static void state_is_laid_out_as_documented(void **state)
     assert_int_equal(get_u32(file + 12), 79 + sizeof nothing + KEY_BYTES);
     assert_memory_equal(payload + 79, nothing, sizeof nothing);
     assert_memory_equal(payload + 79 + sizeof nothing, &example.key, KEY_BYTES);
+}
+
+/* If such a state counted as corrupt, the node would replace it, instead of telling its operator how to upgrade. */
+static void a_state_from_before_0_4_is_rejected_by_its_release(void **state)
+{
+    (void)state;
+    static struct raft_state old, read;
+    old = example;
+    old.members.release = 3;
+    struct buffer payload = {0};
+    raft_state_append_payload(&old, &payload);
+    assert_true(raft_state_decode_payload(bytes_of(payload.data, payload.size - KEY_BYTES), &read));
+    buffer_free(&payload);
+
+    static struct member_config config;
+    member_config_defaults(&config);
+    config.version = "0.5.0";
+    config.oldest_release = "0.4";
+    strcpy(config.node_id, "node-1");
+    config.members = (struct configuration){.count = 1, .items = {{.id = 2, .node_id = "node-1"}}};
+    char text[ERROR_TEXT_BYTES];
+    assert_false(member_config_fits(&config, &read.members, read.member, text));
+    assert_non_null(strstr(text, "the cluster is at release 0.3"));
+    assert_non_null(strstr(text, "first run release 0.4 on all nodes"));
 }
 
 /* Returns the maximum number of members, with names and hosts of the maximum length. */
@@ -251,6 +276,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(state_is_laid_out_as_documented),
+        cmocka_unit_test(a_state_from_before_0_4_is_rejected_by_its_release),
         cmocka_unit_test(state_comes_back),
         cmocka_unit_test(a_damaged_slot_never_takes_back_a_vote),
         cmocka_unit_test(senseless_payloads_are_damage),

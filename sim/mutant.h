@@ -63,6 +63,7 @@
     X(BELIEVES_STRANGERS, "a node is believed without a proof that it is the member it names")                         \
     X(LIVES_SHARE_A_NUMBER, "two lives of a member may have the same incarnation")                                     \
     X(OLD_DISK_TAKES_PART, "a member whose disk is older than what it has said votes, and acknowledges")               \
+    X(FORCES_AT_EVERY_START, "a one-time setting that was left behind takes effect again")                             \
     X(GREETS_WITH_OLD_TERM, "a member goes on greeting with the term that it started with")                            \
     X(WIPED_TAKES_PART, "a wiped member takes part as if it had been empty from the beginning")                        \
     X(FOUNDED_BY_A_MAJORITY, "a majority of the members founds the cluster, without the others")                       \

@@ -44,6 +44,7 @@ if get_option('unit_tests')
             'doctor',
             'endurance',
             'evidence',
+            'forced_start',
             'hardening',
             'k8s',
             'kill',

@@ -240,12 +240,12 @@ const struct setting settings_table[SETTING_COUNT] = {
         "doesn't join the old cluster. No effect on a node that has data."},
     [SETTING_FORCE_START] = {
         "force_start", "force-start", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
-        "Don't wait for the other nodes if this node has lost its data. Writes that only it had are gone; see "
-        "docs/OPERATIONS.md."},
+        "Don't wait for the other nodes if this node has lost its data. Writes that only it had are gone. Takes "
+        "effect once, and again only after a start without it; see docs/OPERATIONS.md."},
     [SETTING_FORCE_NEW_CLUSTER] = {
         "force_new_cluster", "force-new-cluster", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Go on alone with the data of this node, because most of the others are gone for good. Start only one "
-        "node with this, and only once; see docs/OPERATIONS.md."},
+        "node with this. Takes effect once, and again only after a start without it; see docs/OPERATIONS.md."},
     [SETTING_LEARNER] = {
         "learner", "learner", NULL, NULL, SETTING_IS_SWITCH, "false", 0, 1, NULL,
         "Join as a learner, which gets all data but no vote until `coracle member promote`. No effect on a node that is a member already."},

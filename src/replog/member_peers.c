@@ -155,6 +155,7 @@ static enum peers_verdict member_on_greeted(void *user, const struct peer_greeti
         *reason = ERR_REMOVED;
         return PEERS_REFUSED;
     }
+    member_forced_start_hear(member, greeting->known.incarnation);
     hear_members(member, greeting);
     add_newcomer(member, greeting);
     if (log == NULL) {
@@ -167,30 +168,6 @@ static enum peers_verdict member_on_greeted(void *user, const struct peer_greeti
     struct replog_event save = {.type = REPLOG_SAVE_STATE};
     if (meeting.save) member_step(member, &save);
     return meeting.met ? PEERS_MET : PEERS_WAITING;
-}
-
-/* Makes this member the only one, whatever the log says. An operator forces this if the others won't come back. */
-static void leave_the_others(struct member *member)
-{
-    struct replog_status status;
-    replog_status(member->log, &status);
-    const struct configured_member *self = configuration_find(replog_members(member->log), member->state.member);
-    struct configured_member own = self != NULL ? *self : *member_config_self(member->config);
-    own.id = member->state.member;
-    own.role = MEMBER_VOTER;
-    own.replaces = 0;
-    struct configuration alone = *replog_members(member->log);
-    for (uint32_t i = alone.count; i-- > 0;) {
-        if (alone.items[i].id != own.id) configuration_remove(&alone, alone.items[i].id);
-    }
-    alone.items[0] = own;
-    alone.count = 1;
-    alone.index = status.raft.last_index + 1;
-    logger_warn(member->ports.logger, "continuing alone, as the operator forced: all other members are removed",
-                "last_index=%llu", (unsigned long long)status.raft.last_index);
-    member->state.members = alone;
-    struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = &alone};
-    member_step(member, &event);
 }
 
 /* Starts the log, so that this member takes part in the cluster. */
@@ -207,7 +184,8 @@ void member_start_log(struct member *member)
     member->state.file_identity = disk_identity(member->ports.disk, member->config->raft_state_file);
     scrub_start(member->scrub, member_now(member));
     member->membership.report_at = member_now(member) + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
-    if (member->config->force_new_cluster) leave_the_others(member);
+    member_forced_start_begin(member);
+    if (member->failed) return;
     struct replog_event tick = {.type = REPLOG_TICK};
     member_step(member, &tick);
 }

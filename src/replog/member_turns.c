@@ -394,6 +394,7 @@ static void carry_out(struct member *member)
 bool member_carry_out(struct member *member)
 {
     if (!member->stepped || member->failed || member->log == NULL) return false;
+    member_forced_start_step(member);
     member->stepped = false;
     struct replog_event flush = {.type = REPLOG_FLUSH};
     member_step_log(member, &flush);
@@ -440,7 +441,7 @@ void member_tick(struct member *member)
 
 time_ns member_deadline(const struct member *member)
 {
-    time_ns deadlines[6] = {peers_deadline(member->peers)};
+    time_ns deadlines[7] = {peers_deadline(member->peers)};
     size_t count = 1;
     if (member->log == NULL) {
         deadlines[count++] = member->membership.report_at;
@@ -449,6 +450,7 @@ time_ns member_deadline(const struct member *member)
         deadlines[count++] = scrub_deadline(member->scrub);
         deadlines[count++] = repair_deadline(&member->repair, member_now(member));
         if (replog_moment(member->log)->disk_full) deadlines[count++] = member_now(member) + LOG_SPACE_RETRY;
+        if (member_is_forcing(member)) deadlines[count++] = member->forced_probe_until;
         if (!member->corrected && replog_moment(member->log)->leader != 0) deadlines[count++] = member->correct_after;
     }
     time_ns earliest = deadlines[0];

@@ -214,6 +214,7 @@ static void on_log_read(struct replog *log, const struct replog_event *event, st
 
 static void begin_later_life(struct replog *log, uint64_t incarnation, struct replog_effects *effects)
 {
+    incarnation = life_mark_forced(incarnation, life_is_forced(replog_incarnation(log)));
     logger_info(log->logger, "this member's files lack its latest start; it continues with a new incarnation",
                 "incarnation=%016llx next=%016llx", (unsigned long long)replog_incarnation(log),
                 (unsigned long long)incarnation);

@@ -41,7 +41,7 @@ struct member_handler {
     void (*worked)(void *user, uint64_t work);
 };
 
-/* Everything is borrowed for the member's lifetime, also the config. */
+/* Everything is borrowed for the member's lifetime, also the config. The member clears its one-time settings. */
 struct member *member_new(struct member_config *config, const struct member_ports *ports,
                           const struct replog_machine *functions, void *machine, const struct member_handler *handler,
                           void *user);
@@ -80,6 +80,8 @@ const char *member_failure(const struct member *member);
 
 /* Returns true if the member was removed from the cluster for good. Then the owner ends it. */
 bool member_was_removed(const struct member *member);
+/* Returns true while force_new_cluster is pending (recovery/forced_start.h). */
+bool member_is_forcing(const struct member *member);
 
 /* Hands leadership to the member with the longest log. Does nothing if this member doesn't lead. */
 void member_hand_over(struct member *member);

@@ -1,9 +1,10 @@
 /*
  * running_member_internal.h - the state of a running member. Each file calls only those below it:
  *
- *     member_turns.c     start and stop, turns, time, the disk's events, snapshots, repair
- *     member_peers.c     greetings and messages of the other members; founding, joining, and changes of the members
- *     member_step.c      steps the log; failing
+ *     member_turns.c          start and stop, turns, time, the disk's events, snapshots, repair
+ *     member_peers.c          greetings and messages of the other members; founding, joining, and changes of the members
+ *     member_forced_start.c   force_start and force_new_cluster
+ *     member_step.c           steps the log; failing
  */
 #ifndef CORACLE_REPLOG_RUNNING_MEMBER_INTERNAL_H
 #define CORACLE_REPLOG_RUNNING_MEMBER_INTERNAL_H
@@ -51,6 +52,9 @@ struct member {
     bool install_waits; /* a received snapshot waits until the log write under way is done */
     bool lacks_room;    /* the log's disk is full, and entries that only lagging members need are still there */
 
+    time_ns forced_probe_until;      /* when a pending force_new_cluster takes effect */
+    raft_index forced_members_index; /* of the configuration that it overrides */
+
     uint64_t members_version; /* the log's number when `peers` was last told the members */
     time_ns added_at;         /* when this member last asked to add a newcomer */
     member_id newcomer;       /* the last node that asked to be added */
@@ -69,6 +73,15 @@ void member_fail(struct member *member, const char *text);
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration);
 /* Works like member_step, but doesn't ask for another flush. */
 void member_step_log(struct member *member, struct replog_event *event);
+
+/* ---- member_forced_start.c ---- */
+/* Call it once the log is recovered, before the log's first step. Fails the member if the state can't be saved. */
+void member_forced_start_begin(struct member *member);
+/* Call it with the newest incarnation of this member that an authenticated peer knows (0 if none), before anything else
+   is concluded from that peer. Fails the member if the state can't be saved. */
+void member_forced_start_hear(struct member *member, uint64_t known_incarnation);
+/* Ends the probe of force_new_cluster if its result is known. Call it before the log's effects are carried out. */
+void member_forced_start_step(struct member *member);
 
 /* ---- member_peers.c ---- */
 extern const struct peers_handler member_peers_handler;

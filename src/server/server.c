@@ -291,7 +291,8 @@ static void announce_waiting(struct server *server)
     const struct replog *replog = server->api.replog;
     if (server->announced || server->told_waiting || server->phase != SERVER_RUNNING) return;
     time_ns now = now_of(server);
-    if (server->without_leader_since == 0 || (replog != NULL && replog_moment(replog)->leader != 0))
+    bool has_leader = replog != NULL && replog_moment(replog)->leader != 0;
+    if (server->without_leader_since == 0 || has_leader || member_is_forcing(server->member))
         server->without_leader_since = now;
     if (now < server->without_leader_since + LEADER_PATIENCE * server->config.member.election_timeout) return;
     server->told_waiting = true;

@@ -221,7 +221,14 @@ void steps_for_machines(struct steps *steps)
         type(steps, "systemctl stop coracle\n");
     }
     const struct sighting *own = survey_member(survey, first);
-    if (steps->backup != NULL || first != steps->source || own->damaged || own->is_gone) restore_first(steps, first);
+    if (steps->backup != NULL || first != steps->source || own->damaged || own->is_gone) {
+        restore_first(steps, first);
+    } else {
+        add_step(steps, survey->members.items[first].node_id,
+                 "Start it once without force_new_cluster, which is ignored if the last start had it, too.");
+        start_with(steps, "CORACLE_FORCE_NEW_CLUSTER", "false");
+        type(steps, "systemctl stop coracle\n");
+    }
     add_step(steps, survey->members.items[first].node_id,
              "Let it go on alone. From here on, the cluster serves again.");
     start_with(steps, "CORACLE_FORCE_NEW_CLUSTER", "true");

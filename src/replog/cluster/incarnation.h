@@ -30,6 +30,20 @@ static inline uint64_t life_after(uint64_t previous, uint64_t wall_clock_s, uint
     return order << LIFE_RANDOM_BITS | random >> (64 - LIFE_RANDOM_BITS);
 }
 
+/* All of these bits are set if the process was started with a one-time setting (recovery/forced_start.h). Release 0.4
+   chose them at random, so one bit would not do. */
+#define LIFE_FORCED_BITS UINT64_C(0xff)
+
+static inline bool life_is_forced(uint64_t incarnation)
+{
+    return (incarnation & LIFE_FORCED_BITS) == LIFE_FORCED_BITS;
+}
+
+static inline uint64_t life_mark_forced(uint64_t incarnation, bool forced)
+{
+    return forced ? incarnation | LIFE_FORCED_BITS : incarnation - life_is_forced(incarnation);
+}
+
 /* Returns true if a log that ends with the first entry is more up to date than a log that ends with the second one. */
 static inline bool life_reaches_further(raft_term last_term, raft_index last_index, raft_term than_term,
                                         raft_index than_index)

@@ -77,6 +77,7 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     payload[64] = state->recovering;
     payload[65] = state->stopped;
     payload[66] = state->removed;
+    payload[67] = state->spent_settings;
     payload[72] = (uint8_t)id_bytes;
     memcpy(payload + FIXED_BYTES, state->node_id, id_bytes);
     buffer_append(out, payload, FIXED_BYTES + id_bytes);
@@ -139,7 +140,8 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->incarnation = reader_u64(&reader);
     out->no_vote_before_term = reader_u64(&reader);
     uint8_t recovering = reader_u8(&reader), stopped = reader_u8(&reader), removed = reader_u8(&reader);
-    reader_bytes(&reader, 5);
+    out->spent_settings = reader_u8(&reader);
+    reader_bytes(&reader, 4);
     struct bytes id = reader_bytes(&reader, reader_u8(&reader));
     if (reader.failed || recovering > 1 || stopped > 1 || removed > 1 || out->member == 0) return false;
     if (!take_text(id, NODE_ID_BYTES_MAX, out->node_id)) return false;
@@ -164,7 +166,7 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b)
 {
     if (a->cluster_id != b->cluster_id || a->member != b->member || a->founding_nonce != b->founding_nonce ||
-        a->log_id != b->log_id || strcmp(a->node_id, b->node_id) != 0) {
+        a->log_id != b->log_id || a->spent_settings != b->spent_settings || strcmp(a->node_id, b->node_id) != 0) {
         return false;
     }
     struct buffer members[2] = {{0}};

@@ -16,7 +16,8 @@
  *         64     1  recovering: 1 until the member has caught up (replog/raft/raft.h, 'Recovering')
  *         65     1  stopped: 1 if that life ended in order, so that these files have everything it said
  *         66     1  removed: 1 if the member has left the cluster, for good
- *         67     5  zero
+ *         67     1  spent one-time settings (replog/recovery/forced_start.h): 1 force_start, 2 force_new_cluster
+ *         68     4  zero
  *         72     1  node id's length, then the node id (at most 255 bytes)
  *
  * Then the newest configuration that is known to be committed (replog/cluster/configuration.h). Each member has one
@@ -53,6 +54,8 @@
    it. */
 #define RAFT_STATE_OTHERS_MAX (MEMBERS_MAX + 4u)
 
+enum { SPENT_FORCE_START = 1, SPENT_FORCE_NEW_CLUSTER = 2 };
+
 struct raft_state {
     uint64_t cluster_id;
     member_id member;
@@ -65,6 +68,7 @@ struct raft_state {
     bool recovering;
     bool stopped;
     bool removed;
+    uint8_t spent_settings; /* SPENT_… bits */
     char node_id[NODE_ID_BYTES_MAX + 1];
     struct configuration members; /* empty before the founding; the file keeps the first peer URL of each */
     struct known_life {
@@ -90,8 +94,8 @@ struct life *raft_state_life(struct raft_state *state, member_id member);
    the payload makes no sense. */
 void raft_state_append_payload(const struct raft_state *state, struct buffer *out);
 bool raft_state_decode_payload(struct bytes payload, struct raft_state *out);
-/* Returns true if both are the same member of the same cluster, with the same log and the same members. Ignores term,
-   vote and everything that changes between two starts. */
+/* Returns true if both are the same member of the same cluster, with the same log, members and spent settings.
+   Ignores term, vote and everything that changes between two starts. */
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b);
 
 /* `slot` has SLOT_BYTES. */

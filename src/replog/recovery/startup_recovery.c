@@ -6,6 +6,7 @@
 #include "replog/cluster/incarnation.h"
 #include "replog/cluster/membership.h"
 #include "replog/files/disk_tools.h"
+#include "replog/recovery/forced_start.h"
 
 #include <stdio.h>
 
@@ -63,7 +64,7 @@ static uint64_t random_number(const struct bootstrap *bootstrap)
 /* Returns true if no other member votes, so that nobody else has the entries that this member may lack. */
 static bool is_alone(const struct bootstrap *bootstrap, const struct raft_state *state)
 {
-    if (bootstrap->config->force_new_cluster) return true;
+    if (bootstrap->config->force_new_cluster && !(state->spent_settings & SPENT_FORCE_NEW_CLUSTER)) return true;
     if (state->members.count == 0) return bootstrap->config->members.count == 1 && !bootstrap->config->members.joins;
     return configuration_votes_alone(&state->members, state->member);
 }
@@ -246,6 +247,7 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
         logger_info(bootstrap->ports->logger, "this node has another name now", "before=%s", state->node_id);
         snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     }
+    bool forced = forced_start_review(bootstrap->config, state, bootstrap->ports->logger);
     bool named_alone = config->members.count == 1 && !config->members.joins;
     if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
         /* Only a node that joins has a random id. The members that it asked aren't in its files. */
@@ -304,6 +306,7 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
     look_for_copy(bootstrap, state);
     state->stopped = false;
     lives_begin(state, (uint64_t)(loop_wall_clock(bootstrap->ports->loop) / TIME_NS_PER_S), random_number(bootstrap));
+    state->incarnation = life_mark_forced(state->incarnation, forced);
     return state_file_save_now(bootstrap->state_file, state, text);
 }
 

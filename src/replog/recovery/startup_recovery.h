@@ -14,7 +14,7 @@
 #include "replog/snapshot/snapshot_handler.h"
 
 struct bootstrap {
-    const struct member_config *config;
+    struct member_config *config;        /* bootstrap_state clears spent one-time settings (forced_start.h) */
     const struct configuration *members; /* the members at the log's beginning, if no snapshot names them */
     const struct member_ports *ports;
     struct state_file *state_file;

@@ -1,0 +1,122 @@
+/* member_forced_start.c - applies or voids the one-time settings of a running member (recovery/forced_start.h). */
+#include "replog/recovery/forced_start.h"
+#include "replog/recovery/old_disk.h"
+#include "replog/running_member_internal.h"
+
+/* Saves the state synchronously. No other save may be in flight, so the log must not have been stepped yet. */
+static void save_state_now(struct member *member)
+{
+    char text[ERROR_TEXT_BYTES] = "";
+    if (state_file_save_now(member->bootstrap.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
+}
+
+/* Saves the state with the log's next effects. The log's metadata get it too, in case the raft state is lost. */
+static void save_state(struct member *member)
+{
+    log_manager_save_identity(member->log_files);
+    member_step(member, &(struct replog_event){.type = REPLOG_SAVE_STATE});
+}
+
+/* Makes this member the only one, whatever the log says. It leads only once its next term is durable, and that save
+   includes the new configuration and the spent setting. */
+static void remove_other_members(struct member *member)
+{
+    struct replog_status status;
+    replog_status(member->log, &status);
+    const struct configured_member *self = configuration_find(replog_members(member->log), member->state.member);
+    struct configured_member own = self != NULL ? *self : *member_config_self(member->config);
+    own.id = member->state.member;
+    own.role = MEMBER_VOTER;
+    own.replaces = 0;
+
+    struct configuration alone = *replog_members(member->log);
+    for (uint32_t i = alone.count; i-- > 0;) {
+        if (alone.items[i].id != own.id) configuration_remove(&alone, alone.items[i].id);
+    }
+    alone.items[0] = own;
+    alone.count = 1;
+    /* The configuration in effect may come from a peer, and be ahead of this log. */
+    if (alone.index <= status.raft.last_index) alone.index = status.raft.last_index + 1;
+
+    logger_warn(member->ports.logger, "continuing alone, as the operator forced: all other members are removed",
+                "last_index=%llu", (unsigned long long)status.raft.last_index);
+    member->config->force_new_cluster = false;
+    member->state.spent_settings |= SPENT_FORCE_NEW_CLUSTER;
+    member->state.members = alone;
+    member_step(member, &(struct replog_event){.type = REPLOG_MEMBERS_LEARNED, .members = &alone});
+    save_state(member);
+}
+
+/* Returns true if other voters exist, and would look for this member where it runs now. */
+static bool needs_probe(const struct member *member)
+{
+    const struct configuration *members = replog_members(member->log);
+    const struct configured_member *listed = configuration_find(members, member->state.member);
+    if (listed == NULL) return true;
+    if (configuration_votes_alone(members, listed->id)) return false;
+
+    const struct member_urls *own = &member_config_self(member->config)->peer_urls;
+    bool host_is_unknown = member->config->members.assumed;
+    return member_urls_shared(own, &listed->peer_urls) != NULL ||
+           (host_is_unknown && own->items[0].port == listed->peer_urls.items[0].port);
+}
+
+void member_forced_start_begin(struct member *member)
+{
+    if (member->config->force_start) {
+        member->state.spent_settings |= SPENT_FORCE_START;
+        save_state_now(member);
+        if (member->failed) return;
+        log_manager_save_identity(member->log_files);
+    }
+
+    if (!member->config->force_new_cluster) return;
+    if (!needs_probe(member)) {
+        remove_other_members(member);
+        return;
+    }
+    time_ns duration = FORCED_START_PROBE_TIMEOUTS * member->config->rpc_timeout;
+    member->forced_probe_until = member_now(member) + duration;
+    member->forced_members_index = replog_members(member->log)->index;
+    logger_warn(member->ports.logger, "force_new_cluster: removing all other members unless a leader appears",
+                "wait_ms=%lld", (long long)(duration / TIME_NS_PER_MS));
+}
+
+void member_forced_start_hear(struct member *member, uint64_t known_incarnation)
+{
+    unsigned settings = forced_start_settings(member->config);
+    if (settings == 0 || !life_is_forced(known_incarnation) || lives_remembers(&member->state, known_incarnation))
+        return;
+
+    forced_start_ignore(
+        member->config, &member->state, member->ports.logger, settings,
+        "an earlier start has already used it, as another member reports; this disk was wiped or rolled back since");
+    if (member->log != NULL) {
+        save_state(member);
+        return;
+    }
+    /* This member will catch up like any wiped one. The same report must not void the operator's next attempt. */
+    lives_account_for(&member->state, known_incarnation);
+    save_state_now(member);
+}
+
+void member_forced_start_step(struct member *member)
+{
+    if (!member_is_forcing(member)) return;
+
+    struct replog_status status;
+    replog_status(member->log, &status);
+    bool is_stale = status.raft.recovering || status.members->index > member->forced_members_index;
+    if (status.raft.leader != 0 || is_stale) {
+        forced_start_ignore(member->config, &member->state, member->ports.logger, SPENT_FORCE_NEW_CLUSTER,
+                            is_stale ? "another member has newer data" : "the cluster has a leader");
+        save_state(member);
+    } else if (member_now(member) >= member->forced_probe_until) {
+        remove_other_members(member);
+    }
+}
+
+bool member_is_forcing(const struct member *member)
+{
+    return member->config->force_new_cluster;
+}

@@ -1,0 +1,182 @@
+"""Tests the one-time settings force_new_cluster and force_start: they take effect once, even if nobody removes them."""
+
+import secrets
+import shutil
+
+import cluster as e2e
+from test_members import FAST, Machines, wait_for_members
+
+IGNORED = "ignoring a one-time setting"
+ALONE = "all other members are removed"
+
+
+def is_ready(node):
+    status = node.cluster()
+    return status is not None and not status["recovering"] and all(member["reachable"] for member in status["members"])
+
+
+def set_rpc_timeout(node, millis):
+    """force_new_cluster waits five times this long for a leader."""
+    node.flags = [f"--rpc-timeout={millis}" if flag.startswith("--rpc-timeout=") else flag for flag in node.flags]
+
+
+class ForcedStartTest(e2e.TestCase):
+    def begin(self):
+        """Returns the three initial members. Two more machines are left for nodes that join."""
+        secret = self.directory() / "secret"
+        secret.write_text(secrets.token_hex(32))
+        secret.chmod(0o600)
+        self.machines = Machines(self, 5, {**FAST, "cluster-secret-file": secret})
+        nodes = self.machines.found(3)
+        self.put(nodes[0], "first")
+        e2e.wait_until_equal(nodes)
+        return nodes
+
+    def put(self, node, value):
+        e2e.wait_until_writable(node)
+        with node.client() as client:
+            e2e.wait_until(lambda: client.put("key", value).status == 200, "a write is acknowledged")
+
+    def assert_value(self, node, value):
+        e2e.wait_until_writable(node)
+        with node.client() as client:
+            self.assertIn(value.encode(), client.get("key").body)
+
+    def start_until(self, node, message):
+        node.log_file.unlink()
+        node.start()
+        e2e.wait_until(lambda: message in node.log(), f"it logs '{message}'")
+
+    def lose_quorum(self):
+        """Returns the survivor, which is stopped, and has force_new_cluster in its flags."""
+        survivor, *lost = self.begin()
+        for node in lost:
+            node.kill()
+        survivor.stop()
+        survivor.flags.append("--force-new-cluster")
+        return survivor
+
+    def recover_and_grow(self, survivor):
+        self.start_until(survivor, ALONE)
+        nodes = [survivor]
+        for node, name in zip(self.machines.nodes[3:], ("node-4", "node-5")):
+            nodes.append(self.machines.join(node, name, [survivor]))
+            wait_for_members(nodes)
+        return nodes
+
+    def test_a_forgotten_force_new_cluster_removes_nobody(self):
+        survivor, second, third = nodes = self.recover_and_grow(self.lose_quorum())
+        survivor.stop()
+        self.put(second, "meanwhile")
+
+        # After a power failure, the survivor is the first to start, and has lost its raft state as well.
+        second.kill()
+        third.kill()
+        self.start_until(survivor, IGNORED)
+        survivor.kill()
+        (survivor.data / "state").unlink()
+        self.start_until(survivor, IGNORED)
+        second.start()
+        third.start()
+        wait_for_members(nodes)
+        self.assert_value(survivor, "meanwhile")
+
+    def test_a_second_loss_of_quorum_is_recoverable(self):
+        survivor, *_ = nodes = self.recover_and_grow(self.lose_quorum())
+        self.put(survivor, "second")
+        for node in nodes:
+            node.kill()
+        self.start_until(survivor, "start this one once without the setting")
+        survivor.stop()
+
+        survivor.flags.remove("--force-new-cluster")
+        self.start_until(survivor, "log recovered")
+        survivor.kill()
+        survivor.flags.append("--force-new-cluster")
+        self.start_until(survivor, ALONE)
+        self.assert_value(survivor, "second")
+
+    def test_a_forgotten_force_new_cluster_meets_a_rolled_back_disk(self):
+        survivor = self.lose_quorum()
+        copy = self.directory() / "copy"
+        shutil.copytree(survivor.data, copy)
+        nodes = self.recover_and_grow(survivor)
+        self.put(survivor, "after the copy")
+
+        survivor.kill()
+        shutil.rmtree(survivor.data)
+        shutil.copytree(copy, survivor.data)
+        set_rpc_timeout(survivor, 5000)
+        self.start_until(survivor, IGNORED)
+        wait_for_members(nodes)
+        self.assert_value(survivor, "after the copy")
+
+    def test_force_new_cluster_leaves_a_healthy_cluster_alone(self):
+        nodes = self.begin()
+        nodes[0].stop()
+        set_rpc_timeout(nodes[0], 5000)
+        nodes[0].flags.append("--force-new-cluster")
+        self.start_until(nodes[0], "the cluster has a leader")
+        wait_for_members(nodes)
+
+    def test_a_crash_does_not_spend_a_pending_setting(self):
+        survivor = self.lose_quorum()
+        set_rpc_timeout(survivor, 60000)
+        self.start_until(survivor, "unless a leader appears")
+        survivor.kill()
+        set_rpc_timeout(survivor, FAST["rpc-timeout"])
+        self.start_until(survivor, ALONE)
+        self.assert_value(survivor, "first")
+
+    def test_a_forgotten_force_start_loses_no_write(self):
+        forced, knowing, behind = nodes = self.begin()
+        forced.stop()
+        copy = self.directory() / "copy"
+        shutil.copytree(forced.data, copy)
+        forced.flags.append("--force-start")
+        forced.start()
+
+        def roll_back():
+            shutil.rmtree(forced.data)
+            shutil.copytree(copy, forced.data)
+
+        for number, damage in enumerate(((forced.data / "state").unlink, forced.wipe, roll_back)):
+            e2e.wait_until(lambda: all(is_ready(node) for node in nodes), "all have caught up and met")
+            # `forced` and `behind` would be a quorum that lacks the write.
+            behind.kill()
+            self.put(knowing, f"write {number}")
+            knowing.kill()
+            forced.kill()
+            damage()
+            behind.start()
+            self.start_until(forced, IGNORED)
+            e2e.wait_until(behind.cluster, "it responds")
+            self.assertEqual(behind.request("PUT", "/v1/data/key", b"lost").status, 503)
+            knowing.start()
+            self.assert_value(knowing, f"write {number}")
+
+    def test_force_start_works_again_on_an_empty_disk(self):
+        forced, survivor, lost = nodes = self.begin()
+        forced.stop()
+        forced.flags.append("--force-start")
+        forced.start()
+        self.put(forced, "second")
+        e2e.wait_until_equal(nodes)
+        lost.kill()
+        self.put(forced, "third")  # the survivor knows the forced start now
+        forced.kill()
+        forced.wipe()
+        self.start_until(forced, IGNORED)
+        forced.stop()
+
+        forced.flags.remove("--force-start")
+        forced.start()
+        e2e.wait_until(lambda: "waiting for the other members" in forced.log(), "it has started")
+        forced.stop()
+        forced.flags.append("--force-start")
+        forced.start()
+        self.assert_value(forced, "third")
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -1,6 +1,5 @@
-# Each proto/NAME.proto becomes "proto/NAME.pb-c.h" and a part of the library that json and api link.
-# "peer" has the messages between members. Only a test uses its generated code, since src/replog/peers/peer_codec.c is written by hand.
-# The etcd files are the clients' interface.
+# Each proto/NAME.proto becomes "proto/NAME.pb-c.h". peer.proto has the messages between members, and is a library of its own for
+# replog. The etcd files are the clients' interface, and make the library that json and api link.
 
 protoc_c = find_program('protoc-c')
 proto_command = [
@@ -9,21 +8,31 @@ proto_command = [
     '--c_out=@BUILD_ROOT@',
     '@INPUT@',
 ]
+proto_c_args = '-DNDEBUG' # the generated assertions would need stdio; the callers check the data themselves
+
+peer_generated = custom_target(
+    'proto-peer',
+    input: 'peer.proto',
+    output: ['@BASENAME@.pb-c.c', '@BASENAME@.pb-c.h'],
+    command: proto_command,
+)
+peer_proto_library = static_library(
+    'coracle_peer_proto',
+    peer_generated,
+    c_args: proto_c_args,
+    include_directories: include_directories('..'),
+    dependencies: protobuf_c,
+    gnu_symbol_visibility: 'hidden',
+)
+peer_proto_dep = declare_dependency(sources: peer_generated[1], link_with: peer_proto_library, dependencies: protobuf_c)
+
 proto_generated = []
-foreach name : ['peer']
-    proto_generated += custom_target(
-        'proto-' + name,
-        input: name + '.proto',
-        output: ['@BASENAME@.pb-c.c', '@BASENAME@.pb-c.h'],
-        command: proto_command,
-    )
-endforeach
 subdir('etcd')
 
 proto_library = static_library(
     'coracle_proto',
     proto_generated,
-    c_args: '-DNDEBUG', # the generated assertions would need stdio; the callers check the data themselves
+    c_args: proto_c_args,
     include_directories: include_directories('..'),
     dependencies: protobuf_c,
 )

@@ -36,4 +36,25 @@ static inline bool public_key_is_none(const struct public_key *key)
     return public_key_is(key, &none);
 }
 
+/* The first half of a public key, for where space is tight. Finding another key pair with the same id is as hard as
+   breaking Ed25519 (128 bits). All bytes are 0 if there is no key. */
+#define KEY_ID_BYTES 16u
+struct key_id {
+    uint8_t bytes[KEY_ID_BYTES];
+};
+
+static inline struct key_id key_id_of(const struct public_key *key)
+{
+    struct key_id id;
+    memcpy(id.bytes, key->bytes, KEY_ID_BYTES);
+    return id;
+}
+
+/* Returns false if there is no id. */
+static inline bool key_id_matches(const struct key_id *id, const struct public_key *key)
+{
+    static const struct key_id none;
+    return memcmp(id, &none, sizeof none) != 0 && memcmp(id->bytes, key->bytes, KEY_ID_BYTES) == 0;
+}
+
 #endif

@@ -36,6 +36,6 @@ enum error admission_read(const struct config *config, struct admission *out, ch
     const char *path = config_text(config, SETTING_CLUSTER_SECRET_FILE);
     const char *token = config_text(config, SETTING_JOIN_TOKEN);
     *out = (struct admission){.has_secret = path != NULL, .has_token = token != NULL};
-    if (token != NULL) out->token = os_key_of_text(bytes_of_string(token));
+    if (token != NULL) out->token.key = os_key_of_text(bytes_of_string(token));
     return path != NULL ? read_secret(path, &out->secret, text) : ERR_OK;
 }

@@ -7,13 +7,14 @@
 
 #include "base/error.h"
 #include "node/config.h"
-#include "port/keys.h"
+#include "replog/member_config.h"
 
 /* The shortest secret. People choose it, and somebody who can watch a member prove it may try to guess it. */
 #define ADMISSION_SECRET_BYTES_MIN 16u
 
 struct admission {
-    struct private_key secret, token;
+    struct private_key secret;
+    struct join_credential token;
     bool has_secret, has_token;
 };
 

@@ -13,12 +13,23 @@
 #include "port/net.h"
 #include "replog/cluster/configuration.h"
 
+/* The content of a join token. */
+struct join_credential {
+    struct private_key key; /* authenticates the joiner; members have only its public half */
+    /* The members' keys at the time the token was made. They authenticate the cluster to the joiner. */
+    struct key_id members[MEMBERS_MAX];
+    uint32_t member_count;
+};
+
 struct member_config {
     char node_id[NODE_ID_BYTES_MAX + 1];
     /* The founders, including this node. Once the cluster is founded, the log says who the members are, and these are
        only more addresses to try. */
     struct configuration members;
-    bool may_join;             /* if the others have founded the cluster without this node, the node asks to be added */
+    bool may_join; /* if the others have founded the cluster without this node, the node asks to be added */
+    /* Nodes that count as listed although they aren't members yet, each with its name and peer URL: the pods of a
+       StatefulSet. Lives as long as the member; may be NULL. */
+    const struct configuration *expected_nodes;
     bool learns;               /* in that case the node has no vote until an operator gives it one */
     struct member_urls listen; /* where the node accepts connections of the others */
     const char *log_directory; /* these strings live as long as the member */
@@ -48,10 +59,10 @@ struct member_config {
     uint64_t scrub_bytes_per_second;
     /* Distinguishes clusters with the same members when they are founded. NULL or "" if there is none. */
     const char *cluster_token;
-    /* Private keys that prove that this node belongs to the cluster (peers/peer_proofs.h), or NULL: one made from the
-       secret that all members share, and one from a token for joining. */
-    const struct private_key *secret, *token;
-    bool only_nodes_connect; /* whoever connects has shown a certificate that only nodes have */
+    /* This node's credentials (cluster/admission.h). They live as long as the member; NULL if there is none. */
+    const struct private_key *secret; /* derived from the cluster secret */
+    const struct join_credential *token;
+    bool only_nodes_connect; /* every peer has shown a certificate that only nodes have */
     bool force_start;        /* an operator starts a wiped or unfounded member without its peers */
     /* An operator lets this member go on alone, with its data. The others are gone for good. */
     bool force_new_cluster;

@@ -1,27 +1,46 @@
 /*
- * member_peers.c - a running member and the others: their greetings and messages, founding and joining, and changes of the
+ * member_peers.c - a running member and the others: the handshake and their messages, founding and joining, and changes of the
  * members. cluster/membership.h decides, and this file carries it out.
  */
+#include "base/check.h"
 #include "base/mark.h"
-#include "base/mem.h"
 #include "base/release.h"
 #include "replog/running_member_internal.h"
 
-/* Returns true if nodes may join that no operator has added. */
-static bool admits_newcomers(const struct member *member)
-{
-    if (member->is_witness && member->log != NULL) return replog_heard_open(member->log); /* it knows no users */
-    return member->handler->admits_newcomers == NULL || member->handler->admits_newcomers(member->user);
-}
-
-static void member_on_greeting(void *user, const struct peer_greeting *theirs, struct peer_greeting *out)
+static struct admission_decision member_admit_peer(void *user, const struct admission_evidence *evidence,
+                                                   const struct admission_claim *claim)
 {
     struct member *member = user;
-    member->membership.is_open = admits_newcomers(member);
-    *out = membership_greeting(&member->membership, theirs, member->log);
+    struct admission_rules rules = membership_rules(&member->membership, member->log);
+    return admission_decide(&rules, evidence, claim);
+}
+
+static void member_get_hello(void *user, struct peer_hello *out)
+{
+    struct member *member = user;
+    *out = membership_hello(&member->membership, member->log);
+}
+
+static const struct configuration *member_get_members(void *user)
+{
+    struct member *member = user;
+    return membership_committed(&member->membership, member->log);
+}
+
+static void member_get_history(void *user, member_id receiver, struct peer_history *out)
+{
+    struct member *member = user;
+    *out = membership_history(&member->membership, receiver, member->log);
+}
+
+static void member_get_status(void *user, struct peer_status *out)
+{
+    struct member *member = user;
     buffer_clear(&member->report);
     if (member->handler->report != NULL) member->handler->report(member->user, &member->report);
-    out->report = buffer_bytes(&member->report);
+    CHECK(member->report.size <= sizeof out->report);
+    out->report_bytes = (uint32_t)member->report.size;
+    if (member->report.size > 0) memcpy(out->report, member->report.data, member->report.size);
 }
 
 /* Proposes a change of the members. Nobody waits for the answer: a change that is still needed is proposed again. */
@@ -31,31 +50,29 @@ static void propose_change(struct member *member, const struct member_change *ch
     member_step(member, &event);
 }
 
-static void add_newcomer(struct member *member, const struct peer_greeting *greeting)
+static void add_newcomer(struct member *member, const struct peer_identity *peer)
 {
     struct member_change change;
     uint64_t requester;
     time_ns now = member_now(member);
     if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
-    if (!membership_newcomer(&member->membership, greeting, member->log, &change, &requester)) return;
+    if (!membership_newcomer(peer, member->log, &change, &requester)) return;
     member->added_at = now;
-    if (greeting->member != member->newcomer) {
+    if (peer->hello.member != member->newcomer) {
         logger_info(member->ports.logger, "a new node asks to join the cluster", "node=%s member=%016llx",
-                    greeting->node_id, (unsigned long long)greeting->member);
+                    peer->hello.node_id, (unsigned long long)peer->hello.member);
     }
-    member->newcomer = greeting->member;
+    member->newcomer = peer->hello.member;
     propose_change(member, &change, requester);
 }
 
-static void hear_members(struct member *member, const struct peer_greeting *greeting)
+static void member_on_members_heard(void *user, const struct configuration *members)
 {
-    struct configuration *members = mem_alloc(sizeof *members);
-    if (membership_hear(&member->membership, greeting, member->log, members) && member->log != NULL) {
-        MARK(MEMBERS_LEARNED);
-        struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = members};
-        member_step(member, &event);
-    }
-    mem_free(members);
+    struct member *member = user;
+    if (member->failed || !membership_hear(&member->membership, members, member->log) || member->log == NULL) return;
+    MARK(MEMBERS_LEARNED);
+    struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = members};
+    member_step(member, &event);
 }
 
 static void be_removed(struct member *member)
@@ -70,6 +87,60 @@ static void be_removed(struct member *member)
 bool member_was_removed(const struct member *member)
 {
     return member->removed;
+}
+
+static void member_on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
+{
+    struct member *member = user;
+    if (member->failed) return;
+    if (membership_note_rejection(&member->membership, peer, rejection, member->log)) be_removed(member);
+    if (member->log == NULL && member->membership.joins) member_try_to_found(member); /* which may give up */
+}
+
+void member_update_policy(struct member *member)
+{
+    const struct replog_moment *moment = replog_moment(member->log);
+    time_ns now = member_now(member);
+    if (moment->leader != member->state.member || member->is_witness || now < member->policy_after) return;
+    struct raft_status status;
+    replog_consensus(member->log, &status);
+    if (moment->applied_term != status.term) return; /* it may not know yet that there are users */
+
+    struct admission_rules rules = membership_rules(&member->membership, member->log);
+    const struct configuration *members = rules.latest;
+    struct public_key secret_keys[MEMBERS_MAX];
+    for (uint32_t i = 0; i < members->count; i++) {
+        member_id id = members->items[i].id;
+        secret_keys[i] = id == member->state.member ? rules.own_secret_key : peers_secret_key(member->peers, id);
+    }
+    member_set known = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
+    struct member_change change;
+    if (!admission_update(&rules, secret_keys, known, &change)) return;
+    member->policy_after = now + member->config->rpc_timeout;
+    propose_change(member, &change, 0);
+}
+
+/* Applies a change of the machine's authentication to the open connections, and to the policy. */
+static void follow_users(struct member *member)
+{
+    const struct member_handler *handler = member->handler;
+    bool has_users = !member->is_witness && handler->has_users != NULL && handler->has_users(member->user);
+    if (has_users == member->membership.has_users) return;
+    member->membership.has_users = has_users;
+    member->policy_after = 0;
+    peers_refresh(member->peers);
+    member_update_policy(member);
+}
+
+static void log_policy_change(const struct member *member, const struct configuration *next)
+{
+    const struct configuration *last = &member->state.members;
+    if (next->policy == last->policy && public_key_is(&next->secret_key, &last->secret_key)) return;
+    const char *secret = public_key_is_none(&next->secret_key)                 ? "none"
+                         : public_key_is(&next->secret_key, &last->secret_key) ? "unchanged"
+                                                                               : "new";
+    logger_info(member->ports.logger, "the admission policy has changed", "policy=%s secret=%s",
+                next->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials", secret);
 }
 
 /* Tells the connections about a new configuration, or about one that is now known to be committed. Saves a committed
@@ -87,9 +158,10 @@ void member_follow_members(struct member *member)
         struct configuration contacts;
         membership_contacts(membership, &contacts);
         peers_set_members(member->peers, member->state.member, &contacts, true);
-        peers_greet_again(member->peers);
+        peers_refresh(member->peers);
         return;
     }
+    follow_users(member);
     replog_status(member->log, &status);
     if (status.raft.members_version == member->members_version) return;
     member->members_version = status.raft.members_version;
@@ -97,7 +169,13 @@ void member_follow_members(struct member *member)
         member_fail(member, text);
     peers_set_members(member->peers, member->state.member, replog_members(member->log), false);
     if (configuration_find(status.members, member->state.member) == NULL) be_removed(member);
+
+    /* The entry that pinned this member's key may have been rolled back. */
+    const struct configured_member *own = configuration_find(replog_members(member->log), member->state.member);
+    if (own != NULL && !public_key_is(&own->key, &membership->key)) member->corrected = false;
+
     if (status.members->index != member->state.members.index) {
+        log_policy_change(member, status.members);
         if (status.members->release > member->state.members.release) {
             char release[RELEASE_TEXT_BYTES];
             release_format(status.members->release, release);
@@ -111,7 +189,7 @@ void member_follow_members(struct member *member)
         struct replog_event save = {.type = REPLOG_SAVE_STATE};
         member_step(member, &save);
     }
-    peers_greet_again(member->peers);
+    peers_refresh(member->peers);
 }
 
 /* Asks for a change if this member's entry in the log doesn't have its present name or addresses. */
@@ -143,31 +221,22 @@ static void begin_later_life(struct member *member, const struct membership_meet
     member_step(member, &event);
 }
 
-static enum peers_verdict member_on_greeted(void *user, const struct peer_greeting *greeting, enum error *reason)
+static enum handshake_state member_judge_peer(void *user, const struct peer_identity *peer,
+                                              struct peer_reject *rejection)
 {
     struct member *member = user;
-    struct replog *log = member->log;
-    member->membership.is_open = admits_newcomers(member);
-    enum peers_verdict verdict = membership_admit(&member->membership, greeting, log, reason);
-    if ((verdict != PEERS_WAITING && verdict != PEERS_MET) || member->failed) return verdict;
-    if (log != NULL && greeting->removed && greeting->members_index >= member->state.members.index) {
-        be_removed(member);
-        *reason = ERR_REMOVED;
-        return PEERS_REFUSED;
-    }
-    member_forced_start_hear(member, greeting->known.incarnation);
-    hear_members(member, greeting);
-    add_newcomer(member, greeting);
-    if (log == NULL) {
-        bool waits = membership_is_kept_out(&member->membership) || membership_is_left_out(&member->membership);
-        return waits ? PEERS_WAITING : verdict;
-    }
-    if (greeting->cluster_id == 0) return verdict;
-    struct membership_meeting meeting = membership_meet(&member->membership, greeting, member->log);
+    enum handshake_state state = membership_judge(&member->membership, peer, member->log, rejection);
+    if (state == HANDSHAKE_CLOSED || member->failed) return state;
+    if (peer->has_history) member_forced_start_hear(member, peer->history.known.incarnation);
+    if (member->log == NULL) return state;
+    if (state == HANDSHAKE_WAITING) add_newcomer(member, peer);
+    if (state != HANDSHAKE_COMPARING) return state;
+
+    struct membership_meeting meeting = membership_meet(&member->membership, peer, member->log);
     if (meeting.later_life) begin_later_life(member, &meeting);
     struct replog_event save = {.type = REPLOG_SAVE_STATE};
     if (meeting.save) member_step(member, &save);
-    return meeting.met ? PEERS_MET : PEERS_WAITING;
+    return meeting.met ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
 }
 
 /* Starts the log, so that this member takes part in the cluster. */
@@ -194,32 +263,31 @@ void member_start_log(struct member *member)
 void member_try_to_found(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
-    if (membership_found_or_join(&member->membership, member_now(member), text) != ERR_OK) {
+    if (membership_found_or_join(&member->membership, text) != ERR_OK) {
         member_fail(member, text);
         return;
     }
     if (member->state.cluster_id == 0) return;
     member_start_log(member);
     if (member->failed) return;
-    peers_greet_again(member->peers);
+    peers_refresh(member->peers);
     member->handler->joined(member->user);
 }
 
-static void member_on_peer_connected(void *user, const struct peer_greeting *greeting)
+static void member_on_peer_connected(void *user, const struct peer_identity *peer, enum handshake_state state)
 {
     struct member *member = user;
     if (member->failed) return;
-    membership_connected(&member->membership, greeting);
+    membership_connected(&member->membership, peer);
     if (member->log == NULL) {
         member_try_to_found(member);
-    } else if (greeting->cluster_id != 0) {
-        /* A member that is still founding has no log, and drops messages. The member will greet again later. */
-        snapshot_handler_peer_lost(member->snapshots, greeting->member);
+    } else if (state == HANDSHAKE_ESTABLISHED) {
+        snapshot_handler_peer_lost(member->snapshots, peer->hello.member);
         struct replog_event event = {.type = REPLOG_PEER_CONNECTED,
-                                     .peer = greeting->member,
-                                     .incarnation = greeting->incarnation,
-                                     .term = greeting->term,
-                                     .release = peer_greeting_release(greeting)};
+                                     .peer = peer->hello.member,
+                                     .incarnation = peer->hello.incarnation,
+                                     .term = peer->history.term,
+                                     .release = release_of(peer->hello.version)};
         member_step(member, &event);
     }
 }
@@ -248,8 +316,14 @@ static void member_on_peer_message(void *user, const struct peer_message *messag
     }
 }
 
-const struct peers_handler member_peers_handler = {.greeting = member_on_greeting,
-                                                   .greeted = member_on_greeted,
+const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
+                                                   .hello = member_get_hello,
+                                                   .members = member_get_members,
+                                                   .history = member_get_history,
+                                                   .status = member_get_status,
+                                                   .judge = member_judge_peer,
+                                                   .members_heard = member_on_members_heard,
+                                                   .rejected = member_on_rejected,
                                                    .connected = member_on_peer_connected,
                                                    .lost = member_on_peer_lost,
                                                    .message = member_on_peer_message};

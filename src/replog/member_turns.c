@@ -80,7 +80,7 @@ static void member_on_state_saved(void *user, uint64_t number)
     struct replog_event event = {
         .type = REPLOG_STATE_SAVED, .number = number, .incarnation = member->state.incarnation};
     member_step(member, &event);
-    peers_greet_again(member->peers); /* sends news about the other members or about its own life */
+    peers_refresh(member->peers); /* sends news about the other members or about its own life */
 }
 
 static void member_on_state_repaired(void *user)
@@ -316,17 +316,17 @@ void member_prepare(struct member *member)
 }
 
 /* Saves the addresses that the other members gave for themselves, since the configuration may be old or missing at the
-   next start. This member's own entry is changed only through the log. An address comes without a scheme, so the known
+   next start. This member's own entry is changed only through the log. The known
    scheme is kept: after a start, clients are shown these URLs, and use them to find members. */
-static void note_places(struct member *member)
+static void note_addresses(struct member *member)
 {
     for (uint32_t i = 0; i < member->state.members.count; i++) {
         struct configured_member *other = &member->state.members.items[i];
         if (other->id == member->state.member) continue;
-        const struct peer_place *place = peers_place(member->peers, other->id);
-        if (place == NULL) continue;
+        const struct member_url *announced = peers_address(member->peers, other->id);
+        if (announced == NULL) continue;
         bool https = other->peer_urls.items[0].https;
-        other->peer_urls = member_urls_of(place->host, (uint16_t)place->port);
+        other->peer_urls = member_urls_of(announced->host, announced->port);
         other->peer_urls.items[0].https = https;
     }
 }
@@ -343,7 +343,7 @@ static void save_state(struct member *member, const struct raft_save *save)
     if (incarnation > state->incarnation) lives_continue(state, incarnation);
     if (!save->recovering) log_manager_note_recovered(member->log_files);
     membership_note_lives(&member->membership, member->log);
-    note_places(member);
+    note_addresses(member);
     member->save_began = member_now(member);
     state_file_save(member->bootstrap.state_file, state, save->number);
 }
@@ -434,6 +434,7 @@ void member_tick(struct member *member)
     membership_report_recovering(&member->membership, member->log, now);
     scrub_tick(member->scrub, now);
     member_correct_own_entry(member);
+    member_update_policy(member);
     membership_report_leader(&member->membership, member->log, member->peers, now);
     struct replog_event tick = {.type = REPLOG_TICK};
     member_step(member, &tick);
@@ -525,7 +526,6 @@ void member_free(struct member *member)
 {
     if (member == NULL) return;
     peers_free(member->peers);
-    membership_free(&member->membership);
     buffer_free(&member->report);
     scrub_free(member->scrub);
     snapshot_handler_free(member->snapshots);
@@ -560,8 +560,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
     for (uint32_t i = 0; i < member->state.members.count; i++) {
         const struct configured_member *other = &member->state.members.items[i];
-        const struct member_url *url = &other->peer_urls.items[0];
-        peers_note_place(member->peers, other->id, url->host, url->port);
+        peers_note_address(member->peers, other->id, &other->peer_urls.items[0]);
     }
     if (member->state.cluster_id == 0) {
         member->membership.report_at = member_now(member) + MEMBERSHIP_FOUNDING_REPORT_INTERVAL;

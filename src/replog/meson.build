@@ -1,5 +1,6 @@
 replog_sources = files(
     'apply_committed.c',
+    'cluster/admission.c',
     'cluster/configuration.c',
     'cluster/finish_upgrade.c',
     'cluster/founding.c',
@@ -38,8 +39,9 @@ replog_sources = files(
     'member_peers.c',
     'member_step.c',
     'member_turns.c',
+    'peers/handshake.c',
+    'peers/handshake_codec.c',
     'peers/peer_codec.c',
-    'peers/peer_greetings.c',
     'peers/peer_message.c',
     'peers/peer_proofs.c',
     'peers/peer_streams.c',
@@ -79,3 +81,4 @@ replog_sources = files(
     'witness.c',
     'witness_files.c',
 )
+replog_dependencies = [peer_proto_dep]

@@ -252,7 +252,7 @@ struct replog_event {
     uint64_t bytes;
     member_id peer;
     uint64_t incarnation;
-    raft_term term; /* PEER_CONNECTED: the peer's durable term, from its greeting */
+    raft_term term; /* PEER_CONNECTED: the peer's durable term, from the handshake */
     uint32_t release;
     raft_index index;
     struct entry *const *entries;

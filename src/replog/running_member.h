@@ -29,10 +29,11 @@
 struct member;
 
 struct member_handler {
-    /* Returns true if nodes may join that no operator has added. If this is NULL, they may. */
-    bool (*admits_newcomers)(void *user);
+    /* Returns true if the machine, as far as it is applied, has authentication on. Then the cluster's admission policy
+       becomes ADMISSION_CREDENTIALS. Only called once the member has its log, and never on a witness. May be NULL. */
+    bool (*has_users)(void *user);
     /* Appends what this member tells the others about itself, at most PEER_REPORT_BYTES_MAX bytes. They find it in
-       peer_figures. Called for each greeting, every few seconds. May be NULL. */
+       peer_figures. Called for each Status message, about twice a second. May be NULL. */
     void (*report)(void *user, struct buffer *out);
     /* Called when the member takes part in its cluster. From then on member_log doesn't return NULL. Not called if the
        member already takes part when member_start returns. */

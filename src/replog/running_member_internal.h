@@ -2,7 +2,7 @@
  * running_member_internal.h - the state of a running member. Each file calls only those below it:
  *
  *     member_turns.c          start and stop, turns, time, the disk's events, snapshots, repair
- *     member_peers.c          greetings and messages of the other members; founding, joining, and changes of the members
+ *     member_peers.c          the handshake, and messages of the other members; bootstrap, joining, member changes
  *     member_forced_start.c   force_start and force_new_cluster
  *     member_step.c           steps the log; failing
  */
@@ -26,7 +26,7 @@ struct member {
     struct bootstrap bootstrap;
     struct raft_state state; /* as last saved, or as being saved */
     struct membership membership;
-    struct buffer report; /* for the greeting that is being sent */
+    struct buffer report; /* for the Status message that is being sent */
     struct log_manager *log_files;
     struct snapshot_handler *snapshots;
     struct scrub *scrub;
@@ -59,6 +59,7 @@ struct member {
     time_ns added_at;         /* when this member last asked to add a newcomer */
     member_id newcomer;       /* the last node that asked to be added */
     time_ns correct_after;    /* when this member may ask again to correct its own entry */
+    time_ns policy_after;     /* when this member may ask again to change the admission policy */
     bool corrected;           /* this member's entry agrees with its settings, or did so once in this life */
     bool removed;
 };
@@ -87,6 +88,8 @@ void member_forced_start_step(struct member *member);
 extern const struct peers_handler member_peers_handler;
 void member_follow_members(struct member *member);
 void member_correct_own_entry(struct member *member);
+/* On a leader, proposes the change that admission_update asks for. */
+void member_update_policy(struct member *member);
 void member_start_log(struct member *member);
 void member_try_to_found(struct member *member);
 

@@ -214,11 +214,10 @@ static void server_on_worked(void *user, uint64_t work)
     clients_worked(server->clients, work);
 }
 
-/* Returns true if any node may join. The node gets all data, so root has to agree if authentication is on. */
-static bool server_on_newcomer(void *user)
+static bool server_has_users(void *user)
 {
     const struct server *server = user;
-    return server->api.kv == NULL || !kv_users(server->kv)->enabled;
+    return kv_users(server->kv)->enabled;
 }
 
 static void server_on_report(void *user, struct buffer *out)
@@ -227,11 +226,8 @@ static void server_on_report(void *user, struct buffer *out)
     if (server->api.kv != NULL) api_report_member(&server->api, out);
 }
 
-static const struct member_handler member_handler = {.report = server_on_report,
-
-                                                     .admits_newcomers = server_on_newcomer,
-                                                     .joined = server_on_joined,
-                                                     .worked = server_on_worked};
+static const struct member_handler member_handler = {
+    .report = server_on_report, .has_users = server_has_users, .joined = server_on_joined, .worked = server_on_worked};
 
 /* ---- stopping ---- */
 
@@ -321,11 +317,6 @@ static void announce_ready(struct server *server)
     logger_info(server->ports.logger, "ready to serve client requests", "node=%s clients=%s peers=%s state=%s",
                 config->member.node_id, clients, peers, config->member.raft_state_file);
     clients_log_addresses(server->clients);
-    bool is_open = server_on_newcomer(server) && config->member.secret == NULL && !config->member.only_nodes_connect;
-    if (is_open && status.raft.applied == status.raft.commit) {
-        logger_info(server->ports.logger, "any node may join this cluster, since it has neither users nor a secret",
-                    "see=--cluster-secret-file");
-    }
     if (server->handler->ready != NULL) server->handler->ready(server->user);
 }
 

@@ -227,6 +227,8 @@ static void append_urls(const struct member_urls *urls, struct buffer *out)
 
 /* Added to the count of removed members if the members' keys follow. */
 #define KEYS_FOLLOW 128u
+/* Likewise, if the admission policy follows. */
+#define POLICY_FOLLOWS 64u
 /* Added to the role. */
 #define IS_WITNESS 128u
 
@@ -247,12 +249,18 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         append_urls(&member->client_urls, out);
         any_key |= !public_key_is_none(&member->key);
     }
-    buffer_append_u8(out, (uint8_t)(members->gone_count | (any_key ? KEYS_FOLLOW : 0)));
+    bool has_policy = members->policy != ADMISSION_UNDECIDED;
+    uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0);
+    buffer_append_u8(out, (uint8_t)(members->gone_count | flags));
     for (uint32_t i = 0; i < members->gone_count; i++) buffer_append_u64(out, members->gone[i]);
     for (uint32_t i = 0; i < members->count && any_key; i++) {
         buffer_append(out, members->items[i].key.bytes, KEY_BYTES);
         buffer_append_u64(out, members->items[i].token_ends);
     }
+    if (!has_policy) return;
+    buffer_append_u8(out, (uint8_t)members->policy);
+    buffer_append(out, members->secret_key.bytes, KEY_BYTES);
+    for (uint32_t i = 0; i < members->gone_count; i++) buffer_append(out, members->gone_keys[i].bytes, KEY_ID_BYTES);
 }
 
 /* `out` has bytes_max + 1 bytes. */
@@ -280,6 +288,21 @@ static bool read_urls(struct reader *reader, struct member_urls *out)
     return true;
 }
 
+static bool read_policy(struct reader *reader, struct configuration *out)
+{
+    uint8_t policy = reader_u8(reader);
+    struct bytes secret_key = reader_bytes(reader, KEY_BYTES);
+    struct bytes gone_keys = reader_bytes(reader, out->gone_count * KEY_ID_BYTES);
+    if (reader->failed || (policy != ADMISSION_ADDRESSES && policy != ADMISSION_CREDENTIALS)) return false;
+
+    out->policy = (enum admission_policy)policy;
+    memcpy(out->secret_key.bytes, secret_key.data, KEY_BYTES);
+    for (uint32_t i = 0; i < out->gone_count; i++) {
+        memcpy(out->gone_keys[i].bytes, gone_keys.data + i * KEY_ID_BYTES, KEY_ID_BYTES);
+    }
+    return true;
+}
+
 bool configuration_read(struct reader *reader, struct configuration *out)
 {
     *out = (struct configuration){.index = reader_u64(reader)};
@@ -301,7 +324,7 @@ bool configuration_read(struct reader *reader, struct configuration *out)
     }
     uint32_t gone = reader_u8(reader);
     bool any_key = false;
-    out->gone_count = gone & ~KEYS_FOLLOW;
+    out->gone_count = gone & ~(KEYS_FOLLOW | POLICY_FOLLOWS);
     if (out->gone_count > MEMBERS_GONE_MAX) return false;
     for (uint32_t i = 0; i < out->gone_count; i++) out->gone[i] = reader_u64(reader);
     for (uint32_t i = 0; i < count && (gone & KEYS_FOLLOW) != 0; i++) {
@@ -312,11 +335,12 @@ bool configuration_read(struct reader *reader, struct configuration *out)
         any_key |= !public_key_is_none(&out->items[i].key);
     }
     if (any_key != ((gone & KEYS_FOLLOW) != 0)) return false;
-    return !reader->failed;
+    return (gone & POLICY_FOLLOWS) != 0 ? read_policy(reader, out) : !reader->failed;
 }
 
 void configuration_remove(struct configuration *members, member_id id)
 {
+    struct key_id key = key_id_of(&configuration_find(members, id)->key);
     members->count--;
     for (uint32_t i = 0, from = 0; i < members->count; i++, from++) {
         if (members->items[from].id == id) from++;
@@ -325,7 +349,9 @@ void configuration_remove(struct configuration *members, member_id id)
     }
     if (members->gone_count < MEMBERS_GONE_MAX) members->gone_count++;
     memmove(members->gone + 1, members->gone, (members->gone_count - 1) * sizeof members->gone[0]);
+    memmove(members->gone_keys + 1, members->gone_keys, (members->gone_count - 1) * sizeof members->gone_keys[0]);
     members->gone[0] = id;
+    members->gone_keys[0] = key;
 }
 
 bool configuration_has_removed(const struct configuration *members, member_id id)

@@ -21,10 +21,6 @@
  * common. The configuration before the step is the first of the two, and the one after the removal is the second. So
  * a quorum of each configuration has a member in common with each quorum of the next one. Any other change in between
  * adds or removes one voter in both.
- *
- * Members of release 0.3 don't know this rule, and need more than half of all voters. Of n members, with the new one n
- * + 1, this is at least (n + 3) / 2 rounded down, and a quorum by the rule above has at least n / 2 + 1. Together these
- * are n + 2. So they have a member in common, too, and a rolling upgrade needs no precaution.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_CONFIGURATION_H
 #define CORACLE_REPLOG_CLUSTER_CONFIGURATION_H
@@ -79,9 +75,9 @@ struct configured_member {
     enum member_role role;
     bool witness;
     member_id replaces; /* the member whose vote this one takes over; 0 if there is none */
-    /* The member has proven that it has the private key (peers/peer_proofs.h). Or the key is that of a token, with
-       which a node may become this member until `token_ends`. No key is known of a member that was added without a
-       token and hasn't started yet, nor of the members of a cluster that isn't at release 0.4 yet. */
+    /* The member's pinned key, which is its identity (admission.h). Or the public half of a join token, with which a
+       node may become this member until `token_ends`. None if the member was added without a token, or restored from a
+       backup, and hasn't started yet. */
     struct public_key key;
     uint64_t token_ends;            /* in seconds since 1970; 0 if the key isn't a token's */
     struct member_urls peer_urls;   /* where the other members find it; at least one */
@@ -96,12 +92,23 @@ void configured_member_set_name(struct configured_member *member, const char *no
    be an old request that was delayed. */
 #define MEMBERS_GONE_MAX 16u
 
+/* How a node whose key isn't pinned gets in (admission.h). A cluster's policy only changes toward CREDENTIALS. */
+enum admission_policy {
+    /* Written by release 0.4, or by a restore. Treated as CREDENTIALS until the first leader decides. */
+    ADMISSION_UNDECIDED,
+    ADMISSION_ADDRESSES,
+    ADMISSION_CREDENTIALS,
+};
+
 struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
-    member_id gone[MEMBERS_GONE_MAX]; /* ids of removed members, the newest first */
+    member_id gone[MEMBERS_GONE_MAX];          /* ids of removed members, the newest first */
+    struct key_id gone_keys[MEMBERS_GONE_MAX]; /* their keys, so that a removed member can be told; may be none */
     uint32_t gone_count;
-    raft_index index; /* of the log entry that made this configuration; 0 for the founders */
+    enum admission_policy policy;
+    struct public_key secret_key; /* the public half of the cluster secret; none if the cluster has no secret */
+    raft_index index;             /* of the log entry that made this configuration; 0 for the founders */
     /* Members write only what this release (base/release.h) can read, to their disks and to each other. A new cluster
        begins with the oldest release among its founders. After an upgrade, the release is raised once no member will go
        back to the previous one (finish_upgrade.c). 0 if releases aren't counted. */
@@ -121,13 +128,14 @@ struct configuration {
  *     u8 count, and for each member: u64 id, u8 role (+ 128: witness), u64 replaces, u8 length + name, peer URLs, client URLs
  *     u8 count, and for each removed member: u64 id
  *     if 128 was added to that count, for each member: its key (32 bytes), u64 end of the token
+ *     if 64 was added to that count: u8 policy (never UNDECIDED), the secret's key, and each removed member's key id
  *
  * A list of URLs is a u8 count, and for each URL: u8 scheme (1: https), u16 length + host, u16 port.
  */
 void configuration_append(const struct configuration *members, struct buffer *out);
 /* The limit of what configuration_append writes. */
 #define CONFIGURATION_BYTES_MAX                                                                                        \
-    (8u + 4u + 2u + 8u * MEMBERS_GONE_MAX +                                                                            \
+    (8u + 4u + 3u + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_GONE_MAX +                                               \
      MEMBERS_MAX * (20u + NODE_ID_BYTES_MAX + 2 * MEMBER_URLS_MAX * (5u + ADDRESS_BYTES_MAX) + KEY_BYTES + 8u))
 /* Reads what configuration_append wrote. Returns false if it isn't valid. */
 bool configuration_read(struct reader *reader, struct configuration *out);
@@ -149,13 +157,6 @@ bool membership_entry_read(const struct entry *entry, uint8_t *head, size_t head
    configuration_of_entry returns false. Otherwise out->index is the entry's index. */
 struct entry *configuration_entry(const struct configuration *members);
 bool configuration_of_entry(const struct entry *entry, struct configuration *out);
-
-/* Returns true if the members' keys, and witnesses, may be in the configuration, because all members can read them. */
-#define CONFIGURATION_KEYS_RELEASE 4u
-static inline bool configuration_has_keys(const struct configuration *members)
-{
-    return members->release == 0 || members->release >= CONFIGURATION_KEYS_RELEASE;
-}
 
 /* These return the member with this id, or the newest one with this name, or NULL if there is none. */
 const struct configured_member *configuration_find(const struct configuration *members, member_id id);

@@ -1,6 +1,7 @@
 #include "replog/cluster/founding.h"
 
 #include "base/random.h"
+#include "base/release.h"
 
 /* ---- nodes that were met ---- */
 
@@ -24,12 +25,11 @@ static struct founding_node *place_of(struct founding *founding, member_id id)
     return founding->count < FOUNDING_NODES_MAX ? &founding->nodes[founding->count++] : place;
 }
 
-void founding_met(struct founding *founding, const struct peer_greeting *greeting)
+void founding_met(struct founding *founding, const struct peer_identity *peer)
 {
-    struct founding_node *node = place_of(founding, greeting->member);
+    struct founding_node *node = place_of(founding, peer->hello.member);
     if (node == NULL) return;
-    *node = (struct founding_node){.id = greeting->member, .connected = true, .greeting = *greeting};
-    node->greeting.members = (struct bytes){0}; /* a view that is only valid during the callback */
+    *node = (struct founding_node){.id = peer->hello.member, .connected = true, .key = peer->key, .hello = peer->hello};
 }
 
 void founding_lost(struct founding *founding, member_id id)
@@ -51,9 +51,9 @@ uint64_t founding_cluster_id(const struct founder *founders, uint32_t count)
 
 /* Returns true for a member that lost its raft state, and doesn't know in which cluster it was. Such a member joins the
    cluster that the others founded, and founds none. */
-static bool has_lost_raft_state(const struct peer_greeting *greeting)
+static bool has_lost_raft_state(const struct peer_hello *hello)
 {
-    return greeting->cluster_id == 0 && greeting->founding_nonce == 0;
+    return hello->standing != PEER_IN_CLUSTER && peer_hello_nonce(hello) == 0;
 }
 
 struct founding_decision founding_decide(const struct founding *founding, const struct configuration *members,
@@ -68,9 +68,9 @@ struct founding_decision founding_decide(const struct founding *founding, const 
     if (!lost) founders[count++] = (struct founder){.member = state->member, .nonce = state->founding_nonce};
     for (uint32_t i = 0; i < members->count; i++) {
         const struct founding_node *node = founding_find(founding, members->items[i].id);
-        if (node == NULL || !node->connected || has_lost_raft_state(&node->greeting)) continue;
-        founders[count++] = (struct founder){.member = node->id, .nonce = node->greeting.founding_nonce};
-        uint64_t id = node->greeting.cluster_id;
+        if (node == NULL || !node->connected || has_lost_raft_state(&node->hello)) continue;
+        founders[count++] = (struct founder){.member = node->id, .nonce = peer_hello_nonce(&node->hello)};
+        uint64_t id = peer_hello_cluster_id(&node->hello);
         if (id == 0) continue;
         if (known_id != 0 && known_id != id) return wait; /* their connections will report the conflict */
         known_id = id;
@@ -94,7 +94,7 @@ uint32_t founding_release(const struct founding *founding, const struct configur
     uint32_t oldest = own;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct founding_node *node = founding_find(founding, members->items[i].id);
-        uint32_t release = node != NULL ? peer_greeting_release(&node->greeting) : own;
+        uint32_t release = node != NULL ? release_of(node->hello.version) : own;
         if (release < oldest) oldest = release;
     }
     return oldest;
@@ -109,8 +109,9 @@ void founding_missing(const struct founding *founding, const struct configuratio
         const struct founding_node *node = founding_find(founding, member->id);
         bool connected = node != NULL && node->connected;
         if (member->id == state->member) continue;
-        if (connected && (node->greeting.cluster_id != 0 || (node->greeting.founding_nonce != 0 && !lost))) continue;
-        bool no_founder = connected && has_lost_raft_state(&node->greeting);
+        if (connected && (node->hello.standing == PEER_IN_CLUSTER || (peer_hello_nonce(&node->hello) != 0 && !lost)))
+            continue;
+        bool no_founder = connected && has_lost_raft_state(&node->hello);
         buffer_append_format(out, "%s%s%s", first ? "" : ",", member->node_id,
                              no_founder ? " (lost its raft state)" : "");
         first = false;

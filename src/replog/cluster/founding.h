@@ -1,7 +1,7 @@
 /*
- * founding.h - decides from the greetings of other nodes whether to found the cluster, take part in it again, or wait.
+ * founding.h - decides from the Hello messages of other nodes whether to found the cluster, take part in it again, or wait.
  *
- * An empty member makes a random founding nonce durable and greets with it. Once all members are connected, each of
+ * An empty member makes a random founding nonce durable and sends it in its Hello. Once all members are connected, each of
  * them derives the cluster id from the nonces of all members, and stores the id. So a member that crashes in the
  * meantime derives the same id again. A member whose disk was wiped afterwards derives another id. In that case the
  * member takes its peers' id, and neither votes nor counts until it has caught up.
@@ -10,7 +10,7 @@
 #define CORACLE_REPLOG_CLUSTER_FOUNDING_H
 
 #include "replog/files/raft_state.h"
-#include "replog/peers/peer_codec.h"
+#include "replog/peers/handshake.h"
 
 /* Other nodes, whether members or not. Only connected ones count. A node that isn't connected may have founded the
    cluster in the meantime, together with another node whose disk was wiped after that. */
@@ -19,14 +19,15 @@ struct founding {
     struct founding_node {
         member_id id;
         bool connected;
-        struct peer_greeting greeting; /* the last one that was received */
+        struct public_key key;
+        struct peer_hello hello; /* the last one that was received */
     } nodes[FOUNDING_NODES_MAX];
     uint32_t count;
 };
 
-/* Returns NULL if the node never greeted. */
+/* Returns NULL if the node was never connected. */
 const struct founding_node *founding_find(const struct founding *founding, member_id id);
-void founding_met(struct founding *founding, const struct peer_greeting *greeting);
+void founding_met(struct founding *founding, const struct peer_identity *peer);
 void founding_lost(struct founding *founding, member_id id);
 
 /* A founder and its nonce. founding_cluster_id returns the cluster id of these founders, whatever their order. The id

@@ -14,13 +14,20 @@ uint64_t membership_token(const struct member_config *config)
     return any ? name_hash(config->cluster_token) : 0;
 }
 
-/* Returns a hash of the founders, which shows whether nodes have different configurations. */
-static uint64_t hash_of_members(const struct member_config *config)
+/* Returns a hash of the initial members and the secret, which shows whether nodes have different settings. */
+static uint64_t hash_of_settings(const struct membership *membership)
 {
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < config->members.count; i++)
-        sum += random_mix(config->members.items[i].id + config->members.items[i].witness);
+    const struct configuration *members = &membership->config->members;
+    uint64_t sum = get_u64(membership->secret_key.bytes);
+    for (uint32_t i = 0; i < members->count; i++) sum += random_mix(members->items[i].id + members->items[i].witness);
     return random_mix(sum);
+}
+
+void membership_set_initial_policy(const struct member_config *config, const struct keys *keys,
+                                   struct configuration *members)
+{
+    members->policy = config->secret != NULL ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
+    if (config->secret != NULL) members->secret_key = keys->public_of(config->secret);
 }
 
 void membership_note_founders(const struct configuration *members, struct raft_state *state)
@@ -59,6 +66,11 @@ static void take_addresses(const struct member_config *config, member_id self, s
     }
 }
 
+/* How long a restarted member waits for a leader before it relies on the configuration in its files, in multiples of the
+   longer one of election_timeout and rpc_timeout. It can't wait forever, since the members that it needs for a quorum may
+   have new keys. */
+#define STALE_FOR 3
+
 void membership_begin(struct membership *membership)
 {
     const struct member_config *config = membership->config;
@@ -69,19 +81,25 @@ void membership_begin(struct membership *membership)
         membership->members = config->members;
         membership->members.items[member_config_self(config) - config->members.items].id = state->member;
         membership->joins = config->members.joins && state->cluster_id == 0;
+        membership_set_initial_policy(config, membership->ports->keys, &membership->members);
         return;
     }
+
+    time_ns timeout = config->election_timeout > config->rpc_timeout ? config->election_timeout : config->rpc_timeout;
+    if (state->life_count > 0) membership->stale_until = loop_now(membership->ports->loop) + STALE_FOR * timeout;
+    const struct public_key *replicated = &state->members.secret_key;
+    if (config->secret != NULL && !public_key_is_none(replicated) &&
+        !public_key_is(replicated, &membership->secret_key)) {
+        logger_warn(membership->ports->logger, "this node's cluster secret isn't the one in effect",
+                    "advice=\"it takes effect once all members are connected, and none has the old one\"");
+    }
+
     membership->members = state->members;
     if (state->members.index == 0 && !config->members.joins)
         take_addresses(config, state->member, &membership->members, membership->ports->logger);
 }
 
-void membership_free(struct membership *membership)
-{
-    buffer_free(&membership->encoded);
-}
-
-/* ---- greetings ---- */
+/* ---- what this node says ---- */
 
 /* Returns the saved state: a member must not reveal anything that isn't durable (contract rule 1). */
 static const struct raft_state *saved(const struct membership *membership)
@@ -111,79 +129,12 @@ void membership_note_lives(struct membership *membership, const struct replog *r
     }
 }
 
-/* Returns the newest members that are known to be committed. */
-static const struct configuration *committed_members(const struct membership *membership, const struct replog *replog)
+const struct configuration *membership_committed(const struct membership *membership, const struct replog *replog)
 {
     struct replog_status status;
     if (replog == NULL) return &membership->members;
     replog_status(replog, &status);
     return status.members;
-}
-
-/* ---- who is believed (membership.h) ---- */
-
-enum trust {
-    TRUST_NONE,
-    TRUST_TO_JOIN, /* the node may take part, but isn't believed what it says about others */
-    TRUST_FULL,
-};
-
-/* Returns true if the sender has proven this member's key. */
-static bool is_proven(const struct membership *membership, const struct configured_member *member,
-                      const struct peer_greeting *sender)
-{
-    if (member == NULL || !proofs_include(&sender->proofs, &member->key)) return false;
-    time_ns now = loop_wall_clock(membership->ports->loop);
-    return member->token_ends == 0 || member->token_ends > (uint64_t)(now / TIME_NS_PER_S);
-}
-
-static bool knows_secret(const struct membership *membership, const struct peer_greeting *sender)
-{
-    return proofs_include(&sender->proofs, &membership->secret_key);
-}
-
-/* Returns the sender's entry in the newest list of members, or NULL. */
-static const struct configured_member *entry_of(const struct membership *membership, const struct peer_greeting *sender,
-                                                const struct replog *replog)
-{
-    return configuration_find(replog != NULL ? replog_members(replog) : &membership->members, sender->member);
-}
-
-static enum trust trust_in(const struct membership *membership, const struct peer_greeting *sender,
-                           const struct replog *replog)
-{
-    const struct configured_member *entry = entry_of(membership, sender, replog);
-    if (membership->config->only_nodes_connect) return TRUST_FULL;
-    if (is_proven(membership, entry, sender)) return TRUST_FULL;
-    if (is_proven(membership, configuration_find(committed_members(membership, replog), sender->member), sender))
-        return TRUST_FULL;
-    if (entry != NULL && replog != NULL && !configuration_has_keys(replog_members(replog)))
-        return sender->reached ? TRUST_FULL : TRUST_TO_JOIN;
-    if (entry != NULL && sender->named && strcmp(entry->node_id, sender->node_id) == 0) return TRUST_FULL;
-    if (membership->config->secret != NULL) return knows_secret(membership, sender) ? TRUST_FULL : TRUST_NONE;
-    bool keyless = entry != NULL && public_key_is_none(&entry->key);
-    /* When the last upgrade to 0.4 finishes, members are connected whose keys aren't in the list yet. */
-    const struct founding_node *met = founding_find(&membership->others, sender->member);
-    if (keyless && met != NULL && met->connected && met->greeting.proofs.count > 0 &&
-        proofs_include(&sender->proofs, &met->greeting.proofs.items[0].key))
-        return TRUST_FULL;
-    if (sender->reached && (keyless || replog == NULL || membership->is_open)) return TRUST_FULL;
-    /* Without a leader, this member may not know yet that the cluster has users. */
-    bool is_open = membership->is_open && replog != NULL && replog_moment(replog)->leader != 0 &&
-                   replog_moment(replog)->applied >= committed_members(membership, replog)->index;
-    bool asks = entry != NULL || sender->cluster_id == 0;
-    return asks && is_open ? TRUST_TO_JOIN : TRUST_NONE;
-}
-
-/* Refuses a sender that isn't trusted. If the member that it claims to be has no key yet, or if any node may join, this
-   node looks at that member's address for the same key. */
-static enum peers_verdict refuse_untrusted(const struct membership *membership, const struct peer_greeting *sender,
-                                           const struct replog *replog, enum error *reason)
-{
-    const struct configured_member *entry = entry_of(membership, sender, replog);
-    *reason = ERR_UNPROVEN;
-    bool may_be_reached = entry != NULL && (public_key_is_none(&entry->key) || (replog != NULL && membership->is_open));
-    return may_be_reached && membership->config->secret == NULL ? PEERS_CALLED_BACK : PEERS_DISMISSED;
 }
 
 static struct life known_life(const struct raft_state *state, member_id member)
@@ -207,177 +158,130 @@ static uint64_t *compared_with(struct membership *membership, member_id member)
     return &membership->compared[place].life;
 }
 
-/* Returns true if this cluster has removed the sender. A sender that isn't in the known members may also have been
-   added since. In that case the sender knows newer members. */
-static bool was_removed(const struct membership *membership, const struct peer_greeting *theirs,
-                        const struct replog *replog)
+struct peer_hello membership_hello(const struct membership *membership, const struct replog *replog)
 {
-    if (replog == NULL || theirs->cluster_id == 0 || theirs->cluster_id != saved(membership)->cluster_id) return false;
-    const struct configuration *committed = committed_members(membership, replog);
-    return configuration_find(committed, theirs->member) == NULL &&
-           configuration_find(replog_members(replog), theirs->member) == NULL &&
-           committed->index >= theirs->members_index;
+    const struct member_config *config = membership->config;
+    const struct configured_member *own = member_config_self(config);
+    const struct raft_state *state = saved(membership);
+    struct peer_hello hello = {
+        .member = state->member, .incarnation = state->incarnation, .client_urls = own->client_urls};
+    snprintf(hello.node_id, sizeof hello.node_id, "%s", config->node_id);
+    snprintf(hello.version, sizeof hello.version, "%s", config->version);
+
+    if (state->cluster_id != 0) {
+        hello.standing = PEER_IN_CLUSTER;
+        hello.cluster.nonce = state->founding_nonce;
+        hello.cluster.cluster_token = state->token;
+        hello.cluster.id = state->cluster_id;
+        hello.cluster.members_index = membership_committed(membership, replog)->index;
+    } else if (membership->joins) {
+        hello.standing = PEER_JOINING;
+        hello.join_role = own->witness     ? PEER_JOINS_AS_WITNESS
+                          : config->learns ? PEER_JOINS_AS_LEARNER
+                                           : PEER_JOINS_AS_VOTER;
+    } else {
+        hello.standing = PEER_BOOTSTRAPPING;
+        hello.bootstrap.nonce = state->founding_nonce;
+        hello.bootstrap.cluster_token = membership_token(config);
+        hello.bootstrap.settings_hash = hash_of_settings(membership);
+    }
+    return hello;
 }
 
-/* Returns the newcomer as its greeting describes it. */
-static struct configured_member newcomer_of(const struct peer_greeting *greeting)
+struct peer_history membership_history(struct membership *membership, member_id receiver, const struct replog *replog)
 {
-    struct configured_member member = {.id = greeting->member, .client_urls = greeting->client_urls};
-    member.role = greeting->wish == PEER_WISH_LEARN ? MEMBER_LEARNER : MEMBER_JOINING;
-    member.witness = greeting->wish == PEER_WISH_WITNESS;
-    memcpy(member.node_id, greeting->node_id, sizeof member.node_id);
-    if (greeting->place_count > 0) {
-        member.peer_urls = member_urls_of(greeting->places[0].host, (uint16_t)greeting->places[0].port);
-    }
+    const struct raft_state *state = saved(membership);
+    return (struct peer_history){.term = state->term,
+                                 .known = with_news(known_life(state, receiver), receiver, replog),
+                                 .compared = *compared_with(membership, receiver)};
+}
+
+/* ---- judging a peer ---- */
+
+struct admission_rules membership_rules(struct membership *membership, const struct replog *replog)
+{
+    const struct member_config *config = membership->config;
+    struct loop *loop = membership->ports->loop;
+    if (replog != NULL && replog_moment(replog)->leader != 0) membership->stale_until = 0;
+    return (struct admission_rules){.latest = replog != NULL ? replog_members(replog) : &membership->members,
+                                    .committed = membership_committed(membership, replog),
+                                    .settings = &config->members,
+                                    .expected_nodes = config->expected_nodes,
+                                    .own_secret_key = membership->secret_key,
+                                    .token_members = config->token != NULL ? config->token->members : NULL,
+                                    .token_member_count = config->token != NULL ? config->token->member_count : 0,
+                                    .has_log = replog != NULL,
+                                    .has_users = membership->has_users,
+                                    .stale = loop_now(loop) < membership->stale_until,
+                                    .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
+}
+
+/* Returns true if this cluster has removed a peer that was in it. A peer that isn't in the known members may also have
+   been added since. In that case the peer knows newer members. */
+static bool was_removed(const struct membership *membership, const struct peer_hello *hello,
+                        const struct replog *replog)
+{
+    const struct configuration *committed = membership_committed(membership, replog);
+    return configuration_find(committed, hello->member) == NULL &&
+           configuration_find(replog_members(replog), hello->member) == NULL &&
+           committed->index >= hello->cluster.members_index;
+}
+
+/* Returns the joiner as its Hello describes it. */
+static struct configured_member newcomer_of(const struct peer_identity *joiner)
+{
+    const struct peer_hello *hello = &joiner->hello;
+    struct configured_member member = {.id = hello->member,
+                                       .role =
+                                           hello->join_role == PEER_JOINS_AS_LEARNER ? MEMBER_LEARNER : MEMBER_JOINING,
+                                       .witness = hello->join_role == PEER_JOINS_AS_WITNESS,
+                                       .key = joiner->key,
+                                       .peer_urls = member_urls_of(hello->peer_url.host, hello->peer_url.port),
+                                       .client_urls = hello->client_urls};
+    memcpy(member.node_id, hello->node_id, sizeof member.node_id);
     return member;
 }
 
-/* Returns true if an operator has added this member, no node has started as this member yet, and this newcomer may: it
-   has the token, or the address. */
-static bool is_meant_for(const struct configured_member *member, const struct proofs *proofs,
-                         const struct member_urls *peer_urls)
+/* Returns true if an operator has added a member for this joiner, and no node has started as that member yet. */
+static bool has_entry_waiting(const struct configuration *members, const struct peer_identity *joiner)
 {
-    if (member->node_id[0] != 0) return false;
-    return proofs_include(proofs, &member->key) || member_urls_shared(&member->peer_urls, peer_urls) != NULL;
+    struct member_urls urls = {.count = 1, .items = {joiner->hello.peer_url}};
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *entry = &members->items[i];
+        bool is_meant = entry->id == joiner->admitted.member || member_urls_shared(&entry->peer_urls, &urls) != NULL;
+        if (is_meant && entry->node_id[0] == 0) return true;
+    }
+    return false;
 }
 
-static bool runs(const struct membership *membership, member_id id)
+static bool is_running(const struct membership *membership, member_id id)
 {
     const struct founding_node *node = founding_find(&membership->others, id);
     return id == membership->state->member || (node != NULL && node->connected);
 }
 
-/* Returns the reason why a node outside of the cluster can't take part, or ERR_OK. The reason holds as long as nothing
-   else changes. */
-static enum error refusal_of(const struct membership *membership, const struct peer_greeting *greeting,
-                             const struct replog *replog)
+/* Returns the reason why a joiner can't be added, or ERR_OK. The reason holds as long as nothing else changes. */
+static enum error check_joiner(const struct membership *membership, const struct peer_identity *joiner,
+                               const struct replog *replog)
 {
-    const struct configuration *members = committed_members(membership, replog);
-    if (replog == NULL || greeting->cluster_id != 0) return ERR_OK;
-    struct configured_member newcomer = newcomer_of(greeting);
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct configured_member *added = &members->items[i];
-        bool may_prove = public_key_is_none(&added->key) || proofs_include(&greeting->proofs, &added->key);
-        if (may_prove && is_meant_for(added, &greeting->proofs, &newcomer.peer_urls)) return ERR_OK;
-    }
-    bool is_old = greeting->proofs.count == 0; /* release 0.3 doesn't know this error */
-    bool is_open = membership->is_open && membership->config->secret == NULL;
-    enum error reason;
-    if (!is_old && !is_open && trust_in(membership, greeting, replog) == TRUST_NONE &&
-        refuse_untrusted(membership, greeting, replog, &reason) == PEERS_DISMISSED)
-        return ERR_UNPROVEN;
-    if (greeting->wish == PEER_WISH_NONE || configuration_find(members, greeting->member) != NULL) return ERR_OK;
+    const struct configuration *members = membership_committed(membership, replog);
+    if (has_entry_waiting(members, joiner) || has_entry_waiting(replog_members(replog), joiner)) return ERR_OK;
+    if (configuration_find(members, joiner->hello.member) != NULL) return ERR_OK;
+
+    struct configured_member newcomer = newcomer_of(joiner);
     const struct configured_member *namesake = configuration_find_name(members, newcomer.node_id);
-    if (newcomer.witness && !configuration_has_keys(members)) return ERR_OLD_MEMBERS;
     for (uint32_t i = 0; i < members->count && newcomer.witness; i++) {
         if (members->items[i].witness && (namesake == NULL || !namesake->witness)) return ERR_TOO_MANY_WITNESSES;
     }
     if (namesake != NULL) {
         const struct configured_member *successor = configuration_successor(members, namesake->id);
-        if (runs(membership, namesake->id)) return ERR_NAME_TAKEN;
-        return successor != NULL && runs(membership, successor->id) ? ERR_SUCCESSOR_EXISTS : ERR_OK;
+        if (is_running(membership, namesake->id)) return ERR_NAME_TAKEN;
+        return successor != NULL && is_running(membership, successor->id) ? ERR_SUCCESSOR_EXISTS : ERR_OK;
     }
     for (uint32_t i = 0; i < members->count; i++) {
-        const struct configured_member *other = &members->items[i];
-        if (other->node_id[0] != 0 && member_urls_shared(&other->peer_urls, &newcomer.peer_urls) != NULL)
-            return ERR_URL_TAKEN;
+        if (member_urls_shared(&members->items[i].peer_urls, &newcomer.peer_urls) != NULL) return ERR_URL_TAKEN;
     }
     return ERR_OK;
-}
-
-struct peer_greeting membership_greeting(struct membership *membership, const struct peer_greeting *theirs,
-                                         const struct replog *replog)
-{
-    const struct member_config *config = membership->config;
-    const struct raft_state *state = saved(membership);
-    struct peer_greeting greeting = {.version_min = PEER_PROTOCOL_VERSION,
-                                     .version_max = PEER_PROTOCOL_VERSION,
-                                     .cluster_id = state->cluster_id,
-                                     .member = state->member,
-                                     .incarnation = state->incarnation,
-                                     .founding_nonce = state->founding_nonce,
-                                     .term = state->term,
-                                     .membership_hash = hash_of_members(config),
-                                     .token = state->cluster_id != 0 ? state->token : membership_token(config)};
-    greeting.client_urls = member_config_self(config)->client_urls;
-    snprintf(greeting.node_id, sizeof greeting.node_id, "%s", config->node_id);
-    snprintf(greeting.product, sizeof greeting.product, "coracle %.20s", config->version);
-    if (state->cluster_id != 0) {
-        const struct configuration *members = committed_members(membership, replog);
-        buffer_clear(&membership->encoded);
-        configuration_append(members, &membership->encoded);
-        greeting.members = buffer_bytes(&membership->encoded);
-        greeting.members_index = members->index;
-        greeting.removed = was_removed(membership, theirs, replog);
-        greeting.refusal = refusal_of(membership, theirs, replog);
-    } else if (membership->joins) {
-        greeting.wish = member_config_self(config)->witness ? PEER_WISH_WITNESS
-                        : config->learns                    ? PEER_WISH_LEARN
-                                                            : PEER_WISH_JOIN;
-    }
-    if (theirs->member == 0) return greeting;
-    greeting.receiver = theirs->member;
-    greeting.known = with_news(known_life(state, theirs->member), theirs->member, replog);
-    greeting.compared = *compared_with(membership, theirs->member);
-    return greeting;
-}
-
-static enum peers_verdict refuse_settings(const struct membership *membership, const struct peer_greeting *greeting)
-{
-    logger_warn(membership->ports->logger, "a member was configured with other members, or another cluster token",
-                "node=%s", greeting->node_id);
-    return PEERS_REFUSED;
-}
-
-/* Judges a node if neither node is in a cluster. The two found a cluster together if their settings agree. */
-static enum peers_verdict admit_founder(const struct membership *membership, const struct peer_greeting *greeting,
-                                        enum error *reason)
-{
-    bool trusted = trust_in(membership, greeting, NULL) != TRUST_NONE;
-    bool joins = membership->joins || greeting->wish != PEER_WISH_NONE;
-    if (joins) return trusted ? PEERS_WAITING : refuse_untrusted(membership, greeting, NULL, reason);
-    const struct member_config *config = membership->config;
-    if (greeting->membership_hash != hash_of_members(config) || greeting->token != membership_token(config))
-        return refuse_settings(membership, greeting);
-    return trusted ? PEERS_MET : refuse_untrusted(membership, greeting, NULL, reason);
-}
-
-enum peers_verdict membership_admit(const struct membership *membership, const struct peer_greeting *greeting,
-                                    const struct replog *replog, enum error *reason)
-{
-    const struct raft_state *state = membership->state;
-    bool new_here = state->cluster_id == 0, new_there = greeting->cluster_id == 0;
-    *reason = ERR_WRONG_CLUSTER;
-    if (new_here && new_there) return admit_founder(membership, greeting, reason);
-    if (!new_here && !new_there && greeting->cluster_id != state->cluster_id) return PEERS_REFUSED;
-    /* A founder whose disk was wiped comes back as a founder, and knows the token. A node that is to be added needn't
-       know the token. */
-    uint64_t token = new_here ? membership_token(membership->config) : state->token;
-    bool tells_token = new_here ? !membership->joins : new_there && greeting->wish == PEER_WISH_NONE;
-    if (tells_token && greeting->token != token) return refuse_settings(membership, greeting);
-    if (was_removed(membership, greeting, replog)) {
-        *reason = ERR_REMOVED;
-        return PEERS_DISMISSED;
-    }
-    /* Without a leader, new nodes wait. The leader judges them, since it knows if there are users. */
-    bool is_open = membership->is_open && replog != NULL && membership->config->secret == NULL;
-    if (is_open && new_there && greeting->wish != PEER_WISH_NONE) return PEERS_WAITING;
-    if (trust_in(membership, greeting, replog) == TRUST_NONE)
-        return refuse_untrusted(membership, greeting, replog, reason);
-    if (new_here || replog == NULL) return PEERS_MET;
-    if (!new_there || configuration_find(replog_members(replog), greeting->member) != NULL) return PEERS_MET;
-    if (greeting->wish != PEER_WISH_NONE) return PEERS_WAITING;
-    *reason = ERR_UNKNOWN_MEMBER;
-    return PEERS_DISMISSED; /* this member's last greeting tells the node who the members are */
-}
-
-/* Returns true if all members of a received list have an address. */
-static bool all_have_urls(const struct configuration *members)
-{
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (members->items[i].peer_urls.count == 0) return false;
-    }
-    return members->count > 0;
 }
 
 static bool is_unknown(const struct membership *membership)
@@ -385,55 +289,152 @@ static bool is_unknown(const struct membership *membership)
     return membership->heard && configuration_find(&membership->members, membership->state->member) == NULL;
 }
 
-/* Longer than a refused node waits before it connects again. */
-#define KEPT_OUT_FOR (5 * TIME_NS_PER_S)
-
-bool membership_is_kept_out(const struct membership *membership)
-{
-    return loop_now(membership->ports->loop) < membership->kept_out_until;
-}
-
-bool membership_is_left_out(const struct membership *membership)
+/* Returns true if the others have bootstrapped the cluster without this node, and it doesn't ask to be added. */
+static bool is_left_out(const struct membership *membership)
 {
     return is_unknown(membership) && !membership->joins && !membership->config->may_join;
 }
 
-bool membership_hear(struct membership *membership, const struct peer_greeting *greeting, const struct replog *replog,
-                     struct configuration *out)
+static enum handshake_state reject_for(enum error reason, struct peer_reject *rejection)
 {
-    if (greeting->cluster_id == 0) return false; /* a node outside of the cluster doesn't know its members */
-    if (trust_in(membership, greeting, replog) != TRUST_FULL) return false;
-    if (replog == NULL && greeting->refusal == ERR_UNPROVEN) {
-        if (!membership_is_kept_out(membership)) membership->report_at = 0; /* an operator should know at once */
-        membership->kept_out_until = loop_now(membership->ports->loop) + KEPT_OUT_FOR;
+    rejection->reason = reason;
+    return HANDSHAKE_CLOSED;
+}
+
+static enum handshake_state reject_settings(const struct membership *membership, const struct peer_hello *hello,
+                                            struct peer_reject *rejection)
+{
+    logger_warn(membership->ports->logger,
+                "a member was configured with other members, or another cluster token or secret", "node=%s",
+                hello->node_id);
+    return reject_for(ERR_WRONG_CLUSTER, rejection);
+}
+
+/* An initial member knows the cluster token, also after its disk was wiped. A node that is to be added needn't. */
+static enum handshake_state judge_without_log(const struct membership *membership, const struct peer_identity *peer,
+                                              struct peer_reject *rejection)
+{
+    const struct peer_hello *hello = &peer->hello;
+    uint64_t token = membership_token(membership->config);
+    if (hello->standing == PEER_IN_CLUSTER) {
+        if (!membership->joins && hello->cluster.cluster_token != token)
+            return reject_settings(membership, hello, rejection);
+        bool knows_members = membership->heard && membership->members.index >= hello->cluster.members_index;
+        return knows_members && peer->has_history && !is_left_out(membership) ? HANDSHAKE_BOOTSTRAPPING
+                                                                              : HANDSHAKE_WAITING;
     }
-    const struct configuration *known = committed_members(membership, replog);
-    struct reader reader = reader_of(greeting->members);
-    bool newer = greeting->members_index > known->index || (replog == NULL && !membership->heard);
-    if (!newer || greeting->members.size == 0 || !configuration_read(&reader, out) || !all_have_urls(out)) return false;
+    if (membership->joins || hello->standing == PEER_JOINING) return HANDSHAKE_WAITING;
+    bool agrees =
+        hello->bootstrap.cluster_token == token && hello->bootstrap.settings_hash == hash_of_settings(membership);
+    return agrees ? HANDSHAKE_BOOTSTRAPPING : reject_settings(membership, hello, rejection);
+}
+
+enum handshake_state membership_judge(const struct membership *membership, const struct peer_identity *peer,
+                                      const struct replog *replog, struct peer_reject *rejection)
+{
+    const struct peer_hello *hello = &peer->hello;
+    if (replog == NULL) return judge_without_log(membership, peer, rejection);
+
+    if (hello->standing == PEER_IN_CLUSTER) {
+        if (hello->cluster.id != membership->state->cluster_id) return reject_for(ERR_WRONG_CLUSTER, rejection);
+        if (!was_removed(membership, hello, replog)) return HANDSHAKE_COMPARING;
+        rejection->removed_member = hello->member;
+        rejection->members_index = membership_committed(membership, replog)->index;
+        return reject_for(ERR_REMOVED, rejection);
+    }
+
+    if (hello->standing == PEER_BOOTSTRAPPING && hello->bootstrap.cluster_token != membership->state->token)
+        return reject_settings(membership, hello, rejection);
+    if (configuration_find(replog_members(replog), hello->member) != NULL) return HANDSHAKE_BOOTSTRAPPING;
+    enum error error = hello->standing == PEER_JOINING ? check_joiner(membership, peer, replog) : ERR_OK;
+    return error == ERR_OK ? HANDSHAKE_WAITING : reject_for(error, rejection);
+}
+
+bool membership_hear(struct membership *membership, const struct configuration *members, const struct replog *replog)
+{
+    bool is_first = replog == NULL && !membership->heard;
+    if (!is_first && members->index <= membership_committed(membership, replog)->index) return false;
     if (replog != NULL) return true;
-    membership->members = *out;
+
+    membership->members = *members;
     membership->heard = true;
     membership->has_changed = true;
-    if (membership_is_left_out(membership)) membership->report_at = 0; /* an operator should know at once */
+    if (is_left_out(membership)) membership->report_at = 0; /* an operator should know at once */
     return true;
 }
 
-bool membership_newcomer(const struct membership *membership, const struct peer_greeting *greeting,
-                         const struct replog *replog, struct member_change *out, uint64_t *requester)
+bool membership_newcomer(const struct peer_identity *peer, const struct replog *replog, struct member_change *out,
+                         uint64_t *requester)
 {
-    if (replog == NULL || greeting->cluster_id != 0 || greeting->wish == PEER_WISH_NONE) return false;
-    if (refusal_of(membership, greeting, replog) != ERR_OK) return false;
-    const struct configuration *members = replog_members(replog);
-    *requester = trust_in(membership, greeting, replog) == TRUST_FULL ? 0 : REPLOG_NOBODY;
-    *out = (struct member_change){.kind = MEMBER_ADD, .member = newcomer_of(greeting)};
-    if (configuration_has_keys(members)) out->member.key = greeting->proofs.items[0].key;
-    if (configuration_find(members, greeting->member) != NULL) return false;
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (is_meant_for(&members->items[i], &greeting->proofs, &out->member.peer_urls)) return false;
-    }
+    enum admission_credential credential = peer->admitted.credential;
+    bool has_entry = credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_TOKEN;
+    if (peer->hello.standing != PEER_JOINING || has_entry || has_entry_waiting(replog_members(replog), peer))
+        return false;
+
+    *out = (struct member_change){.kind = MEMBER_ADD, .member = newcomer_of(peer)};
+    *requester = credential == ADMITTED_BY_ADDRESS ? REPLOG_NOBODY : 0;
     return true;
 }
+
+/* ---- being rejected ---- */
+
+/* Longer than a rejected node waits before it connects again. */
+#define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
+/* How long a rejected joiner retries, in multiples of rpc_timeout. A process of the same name that has just exited may
+   seem to run for a while, and a member that has just started is stale for a while. */
+#define REJECTED_FOR 5
+
+/* Returns true if members have been rejecting this node for at least this long, and still do. */
+static bool is_rejected_for(const struct membership *membership, time_ns duration)
+{
+    time_ns now = loop_now(membership->ports->loop);
+    return membership->rejected.reason != ERR_OK && now < membership->rejected.last_at + REJECTION_LIFETIME &&
+           membership->rejected.last_at >= membership->rejected.since + duration;
+}
+
+bool membership_note_rejection(struct membership *membership, const struct peer_identity *peer,
+                               const struct peer_reject *rejection, const struct replog *replog)
+{
+    /* A removal is final, so an address or a token isn't enough to announce it. A peer with an older configuration than
+       this member's is on a fork of the log, such as a copy that was forced to run alone. */
+    enum admission_credential credential = peer->admitted.credential;
+    if (replog != NULL && rejection->reason == ERR_REMOVED) {
+        return credential != ADMITTED_BY_ADDRESS && credential != ADMITTED_BY_TOKEN &&
+               rejection->removed_member == membership->state->member &&
+               rejection->members_index >= membership->state->members.index;
+    }
+
+    time_ns now = loop_now(membership->ports->loop), patience = membership->config->rpc_timeout;
+    bool was_persistent = is_rejected_for(membership, patience);
+    if (!is_rejected_for(membership, 0)) membership->rejected.since = now;
+    membership->rejected.reason = rejection->reason;
+    membership->rejected.last_at = now;
+    if (replog == NULL && !was_persistent && is_rejected_for(membership, patience)) membership->report_at = 0;
+    return false;
+}
+
+/* Writes how an operator gets this node admitted. */
+static void advise_on_token(const struct membership *membership, char *text, size_t size)
+{
+    const struct configured_member *own = member_config_self(membership->config);
+    char address[ADDRESS_TEXT_BYTES];
+    address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
+    const char *witness = own->witness ? " --witness" : "";
+    if (membership->joins) {
+        snprintf(
+            text, size,
+            "run `coracle member add %.200s%s`, or `coracle member replace %.100s%s` if it replaces that member, and "
+            "start this node with the --join-token that this prints",
+            address, witness, own->node_id, witness);
+    } else {
+        snprintf(text, size,
+                 "run `coracle member replace %.100s%s`, and start this node with the --join and "
+                 "--join-token that this prints, and an empty directory",
+                 own->node_id, witness);
+    }
+}
+
+/* ---- this member's own entry ---- */
 
 static bool same_urls(const struct member_urls *a, const struct member_urls *b)
 {
@@ -477,9 +478,7 @@ bool membership_differs(const struct membership *membership, const struct replog
     bool keeps_urls =
         membership->config->members.assumed && !(members->count == 1 && is_etcds_default(&listed->peer_urls.items[0]));
     bool peers_differ = !keeps_urls && !same_urls(&own->peer_urls, &listed->peer_urls);
-    /* Others may rely on the key only once it is in this member's files. */
-    bool key_differs = configuration_has_keys(members) && configuration_has_keys(&saved(membership)->members) &&
-                       !public_key_is(&membership->key, &listed->key);
+    bool key_differs = !public_key_is(&membership->key, &listed->key);
     if (!clients_differ && !peers_differ && !key_differs && strcmp(own->node_id, listed->node_id) == 0) return false;
     *out = (struct member_change){.kind = MEMBER_UPDATE, .member = *own};
     out->member.id = listed->id;
@@ -507,43 +506,45 @@ static void compare(struct membership *membership, const struct life *known, con
     membership->files.term = UINT64_MAX; /* this member catches up, whatever its files lacked */
 }
 
-struct membership_meeting membership_meet(struct membership *membership, const struct peer_greeting *greeting,
+struct membership_meeting membership_meet(struct membership *membership, const struct peer_identity *peer,
                                           const struct replog *replog)
 {
     struct membership_meeting meeting = {0};
-    struct raft_state *state = membership->state;
+    const struct peer_hello *hello = &peer->hello;
+    const struct peer_history *history = &peer->history;
     /* If a later life of this member is being saved, the comparison has to wait until that is done. */
-    if (replog_incarnation(replog) != saved(membership)->incarnation) return meeting;
-    if (greeting->known.incarnation != 0) {
-        compare(membership, &greeting->known, replog, &meeting);
+    if (!peer->has_history || replog_incarnation(replog) != saved(membership)->incarnation) return meeting;
+    if (history->known.incarnation != 0) {
+        compare(membership, &history->known, replog, &meeting);
         if (meeting.later_life) return meeting;
-        *compared_with(membership, greeting->member) = greeting->known.incarnation;
+        *compared_with(membership, hello->member) = history->known.incarnation;
     }
-    struct life *noted = raft_state_life(state, greeting->member);
+    struct life *noted = raft_state_life(membership->state, hello->member);
     if (noted == NULL) return meeting;
-    bool may_note = noted->incarnation == 0 || noted->incarnation == greeting->compared;
-    if (noted->incarnation != greeting->incarnation && may_note) {
-        *noted = (struct life){.incarnation = greeting->incarnation, .term = greeting->term};
+    bool may_note = noted->incarnation == 0 || noted->incarnation == history->compared;
+    if (noted->incarnation != hello->incarnation && may_note) {
+        *noted = (struct life){.incarnation = hello->incarnation, .term = history->term};
         meeting.save = true;
     }
-    meeting.met = known_life(saved(membership), greeting->member).incarnation == greeting->incarnation &&
-                  greeting->known.incarnation == saved(membership)->incarnation;
+    meeting.met = known_life(saved(membership), hello->member).incarnation == hello->incarnation &&
+                  history->known.incarnation == saved(membership)->incarnation;
     return meeting;
 }
 
-/* Returns the greeting of any connected member, or NULL if there is none. */
-static const struct peer_greeting *any_member(const struct membership *membership)
+/* Returns the Hello of any connected member, or NULL if there is none. */
+static const struct peer_hello *any_member(const struct membership *membership)
 {
     for (uint32_t i = 0; i < membership->others.count; i++) {
         const struct founding_node *node = &membership->others.nodes[i];
-        if (node->connected && node->greeting.cluster_id != 0) return &node->greeting;
+        if (node->connected && node->hello.standing == PEER_IN_CLUSTER) return &node->hello;
     }
     return NULL;
 }
 
-void membership_connected(struct membership *membership, const struct peer_greeting *greeting)
+void membership_connected(struct membership *membership, const struct peer_identity *peer)
 {
-    founding_met(&membership->others, greeting);
+    founding_met(&membership->others, peer);
+    if (peer->hello.standing == PEER_IN_CLUSTER) membership->rejected.reason = ERR_OK;
 }
 
 void membership_lost(struct membership *membership, member_id member)
@@ -576,47 +577,61 @@ static const struct configured_member *find_self(const struct membership *member
     const struct configuration *members = &membership->members;
     const struct configured_member *own = member_config_self(membership->config);
     const struct configured_member *self = configuration_find(members, membership->state->member);
-    struct proofs own_proofs = {.count = membership->config->token != NULL};
-    if (own_proofs.count > 0) own_proofs.items[0].key = membership->ports->keys->public_of(membership->config->token);
-    for (uint32_t i = 0; i < members->count && self == NULL; i++) {
-        if (is_meant_for(&members->items[i], &own_proofs, &own->peer_urls)) self = &members->items[i];
+    if (self != NULL) return self;
+
+    const struct join_credential *token = membership->config->token;
+    struct public_key token_key =
+        token != NULL ? membership->ports->keys->public_of(&token->key) : (struct public_key){{0}};
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *entry = &members->items[i];
+        if (entry->node_id[0] != 0) continue;
+        if (token != NULL && public_key_is(&entry->key, &token_key)) return entry;
+        if (member_urls_shared(&entry->peer_urls, &own->peer_urls) != NULL) self = entry;
     }
     return self;
 }
 
-/* How long a node that is refused asks again, in multiples of rpc_timeout. A process of the same name that has just
-   ended may seem to run for a while. */
-#define REFUSED_FOR 5
-
-static bool is_refused_for_good(struct membership *membership, time_ns now)
+/* Returns the reason, with `text`, if a joiner that no member accepts should exit. */
+static enum error give_up_joining(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
-    if (membership->refused_since == 0) membership->refused_since = now;
-    return now >= membership->refused_since + REFUSED_FOR * membership->config->rpc_timeout;
-}
+    const struct member_config *config = membership->config;
+    const struct configured_member *own = member_config_self(config);
+    enum error reason = membership->rejected.reason;
+    if (!is_rejected_for(membership, REJECTED_FOR * config->rpc_timeout)) return ERR_OK;
 
-static enum error join(struct membership *membership, time_ns now, char text[static ERROR_TEXT_BYTES])
-{
-    struct raft_state *state = membership->state;
-    const struct peer_greeting *member = any_member(membership);
-    if (member == NULL || !membership->heard) return ERR_OK;
-    const struct configured_member *self = find_self(membership);
-    if (member->refusal == ERR_OK) membership->refused_since = 0;
-    if (self == NULL && member->refusal != ERR_OK && is_refused_for_good(membership, now)) {
-        const struct configured_member *own = member_config_self(membership->config);
+    /* A node that was given a list of members may be in it, and only wait until its name resolves. */
+    bool was_given_list = configuration_find_name(&config->members, "") == NULL;
+    bool lacks_credential =
+        reason == ERR_UNPROVEN && config->token == NULL && config->secret == NULL && !was_given_list;
+    if (lacks_credential || reason == ERR_JOIN_TOKEN_EXPIRED) {
+        char advice[ERROR_TEXT_BYTES - 250];
+        advise_on_token(membership, advice, sizeof advice);
+        snprintf(text, ERROR_TEXT_BYTES, "%.100s can't join the cluster: %.100s. To admit it, %s", own->node_id,
+                 lacks_credential ? "it has neither a join token nor the cluster secret" : error_text(reason), advice);
+    } else if (reason == ERR_TOO_MANY_WITNESSES) {
+        snprintf(text, ERROR_TEXT_BYTES, "%s can't join the cluster as a witness: %s", own->node_id,
+                 error_text(reason));
+    } else if (reason == ERR_NAME_TAKEN || reason == ERR_SUCCESSOR_EXISTS || reason == ERR_URL_TAKEN) {
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s can't join the cluster: %s. Stop the other node, or give this one another name and address (%s:%u)",
-            own->node_id, error_text((enum error)member->refusal), own->peer_urls.items[0].host,
-            own->peer_urls.items[0].port);
-        if (member->refusal == ERR_TOO_MANY_WITNESSES || member->refusal == ERR_OLD_MEMBERS) {
-            snprintf(text, ERROR_TEXT_BYTES, "%s can't join the cluster as a witness: %s", own->node_id,
-                     error_text((enum error)member->refusal));
-        }
-        return (enum error)member->refusal;
+            own->node_id, error_text(reason), own->peer_urls.items[0].host, own->peer_urls.items[0].port);
+    } else {
+        return ERR_OK;
     }
+    return reason;
+}
+
+static enum error join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
+{
+    struct raft_state *state = membership->state;
+    const struct peer_hello *member = any_member(membership);
+    if (member == NULL) return give_up_joining(membership, text);
+    const struct configured_member *self = find_self(membership);
     if (self == NULL) return ERR_OK; /* the node has asked, and waits */
-    state->cluster_id = member->cluster_id;
-    state->token = member->token;
+
+    state->cluster_id = member->cluster.id;
+    state->token = member->cluster.cluster_token;
     state->member = self->id;
     state->members = membership->members;
     membership->joins = false;
@@ -645,20 +660,20 @@ static enum error begin_to_join(struct membership *membership, char text[static 
 /* Notes the keys of all founders. */
 static void note_keys(struct membership *membership)
 {
-    for (uint32_t i = 0; i < membership->members.count && configuration_has_keys(&membership->members); i++) {
+    for (uint32_t i = 0; i < membership->members.count; i++) {
         struct configured_member *member = &membership->members.items[i];
         const struct founding_node *node = founding_find(&membership->others, member->id);
-        if (node != NULL) member->key = node->greeting.proofs.items[0].key;
+        if (node != NULL) member->key = node->key;
         if (member->id == membership->state->member) member->key = membership->key;
     }
 }
 
-enum error membership_found_or_join(struct membership *membership, time_ns now, char text[static ERROR_TEXT_BYTES])
+enum error membership_found_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = membership->config;
     struct raft_state *state = membership->state;
-    if (membership->joins) return join(membership, now, text);
-    if (membership_is_left_out(membership)) return ERR_OK;
+    if (membership->joins) return join(membership, text);
+    if (is_left_out(membership)) return ERR_OK;
     if (is_unknown(membership)) return begin_to_join(membership, text);
     struct founding_decision decision =
         founding_decide(&membership->others, &membership->members, state, config->force_start);
@@ -691,18 +706,17 @@ enum error membership_found_or_join(struct membership *membership, time_ns now, 
 /* Reports a node that isn't in the cluster yet. Returns false if the node doesn't wait for that. */
 static bool report_joining(const struct membership *membership)
 {
-    if (membership_is_kept_out(membership)) {
-        const struct configured_member *own = member_config_self(membership->config);
-        bool listed = configuration_find_name(&membership->members, own->node_id) != NULL;
-        char address[ADDRESS_TEXT_BYTES];
-        address_format(address, sizeof address, own->peer_urls.items[0].host, own->peer_urls.items[0].port);
-        logger_warn(
-            membership->ports->logger,
-            "the cluster doesn't let this node in, since the node hasn't proven that it belongs there",
-            "node=%s advice=\"run `coracle member %s %s%s`, and start this node with the --join-token that this "
-            "prints\"",
-            own->node_id, listed ? "replace" : "add", listed ? own->node_id : address,
-            own->witness ? " --witness" : "");
+    enum error reason = membership->rejected.reason;
+    bool lacks_credential = reason == ERR_UNPROVEN || reason == ERR_JOIN_TOKEN_EXPIRED || reason == ERR_REMOVED;
+    if (lacks_credential && is_rejected_for(membership, membership->config->rpc_timeout)) {
+        char advice[ERROR_TEXT_BYTES];
+        advise_on_token(membership, advice, sizeof advice);
+        logger_warn(membership->ports->logger, "the cluster rejects this node, since it has no valid credential",
+                    "node=%s cause=\"%s\" advice=\"%s\"", membership->config->node_id,
+                    reason == ERR_JOIN_TOKEN_EXPIRED    ? error_text(reason)
+                    : membership->config->token != NULL ? "the join token was used already, or its member was removed"
+                                                        : "its key is unknown, and it has no join token",
+                    advice);
         return true;
     }
     if (membership->joins) {
@@ -712,10 +726,11 @@ static bool report_joining(const struct membership *membership)
                     "member=%016llx", (unsigned long long)membership->state->member);
         return true;
     }
-    if (!membership_is_left_out(membership)) return false;
-    logger_warn(membership->ports->logger, "the cluster exists already, and this node is no member of it",
-                "node=%s advice=\"to add it, start it with an empty directory and --join=HOST:PORT of a member\"",
-                membership->config->node_id);
+    if (!is_left_out(membership)) return false;
+    logger_warn(
+        membership->ports->logger, "the cluster exists already, and this node is no member of it",
+        "node=%s advice=\"to add it, start it with an empty directory and the flags that `coracle member add` prints\"",
+        membership->config->node_id);
     return true;
 }
 
@@ -771,6 +786,25 @@ void membership_report_recovering(struct membership *membership, const struct re
     buffer_free(&awaited);
 }
 
+/* A member that was away while the others were replaced knows none of their keys. Or the others don't know this one's. */
+static void advise_on_unknown_keys(struct membership *membership, const struct peers *peers, time_ns now)
+{
+    time_ns seen_at = peers_unknown_key_seen_at(peers);
+    bool rejects = seen_at != 0 && now < seen_at + REJECTION_LIFETIME;
+    bool is_rejected = membership->rejected.reason == ERR_UNPROVEN && is_rejected_for(membership, 0);
+    if (now < membership->advise_at || !(rejects || is_rejected)) return;
+
+    membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
+    char advice[ERROR_TEXT_BYTES];
+    advise_on_token(membership, advice, sizeof advice);
+    logger_warn(membership->ports->logger,
+                rejects ? "this member has no leader, and rejects nodes whose keys it doesn't know"
+                        : "this member has no leader, and the others don't know its key",
+                "advice=\"if the other members have a leader, %s. Otherwise restart all members with the same "
+                "--cluster-secret-file\"",
+                advice);
+}
+
 void membership_report_leader(struct membership *membership, const struct replog *replog, const struct peers *peers,
                               time_ns now)
 {
@@ -781,7 +815,10 @@ void membership_report_leader(struct membership *membership, const struct replog
         membership->leaderless_told = false;
         membership->leader_seen = now;
     }
-    if (membership->leaderless_told || now < membership->leader_seen + MEMBERSHIP_LEADERLESS_PATIENCE) return;
+    if (has_leader) membership->stale_until = 0;
+    if (now < membership->leader_seen + MEMBERSHIP_LEADERLESS_PATIENCE) return;
+    advise_on_unknown_keys(membership, peers, now);
+    if (membership->leaderless_told) return;
     membership->leaderless_told = true;
     struct peer_figures figures[MEMBERS_MAX];
     struct buffer away = {0};

@@ -1,32 +1,19 @@
 /*
- * membership.h - who is in the cluster (MembershipManager): this node's greetings, which nodes it admits, how it founds
- * or joins a cluster, and which members it waits for.
+ * membership.h - who is in the cluster (MembershipManager): what this node says in the handshake, what it concludes from
+ * its peers, how it bootstraps or joins a cluster, and which members it waits for.
  *
- * This module keeps no connections (peer_connections.h does), and doesn't step the replog. A node comes to its cluster
- * in one of three ways:
+ * This module keeps no connections (peer_connections.h does), and doesn't step the replog. It only sees peers that
+ * admission.h has admitted. A node comes to its cluster in one of three ways:
  *
- *   - The node founds the cluster, with the others that its settings name (founding.h).
- *   - The node is a founder whose disk was wiped. The node takes part again with its old id, and catches up before it
- *     votes.
- *   - The node is new. Its greetings ask any member to add it. Or, if an operator has added it, the node finds itself
- *     in the configuration by its peer URL. Its id is random. So if its disk is wiped, the node comes back as another
- *     member, and replaces the first one.
+ *   - The node bootstraps the cluster, with the others that its settings name (founding.h).
+ *   - The node is an initial member whose disk was wiped. The node takes part again with its old id, and catches up
+ *     before it votes.
+ *   - The node is new. Its Hello asks any member to add it. Or, if an operator has added it, the node finds itself in the
+ *     configuration by its token or its peer URL. Its id is random. So if its disk is wiped, the node comes back as
+ *     another member, and replaces the first one.
  *
- * From then on the log says who the members are. Members also send this with their greetings. So a member that was away
- * for a long time finds the others, and a removed member learns that it was removed.
- *
- * This module also decides who is believed. Anybody can connect to a node and say anything, so a greeting counts only
- * if its sender has proven the key that the list of members has for it (peer_proofs.h). A node whose key isn't in the
- * list may put it there through the log if one of these is true:
- *
- *   - The node has proven that it has the common secret, or the token that an operator got for it.
- *   - The node's certificate has the name of the member that it claims to be, or only nodes have certificates.
- *   - The list has no key for the member yet, and the node answers at the member's address with the same key.
- *   - Any node may join, since the cluster has neither users nor a secret (member_handler.admits_newcomers), and there
- *     is a leader. Without one, the node must answer at the member's address.
- *
- * A node without a log believes the members that it proves to know, or whose addresses it was given. Clusters at
- * release 0.3 have no keys; until their upgrade is finished, members are known by their names alone.
+ * From then on the log says who the members are. Members also send their committed configuration in the handshake. So a
+ * member that was away for a long time finds the others, and a removed member learns that it was removed.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_MEMBERSHIP_H
 #define CORACLE_REPLOG_CLUSTER_MEMBERSHIP_H
@@ -51,13 +38,16 @@ struct membership {
     struct public_key secret_key; /* of the common secret; none if there is none */
     bool heard;                   /* `members` is from a member */
     bool joins;                   /* this node is new, and isn't added yet */
-    time_ns refused_since;        /* since when a member has refused to add this node; 0 if none has */
     bool has_changed;             /* `members` or `joins` changed since peers were told */
-    bool is_open;                 /* any node may join; set it before each call that judges a greeting */
-    time_ns kept_out_until;       /* see membership_is_kept_out */
+    bool has_users;               /* see member_handler; the owner keeps it up to date */
+    time_ns stale_until;          /* see admission_rules.stale; 0 once a leader is known */
+    struct {
+        enum error reason; /* the last one */
+        time_ns since, last_at;
+    } rejected; /* by members, with no success in between; the reason is ERR_OK if there was no rejection */
 
     struct life files;      /* the first life of this process, with what the files had when it began to take part */
-    struct founding others; /* the others' greetings, and which of them are connected */
+    struct founding others; /* the others' Hello messages, and which of them are connected */
     uint64_t accounted_for; /* the newest life of this member after which it has begun anew (old_disk.h) */
     struct {
         member_id with;
@@ -65,9 +55,9 @@ struct membership {
         /* The lives of this member that other members named, and with which it has compared itself. */
     } compared[RAFT_STATE_OTHERS_MAX];
     uint32_t compared_count;
-    struct buffer encoded; /* the encoded members, for greetings */
-    time_ns report_at;     /* time of the next report on what this node waits for; set when the node begins to wait */
+    time_ns report_at; /* time of the next report on what this node waits for; set when the node begins to wait */
     time_ns leader_seen;
+    time_ns advise_at;    /* earliest time of the next advice on unknown members */
     bool leaderless_told; /* the missing leader was reported since `leader_seen` */
 };
 
@@ -77,43 +67,45 @@ uint64_t membership_token(const struct member_config *config);
 /* Notes the members of the configuration as the founders of the cluster. */
 void membership_note_founders(const struct configuration *members, struct raft_state *state);
 
+/* Gives a new cluster the admission policy that follows from the settings. */
+void membership_set_initial_policy(const struct member_config *config, const struct keys *keys,
+                                   struct configuration *members);
+
 /* Fills in membership->members, after the raft state was loaded. Founders get the addresses in the present settings.
    Logs a warning if the settings name other members. */
 void membership_begin(struct membership *membership);
-void membership_free(struct membership *membership);
 
-/* Returns this member's greeting for a node that sent the greeting `theirs` (peer_connections.h). The result is valid
-   until the next call. `replog` is NULL if there is none yet. */
-struct peer_greeting membership_greeting(struct membership *membership, const struct peer_greeting *theirs,
-                                         const struct replog *replog);
+/* In the following functions, `replog` is NULL if there is none yet. */
 
-/* Judges the sender of a greeting, as peers_handler.greeted does. If both nodes take part in the cluster, PEERS_MET is
-   only a first answer, and membership_meet decides. */
-enum peers_verdict membership_admit(const struct membership *membership, const struct peer_greeting *greeting,
-                                    const struct replog *replog, enum error *reason);
+/* Returns the input of admission_decide, which is valid until the log's next event. */
+struct admission_rules membership_rules(struct membership *membership, const struct replog *replog);
 
-/* Returns true if a member has told this node in the last few seconds that it doesn't let it in, since the node hasn't
-   proven that it belongs to the cluster. */
-bool membership_is_kept_out(const struct membership *membership);
+/* These return what this node says in the handshake (peers_handler). All of it is durable. */
+struct peer_hello membership_hello(const struct membership *membership, const struct replog *replog);
+const struct configuration *membership_committed(const struct membership *membership, const struct replog *replog);
+struct peer_history membership_history(struct membership *membership, member_id receiver, const struct replog *replog);
 
-/* Returns true if the others have founded the cluster without this node, and it doesn't ask to be added. Its owner has
-   to start it anew. */
-bool membership_is_left_out(const struct membership *membership);
+/* Works like peers_handler.judge, but never returns HANDSHAKE_ESTABLISHED: membership_meet decides on that. */
+enum handshake_state membership_judge(const struct membership *membership, const struct peer_identity *peer,
+                                      const struct replog *replog, struct peer_reject *rejection);
 
-/* Returns true, and the members that a greeting names in `out`, if they are newer than the ones that this member
-   knows. */
-bool membership_hear(struct membership *membership, const struct peer_greeting *greeting, const struct replog *replog,
-                     struct configuration *out);
+/* Takes note of a peer's committed configuration. Returns true if it is newer than the one that this node knows. If there
+   is a log, the caller has to pass it on. */
+bool membership_hear(struct membership *membership, const struct configuration *members, const struct replog *replog);
 
-/* Returns true, and the change in `out`, if the sender of the greeting is to be added to the cluster. *requester is for
-   the change's event (replog/replog.h): this member may not know yet that the cluster has users. */
-bool membership_newcomer(const struct membership *membership, const struct peer_greeting *greeting,
-                         const struct replog *replog, struct member_change *out, uint64_t *requester);
+/* Takes note of a peer's rejection of this node. Returns true if it proves that this member was removed. */
+bool membership_note_rejection(struct membership *membership, const struct peer_identity *peer,
+                               const struct peer_reject *rejection, const struct replog *replog);
+
+/* Returns true, and the change in `out`, if a peer that membership_judge lets wait is to be added to the cluster.
+   *requester is for the change's event (replog/replog.h). */
+bool membership_newcomer(const struct peer_identity *peer, const struct replog *replog, struct member_change *out,
+                         uint64_t *requester);
 /* Returns true if this member's entry in the log differs from its settings. Then `out` is the change that corrects the
    entry. */
 bool membership_differs(const struct membership *membership, const struct replog *replog, struct member_change *out);
 
-/* The consequences of an admitted member's greeting if both take part in the cluster (replog/recovery/old_disk.h). */
+/* The consequences of a member's History if both take part in the cluster (replog/recovery/old_disk.h). */
 struct membership_meeting {
     bool met;  /* both have durably noted each other's life */
     bool save; /* the state has changed */
@@ -124,12 +116,12 @@ struct membership_meeting {
     uint64_t known_incarnation;
     const char *forgotten;
 };
-struct membership_meeting membership_meet(struct membership *membership, const struct peer_greeting *greeting,
+struct membership_meeting membership_meet(struct membership *membership, const struct peer_identity *peer,
                                           const struct replog *replog);
 /* Adds what is known of lives to membership->state. Call this before the state is saved. */
 void membership_note_lives(struct membership *membership, const struct replog *replog);
 
-void membership_connected(struct membership *membership, const struct peer_greeting *greeting);
+void membership_connected(struct membership *membership, const struct peer_identity *peer);
 void membership_lost(struct membership *membership, member_id member);
 /* Returns the members to connect with before there is a log. If a node that wants to join is connected with none of
    them, the nodes in its settings are added. The known members may be outdated if they are from a node that was removed
@@ -137,9 +129,10 @@ void membership_lost(struct membership *membership, member_id member);
 void membership_contacts(const struct membership *membership, struct configuration *out);
 
 /* Founds the cluster, or joins it, once enough is known. Then state->cluster_id isn't 0 any more, and is durable.
-   Errors, with `text`, are those of state_file_save_now, and ERR_NAME_TAKEN, ERR_SUCCESSOR_EXISTS and ERR_URL_TAKEN for
-   a new node that no member will add. The node retries for a while before it reports these. */
-enum error membership_found_or_join(struct membership *membership, time_ns now, char text[static ERROR_TEXT_BYTES]);
+   Errors, with `text`, are those of state_file_save_now; and for a new node that no member will add ERR_UNPROVEN (it has no
+   credential), ERR_JOIN_TOKEN_EXPIRED, ERR_NAME_TAKEN, ERR_SUCCESSOR_EXISTS, ERR_URL_TAKEN and ERR_TOO_MANY_WITNESSES. The
+   node retries for a while before it reports these. */
+enum error membership_found_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES]);
 
 /* These functions log at intervals what keeps this node from taking part. Before there is a replog, that is the members
    that the node hasn't met yet. For a recovering member, that is the members that it hasn't heard from yet, or a leader
@@ -150,7 +143,8 @@ enum error membership_found_or_join(struct membership *membership, time_ns now, 
 #define MEMBERSHIP_LEADERLESS_PATIENCE (10 * TIME_NS_PER_S)
 void membership_report_founding(struct membership *membership, time_ns now);
 void membership_report_recovering(struct membership *membership, const struct replog *replog, time_ns now);
-/* Logs an error if there has been no leader for MEMBERSHIP_LEADERLESS_PATIENCE, and logs when there is one again. */
+/* Logs an error if there has been no leader for MEMBERSHIP_LEADERLESS_PATIENCE, and logs when there is one again.
+   If this member and its peers reject each other's keys meanwhile, logs how it can rejoin. */
 void membership_report_leader(struct membership *membership, const struct replog *replog, const struct peers *peers,
                               time_ns now);
 

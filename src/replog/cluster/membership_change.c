@@ -1,12 +1,24 @@
 #include "replog/cluster/membership_change.h"
 
 #include "base/mark.h"
+#include "base/node_id.h"
 #include "replog/replog_internal.h"
+
+/* The first release whose configurations have an admission policy. */
+#define POLICY_RELEASE 5u
+
+static bool concerns_one_member(enum member_change_kind kind)
+{
+    return kind != MEMBERS_RAISE_RELEASE && kind != MEMBERS_SET_POLICY;
+}
 
 struct entry *member_change_entry(const struct member_change *change)
 {
-    struct configuration one = {.release = change->release, .items = {change->member}};
-    one.count = change->kind != MEMBERS_RAISE_RELEASE;
+    struct configuration one = {.release = change->release,
+                                .policy = change->policy,
+                                .secret_key = change->secret_key,
+                                .items = {change->member}};
+    one.count = concerns_one_member(change->kind);
     const uint8_t head[] = {(uint8_t)change->kind, change->forced};
     return membership_entry(bytes_of(head, sizeof head), &one);
 }
@@ -16,12 +28,15 @@ bool member_change_read(const struct entry *entry, struct member_change *out)
     struct configuration one;
     uint8_t head[2];
     if (!membership_entry_read(entry, head, sizeof head, &one)) return false;
-    if (head[0] < MEMBER_ADD || head[0] > MEMBERS_RAISE_RELEASE || head[1] > 1) return false;
-    if (one.count != (head[0] != MEMBERS_RAISE_RELEASE) || one.gone_count > 0) return false;
+    if (head[0] < MEMBER_ADD || head[0] > MEMBERS_SET_POLICY || head[1] > 1) return false;
+    if (one.count != concerns_one_member((enum member_change_kind)head[0]) || one.gone_count > 0) return false;
+    if ((head[0] == MEMBERS_SET_POLICY) != (one.policy != ADMISSION_UNDECIDED)) return false;
     *out = (struct member_change){.kind = (enum member_change_kind)head[0],
                                   .forced = head[1] == 1,
                                   .member = one.items[0],
-                                  .release = one.release};
+                                  .release = one.release,
+                                  .policy = one.policy,
+                                  .secret_key = one.secret_key};
     return true;
 }
 
@@ -59,7 +74,6 @@ static enum error check_witnesses(const struct configuration *members)
     for (uint32_t i = 0; i < members->count; i++) {
         count += members->items[i].witness && configuration_successor(members, members->items[i].id) == NULL;
     }
-    if (count > 0 && !configuration_has_keys(members)) return ERR_OLD_MEMBERS;
     return count > 1 ? ERR_TOO_MANY_WITNESSES : ERR_OK;
 }
 
@@ -111,8 +125,22 @@ static enum error update(const struct configured_member *from, struct configurat
     return ERR_OK;
 }
 
+static enum error set_policy(const struct member_change *change, struct configuration *members)
+{
+    bool needs_credentials = members->policy == ADMISSION_CREDENTIALS || !public_key_is_none(&change->secret_key);
+    if (needs_credentials && change->policy != ADMISSION_CREDENTIALS) return ERR_BAD_REQUEST;
+
+    /* Release 0.4 can't read a policy. No member runs it any more, since it speaks another peer protocol. */
+    bool is_from_0_4 = members->policy == ADMISSION_UNDECIDED && members->release == POLICY_RELEASE - 1;
+    if (is_from_0_4) members->release = POLICY_RELEASE;
+    members->policy = change->policy;
+    members->secret_key = change->secret_key;
+    return ERR_OK;
+}
+
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max, struct configuration *members)
 {
+    if (change->kind == MEMBERS_SET_POLICY) return set_policy(change, members);
     if (change->kind == MEMBER_ADD) return add(&change->member, learners_max, members);
     if (change->kind == MEMBERS_RAISE_RELEASE) {
         /* An upgrade to an earlier release was finished before. */
@@ -181,7 +209,8 @@ static enum error check_quorum(const struct replog *log, const struct member_cha
     const struct configuration *now = raft_members(log->raft);
     bool adds = change->kind == MEMBER_ADD;
     if (!keeps_data(next) && keeps_data(now)) return ERR_LAST_VOTER;
-    if (change->kind == MEMBER_UPDATE || (adds && change->member.node_id[0] != 0)) return ERR_OK;
+    if (change->kind == MEMBER_UPDATE || change->kind == MEMBERS_SET_POLICY) return ERR_OK;
+    if (adds && change->member.node_id[0] != 0) return ERR_OK;
     if (change->kind == MEMBER_REMOVE && !configuration_is_voter(now, change->member.id)) return ERR_OK;
     if (configuration_votes(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
     if (change->forced || log->config.lenient) return ERR_OK;
@@ -242,6 +271,21 @@ static enum error admit(const struct replog *log, uint64_t requester)
     return log->moment.applied < status.commit ? ERR_NO_LEADER : log->functions->admit(log->machine, requester);
 }
 
+/* Checks what a node says about itself. A member that admitted a joiner by its address proposes it as REPLOG_NOBODY, and
+   may have missed a change of the policy. */
+static enum error check_own_request(const struct configuration *members, const struct member_change *change,
+                                    uint64_t requester)
+{
+    const char *name = change->member.node_id;
+    if (name[0] == 0) return ERR_OK; /* an operator's request has no name */
+    const struct configured_member *entry = configuration_find(members, change->member.id);
+    bool keeps_name = entry != NULL && strcmp(entry->node_id, name) == 0;
+    if (!keeps_name && !node_id_is_valid(bytes_of_string(name))) return ERR_BAD_REQUEST;
+
+    bool by_address = change->kind == MEMBER_ADD && requester == REPLOG_NOBODY;
+    return by_address && members->policy != ADMISSION_ADDRESSES ? ERR_UNPROVEN : ERR_OK;
+}
+
 enum error member_change_prepare(struct replog *log, const struct entry *request, uint64_t requester,
                                  struct entry **out)
 {
@@ -253,6 +297,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     }
     struct configuration next = *raft_members(log->raft);
     enum error error = admit(log, requester);
+    if (error == ERR_OK) error = check_own_request(&next, &change, requester);
     if (error == ERR_OK && change.kind == MEMBER_ADD) error = take_name(log, &change.member);
     if (error == ERR_OK) error = member_change_apply(&change, log->config.learners_max, &next);
     bool is_behind = change.kind == MEMBER_PROMOTE && !may_be_promoted(log, change.member.id);

@@ -1,5 +1,6 @@
 /*
- * membership_change.h - a request to change the members: add, remove, change or promote one, or raise the release.
+ * membership_change.h - a request to change the members: add, remove, change or promote one, raise the
+ * release, or set the admission policy.
  *
  * A request travels like a command: it is proposed by this member or forwarded to the leader, once, and gets one answer
  * (proposals.c). The leader makes the next configuration from the request, and puts that into the log, or it refuses.
@@ -10,7 +11,7 @@
  * (learner_promotion.c).
  *
  * As an entry (configuration.h), a request has a head of two bytes, the enum member_change_kind and `forced`, and a
- * configuration that has only what is to change: the one member, or the release.
+ * configuration that has only what is to change: the one member, the release, or the policy.
 */
 #ifndef CORACLE_REPLOG_CLUSTER_MEMBERSHIP_CHANGE_H
 #define CORACLE_REPLOG_CLUSTER_MEMBERSHIP_CHANGE_H
@@ -23,13 +24,16 @@ enum member_change_kind {
     MEMBER_UPDATE,  /* id, and a name, a key, peer URLs or client URLs; empty fields stay unchanged */
     MEMBER_PROMOTE, /* id */
     MEMBERS_RAISE_RELEASE,
+    MEMBERS_SET_POLICY, /* never loosens the policy; replaces or removes the secret */
 };
 
 struct member_change {
     enum member_change_kind kind;
     bool forced; /* even if the remaining members can't go on by themselves */
     struct configured_member member;
-    uint32_t release; /* for MEMBERS_RAISE_RELEASE */
+    uint32_t release;             /* for MEMBERS_RAISE_RELEASE */
+    enum admission_policy policy; /* for MEMBERS_SET_POLICY, as is the next */
+    struct public_key secret_key;
 };
 
 /* Returns the request as a new entry, without identity. */
@@ -39,7 +43,7 @@ bool member_change_read(const struct entry *entry, struct member_change *out);
 
 /*
  * Applies the change to `members`. Errors: ERR_MEMBER_EXISTS, ERR_SUCCESSOR_EXISTS, ERR_URL_TAKEN,
- * ERR_TOO_MANY_MEMBERS, ERR_TOO_MANY_LEARNERS, ERR_TOO_MANY_WITNESSES, ERR_OLD_MEMBERS, ERR_NO_MEMBER, ERR_NOT_A_LEARNER, ERR_REMOVED (the id belonged to a
+ * ERR_TOO_MANY_MEMBERS, ERR_TOO_MANY_LEARNERS, ERR_TOO_MANY_WITNESSES, ERR_NO_MEMBER, ERR_NOT_A_LEARNER, ERR_REMOVED (the id belonged to a
  * removed member), ERR_BAD_REQUEST (no peer URL). After an error, `members` may be partly changed.
  * A change adds or removes at most one voter (dissertation §4.1).
  */

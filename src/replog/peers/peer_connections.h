@@ -2,21 +2,18 @@
  * peer_connections.h - connections to the other members. (RaftProtobufServer, RaftProtobufClient)
  *
  * There is one connection between two members, with the frames of replog/peers/peer_codec.h. The member with the
- * smaller id makes the connection. The other member tries too: at once when it starts again, so that its new life is
+ * smaller id makes the connection. The other member tries too: at once when it restarts, so that its new incarnation is
  * known soon (replog/recovery/old_disk.h), and less often after that, since perhaps only its own configuration has the
- * right address. Each greeting says where its sender can be reached.
+ * right address.
  *
- * Both ends greet first, then prove which keys they have (replog/peers/peer_proofs.h), and greet again until each has
- * made durable what it knows of the other (replog/recovery/old_disk.h). Only then messages pass. A greeting that
- * doesn't fit (other cluster, other protocol, stranger) ends the connection and does no harm, and so does a malformed
- * frame. Each reason is logged once, and there is at most one such message per PEERS_REFUSAL_INTERVAL. If nodes need
- * certificates, a certificate must be for the host at which the member is expected (net_covers). The certificate is
- * checked once per connection, so that addresses and certificates may change in the meantime. If two processes claim to
- * be the same member, the first one stays as long as it is connected, unless only the second one knows a cluster.
+ * Each connection begins with a handshake (handshake.h). If that fails, or a frame is malformed, the connection is closed
+ * and no harm is done. Each reason is logged once, and there is at most one such message per PEERS_REJECTION_INTERVAL. If
+ * nodes need certificates, a certificate must be for the host at which the member is expected (net_covers). The
+ * certificate is checked once per connection, so that addresses and certificates may change in the meantime.
  *
  * Messages gather in the connection's buffer until peers_flush, so that a turn needs one write. Messages to a member
  * without a connection are dropped, since consensus repeats what matters. A connection is reset if nothing arrives for
- * rpc_timeout, or if the other end hasn't greeted by then. Repeated greetings keep an idle connection alive.
+ * rpc_timeout, or if the other end's Hello hasn't come by then. Status messages keep an idle connection alive.
  * Reconnecting never stops, with a backoff up to PEERS_BACKOFF_MAX. An attempt to connect ends by itself (port/net.h).
  * This module doesn't end it earlier, because otherwise a host name that takes long to look up would never be found.
  */
@@ -25,44 +22,51 @@
 
 #include "base/duration_histogram.h"
 #include "replog/member_config.h"
-#include "replog/peers/peer_codec.h"
+#include "replog/peers/handshake.h"
 
 #define PEERS_BACKOFF_MIN (10 * TIME_NS_PER_MS)
 #define PEERS_BACKOFF_MAX (1000 * TIME_NS_PER_MS)
 /* A connection that has more than this to send is reset. The limit is a few of the largest frames. */
 #define PEERS_QUEUE_BYTES_MAX (4u * PEER_FRAME_BYTES_MAX)
-/* The limit for connections that haven't greeted yet. If there is one more, the oldest of them is ended. Members greet
-   at once, so connections that never greet can't keep members out. */
-#define PEERS_STRANGERS_MAX 64u
-/* The limit for guests: nodes that greeted and weren't refused, but aren't in the list of members. */
+/* The limit for accepted connections that aren't authenticated yet. One more closes the oldest of them, from the same
+   address if there is one. A member sends its proofs right after the TLS handshake, without waiting for a round trip,
+   so it spends almost no time among these. */
+#define PEERS_UNAUTHENTICATED_MAX 128u
+/* The limit for guests: authenticated nodes that aren't in the list of members. */
 #define PEERS_GUESTS_MAX 8u
-/* The time between two warnings of refused connections from the same member, or from strangers. */
-#define PEERS_REFUSAL_INTERVAL (10 * TIME_NS_PER_S)
+/* The time between two warnings of rejected connections from the same member, or from unknown peers. */
+#define PEERS_REJECTION_INTERVAL (10 * TIME_NS_PER_S)
+/* The time between two attempts to connect to one address that unauthenticated peers cause. */
+#define PEERS_CALL_BACK_INTERVAL (100 * TIME_NS_PER_MS)
 
 struct peers;
 
-enum peers_verdict {
-    PEERS_REFUSED,
-    PEERS_DISMISSED, /* refused, and this node's greeting tells the other end why */
-    /* Refused, since this node has to find out if the member that the sender claims to be has the same key: it connects
-       to that member's address now. */
-    PEERS_CALLED_BACK,
-    PEERS_WAITING, /* until the other end greets again, or until peers_greet_again */
-    PEERS_MET,     /* messages may pass */
-};
-
+/* All arguments are borrowed. Only `admit` is ever called for an unauthenticated peer. */
 struct peers_handler {
-    /* Fills in this node's present greeting for the sender of the greeting `theirs`. If the other end hasn't greeted
-       yet, `theirs` is zero except for the id of the dialled member. */
-    void (*greeting)(void *user, const struct peer_greeting *theirs, struct peer_greeting *out);
-    /* Judges a greeting if it has something new, or if this node's own greeting has changed. Sets *reason if the sender
-       is refused. */
-    enum peers_verdict (*greeted)(void *user, const struct peer_greeting *greeting, enum error *reason);
-    /* Called when messages may pass, after `greeted` returned PEERS_MET. Called again if the member then greets with
+    /* Works like admission_decide. */
+    struct admission_decision (*admit)(void *user, const struct admission_evidence *evidence,
+                                       const struct admission_claim *claim);
+
+    /* These fill in what this node would say now. `hello` leaves out the peer URL. `members` and `history` are only
+       called while the standing is PEER_IN_CLUSTER. The configuration is valid until the next call. */
+    void (*hello)(void *user, struct peer_hello *out);
+    const struct configuration *(*members)(void *user);
+    void (*history)(void *user, member_id receiver, struct peer_history *out);
+    void (*status)(void *user, struct peer_status *out);
+
+    /* Returns the state of the connection with this peer, from HANDSHAKE_WAITING on. Or returns HANDSHAKE_CLOSED, and
+       fills in `rejection`, which is all 0. */
+    enum handshake_state (*judge)(void *user, const struct peer_identity *peer, struct peer_reject *rejection);
+    /* A peer of this node's cluster, or of any if this node has none, has sent its committed configuration. */
+    void (*members_heard)(void *user, const struct configuration *members);
+    /* The peer has rejected this node. Its Hello may not have come yet. */
+    void (*rejected)(void *user, const struct peer_identity *peer, const struct peer_reject *rejection);
+
+    /* Called when the state becomes HANDSHAKE_BOOTSTRAPPING or HANDSHAKE_ESTABLISHED, and again if the peer then says
        something new. */
-    void (*connected)(void *user, const struct peer_greeting *greeting);
+    void (*connected)(void *user, const struct peer_identity *peer, enum handshake_state state);
+    /* Called when a connection is closed for which `connected` was called. */
     void (*lost)(void *user, member_id member, bool crashed);
-    /* The message is borrowed. */
     void (*message)(void *user, const struct peer_message *message);
 };
 
@@ -74,21 +78,21 @@ void peers_free(struct peers *peers);
 /*
  * Sets the other members. Connections to them are made and kept. A connected node that isn't in the list any more stays
  * as a guest until one end closes the connection. `assumed` is true if the ids are guesses because this node is in no
- * cluster yet; then the node that answers at an address says who it is. Don't call this within a callback of this
+ * cluster yet. Don't call this within a callback of this
  * module's handler.
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);
 
-/* peers_place returns the address that a member has announced, or NULL if there is none. peers_note_place sets the
+/* peers_address returns the address that a member has announced, or NULL if there is none. peers_note_address sets the
    known address before the start. */
-const struct peer_place *peers_place(const struct peers *peers, member_id member);
-void peers_note_place(struct peers *peers, member_id member, const char *host, uint16_t port);
+const struct member_url *peers_address(const struct peers *peers, member_id member);
+void peers_note_address(struct peers *peers, member_id member, const struct member_url *url);
 
 /* Listens, and begins to connect. Errors: ERR_ADDRESS_IN_USE, …; the text is in ports->net->error_text. */
 enum error peers_start(struct peers *peers);
-/* Call this when this node's greeting has changed. All connected nodes get the greeting if it has news for them, and
-   are judged again. */
-void peers_greet_again(struct peers *peers);
+/* Call this when the rules of admission have changed, or something that this node says about itself. All connections
+   are judged again, and their peers are told what is new. */
+void peers_refresh(struct peers *peers);
 
 /* Encodes the message into the connection's buffer. Without a connection, the message is dropped. The message is
    borrowed. */
@@ -104,11 +108,16 @@ time_ns peers_deadline(const struct peers *peers);
 /* Returns the set of members that are connected at present. */
 member_set peers_connected(const struct peers *peers, const struct configuration *members);
 
+/* Returns the key of the cluster secret that a connected member has proven; none if it has proven none. */
+struct public_key peers_secret_key(const struct peers *peers, member_id member);
+/* Returns the time at which this node last rejected a valid key that it doesn't know, or 0 if it never has. */
+time_ns peers_unknown_key_seen_at(const struct peers *peers);
+
 /* For metrics and status. */
 struct peer_figures {
     member_id id;
     bool reachable;
-    char version[PEER_PRODUCT_BYTES]; /* of the member's program; "" if not known yet */
+    char version[PEER_VERSION_BYTES]; /* of the member's program; "" if not known yet */
     struct member_urls client_urls;   /* as the member announced them */
     struct bytes report;              /* what the member last said about itself; a view until the next event */
     time_ns round_trip;               /* of the last heartbeat; 0 if unknown */

@@ -1,6 +1,6 @@
 /*
- * peer_connections_internal.h - the state of the connections, shared by peers.c, peer_greetings.c and peer_streams.c. Each
- * of them calls only those after it.
+ * peer_connections_internal.h - the state of the connections, shared by peers.c, handshake.c and peer_streams.c. Each of
+ * them calls only those after it.
  */
 #ifndef CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
 #define CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
@@ -21,31 +21,55 @@ struct connection {
     struct peers *peers;
     LIST_ENTRY(connection) in_peers;
     struct net_stream *stream;
-    struct peer *peer; /* known from the start if outgoing, otherwise after the greeting */
+    /* The member whose connection this is: the one that was dialed, or else the sender of the Hello. May be NULL. */
+    struct peer *peer;
+    enum handshake_state state; /* once it is CLOSED, the struct is freed as soon as no callback uses it */
     bool outgoing;
-    bool open;     /* false while an outgoing connection is being made */
-    bool greeted;  /* the other end's greeting was accepted, so this is the connection of its member */
-    bool met;      /* messages may pass */
-    bool reported; /* peers_handler.connected was called */
-    bool goodbye;  /* the other end closes on purpose */
-    bool dead;     /* the stream is gone; the struct is freed once no callback uses it */
-    char address[ADDRESS_BYTES_MAX + 1]; /* of the other end */
-    struct peer_greeting theirs, ours;   /* the last greetings */
-    struct proofs proofs;                /* of this end, which has proven nothing yet if there are none */
-    struct proofs proven;                /* of the other end */
-    bool checked;                        /* `proven` is complete */
-    time_ns since;                       /* since when the other end can greet */
+    bool reported;         /* peers_handler.connected was called, so `lost` must follow */
+    bool goodbye;          /* the other end closes on purpose */
+    struct member_url url; /* that was dialed; of an accepted connection, only the other end's host */
+    struct admission_evidence evidence;
+    struct peer_identity identity;
+    /* What this end has sent, so that it only sends what is new. The incarnation is 0 before the first Hello. */
+    struct {
+        member_id member;
+        uint64_t incarnation;
+        enum peer_standing standing;
+        bool has_members, has_history;
+        raft_index members_index;
+        struct peer_history history;
+    } sent;
+    time_ns since; /* the end of the TLS handshake */
     time_ns last_received;
-    time_ns greeted_at; /* when this end greeted last */
+    time_ns status_sent_at;
     struct buffer in;
     struct buffer out;
 };
 
-/* The last refusal that was logged. */
-struct refusal {
+/* The last rejection that was logged. */
+struct logged_rejection {
     enum error reason;
-    time_ns next_at; /* when the next refusal may be logged */
+    time_ns next_at; /* when the next one may be logged */
 };
+
+/* A rejection of an unknown key is the normal first step of admission by address. So it is only logged if no connection
+   with this key comes up soon. */
+struct deferred_rejection {
+    time_ns log_at; /* TIME_NS_NEVER if there is none */
+    struct public_key key;
+    member_id member; /* 0 if unknown */
+    const char *event;
+    char host[ADDRESS_BYTES_MAX + 1];
+    char detail[ERROR_TEXT_BYTES];
+};
+
+/* The key that this node found when it last connected to an address. */
+struct found_key {
+    struct member_url url;
+    struct public_key key;
+    time_ns found_at; /* 0 if the slot is free */
+};
+#define FOUND_KEYS_MAX (4 * MEMBERS_MAX)
 
 struct peer {
     struct configured_member member;
@@ -53,23 +77,22 @@ struct peer {
     member_id id;
     bool guest;
     struct connection *connection;    /* the one in use, or being made */
-    struct public_key reached_key;    /* of the node that answered at the member's address; none if none has */
-    struct peer_place place;          /* the address that the member announced; the incarnation is 0 if there is none */
-    char version[PEER_PRODUCT_BYTES]; /* of the member's program; "" if not known yet */
+    struct peer_address announced;    /* the incarnation is 0 if there is none */
+    char version[PEER_VERSION_BYTES]; /* of the member's binary; "" if not known yet */
     struct member_urls client_urls;   /* as the member announced them */
-    uint8_t report[PEER_REPORT_BYTES_MAX]; /* the last one that came on a connection of this member */
-    uint32_t report_bytes;
-    uint32_t failures;     /* since it was reachable last */
-    time_ns retry_at;      /* TIME_NS_NEVER while there is a connection */
-    time_ns refused_since; /* since when the member refuses this node because of a rival; 0 if it doesn't */
+    struct peer_status status;        /* the last one that came on a connection of this member */
+    uint32_t failures;                /* since it was reachable last */
+    time_ns retry_at;                 /* TIME_NS_NEVER while there is a connection */
+    time_ns dialed_at;
+    time_ns duplicate_since; /* since when the member rejects this node as a second process; 0 if it doesn't */
     struct round_trip round_trip;
     uint64_t bytes_sent, bytes_received;
     time_ns lost_at;   /* when the member was reachable last, or when this member started */
     time_ns time_away; /* total time without a connection before `lost_at` */
-    struct refusal refused;
+    struct logged_rejection rejection;
     bool unreachable_logged;
     bool double_logged; /* for the present connection */
-    bool rival_logged;
+    bool duplicate_logged;
 };
 
 struct peers {
@@ -77,7 +100,7 @@ struct peers {
     const struct member_ports *ports;
     const struct peers_handler *handler;
     void *user;
-    struct key_pair keys[PROOFS_MAX]; /* this node's own, then those of its settings; the rest are none */
+    struct key_pair keys[PROOF_PURPOSE_COUNT]; /* none for a credential that this node doesn't have */
     member_id self;
     struct net_listener *listeners[MEMBER_URLS_MAX];
     struct peer *peers[MEMBERS_MAX + PEERS_GUESTS_MAX];
@@ -86,9 +109,13 @@ struct peers {
     bool unnamed;              /* the members don't know this node's name yet */
     struct member_url own_url; /* this node's address for the others: from its settings, or else from its files */
     bool started;
-    LIST_HEAD(, connection) connections; /* the newest first */
-    uint32_t stranger_count;
-    struct refusal stranger_refused;
+    LIST_HEAD(, connection) connections;       /* the newest first */
+    struct logged_rejection unknown_rejection; /* of peers that aren't members */
+    struct deferred_rejection deferred;
+    struct found_key found[FOUND_KEYS_MAX];
+    time_ns unknown_key_seen_at;
+    time_ns probe_at; /* when to look for expected nodes (member_config); TIME_NS_NEVER if there is no reason to */
+    time_ns probed_at;
     struct random random;
     bool stopped;
 };
@@ -96,32 +123,48 @@ struct peers {
 /* ---- peer_streams.c ---- */
 time_ns peers_now(const struct peers *peers);
 struct peer *peers_find(struct peers *peers, member_id id);
-struct connection *connection_add(struct peers *peers, struct net_stream *stream, struct peer *peer);
-/* Marks the connection for connections_release_dead, since its callbacks may still be on the stack. */
+/* Adds a connection without a stream. */
+struct connection *connection_add(struct peers *peers, enum handshake_state state);
+/* Marks the connection for connections_release_closed, since its callbacks may still be on the stack. */
 void connection_bury(struct connection *connection);
-void connections_release_dead(struct peers *peers);
+void connections_release_closed(struct peers *peers);
+/* Returns true if the peer's Hello was accepted. */
+static inline bool connection_is_identified(const struct connection *connection)
+{
+    return connection != NULL && connection->state >= HANDSHAKE_WAITING;
+}
+/* Returns true if the peer counts as reachable. */
+static inline bool connection_is_up(const struct connection *connection)
+{
+    return connection != NULL &&
+           (connection->state == HANDSHAKE_BOOTSTRAPPING || connection->state == HANDSHAKE_ESTABLISHED);
+}
 /* Returns true if the other member should make the connection. The member with the smaller id does that. A node that
    joins has to connect itself: first no member knows its address, and then the others wait until they know its name. */
 bool peer_dials_us(const struct peers *peers, const struct peer *peer);
 /* Sets the time of the next attempt for a member without a connection. */
 void peer_plan_retry(struct peers *peers, struct peer *peer);
-/* Ends a connection. `crashed` says whether the other end is assumed to have crashed. */
+/* Counts a failed attempt, and plans the next one. `responded` is true if a node was at the member's address. */
+void peer_note_failure(struct peers *peers, struct peer *peer, bool responded);
+/* Resets a connection. `crashed` says whether the other end is assumed to have crashed. */
 void connection_end(struct connection *connection, bool crashed);
-/* Logs a refusal. `what` distinguishes it from other refusals for the same reason. */
-void connection_log_refusal(const struct connection *connection, const char *event, enum error reason,
-                            const char *what);
-void connection_refuse(struct connection *connection, enum error reason, const char *what);
-void connection_greet(struct connection *connection);
+/* Like connection_end, but sends the output first. */
+void connection_close(struct connection *connection);
+/* Logs a rejection, within the rate limit. `event` is static. `detail` distinguishes it from others for the same reason. */
+void connection_log_rejection(const struct connection *connection, const char *event, enum error reason,
+                              const char *detail);
+void peers_log_deferred_rejection(struct peers *peers);
+/* Logs a violation of the protocol, and resets the connection. */
+void connection_drop(struct connection *connection, enum error reason, const char *detail);
 void connection_flush(struct connection *connection);
-/* Sends a last greeting, which tells the other end why it is refused, and closes the connection. */
-void connection_dismiss(struct connection *connection, struct peer_greeting *greeting);
 
-/* ---- peer_greetings.c ---- */
-/* Greets again if this node's greeting has changed. */
-void greetings_send_news(struct connection *connection);
-/* Judges the connection after its greeting or this node's greeting has changed. `peer` is NULL if the sender is
-   unknown. */
-void greetings_judge(struct connection *connection, struct peer *peer, bool news);
-void greetings_receive(struct connection *connection, const struct peer_frame *frame);
+/* ---- handshake.c ---- */
+/* Call it when the TLS handshake is done. */
+void handshake_begin(struct connection *connection);
+void handshake_receive(struct connection *connection, const struct peer_frame *frame);
+/* Judges an authenticated peer again, and tells it what is new. */
+void handshake_refresh(struct connection *connection);
+/* For an identified connection. */
+void handshake_send_status(struct connection *connection);
 
 #endif

@@ -1,51 +1,37 @@
 #include "replog/peers/peer_proofs.h"
 
-#include "port/keys.h"
+#define PADDING_BYTES 64u
 
-#define LABEL "coracle member"
-#define TEXT_BYTES (sizeof LABEL + 1 + 2 * NONCE_BYTES + KEY_BYTES)
-
-/* Writes what is signed. */
-static struct bytes text_of(bool dialled, const uint8_t *verifier_nonce, const uint8_t *signer_nonce,
-                            const struct public_key *own, uint8_t text[static TEXT_BYTES])
+static struct buffer signed_content(enum proof_purpose purpose, const struct proof_binding *binding)
 {
-    uint8_t *at = text;
-    memcpy(at, LABEL, sizeof LABEL);
-    at += sizeof LABEL;
-    *at++ = dialled ? 1 : 2;
-    memcpy(at, verifier_nonce, NONCE_BYTES);
-    memcpy(at + NONCE_BYTES, signer_nonce, NONCE_BYTES);
-    memcpy(at + 2 * NONCE_BYTES, own->bytes, KEY_BYTES);
-    return bytes_of(text, TEXT_BYTES);
+    static const char *const purposes[] = {[PROOF_OF_MEMBER_KEY] = "member key",
+                                           [PROOF_OF_CLUSTER_SECRET] = "cluster secret",
+                                           [PROOF_OF_JOIN_TOKEN] = "join token"};
+    struct buffer content = {0};
+    for (unsigned i = 0; i < PADDING_BYTES; i++) buffer_append_byte(&content, ' ');
+    buffer_append_format(&content, "Coracle peer, %s, %s", binding->signer_is_client ? "client" : "server",
+                         purposes[purpose]);
+    buffer_append_byte(&content, 0);
+    buffer_append(&content, binding->exporter, NET_EXPORTER_BYTES);
+    return content;
 }
 
-void proofs_make(const struct keys *keys, const struct key_pair pairs[static PROOFS_MAX], bool dialled,
-                 const uint8_t *other_nonce, struct proofs *own)
+struct proof proof_make(const struct keys *keys, const struct key_pair *pair, enum proof_purpose purpose,
+                        const struct proof_binding *binding)
 {
-    for (uint32_t i = 0; i < PROOFS_MAX && !public_key_is_none(&pairs[i].public); i++) {
-        struct proof *proof = &own->items[own->count++];
-        proof->key = pairs[i].public;
-        uint8_t text[TEXT_BYTES];
-        keys->sign(&pairs[i], text_of(dialled, other_nonce, own->nonce, &own->items[0].key, text), proof->signature);
-    }
+    struct proof proof = {.key = pair->public};
+    struct buffer content = signed_content(purpose, binding);
+    keys->sign(pair, buffer_bytes(&content), proof.signature);
+    buffer_free(&content);
+    return proof;
 }
 
-bool proofs_hold(const struct keys *keys, const struct proofs *theirs, bool dialled, const uint8_t *own_nonce)
+bool proof_verify(const struct keys *keys, const struct proof *proof, enum proof_purpose purpose,
+                  const struct proof_binding *binding)
 {
-    uint8_t text[TEXT_BYTES];
-    struct bytes signed_text = text_of(dialled, own_nonce, theirs->nonce, &theirs->items[0].key, text);
-    for (uint32_t i = 0; i < theirs->count; i++) {
-        const struct proof *proof = &theirs->items[i];
-        if (public_key_is_none(&proof->key) || !keys->verify(&proof->key, signed_text, proof->signature)) return false;
-    }
-    return theirs->count > 0;
-}
-
-bool proofs_include(const struct proofs *proofs, const struct public_key *key)
-{
-    if (public_key_is_none(key)) return false;
-    for (uint32_t i = 0; i < proofs->count; i++) {
-        if (public_key_is(&proofs->items[i].key, key)) return true;
-    }
-    return false;
+    if (public_key_is_none(&proof->key)) return false;
+    struct buffer content = signed_content(purpose, binding);
+    bool is_valid = keys->verify(&proof->key, buffer_bytes(&content), proof->signature);
+    buffer_free(&content);
+    return is_valid;
 }

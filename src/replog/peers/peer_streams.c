@@ -19,34 +19,27 @@ struct peer *peers_find(struct peers *peers, member_id id)
     return NULL;
 }
 
-struct connection *connection_add(struct peers *peers, struct net_stream *stream, struct peer *peer)
+struct connection *connection_add(struct peers *peers, enum handshake_state state)
 {
     struct connection *connection = mem_alloc_zero(sizeof *connection);
     connection->peers = peers;
-    connection->stream = stream;
-    connection->peer = peer;
-    connection->outgoing = peer != NULL;
-    connection->since = peers_now(peers);
-    connection->last_received = connection->since;
-    loop_entropy(peers->ports->loop, connection->proofs.nonce, NONCE_BYTES);
+    connection->state = state;
     LIST_INSERT_HEAD(&peers->connections, connection, in_peers);
-    if (peer == NULL) peers->stranger_count++;
     return connection;
 }
 
 void connection_bury(struct connection *connection)
 {
-    if (!connection->dead && connection->peer == NULL) connection->peers->stranger_count--;
-    connection->dead = true;
+    connection->state = HANDSHAKE_CLOSED;
     connection->stream = NULL;
 }
 
-void connections_release_dead(struct peers *peers)
+void connections_release_closed(struct peers *peers)
 {
     for (struct connection *connection = LIST_FIRST(&peers->connections), *next; connection != NULL;
          connection = next) {
         next = LIST_NEXT(connection, in_peers);
-        if (!connection->dead) continue;
+        if (connection->state != HANDSHAKE_CLOSED) continue;
         LIST_REMOVE(connection, in_peers);
         buffer_free(&connection->in);
         buffer_free(&connection->out);
@@ -70,13 +63,13 @@ void peer_plan_retry(struct peers *peers, struct peer *peer)
     peer->retry_at = peers_now(peers) + backoff / 2 + jitter;
 }
 
-/* `answered` says whether the member greeted. If so, something else is wrong, and the log names it. */
-static void note_failure(struct peers *peers, struct peer *peer, bool answered)
+void peer_note_failure(struct peers *peers, struct peer *peer, bool responded)
 {
     peer->failures++;
+    peer_plan_retry(peers, peer);
     /* A member that should dial this one has been missing for some time already. */
     bool missed = peer->failures >= peers->config->connect_attempts_max || peer_dials_us(peers, peer);
-    if (answered || !missed || peer->unreachable_logged || peer->guest) return;
+    if (responded || !missed || peer->unreachable_logged || peer->guest) return;
     peer->unreachable_logged = true;
     char address[ADDRESS_TEXT_BYTES];
     const struct member_url *url = &peer->member.peer_urls.items[0];
@@ -89,73 +82,85 @@ void connection_end(struct connection *connection, bool crashed)
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
-    bool was_in_use = peer != NULL && peer->connection == connection;
-    bool was_reported = connection->reported;
+    bool responded = connection->state >= HANDSHAKE_AWAITING_HELLO;
     if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
     connection_bury(connection);
-    if (!was_in_use) return;
+    if (peer == NULL || peer->connection != connection) return;
+
     peer->connection = NULL;
     round_trip_lost(&peer->round_trip);
     peer->double_logged = false;
-    if (!was_reported) note_failure(peers, peer, connection->greeted);
+    if (!connection->reported) {
+        peer_note_failure(peers, peer, responded);
+        return;
+    }
     peer_plan_retry(peers, peer);
-    if (was_reported) {
-        peer->lost_at = peers_now(peers);
-        logger_info(peers->ports->logger, "lost the connection to a member", "node=%s crashed=%d", peer->member.node_id,
-                    crashed && !connection->goodbye);
-        peers->handler->lost(peers->user, peer->id, crashed && !connection->goodbye);
-    }
+    peer->lost_at = peers_now(peers);
+    logger_info(peers->ports->logger, "lost the connection to a member", "node=%s crashed=%d", peer->member.node_id,
+                crashed && !connection->goodbye);
+    peers->handler->lost(peers->user, peer->id, crashed && !connection->goodbye);
 }
 
-void connection_log_refusal(const struct connection *connection, const char *event, enum error reason, const char *what)
+void connection_close(struct connection *connection)
 {
-    struct peers *peers = connection->peers;
-    /* Both ends dial, so a member may be refused on either connection. Log that only once. */
-    struct peer *peer = connection->peer != NULL ? connection->peer : peers_find(peers, connection->theirs.member);
-    struct refusal *logged = peer != NULL ? &peer->refused : &peers->stranger_refused;
-    bool is_news = reason != ERR_REMOVED; /* this member has already logged that it was removed */
-    if (is_news && logged->reason != reason && peers_now(peers) >= logged->next_at) {
-        *logged = (struct refusal){.reason = reason, .next_at = peers_now(peers) + PEERS_REFUSAL_INTERVAL};
-        logger_warn(peers->ports->logger, event, "node=%s address=%s code=%s what=\"%s\"",
-                    peer != NULL ? peer->member.node_id : "unknown", connection->address, error_code(reason), what);
-    }
-}
-
-void connection_refuse(struct connection *connection, enum error reason, const char *what)
-{
-    connection_log_refusal(connection, "refused a peer", reason, what);
+    connection_flush(connection);
+    if (connection->state == HANDSHAKE_CLOSED) return;
+    net_close(connection->peers->ports->net, connection->stream);
+    connection->stream = NULL;
     connection_end(connection, false);
 }
 
-/* Appends a greeting to the connection's output. Adds this end's proofs, its address as its configuration says, and the
-   addresses that the others announced. */
-static void append_greeting(struct connection *connection, struct peer_greeting *greeting)
+static void log_rejection(struct peers *peers, member_id member, const char *host, const char *event, enum error reason,
+                          const char *detail)
 {
-    const struct peers *peers = connection->peers;
-    greeting->proofs = connection->proofs;
-    const struct member_url *url = &peers->own_url;
-    struct peer_place *own = &greeting->places[greeting->place_count++];
-    *own = (struct peer_place){.member = peers->self, .incarnation = greeting->incarnation, .port = url->port};
-    snprintf(own->host, sizeof own->host, "%s", url->host);
-    for (uint32_t i = 0; i < peers->count && greeting->place_count < MEMBERS_MAX; i++) {
-        if (peers->peers[i]->place.incarnation == 0 || peers->peers[i]->guest) continue;
-        greeting->places[greeting->place_count++] = peers->peers[i]->place;
-    }
-    peer_greeting_encode(greeting, &connection->out);
+    struct peer *peer = peers_find(peers, member);
+    struct logged_rejection *logged = peer != NULL ? &peer->rejection : &peers->unknown_rejection;
+    if (logged->reason == reason || peers_now(peers) < logged->next_at) return;
+
+    *logged = (struct logged_rejection){.reason = reason, .next_at = peers_now(peers) + PEERS_REJECTION_INTERVAL};
+    bool is_named = peer != NULL && peer->member.node_id[0] != 0;
+    logger_warn(peers->ports->logger, event, "node=%s address=%s code=%s what=\"%s\"",
+                is_named ? peer->member.node_id : "unknown", host, error_code(reason), detail);
 }
 
-void connection_greet(struct connection *connection)
+void connection_log_rejection(const struct connection *connection, const char *event, enum error reason,
+                              const char *detail)
 {
     struct peers *peers = connection->peers;
-    peers->handler->greeting(peers->user, &connection->theirs, &connection->ours);
-    append_greeting(connection, &connection->ours);
-    connection->greeted_at = peers_now(peers);
+    if (reason == ERR_REMOVED) return; /* the removal itself was logged */
+
+    /* Both ends dial, so a member may be rejected on either connection. Log that only once. */
+    member_id member = connection->peer != NULL ? connection->peer->id : connection->identity.admitted.member;
+    struct deferred_rejection *deferred = &peers->deferred;
+    if (reason != ERR_UNPROVEN) {
+        log_rejection(peers, member, connection->url.host, event, reason, detail);
+    } else if (deferred->log_at == TIME_NS_NEVER) {
+        *deferred = (struct deferred_rejection){.log_at = peers_now(peers) + MISSED_AFTER * peers->config->rpc_timeout,
+                                                .key = connection->evidence.key,
+                                                .member = member,
+                                                .event = event};
+        memcpy(deferred->host, connection->url.host, sizeof deferred->host);
+        snprintf(deferred->detail, sizeof deferred->detail, "%s", detail);
+    }
+}
+
+void peers_log_deferred_rejection(struct peers *peers)
+{
+    struct deferred_rejection *deferred = &peers->deferred;
+    log_rejection(peers, deferred->member, deferred->host, deferred->event, ERR_UNPROVEN, deferred->detail);
+    deferred->log_at = TIME_NS_NEVER;
+}
+
+void connection_drop(struct connection *connection, enum error reason, const char *detail)
+{
+    connection_log_rejection(connection, "rejected a peer", reason, detail);
+    connection_end(connection, false);
 }
 
 void connection_flush(struct connection *connection)
 {
     struct peers *peers = connection->peers;
-    if (connection->dead || !connection->open || connection->out.size == 0) return;
+    if (connection->state <= HANDSHAKE_CONNECTING || connection->out.size == 0) return;
     struct bytes part = buffer_bytes(&connection->out);
     if (connection->peer != NULL) connection->peer->bytes_sent += part.size;
     net_write(peers->ports->net, connection->stream, &part, 1);
@@ -163,21 +168,5 @@ void connection_flush(struct connection *connection)
     if (connection->out.capacity > 1024 * 1024) buffer_free(&connection->out);
     if (net_queued_bytes(peers->ports->net, connection->stream) > PEERS_QUEUE_BYTES_MAX) {
         connection_end(connection, true);
-    }
-}
-
-void connection_dismiss(struct connection *connection, struct peer_greeting *greeting)
-{
-    struct peers *peers = connection->peers;
-    struct peer *peer = connection->peer;
-    append_greeting(connection, greeting);
-    connection_flush(connection);
-    if (connection->dead) return;
-    net_close(peers->ports->net, connection->stream);
-    connection->stream = NULL;
-    if (peer != NULL && peer->connection == connection) {
-        connection_end(connection, false);
-    } else {
-        connection_bury(connection);
     }
 }

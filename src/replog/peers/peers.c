@@ -7,9 +7,6 @@
 
 #include <stdio.h>
 
-/* The limit of bytes that are kept for a stranger. */
-#define GREETING_BYTES_MAX (PEER_FRAME_HEADER_BYTES + PEER_PROTOBUF_BYTES_MAX)
-
 struct peers *peers_new(const struct member_config *config, const struct member_ports *ports,
                         const struct peers_handler *handler, void *user, const struct private_key *key)
 {
@@ -18,13 +15,18 @@ struct peers *peers_new(const struct member_config *config, const struct member_
     peers->ports = ports;
     peers->handler = handler;
     peers->user = user;
-    const struct private_key *private_keys[PROOFS_MAX] = {key, config->secret, config->token};
-    uint32_t key_count = 0;
-    for (uint32_t i = 0; i < PROOFS_MAX; i++) {
-        if (private_keys[i] != NULL)
-            peers->keys[key_count++] =
-                (struct key_pair){.private = *private_keys[i], .public = ports->keys->public_of(private_keys[i])};
+    peers->probe_at = peers->deferred.log_at = TIME_NS_NEVER;
+
+    const struct private_key *private_keys[PROOF_PURPOSE_COUNT] = {
+        [PROOF_OF_MEMBER_KEY] = key,
+        [PROOF_OF_CLUSTER_SECRET] = config->secret,
+        [PROOF_OF_JOIN_TOKEN] = config->token != NULL ? &config->token->key : NULL};
+    for (uint32_t i = 0; i < PROOF_PURPOSE_COUNT; i++) {
+        if (private_keys[i] == NULL) continue;
+        peers->keys[i] =
+            (struct key_pair){.private = *private_keys[i], .public = ports->keys->public_of(private_keys[i])};
     }
+
     uint64_t seed;
     loop_entropy(ports->loop, &seed, sizeof seed);
     random_seed(&peers->random, seed);
@@ -47,19 +49,19 @@ static void on_message(struct connection *connection, const struct peer_frame *f
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
-    if (!connection->greeted) {
-        connection_refuse(connection, ERR_BAD_PROTOCOL, "a message before the greeting");
+    if (!connection_is_identified(connection)) {
+        connection_drop(connection, ERR_BAD_PROTOCOL, "a message before the handshake");
         return;
     }
-    if (!connection->met) return; /* one end has begun another life */
+    if (connection->state != HANDSHAKE_ESTABLISHED) return; /* such as after a new incarnation */
     struct peer_message message;
     if (peer_message_decode(frame, &message) != ERR_OK) {
-        connection_refuse(connection, ERR_BAD_FRAME, "a message that can't be read");
+        connection_drop(connection, ERR_BAD_FRAME, "a message that can't be read");
         return;
     }
     log_message(peers, "<-", peer, &message);
     if (message.from != peer->id || message.to != peers->self) {
-        connection_refuse(connection, ERR_BAD_FRAME, "a message in another member's name");
+        connection_drop(connection, ERR_BAD_FRAME, "a message in another member's name");
     } else if (message.type == PEER_GOODBYE) {
         connection->goodbye = true;
     } else {
@@ -69,22 +71,11 @@ static void on_message(struct connection *connection, const struct peer_frame *f
     peer_message_release(&message);
 }
 
-static bool begins_with(struct bytes bytes, const char *text)
+/* Returns the size limit of the next frame. Only a member sends entries. */
+static size_t frame_bytes_max(const struct connection *connection)
 {
-    return bytes.size >= strlen(text) && memcmp(bytes.data, text, strlen(text)) == 0;
-}
-
-/* Describes a peer that isn't a member, judging by the protocol of its first bytes. */
-static const char *stranger_of(struct bytes first)
-{
-    /* RFC 8446 §5.1: an alert or a handshake */
-    if (begins_with(first, "\x15\x03") || begins_with(first, "\x16\x03"))
-        return "it speaks TLS, which this node has no certificate for: see --peer-cert-file";
-    if (begins_with(first, "HTTP/")) return "it speaks HTTP: that port is for clients, and members use rpc_port";
-    if (begins_with(first, "GET ") || begins_with(first, "POST ") || begins_with(first, "PUT ") ||
-        begins_with(first, "PRI "))
-        return "it speaks HTTP: clients use api_port";
-    return "a garbled frame";
+    if (connection->state <= HANDSHAKE_AUTHENTICATING) return HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX;
+    return PEER_FRAME_HEADER_BYTES + (connection->reported ? PEER_FRAME_BYTES_MAX : PEER_PROTOBUF_BYTES_MAX);
 }
 
 static void peers_on_received(void *user, struct bytes bytes)
@@ -97,24 +88,24 @@ static void peers_on_received(void *user, struct bytes bytes)
     bool buffered = connection->in.size > 0;
     if (buffered) buffer_append(&connection->in, bytes.data, bytes.size);
     struct bytes left = buffered ? buffer_bytes(&connection->in) : bytes;
-    while (!connection->dead && left.size > 0) {
+    while (connection->state != HANDSHAKE_CLOSED && left.size > 0) {
         struct peer_frame frame;
         size_t frame_bytes = 0;
         enum error error = peer_frame_next(left, &frame, &frame_bytes);
-        if (error == ERR_NOT_READY && !connection->greeted && frame_bytes > GREETING_BYTES_MAX) error = ERR_BAD_FRAME;
+        if (frame_bytes > frame_bytes_max(connection)) error = ERR_BAD_FRAME;
         if (error == ERR_NOT_READY) break;
         if (error != ERR_OK) {
-            connection_refuse(connection, error, connection->greeted ? "a garbled frame" : stranger_of(left));
+            connection_drop(connection, error, "a garbled frame");
             break;
         }
-        if (frame.kind == PEER_FRAME_GREETING) {
-            greetings_receive(connection, &frame);
+        if (frame.kind == PEER_FRAME_HANDSHAKE) {
+            handshake_receive(connection, &frame);
         } else {
             on_message(connection, &frame);
         }
         left = bytes_of(left.data + frame_bytes, left.size - frame_bytes);
     }
-    if (!connection->dead) {
+    if (connection->state != HANDSHAKE_CLOSED) {
         if (buffered) {
             buffer_consume(&connection->in, connection->in.size - left.size);
             if (connection->in.size == 0) buffer_free(&connection->in);
@@ -126,10 +117,7 @@ static void peers_on_received(void *user, struct bytes bytes)
 
 static void peers_on_connected(void *user)
 {
-    struct connection *connection = user;
-    connection->open = true;
-    connection->since = connection->last_received = peers_now(connection->peers);
-    connection_greet(connection);
+    handshake_begin(user);
 }
 
 static void peers_on_drained(void *user)
@@ -151,46 +139,83 @@ static const struct net_stream_handler stream_handler = {.connected = peers_on_c
                                                          .drained = peers_on_drained,
                                                          .closed = peers_on_closed};
 
-static void end_oldest_stranger(struct peers *peers)
+/* Closes an unauthenticated connection if there are too many, preferably one from `host`. */
+static void limit_unauthenticated(struct peers *peers, const char *host)
 {
-    struct connection *oldest = NULL;
-    struct connection *connection;
+    struct connection *connection, *oldest = NULL, *oldest_from_host = NULL;
+    uint32_t count = 0;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (!connection->dead && connection->peer == NULL) oldest = connection; /* new connections are added in front */
+        if (connection->outgoing || connection->state != HANDSHAKE_AUTHENTICATING) continue;
+        count++;
+        oldest = connection; /* new connections are added in front */
+        if (strcmp(connection->url.host, host) == 0) oldest_from_host = connection;
     }
-    connection_end(oldest, false);
+    if (count >= PEERS_UNAUTHENTICATED_MAX) connection_end(oldest_from_host != NULL ? oldest_from_host : oldest, false);
 }
 
 static void peers_on_accepted(void *user, struct net_stream *stream, const char *address)
 {
     struct peers *peers = user;
-    if (peers->stranger_count >= PEERS_STRANGERS_MAX) end_oldest_stranger(peers);
-    struct connection *connection = connection_add(peers, stream, NULL);
-    connection->open = true;
-    snprintf(connection->address, sizeof connection->address, "%s", address);
+    limit_unauthenticated(peers, address);
+    struct connection *connection = connection_add(peers, HANDSHAKE_CONNECTING);
+    connection->stream = stream;
+    snprintf(connection->url.host, sizeof connection->url.host, "%s", address);
     net_attach(peers->ports->net, stream, &stream_handler, connection);
-    connection_greet(connection);
+    handshake_begin(connection);
 }
 
 static const struct net_listener_handler listener_handler = {.accepted = peers_on_accepted};
+
+static struct connection *dial_url(struct peers *peers, const struct member_url *url)
+{
+    struct connection *connection = connection_add(peers, HANDSHAKE_CONNECTING);
+    connection->outgoing = true;
+    connection->url = *url;
+    connection->stream = net_connect(peers->ports->net, url->host, url->port, &stream_handler, connection);
+    return connection;
+}
 
 /* Tries the member's addresses in turn: first those of the configuration, then those of this node's settings, and then
    the one that the member announced. */
 static void dial(struct peers *peers, struct peer *peer)
 {
-    peer->retry_at = TIME_NS_NEVER;
-    struct connection *connection = connection_add(peers, NULL, peer);
-    peer->connection = connection;
-    connection->theirs.member = peer->id;
     const struct member_urls *urls = &peer->member.peer_urls, *hints = &peer->hints;
-    uint32_t way = peer->failures % (urls->count + hints->count + (peer->place.incarnation != 0));
+    uint32_t way = peer->failures % (urls->count + hints->count + (peer->announced.incarnation != 0));
     const struct member_url *url = way < urls->count                  ? &urls->items[way]
                                    : way - urls->count < hints->count ? &hints->items[way - urls->count]
-                                                                      : NULL;
-    const char *host = url != NULL ? url->host : peer->place.host;
-    uint16_t port = url != NULL ? url->port : (uint16_t)peer->place.port;
-    snprintf(connection->address, sizeof connection->address, "%s", host);
-    connection->stream = net_connect(peers->ports->net, host, port, &stream_handler, connection);
+                                                                      : &peer->announced.url;
+    peer->retry_at = TIME_NS_NEVER;
+    peer->dialed_at = peers_now(peers);
+    peer->connection = dial_url(peers, url);
+    peer->connection->peer = peer;
+}
+
+/* Returns true if the address belongs to this node or to a peer, or is being dialed. */
+static bool is_covered(const struct peers *peers, const struct configured_member *node)
+{
+    if (strcmp(node->node_id, peers->config->node_id) == 0) return true;
+    for (uint32_t i = 0; i < peers->count; i++) {
+        const struct peer *peer = peers->peers[i];
+        if (!peer->guest && member_urls_shared(&peer->member.peer_urls, &node->peer_urls) != NULL) return true;
+    }
+    const struct member_url *url = &node->peer_urls.items[0];
+    const struct connection *connection;
+    LIST_FOREACH (connection, &peers->connections, in_peers) {
+        bool is_dialed = connection->outgoing && connection->state != HANDSHAKE_CLOSED;
+        if (is_dialed && connection->url.port == url->port && strcmp(connection->url.host, url->host) == 0) return true;
+    }
+    return false;
+}
+
+/* Dials the nodes that count as listed but aren't members, to find out which keys they have. */
+static void probe_expected_nodes(struct peers *peers)
+{
+    const struct configuration *expected = peers->config->expected_nodes;
+    peers->probe_at = TIME_NS_NEVER;
+    peers->probed_at = peers_now(peers);
+    for (uint32_t i = 0; i < expected->count; i++) {
+        if (!is_covered(peers, &expected->items[i])) dial_url(peers, &expected->items[i].peer_urls.items[0]);
+    }
 }
 
 /* ---- the list of members ---- */
@@ -199,7 +224,7 @@ static void dial(struct peers *peers, struct peer *peer)
    should learn of its new life soon, and may be slow to try again themselves. */
 static void begin(struct peers *peers, struct peer *peer)
 {
-    bool was_met = peer->place.incarnation != 0;
+    bool was_met = peer->announced.incarnation != 0;
     if (peer_dials_us(peers, peer) && !was_met) {
         peer_plan_retry(peers, peer);
     } else {
@@ -216,7 +241,7 @@ static void forget(struct peers *peers, uint32_t number)
         if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
         connection_bury(connection);
     }
-    connections_release_dead(peers);
+    connections_release_closed(peers);
     mem_free(peer);
     peers->peers[number] = peers->peers[--peers->count];
 }
@@ -244,7 +269,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
         if (configuration_find(members, peer->id) != NULL) continue;
         peer->guest = true;
         peer->retry_at = TIME_NS_NEVER;
-        if (peer->connection == NULL || !peer->connection->greeted) forget(peers, i - 1);
+        if (!connection_is_identified(peer->connection)) forget(peers, i - 1);
     }
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
@@ -264,21 +289,19 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
 
 /* ---- functions of the interface ---- */
 
-const struct peer_place *peers_place(const struct peers *peers, member_id member)
+const struct member_url *peers_address(const struct peers *peers, member_id member)
 {
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
-        if (peer->id == member && peer->place.incarnation != 0) return &peer->place;
+        if (peer->id == member && peer->announced.incarnation != 0) return &peer->announced.url;
     }
     return NULL;
 }
 
-void peers_note_place(struct peers *peers, member_id member, const char *host, uint16_t port)
+void peers_note_address(struct peers *peers, member_id member, const struct member_url *url)
 {
     struct peer *peer = peers_find(peers, member);
-    if (peer == NULL) return;
-    peer->place = (struct peer_place){.member = member, .incarnation = 1, .port = port};
-    snprintf(peer->place.host, sizeof peer->place.host, "%s", host);
+    if (peer != NULL) peer->announced = (struct peer_address){.member = member, .incarnation = 1, .url = *url};
 }
 
 static void stop_listening(struct peers *peers)
@@ -302,23 +325,18 @@ enum error peers_start(struct peers *peers)
     return ERR_OK;
 }
 
-void peers_greet_again(struct peers *peers)
+void peers_refresh(struct peers *peers)
 {
     struct connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->dead || !connection->open) continue;
-        if (connection->greeted) {
-            greetings_judge(connection, connection->peer, false);
-        } else {
-            greetings_send_news(connection);
-        }
+        handshake_refresh(connection);
     }
 }
 
 void peers_send(struct peers *peers, const struct peer_message *message)
 {
     struct peer *peer = peers_find(peers, message->to);
-    if (peer == NULL || peer->connection == NULL || !peer->connection->met || peer->connection->dead) return;
+    if (peer == NULL || peer->connection == NULL || peer->connection->state != HANDSHAKE_ESTABLISHED) return;
     bool is_heartbeat = message->type == PEER_APPEND && message->entry_count == 0;
     if (is_heartbeat) round_trip_sent(&peer->round_trip, message, peers_now(peers));
     log_message(peers, "->", peer, message);
@@ -331,7 +349,10 @@ void peers_flush(struct peers *peers)
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         connection_flush(connection);
     }
-    connections_release_dead(peers);
+    connections_release_closed(peers);
+    for (uint32_t i = peers->count; i > 0; i--) {
+        if (peers->peers[i - 1]->guest && peers->peers[i - 1]->connection == NULL) forget(peers, i - 1);
+    }
 }
 
 void peers_stop(struct peers *peers)
@@ -340,18 +361,18 @@ void peers_stop(struct peers *peers)
     stop_listening(peers);
     struct connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->dead) continue;
-        if (connection->greeted) {
+        if (connection->state == HANDSHAKE_CLOSED) continue;
+        if (connection_is_identified(connection)) {
             struct peer_message goodbye = {.type = PEER_GOODBYE, .from = peers->self, .to = connection->peer->id};
             peer_message_encode(&goodbye, &connection->out);
             connection_flush(connection);
         }
-        if (connection->dead) continue;
+        if (connection->state == HANDSHAKE_CLOSED) continue;
         if (connection->peer != NULL && connection->peer->connection == connection) connection->peer->connection = NULL;
         net_close(peers->ports->net, connection->stream);
         connection_bury(connection);
     }
-    connections_release_dead(peers);
+    connections_release_closed(peers);
 }
 
 void peers_free(struct peers *peers)
@@ -363,23 +384,24 @@ void peers_free(struct peers *peers)
         if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
         connection_bury(connection);
     }
-    connections_release_dead(peers);
+    connections_release_closed(peers);
     for (uint32_t i = 0; i < peers->count; i++) mem_free(peers->peers[i]);
     mem_free(peers);
 }
 
-/* Returns the time after which a silent connection is reset. This node's own greetings are repeated twice as often. */
-static time_ns silence_max(const struct peers *peers)
+/* Returns the time at which the connection is reset. Until its Hello is accepted, a peer can't extend that by sending
+   bytes slowly. */
+static time_ns timeout_of(const struct connection *connection)
 {
-    return peers->config->rpc_timeout;
+    if (connection->state <= HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
+    time_ns from = connection_is_identified(connection) ? connection->last_received : connection->since;
+    return from + connection->peers->config->rpc_timeout;
 }
 
-/* Returns the time at which the connection is reset. A greeting is a single frame, so a stranger can't keep its place
-   by sending bytes slowly. */
-static time_ns patience_end(const struct connection *connection)
+static time_ns next_status_of(const struct connection *connection)
 {
-    if (!connection->open) return TIME_NS_NEVER; /* the connection is being made */
-    return (connection->greeted ? connection->last_received : connection->since) + silence_max(connection->peers);
+    if (!connection_is_identified(connection)) return TIME_NS_NEVER;
+    return connection->status_sent_at + connection->peers->config->rpc_timeout / 2;
 }
 
 void peers_tick(struct peers *peers, time_ns now)
@@ -387,30 +409,32 @@ void peers_tick(struct peers *peers, time_ns now)
     if (peers->stopped) return;
     struct connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->dead) continue;
-        if (now >= patience_end(connection)) {
+        if (now >= timeout_of(connection)) {
             connection_end(connection, false);
-        } else if (connection->open && connection->greeted && now >= connection->greeted_at + silence_max(peers) / 2) {
-            connection_greet(connection);
+        } else if (now >= next_status_of(connection)) {
+            /* Tokens expire, and a joiner's request may have to be proposed again. */
+            if (connection->identity.admitted.credential != ADMITTED_BY_KEY || !connection_is_up(connection))
+                handshake_refresh(connection);
+            if (connection_is_identified(connection)) handshake_send_status(connection);
         }
     }
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
         if (peer->connection == NULL && now >= peer->retry_at) dial(peers, peer);
     }
+    if (now >= peers->probe_at) probe_expected_nodes(peers);
+    if (now >= peers->deferred.log_at) peers_log_deferred_rejection(peers);
 }
 
 time_ns peers_deadline(const struct peers *peers)
 {
-    time_ns deadline = TIME_NS_NEVER;
-    if (peers->stopped) return deadline;
+    if (peers->stopped) return TIME_NS_NEVER;
+    time_ns deadline = peers->probe_at < peers->deferred.log_at ? peers->probe_at : peers->deferred.log_at;
     const struct connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->dead) continue;
-        time_ns silent = patience_end(connection);
-        time_ns ping = connection->greeted ? connection->greeted_at + silence_max(peers) / 2 : silent;
-        if (silent < deadline) deadline = silent;
-        if (ping < deadline) deadline = ping;
+        time_ns timeout = timeout_of(connection), status = next_status_of(connection);
+        if (timeout < deadline) deadline = timeout;
+        if (status < deadline) deadline = status;
     }
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
@@ -419,12 +443,26 @@ time_ns peers_deadline(const struct peers *peers)
     return deadline;
 }
 
+struct public_key peers_secret_key(const struct peers *peers, member_id member)
+{
+    for (uint32_t i = 0; i < peers->count; i++) {
+        const struct peer *peer = peers->peers[i];
+        if (peer->id == member && connection_is_up(peer->connection)) return peer->connection->evidence.secret_key;
+    }
+    return (struct public_key){{0}};
+}
+
+time_ns peers_unknown_key_seen_at(const struct peers *peers)
+{
+    return peers->unknown_key_seen_at;
+}
+
 member_set peers_connected(const struct peers *peers, const struct configuration *members)
 {
     member_set set = 0;
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct connection *connection = peers->peers[i]->connection;
-        bool connected = connection != NULL && connection->met && !connection->goodbye;
+        bool connected = connection_is_up(connection) && !connection->goodbye;
         if (connected) set |= configuration_set_of(members, peers->peers[i]->id);
     }
     return set;
@@ -436,13 +474,13 @@ uint32_t peers_report(const struct peers *peers, struct peer_figures *out)
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
         if (peer->guest) continue;
-        bool reachable = peer->connection != NULL && peer->connection->met;
+        bool reachable = connection_is_up(peer->connection);
         time_ns time_away = peer->time_away + (reachable ? 0 : peers_now(peers) - peer->lost_at);
         out[count] = (struct peer_figures){.id = peer->id,
                                            .reachable = reachable,
                                            .round_trip = peer->round_trip.last,
                                            .round_trips = peer->round_trip.all,
-                                           .report = bytes_of(peer->report, peer->report_bytes),
+                                           .report = bytes_of(peer->status.report, peer->status.report_bytes),
                                            .bytes_sent = peer->bytes_sent,
                                            .bytes_received = peer->bytes_received,
                                            .seconds_away = (uint64_t)(time_away / TIME_NS_PER_S)};

@@ -6,7 +6,7 @@
  * disk, but nothing on the disk shows that. The other members know about it:
  *
  *   - Each member durably notes the newest life (replog/cluster/incarnation.h) of every other member before it works
- *     with that member. Its greetings tell the other member what it knows (replog/peers/peer_codec.h).
+ *     with that member. Its History message tells the other member what it knows (replog/peers/handshake.h).
  *   - The other member compares this knowledge with its own files. If its files lack a life, a term or an entry, it
  *     begins anew like a member whose disk was wiped: it neither votes nor counts until it has caught up (raft.h,
  *     'Recovering'). The member answers only once that is durable, and only then the first member replaces its note.

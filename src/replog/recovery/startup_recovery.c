@@ -233,7 +233,7 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s says that this node was removed from its cluster. To have it there again, as a new member, set its "
-            "data aside and start it with --join=HOST:PORT of a member",
+            "data aside and start it with the flags that `coracle member add` prints",
             config->raft_state_file);
         return ERR_REMOVED;
     }
@@ -301,6 +301,7 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
     if (state->cluster_id != 0 && state->members.count == 0) { /* this node founds a cluster alone */
         membership_note_founders(&config->members, state);
         state->members.release = member_config_release(config);
+        membership_set_initial_policy(config, bootstrap->ports->keys, &state->members);
         state->members.items[0].key = bootstrap->ports->keys->public_of(&state->key);
     }
     look_for_copy(bootstrap, state);

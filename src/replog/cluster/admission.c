@@ -1,0 +1,184 @@
+#include "replog/cluster/admission.h"
+
+static struct admission_decision admitted(enum admission_credential credential, const struct configured_member *entry)
+{
+    return (struct admission_decision){.credential = credential, .member = entry != NULL ? entry->id : 0};
+}
+
+static bool proves(const struct public_key *proven, const struct public_key *wanted)
+{
+    return !public_key_is_none(wanted) && public_key_is(proven, wanted);
+}
+
+/* Returns the secret that admits nodes: the cluster's, or this node's own while the cluster has none. A node without a
+   log has only its settings to go by. */
+static const struct public_key *secret_in_effect(const struct admission_rules *rules)
+{
+    bool is_replicated = rules->has_log && !public_key_is_none(&rules->latest->secret_key);
+    return is_replicated ? &rules->latest->secret_key : &rules->own_secret_key;
+}
+
+static enum admission_policy policy_in_effect(const struct admission_rules *rules)
+{
+    if (rules->has_users || !public_key_is_none(secret_in_effect(rules))) return ADMISSION_CREDENTIALS;
+    if (!rules->has_log) return rules->token_member_count > 0 ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
+    return rules->latest->policy == ADMISSION_ADDRESSES ? ADMISSION_ADDRESSES : ADMISSION_CREDENTIALS;
+}
+
+/* Returns true if a credential for `entry` supports the claim. A node that is in no cluster has a random id until it
+   has found its entry, or has been added in place of the member of its name. */
+static bool claim_fits(const struct admission_rules *rules, const struct configured_member *entry,
+                       const struct admission_claim *claim)
+{
+    if (claim == NULL || claim->member == entry->id) return true;
+    if (claim->is_in_cluster || configuration_find(rules->latest, claim->member) != NULL) return false;
+    return entry->node_id[0] == 0 || strcmp(entry->node_id, claim->node_id) == 0;
+}
+
+/* Returns the member whose pinned key, or whose join token, has this public key, or NULL. */
+static const struct configured_member *find_by_key(const struct admission_rules *rules, const struct public_key *key,
+                                                   bool is_token, const struct admission_claim *claim)
+{
+    const struct configuration *both[] = {rules->latest, rules->committed};
+    for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
+        for (uint32_t j = 0; j < both[i]->count; j++) {
+            const struct configured_member *entry = &both[i]->items[j];
+            /* A token that never expires looks like a pinned key, but is proven as a token. */
+            bool is_usable = is_token || entry->token_ends == 0;
+            if (is_usable && proves(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
+        }
+    }
+    return NULL;
+}
+
+static const struct configured_member *find_by_common_name(const struct admission_rules *rules, const char *common_name,
+                                                           const struct admission_claim *claim)
+{
+    if (common_name[0] == 0 || (claim != NULL && strcmp(claim->node_id, common_name) != 0)) return NULL;
+    for (uint32_t i = 0; i < rules->latest->count; i++) {
+        const struct configured_member *entry = &rules->latest->items[i];
+        if (strcmp(entry->node_id, common_name) == 0 && claim_fits(rules, entry, claim)) return entry;
+    }
+    return NULL;
+}
+
+static bool is_listed_in_token(const struct admission_rules *rules, const struct public_key *key)
+{
+    for (uint32_t i = 0; i < rules->token_member_count; i++) {
+        if (key_id_matches(&rules->token_members[i], key)) return true;
+    }
+    return false;
+}
+
+/* ---- addresses ---- */
+
+static bool is_found_at(const struct admission_rules *rules, const struct admission_evidence *evidence,
+                        const struct configured_member *entry)
+{
+    if (member_urls_shared(&entry->peer_urls, &evidence->found_at) != NULL) return true;
+    const struct configured_member *listed =
+        entry->node_id[0] != 0 ? configuration_find_name(rules->settings, entry->node_id) : NULL;
+    return listed != NULL && member_urls_shared(&listed->peer_urls, &evidence->found_at) != NULL;
+}
+
+/* Returns true if the first key that is found at the member's address becomes its key, under either policy. A member
+   that was restored from a backup has a name already. It has to prove the secret, if there is one. */
+static bool awaits_first_key(const struct admission_rules *rules, const struct configured_member *entry)
+{
+    if (!rules->has_log || !public_key_is_none(&entry->key)) return false;
+    return entry->node_id[0] == 0 || public_key_is_none(secret_in_effect(rules));
+}
+
+static bool is_expected_node(const struct admission_rules *rules, const struct admission_evidence *evidence,
+                             const struct admission_claim *claim)
+{
+    for (uint32_t i = 0; rules->expected_nodes != NULL && i < rules->expected_nodes->count; i++) {
+        const struct configured_member *node = &rules->expected_nodes->items[i];
+        if (member_urls_shared(&node->peer_urls, &evidence->found_at) == NULL) continue;
+        if (claim == NULL) return true;
+        if (strcmp(node->node_id, claim->node_id) == 0 && configuration_find(rules->latest, claim->member) == NULL)
+            return true;
+    }
+    return false;
+}
+
+static struct admission_decision decide_by_address(const struct admission_rules *rules,
+                                                   const struct admission_evidence *evidence,
+                                                   const struct admission_claim *claim)
+{
+    bool trusts_addresses = policy_in_effect(rules) == ADMISSION_ADDRESSES, is_at_listed_address = false;
+    for (uint32_t i = 0; i < rules->latest->count; i++) {
+        const struct configured_member *entry = &rules->latest->items[i];
+        if (!is_found_at(rules, evidence, entry)) continue;
+        is_at_listed_address = true;
+        if ((trusts_addresses || awaits_first_key(rules, entry)) && claim_fits(rules, entry, claim))
+            return admitted(ADMITTED_BY_ADDRESS, entry);
+    }
+    if (!trusts_addresses) return admitted(ADMITTED_BY_NOTHING, NULL);
+
+    /* A member that this node hasn't heard of may have replaced the one at that address. A node without a log can't
+       tell which member is where. */
+    bool may_be_member = claim == NULL || claim->is_in_cluster;
+    bool is_successor =
+        is_at_listed_address && (claim == NULL || configuration_find(rules->latest, claim->member) == NULL);
+    bool is_contact = !rules->has_log && evidence->found_at.count > 0;
+    bool is_listed = (may_be_member && (is_successor || is_contact)) || is_expected_node(rules, evidence, claim);
+    return admitted(is_listed ? ADMITTED_BY_ADDRESS : ADMITTED_BY_NOTHING, NULL);
+}
+
+/* ---- the decision ---- */
+
+static member_id find_removed(const struct configuration *committed, const struct public_key *key)
+{
+    for (uint32_t i = 0; i < committed->gone_count; i++) {
+        if (key_id_matches(&committed->gone_keys[i], key)) return committed->gone[i];
+    }
+    return 0;
+}
+
+struct admission_decision admission_decide(const struct admission_rules *rules,
+                                           const struct admission_evidence *evidence,
+                                           const struct admission_claim *claim)
+{
+    const struct configured_member *entry = find_by_key(rules, &evidence->key, false, claim);
+    if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
+
+    const struct configured_member *invited = find_by_key(rules, &evidence->token_key, true, claim);
+    bool has_expired = invited != NULL && invited->token_ends != 0 && invited->token_ends <= rules->now_s;
+    if (invited != NULL && !has_expired && !rules->stale) return admitted(ADMITTED_BY_TOKEN, invited);
+    if (!rules->has_log && is_listed_in_token(rules, &evidence->key)) return admitted(ADMITTED_BY_TOKEN, NULL);
+
+    if (proves(&evidence->secret_key, secret_in_effect(rules))) return admitted(ADMITTED_BY_SECRET, NULL);
+
+    entry = find_by_common_name(rules, evidence->common_name, claim);
+    if (entry != NULL || evidence->has_node_certificate) return admitted(ADMITTED_BY_CERTIFICATE, entry);
+
+    member_id removed = rules->has_log ? find_removed(rules->committed, &evidence->key) : 0;
+    if (removed != 0) return (struct admission_decision){.member = removed, .error = ERR_REMOVED};
+
+    if (!rules->stale) {
+        struct admission_decision decision = decide_by_address(rules, evidence, claim);
+        if (decision.credential != ADMITTED_BY_NOTHING) return decision;
+    }
+    return (struct admission_decision){.error = has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_UNPROVEN};
+}
+
+bool admission_update(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
+                      member_set connected, struct member_change *out)
+{
+    const struct configuration *members = rules->latest;
+    struct public_key other = {{0}};
+    bool may_be_in_use = false;
+    for (uint32_t i = 0; i < members->count; i++) {
+        bool is_known = connected >> i & 1;
+        may_be_in_use |= !is_known || public_key_is(&secret_keys[i], &members->secret_key);
+        if (is_known && public_key_is_none(&other)) other = secret_keys[i];
+    }
+    bool keeps_secret = may_be_in_use && !public_key_is_none(&members->secret_key);
+
+    *out = (struct member_change){.kind = MEMBERS_SET_POLICY, .secret_key = keeps_secret ? members->secret_key : other};
+    bool needs_credentials =
+        members->policy == ADMISSION_CREDENTIALS || rules->has_users || !public_key_is_none(&out->secret_key);
+    out->policy = needs_credentials ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
+    return out->policy != members->policy || !public_key_is(&out->secret_key, &members->secret_key);
+}

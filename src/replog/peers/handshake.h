@@ -1,0 +1,76 @@
+/*
+ * handshake.h - what happens on a connection between two nodes before Raft's messages may pass.
+ *
+ * Every connection is TLS 1.3, which the network port provides (port/net.h). TLS alone says little about the other end,
+ * since its certificate may be self-signed. So each end first proves its keys by signing the TLS exporter
+ * (peer_proofs.h), and cluster/admission.h decides who that is. handshake_codec.h has the messages.
+ *
+ *     client (dials)                                       server (accepts)
+ *        │ ── Authenticate: member key, secret, token ─────▶ │  admitted?
+ *        │ ◀─ Authenticate: member key; secret, token if so ─│
+ *        │ ◀─ Hello, or Reject ───────────────────────────── │
+ *        │ ── Hello, or Reject ────────────────────────────▶ │
+ *        │ ◀────────── Members, History, as they change ───▶ │  only from nodes that are in a cluster
+ *        │ ◀────────── Addresses, Status, Raft ────────────▶ │
+ *
+ * Each end has a state for the connection:
+ *
+ *     CONNECTING ──TLS──▶ AUTHENTICATING ──Authenticate──▶ AWAITING_HELLO
+ *                                                               │ Hello
+ *                          ┌────────────────────────────────────┼──────────────────────────┐
+ *                          ▼                                    ▼                          ▼
+ *                       WAITING ──Members, History; added──▶ BOOTSTRAPPING ──both have──▶ COMPARING
+ *                                                                             a log        │     ▲ Hello with a
+ *     any state ──Reject, invalid or unexpected message, timeout──▶ CLOSED         History ▼     │ new incarnation
+ *                                                                                        ESTABLISHED
+ *
+ * From the first Hello on, the state is a function of what both ends have said (peers_handler.judge). It is computed
+ * again, and admission is decided again, with each handshake message and each change of this node's configuration.
+ *
+ * Why this is safe:
+ *
+ *   - The only message that is read from an unauthenticated peer is one Authenticate, which has no field but proofs and
+ *     the protocol version. Such a peer is told this node's public key, as a certificate would, and that it is rejected.
+ *     A peer at an address that this node dials also gets the proofs of secret and token, which are of no use elsewhere.
+ *   - A Hello counts only if the peer's credential supports the identity in it. Nothing else is read before that, except
+ *     a Reject.
+ *   - Raft's messages pass only when both ends have durably recorded each other's incarnation, and have compared their
+ *     files with what the other end remembers (replog/recovery/old_disk.h).
+ *
+ * A node that rejects an unknown key dials the listed addresses that it has no connection with, since it may find that
+ * key at one of them. The peer can't choose these addresses, and the attempts are rate limited.
+ *
+ * If two processes claim to be the same member, the first one stays as long as it is connected, unless only the second
+ * one has the pinned key, or only the second one is in a cluster.
+ */
+#ifndef CORACLE_REPLOG_PEERS_HANDSHAKE_H
+#define CORACLE_REPLOG_PEERS_HANDSHAKE_H
+
+#include "replog/cluster/admission.h"
+#include "replog/peers/handshake_codec.h"
+
+/* The size limit of a frame from an unauthenticated peer, with headroom for later releases. */
+#define HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX 1024u
+
+/* In the order of progress. */
+enum handshake_state {
+    HANDSHAKE_CLOSED,
+    HANDSHAKE_CONNECTING,
+    HANDSHAKE_AUTHENTICATING,
+    HANDSHAKE_AWAITING_HELLO,
+    HANDSHAKE_WAITING,       /* the peer isn't a member yet, or this node doesn't know the members yet */
+    HANDSHAKE_BOOTSTRAPPING, /* the two belong together, but at least one has no log yet */
+    HANDSHAKE_COMPARING,     /* each is yet to record the other's incarnation */
+    HANDSHAKE_ESTABLISHED,
+};
+
+/* An authenticated peer, as the rest of the member sees it: a member, or a joiner with a credential. */
+struct peer_identity {
+    struct admission_decision admitted; /* by which credential, and for which member */
+    struct public_key key;              /* its own */
+    struct peer_hello hello;            /* the last one; all 0 before the first */
+    bool has_history;                   /* one has come since that Hello */
+    struct peer_history history;
+};
+
+#endif

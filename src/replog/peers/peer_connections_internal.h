@@ -27,7 +27,7 @@ struct connection {
     bool outgoing;
     bool reported;         /* peers_handler.connected was called, so `lost` must follow */
     bool goodbye;          /* the other end closes on purpose */
-    struct member_url url; /* that was dialed; of an accepted connection, only the other end's host */
+    struct member_url url; /* that was dialed; of an accepted connection, only `host`, which is the other end's address as text */
     struct admission_evidence evidence;
     struct peer_identity identity;
     /* What this end has sent, so that it only sends what is new. The incarnation is 0 before the first Hello. */

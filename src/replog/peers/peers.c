@@ -139,8 +139,15 @@ static const struct net_stream_handler stream_handler = {.connected = peers_on_c
                                                          .drained = peers_on_drained,
                                                          .closed = peers_on_closed};
 
-/* Closes an unauthenticated connection if there are too many, preferably one from `host`. */
-static void limit_unauthenticated(struct peers *peers, const char *host)
+/* Returns HOST of "HOST:PORT". */
+static struct bytes host_of(const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    return colon != NULL ? bytes_of(address, (size_t)(colon - address)) : bytes_of_string(address);
+}
+
+/* Closes an unauthenticated connection if there are too many, preferably one from the same host as `address`. */
+static void limit_unauthenticated(struct peers *peers, const char *address)
 {
     struct connection *connection, *oldest = NULL, *oldest_from_host = NULL;
     uint32_t count = 0;
@@ -148,7 +155,7 @@ static void limit_unauthenticated(struct peers *peers, const char *host)
         if (connection->outgoing || connection->state != HANDSHAKE_AUTHENTICATING) continue;
         count++;
         oldest = connection; /* new connections are added in front */
-        if (strcmp(connection->url.host, host) == 0) oldest_from_host = connection;
+        if (bytes_equal(host_of(connection->url.host), host_of(address))) oldest_from_host = connection;
     }
     if (count >= PEERS_UNAUTHENTICATED_MAX) connection_end(oldest_from_host != NULL ? oldest_from_host : oldest, false);
 }

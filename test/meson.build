@@ -28,6 +28,7 @@ if get_option('unit_tests')
         'sim': ['mutants', 'runner', 'seeds', 'sweeps'],
         'openapi': ['openapi'],
         'e2e': [
+            'admission',
             'archive',
             'archive_s3',
             'as_etcd',

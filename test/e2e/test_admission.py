@@ -1,0 +1,341 @@
+"""Tests who gets into a cluster (src/replog/cluster/admission.h): attacks on the peer port of real nodes, and the ways in that
+must stay open."""
+
+import collections
+import contextlib
+import secrets
+import socket
+import threading
+
+import cluster as e2e
+import peer
+from test_members import FAST, Machines, peer_address, wait_for_members
+
+ROOT = "root:a long password"
+REJECTED = "the cluster rejects this node"
+STRANGE_ID = 0x1234567
+
+
+def error_number(name):
+    """Errors are sent as their position in the table."""
+    table = (e2e.REPOSITORY / "src/base/error.h").read_text()
+    return [line.strip()[2:].split(",")[0] for line in table.splitlines() if line.strip().startswith("X(ERR_")].index(name)
+
+
+def ids_of(node):
+    status = node.cluster()
+    return int(status["cluster_id"], 16), int(status["member_id"], 16)
+
+
+class AdmissionCase(e2e.TestCase):
+    def begin(self, secret=None, size=3, machines=6):
+        self.machines = Machines(self, machines, {**FAST, **({"cluster-secret-file": self.secret_file(secret)} if secret else {})})
+        self.attacker = peer.Attacker(self.directory() / "certificates")
+        return self.machines.found(size)
+
+    def secret_file(self, secret):
+        path = self.directory() / "secret"
+        path.write_text(secret + "\n")
+        path.chmod(0o600)
+        return path
+
+    def command(self, node, *arguments):
+        """Runs a command until it succeeds: changes of the members have to wait until the cluster is steady."""
+        user = [f"--user={node.user}"] if node.user else []
+
+        def attempt():
+            done = e2e.coracle(*arguments, f"--endpoints={node.endpoint()}", *user)
+            return done if done.returncode == 0 else None
+
+        return e2e.wait_until(attempt, " ".join(arguments), interval=0.2).stdout
+
+    def enable_authentication(self, node):
+        self.command(node, "etcdctl", "user", "add", ROOT)
+        self.command(node, "etcdctl", "user", "grant-role", "root", "root")
+        self.command(node, "etcdctl", "auth", "enable")
+        for machine in self.machines.nodes:
+            machine.user = ROOT
+        e2e.wait_until(lambda: "policy=credentials" in node.log(), "the policy changes")
+
+    def take_address(self, node):
+        """Stops the node, and listens in its place."""
+        node.stop()
+        return self.enterContext(socket.create_server((node.rpc_host, node.rpc_port)))
+
+    def wait_for_log(self, node, text):
+        e2e.wait_until(lambda: text in node.log(), f"{node.name} logs '{text}'")
+
+    def assert_rejected(self, link):
+        self.assertLessEqual(set(link.receive_until()), {"authenticate", "reject"})
+
+
+class AttackTest(AdmissionCase):
+    def test_an_unauthenticated_peer_learns_only_a_public_key(self):
+        secret = secrets.token_hex(32)
+        node, *_ = self.begin(secret)
+        with self.attacker.dial(node) as link:
+            link.send(link.authenticate(self.attacker.key))
+            self.assertEqual(link.receive_until(), ["authenticate", "reject"])
+        self.assertEqual(set(peer.fields(link.received[0][1])), {1, 2, 3}, "the versions and the member key")
+        self.assertEqual(peer.fields(link.received[1][1]), {1: error_number("ERR_UNPROVEN")})
+        self.wait_for_log(node, "it has no join token or cluster secret")
+
+        with self.attacker.dial(node) as link:
+            self.assertEqual(link.receive_until(), [], "a silent peer is told nothing, and is disconnected")
+
+        # The same code gets in with the secret, so the rejections in this file aren't due to a mistake in peer.py.
+        with self.attacker.dial(node) as link:
+            link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
+            self.assertEqual(link.receive_until("hello"), ["authenticate", "hello"])
+
+    def test_no_message_of_an_unauthenticated_peer_stops_a_node_that_starts(self):
+        first, _, victim = nodes = self.begin()
+        cluster_id, victim_id = ids_of(victim)
+        victim.stop()
+        self.enable_authentication(first)
+        removed = peer.handshake("reject", peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, victim_id) + peer.field(4, 2**40))
+        as_member = peer.hello(ids_of(first)[1], first.name, first.rpc_port, cluster_id)
+        as_joiner = peer.hello(STRANGE_ID, "mallory", 1)
+        attacks = [[removed], [as_member, removed], [as_joiner, removed]]
+
+        victim.start()
+        rounds = 0
+        while rounds < 3 or not e2e.takes_a_write(victim):
+            with contextlib.suppress(ConnectionError):
+                for frames, authenticates in ((frames, flag) for frames in attacks for flag in (False, True)):
+                    with self.attacker.dial(victim) as link:
+                        link.send(*[link.authenticate(self.attacker.key)] * authenticates, *frames)
+                        self.assert_rejected(link)
+                rounds += 1
+            victim.assert_alive()
+        wait_for_members(nodes)
+
+    def test_a_proof_is_of_no_use_on_another_connection_or_in_the_other_direction(self):
+        first, second, absent = self.begin(secrets.token_hex(32))
+        cluster_id, absent_id = ids_of(absent)
+        claim = peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id)
+        listener = self.take_address(absent)
+
+        signers = set()
+        while len(signers) < 2:
+            with self.attacker.accept(listener) as dialed:
+                proofs = peer.fields(dialed.received[0][1])
+                self.assertIn(4, proofs, "the member proves the secret")
+                signers.add(peer.fields(proofs[3])[1])
+                stolen = peer.handshake("authenticate", dialed.received[0][1])
+                for node in (first, second):
+                    with self.attacker.dial(node) as relayed:
+                        relayed.send(stolen, claim)
+                        self.assertEqual(relayed.receive_until(), [])
+                    # The attacker's own key with the member's proof of the secret.
+                    with self.attacker.dial(node) as mixed:
+                        own = peer.fields(mixed.authenticate(self.attacker.key)[16:])[1]
+                        mixed.send(peer.handshake("authenticate", own + peer.field(4, proofs[4])), claim)
+                        self.assertEqual(mixed.receive_until(), [])
+                # Reflected, with the attacker's own key in front, since a node rejects its own.
+                own = peer.fields(dialed.authenticate(self.attacker.key)[16:])[1]
+                dialed.send(peer.handshake("authenticate", own + peer.field(4, proofs[4])), claim)
+                self.assertEqual(dialed.receive_until(), ["authenticate"])
+        e2e.wait_until_writable(first)
+
+    def test_an_address_admits_until_the_policy_changes(self):
+        first, _, absent = self.begin()
+        cluster_id, absent_id = ids_of(absent)
+        listener = self.take_address(absent)
+        with self.attacker.accept(listener) as link:
+            link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
+            self.assertIn("members", link.receive_until("members"), "this is what the policy leaves open")
+
+            enabling = threading.Thread(target=self.enable_authentication, args=(first,))
+            enabling.start()
+            while (received := link.receive()) is not None and received[0] != "reject":
+                link.send(peer.handshake("status", b""))  # keeps the connection alive
+            enabling.join()
+            self.assertEqual(link.received[-1][0], "reject")
+
+        for _ in range(4):
+            with self.attacker.accept(listener) as link:
+                link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
+                self.assert_rejected(link)
+
+    def test_an_address_admits_only_the_member_that_is_listed_there(self):
+        _, other, absent = self.begin()
+        cluster_id, other_id = ids_of(other)
+        listener = self.take_address(absent)
+        for claim in (peer.hello(other_id, other.name, other.rpc_port, cluster_id), peer.hello(STRANGE_ID, "mallory", 1)):
+            with self.attacker.accept(listener) as link:
+                link.send(link.authenticate(self.attacker.key), claim)
+                self.assert_rejected(link)
+
+    def test_a_member_that_missed_the_change_of_policy_is_no_way_in(self):
+        first, absent, stale = self.begin()
+        cluster_id, absent_id = ids_of(absent)
+        stale.stop()
+        self.enable_authentication(first)
+        listener = self.take_address(absent)
+
+        stale.start()
+        rounds_with_leader = 0
+        while rounds_with_leader < 4:
+            with self.attacker.accept(listener) as link:
+                link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
+                self.assert_rejected(link)
+            rounds_with_leader += "policy=credentials" in stale.log()
+        e2e.wait_until_writable(stale)
+
+    def test_a_hostile_name_is_rejected_even_with_the_secret(self):
+        secret = secrets.token_hex(32)
+        node, *_ = nodes = self.begin(secret)
+        for name in ("x;touch RAN", "x\x1b[8m", "", "-x", "x" * 256):
+            with self.attacker.dial(node) as link:
+                link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
+                link.receive_until("hello")
+                link.send(peer.hello(STRANGE_ID, name, 1))
+                self.assertEqual(link.receive_until(), ["authenticate", "hello"])
+        wait_for_members(nodes)
+
+    def test_members_connect_while_idle_tls_connections_flood_them(self):
+        first, second = self.begin(secrets.token_hex(32), size=2)
+        stop, is_flooded = threading.Event(), threading.Event()
+
+        def flood():
+            held = collections.deque()
+            while not stop.is_set():
+                with contextlib.suppress(ConnectionError):
+                    held.append(self.attacker.dial(first))
+                if len(held) > 300:
+                    is_flooded.set()
+                    held.popleft().close()
+            for link in held:
+                link.close()
+
+        second.stop()
+        thread = threading.Thread(target=flood)
+        thread.start()
+        try:
+            self.assertTrue(is_flooded.wait(e2e.WAIT_S))
+            second.start()
+            e2e.wait_until_writable(second)
+        finally:
+            stop.set()
+            thread.join()
+
+
+class PolicyTest(AdmissionCase):
+    def join_without_settings(self, node, name, member, *flags):
+        """Starts a node that doesn't have the cluster's secret."""
+        settings, self.machines.settings = self.machines.settings, [f"--{name}={value}" for name, value in FAST.items()]
+        self.machines.join(node, name, [member], *flags)
+        self.machines.settings = settings
+        return node
+
+    def assert_join_fails(self, node, member):
+        self.join_without_settings(node, "uninvited", member)
+        self.assertNotEqual(node.wait(), 0)
+        self.assertIn(f"coracle member add {peer_address(node)}", node.log())
+        node.wipe()
+
+    def restart_with_secret(self, node, secret):
+        node.stop()
+        node.flags = [flag for flag in node.flags if "secret" not in flag] + [f"--cluster-secret-file={self.secret_file(secret)}"]
+        node.start()
+        e2e.wait_until_writable(node)
+
+    def is_admitted(self, node, secret):
+        with self.attacker.dial(node) as link:
+            link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))
+            return "hello" in link.receive_until("hello")
+
+    def test_asking_is_not_enough(self):
+        nodes = self.begin()
+        self.assert_join_fails(self.machines.nodes[3], nodes[0])
+        wait_for_members(nodes)
+
+    def test_a_member_without_the_secret_follows_the_policy_of_the_cluster(self):
+        secret = secrets.token_hex(32)
+        nodes = self.begin(secret)
+        new, uninvited = self.machines.nodes[3:5]
+        token = self.command(nodes[0], "member", "add", peer_address(new)).split()[-1]
+        wait_for_members([*nodes, self.join_without_settings(new, "node-4", nodes[0], token)])
+
+        self.assert_join_fails(uninvited, new)
+        self.assertTrue(self.is_admitted(new, secret))
+
+    def test_a_wiped_member_needs_a_token_once_there_are_users(self):
+        first, second, wiped = nodes = self.begin()
+        wiped.stop()
+        wiped.wipe()
+        wiped.start()
+        e2e.wait_until_writable(wiped)
+        e2e.wait_until(lambda: not wiped.cluster()["recovering"], "it has caught up")
+        self.enable_authentication(first)
+        for node in nodes:  # its new key was pinned
+            node.stop()
+        for node in nodes:
+            node.start()
+        e2e.wait_until_writable(wiped)
+
+        wiped.stop()
+        wiped.wipe()
+        wiped.start()
+        self.wait_for_log(wiped, REJECTED)
+        self.assertIn(f"coracle member replace {wiped.name}", wiped.log())
+
+    def test_etcdctl_member_add_admits_the_first_key_at_the_url(self):
+        nodes = self.begin()
+        self.enable_authentication(nodes[0])
+        new = self.machines.nodes[3]
+        self.command(nodes[0], "etcdctl", "member", "add", "node-4", f"--peer-urls=http://{peer_address(new)}")
+        wait_for_members([*nodes, self.machines.join(new, "node-4", nodes)])
+
+        cluster_id, new_id = ids_of(new)
+        listener = self.take_address(new)
+        with self.attacker.accept(listener) as link:
+            link.send(link.authenticate(self.attacker.key), peer.hello(new_id, new.name, new.rpc_port, cluster_id))
+            self.assert_rejected(link)
+
+    def test_a_rolling_restart_sets_the_secret_and_rotates_it(self):
+        old, new = secrets.token_hex(32), secrets.token_hex(32)
+        first, second, third = nodes = self.begin()
+        self.restart_with_secret(first, old)
+        for node in nodes:
+            e2e.wait_until(lambda: self.is_admitted(node, old), "one member's secret becomes the cluster's")
+
+        self.restart_with_secret(second, new)
+        self.restart_with_secret(third, new)
+        self.assertEqual([self.is_admitted(node, new) for node in nodes], [False] * 3)
+        self.restart_with_secret(first, new)
+        for node in nodes:
+            e2e.wait_until(lambda: self.is_admitted(node, new), "the new secret takes effect")
+            self.assertFalse(self.is_admitted(node, old))
+
+    def test_a_member_that_was_removed_while_it_was_away_is_told(self):
+        first, _, away = self.begin()
+        away.stop()
+        self.command(first, "member", "remove", away.name)
+        away.start()
+        self.assertEqual(away.wait(), 0)
+        self.assertIn("this member was removed from the cluster", away.log())
+
+    def test_a_member_that_was_away_while_the_others_were_replaced_says_how_to_rejoin(self):
+        *old, away = self.begin(machines=6)
+        away.stop()
+        new = self.machines.nodes[3:6]
+        for i, node in enumerate(new):
+            token = self.command(old[0], "member", "add", peer_address(node), "--force").split()[-1]
+            self.machines.join(node, f"new-{i + 1}", old, token)
+            e2e.wait_until_writable(node)
+        for node in old:
+            self.command(new[0], "member", "remove", node.name)
+            node.wait()
+
+        away.start()
+        self.wait_for_log(away, "restart all members with the same --cluster-secret-file")
+        secret = secrets.token_hex(32)
+        for node in [*new, away]:
+            self.restart_with_secret(node, secret)
+        wait_for_members([*new, away])
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -1,5 +1,5 @@
 /*
- * member_report.h - what a member tells the others about itself in its greetings, every few seconds. So each of them can
+ * member_report.h - what a member tells the others about itself in its Status messages, twice a second. So each of them can
  * show the state of the whole cluster.
  *
  * Encoded as protobuf fields. Fields are only added; unknown ones are skipped, and missing ones are 0.

@@ -133,7 +133,7 @@ bool api_is_check(struct bytes path)
     return route != NULL && route->properties & IS_CHECK;
 }
 
-enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request, struct buffer *out)
+static void init_call(struct api *api, struct api_call *call, const struct http1_request *request, struct buffer *out)
 {
     CHECK(call->awaited_request.command == NULL);
     call->api = api;
@@ -143,7 +143,23 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     call->keep_alive = request->keep_alive && !api->host->shutting_down;
     struct bytes mode = http1_request_header(request, "sec-fetch-mode"); /* Fetch Metadata §2.2 */
     call->is_from_script = mode.size > 0 && !bytes_equal(mode, bytes_of_string("navigate"));
+}
 
+enum api_wait api_reject_host(struct api *api, struct api_call *call, const struct http1_request *request,
+                              struct buffer *out)
+{
+    struct buffer why = {0};
+    init_call(api, call, request, out);
+    buffer_append_string(&why, "the Host ");
+    buffer_append_quoted(&why, http1_request_header(request, "host"));
+    buffer_append_string(&why, " is not allowed, as a protection against DNS rebinding; if this name is yours, list it "
+                               "without its port: --host-whitelist=localhost,127.0.0.1,NAME");
+    return api_fail(call, ERR_HOST_NOT_ALLOWED, &why);
+}
+
+enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request, struct buffer *out)
+{
+    init_call(api, call, request, out);
     bool is_gateway = etcd_is_json_path(request->path);
     if (call->only_checks && !api_is_check(request->path)) return api_fail(call, ERR_NO_ROUTE, NULL);
     if (is_cross_origin_write(request)) {

@@ -34,7 +34,7 @@
  * A page of any website can make a browser send requests, even to a node that only the browser's user can reach. So a
  * request other than GET, HEAD or OPTIONS is refused with 403 if it comes from a page of another origin. Browsers tell
  * this in Sec-Fetch-Site, or else in an Origin that differs from Host. Other clients send neither header. This check
- * doesn't stop DNS rebinding; see docs/OPERATIONS.md.
+ * doesn't stop DNS rebinding; server/client_host_check.c does.
  */
 #ifndef CORACLE_API_ROUTES_H
 #define CORACLE_API_ROUTES_H
@@ -51,6 +51,10 @@ bool api_lacks_replog(const struct api *api, const struct http1_request *request
 /* Begins a call. `request` is borrowed until the function returns. */
 enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request,
                         struct buffer *out);
+
+/* Called instead of api_begin if the request's Host header isn't allowed. Responds with 421, and returns API_DONE. */
+enum api_wait api_reject_host(struct api *api, struct api_call *call, const struct http1_request *request,
+                              struct buffer *out);
 
 /*
  * Continues a call that waited, with the replog's result or with an error of the host (ERR_TIMEOUT, ERR_SHUTTING_DOWN,

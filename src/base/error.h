@@ -111,7 +111,9 @@
     X(ERR_TOO_MANY_LEASES,        "too_many_leases",        "this client has used up its share of the cluster's leases; revoke some", 507,  8, false, SCOPE_REQUEST) \
     /* witnesses */                                                                                                                                            \
     X(ERR_WITNESS,                "is_a_witness",           "a witness has no data, and serves no clients; ask another member", 409,  9, true,  SCOPE_REQUEST) \
-    X(ERR_TOO_MANY_WITNESSES,     "too_many_witnesses",     "the cluster has a witness already; replace or remove that one", 409,  9, false, SCOPE_REQUEST)
+    X(ERR_TOO_MANY_WITNESSES,     "too_many_witnesses",     "the cluster has a witness already; replace or remove that one", 409,  9, false, SCOPE_REQUEST) \
+    /* DNS rebinding */                                                                                                                                        \
+    X(ERR_HOST_NOT_ALLOWED,       "host_not_allowed",       "the Host header is not allowed; see --host-whitelist", 421,  7, false, SCOPE_REQUEST)
 /* clang-format on */
 
 enum error_scope { SCOPE_REQUEST, SCOPE_CONNECTION, SCOPE_NODE };

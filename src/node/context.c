@@ -71,6 +71,7 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.members = *cluster;
     out->listen = listen->clients;
     out->listen_checks = listen->checks;
+    out->host_whitelist = config_text(config, SETTING_HOST_WHITELIST);
     out->encrypts_members = encryption_is_on(config, ENCRYPTION_OF_MEMBERS);
     out->certificates_name_users = config_number(config, SETTING_CLIENT_CERT_AUTH) != 0;
     out->member.only_nodes_connect = encryption_knows_nodes(config);

@@ -39,6 +39,10 @@ const struct setting settings_table[SETTING_COUNT] = {
         "listen_metrics_urls", "listen-metrics-urls", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
         "More addresses, which answer /metrics, /health, /livez and /readyz and nothing else: http://HOST:PORT, with commas between them. There "
         "Prometheus and probes need no certificate."},
+    [SETTING_HOST_WHITELIST] = {
+        "host_whitelist", "host-whitelist", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
+        "The only names that HTTP requests without TLS may have as Host, separated by commas; * allows all. By default, a loopback address "
+        "allows localhost, IP addresses and the node's own names, and other addresses allow all."},
     [SETTING_CLUSTER_MODE] = {
         "cluster_mode", "join-mode", NULL, NULL, SETTING_IS_CHOICE, "static", 0, 0, "static|cluster-file|k8s",
         "How the nodes find each other: a JSON file (static, also called cluster-file), or what Kubernetes' "

@@ -5,6 +5,7 @@
  *     client_http1.c       HTTP/1.1: one call at a time
  *     client_http2.c       HTTP/2: many calls at a time, gRPC's and plain requests
  *     http_call.c          a plain request with its answer, over either protocol
+ *     client_host_check.c  which Host headers are allowed
  *     client_limits.c      the number of connections, and their memory
  *     client_listeners.c   the addresses where clients connect
  */
@@ -90,6 +91,8 @@ struct client_connection {
     TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests, or with an owner in ->owned, until it is dead */
     uint64_t owner;                          /* flow.owner, as clients->owners has counted it */
     struct net_stream *stream;
+    const struct client_listener *listener;
+    bool is_on_loopback;
     char *address;                      /* the client's, for the audit log; NULL if there is none */
     uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes, while they may still be HTTP/2's preface */
     uint8_t first_bytes;
@@ -218,6 +221,12 @@ enum error client_listeners_open(struct clients *clients, const struct net_liste
 void client_listeners_close(struct clients *clients);
 /* Logs a line for each address, in etcd's form. */
 void client_listeners_log(const struct clients *clients);
+
+/* ---- client_host_check.c ---- */
+/* Returns true if the connection from `peer_address` came in through a listener on a loopback address. */
+bool client_is_on_loopback(const struct client_listener *listener, const char *peer_address);
+/* Returns false if the request's Host may be the domain of a web page. docs/OPERATIONS.md, "Browsers", has the rules. */
+bool client_allows_host(const struct client_connection *client, const struct http1_request *request);
 
 /* ---- http_call.c ---- */
 /* Begins a call. `request` is borrowed until the function returns. */

@@ -233,6 +233,8 @@ static void clients_on_accepted(void *user, struct net_stream *stream, const cha
     client->flow.origin = origin;
     if (clients->api->audit != NULL) client->address = mem_copy_string(address);
     client->resume = (struct pending){.flow = &client->flow, .answered = clients_on_resume};
+    client->listener = listener;
+    client->is_on_loopback = client_is_on_loopback(listener, address);
     client->only_checks = listener->only_checks;
     TAILQ_INSERT_TAIL(&clients->guests, client, in_queue);
     client->next = clients->first;

@@ -57,7 +57,9 @@ static void begin(struct http_call *call, const struct http1_request *request, c
         audit_begin_http(clients->api->audit, &from, request, caller);
     }
     struct buffer *out = call->functions->out(call);
-    proceed(call, api_begin(clients->api, &call->api, request, out), out);
+    enum api_wait wait = client_allows_host(client, request) ? api_begin(clients->api, &call->api, request, out)
+                                                             : api_reject_host(clients->api, &call->api, request, out);
+    proceed(call, wait, out);
 }
 
 static void begin_held(struct http_call *call, const struct kv_result *result)

@@ -1,5 +1,6 @@
 server_sources = files(
     'awaited_requests.c',
+    'client_host_check.c',
     'client_http1.c',
     'client_http2.c',
     'client_limits.c',

@@ -18,6 +18,7 @@ struct server_config {
     struct member_config member;      /* its request_timeout is api_timeout */
     struct member_urls listen;        /* where clients connect */
     struct member_urls listen_checks; /* where only /metrics and the health checks are answered */
+    const char *host_whitelist;       /* allowed Host headers, separated by commas; borrowed; may be NULL */
     bool encrypts_members;            /* members' addresses may begin with https:// */
     bool certificates_name_users;     /* a certificate's common name is the name of its user */
     time_ns api_timeout;              /* for requests without a deadline */

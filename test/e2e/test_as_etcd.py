@@ -529,6 +529,25 @@ class AsEtcd(e2e.TestCase):
                 client.sendall(b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n")
                 self.assertIn(b" 200 ", client.recv(1000))
 
+    def test_host_whitelist(self):
+        client, peer, checks = e2e.free_ports(3)
+        urls = [f"--listen-client-urls=http://127.0.0.1:{client}", f"--advertise-client-urls=http://127.0.0.1:{client}"]
+        urls += [f"--listen-peer-urls=http://127.0.0.1:{peer}", f"--listen-metrics-urls=http://127.0.0.1:{checks}"]
+        self.start("a", *urls, "--host-whitelist=db.test,::1")
+        self.wait_until_ready("a")
+
+        def status(port, host, path):
+            with socket.create_connection(("127.0.0.1", port), e2e.WAIT_S) as stream:
+                stream.sendall(f"GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
+                return int(stream.makefile("rb").readline().split()[1])
+
+        for host, expected in (("db.test", 200), ("DB.test:1", 200), ("[::1]:1", 200), ("a.db.test", 421), ("localhost", 421), ("127.0.0.1", 421)):
+            self.assertEqual(status(client, host, "/version"), expected, host)
+        for port in (client, checks):
+            self.assertEqual(status(port, "10.244.0.7:2379", "/livez"), 200, "the kubelet names the pod's address")
+            self.assertEqual(status(port, "evil.test", "/livez"), 421)
+        self.assertEqual(e2e.coracle("put", "a", "1", f"--endpoints=127.0.0.1:{client}").returncode, 0, "gRPC isn't checked")
+
     def test_quotes_and_line_ends(self):
         """A container engine keeps the quotes in a file of variables, and a file from Windows has other line ends."""
         client, peer = e2e.free_ports(2)

@@ -124,7 +124,7 @@ class ChangesTest(Audited):
         for follower in followers:
             follower.pause()
         with socket.create_connection((leader.api_host, leader.api_port)) as gone:
-            gone.sendall(b"PUT /v1/data/gone HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
+            gone.sendall(b"PUT /v1/data/gone HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n")
             self.assertEqual(leader.request("GET", "/version").status, 200)
         self.assertEqual(leader.request("PUT", "/v1/data/late", b"").status, 504)
         for follower in followers:
@@ -267,7 +267,7 @@ class RefusalsTest(Audited):
 
     def test_requests_that_cant_be_read(self):
         self.begin(1)
-        for head in (b"PUT /v1/data/a HTTP/1.1\r\nHost: a\r\nContent-Length: 999999999", b"hidden nonsense"):
+        for head in (b"PUT /v1/data/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 999999999", b"hidden nonsense"):
             with socket.create_connection((self.node.api_host, self.node.api_port)) as client:
                 client.sendall(head + b"\r\n\r\n")
                 self.assertRegex(client.recv(100), b"^HTTP/1.1 4")
@@ -275,7 +275,7 @@ class RefusalsTest(Audited):
         def frame(kind, flags, stream, payload):
             return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
 
-        fields = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.KV/Put", ":authority": "a"}
+        fields = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.KV/Put", ":authority": "localhost"}
         fields["content-type"] = "application/grpc"
         block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode()
         with socket.create_connection((self.node.api_host, self.node.api_port)) as client:

@@ -261,7 +261,7 @@ write      keys from "x" on
         for _ in range(400):
             one = socket.create_connection((host, port), e2e.WAIT_S)
             guesses.append(one)
-            one.sendall(f"GET /v1/data/greeting HTTP/1.1\r\nHost: h\r\nAuthorization: Basic {credentials}\r\n\r\n".encode())
+            one.sendall(f"GET /v1/data/greeting HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic {credentials}\r\n\r\n".encode())
         self.be("alice")
         self.assertEqual(self.run_ok("put", "greeting", "hello"), "ok\n")
         answered = select.select(guesses, [], [], 0)[0]

@@ -42,7 +42,7 @@ class Streams:
 
     def ask(self, path, body=None, kind="application/json", count=1):
         """Sends the same request several times. Without a body, the requests never end."""
-        fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "x", "content-type": kind}
+        fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", "content-type": kind}
         if self.token is not None:
             fields["authorization"] = self.token
         head = b"".join(field(name, value) for name, value in fields.items())
@@ -148,9 +148,9 @@ class BudgetsTest(e2e.TestCase):
 
     def memory(self):
         """Strangers don't read the answers to their requests, and send large requests that never end."""
-        body = b"POST /v1/data HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n" + b"x" * 1900000
+        body = b"POST /v1/data HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n" + b"x" * 1900000
         for i in range(CONNECTIONS // 2):
-            self.connect(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n" * 40, buffer_bytes=2048)
+            self.connect(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n" * 40, buffer_bytes=2048)
             self.connect(body)
         value = encode("v" * MIB)
         for i in range(5):

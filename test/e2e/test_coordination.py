@@ -75,7 +75,7 @@ class CoordinationTest(e2e.TestCase):
         self.assertEqual(lock(self.nodes[0], 1), "door/1")
         with socket.create_connection((self.nodes[1].api_host, self.nodes[1].api_port), e2e.WAIT_S) as gone:
             body = f'{{"name":"{encoded("door")}","lease":2}}'
-            gone.sendall(f"POST /v3/lock/lock HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+            gone.sendall(f"POST /v3/lock/lock HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
             e2e.wait_until(lambda: self.keys("door/") == ["door/1", "door/2"], "the second waits")
         e2e.wait_until(lambda: self.keys("door/") == ["door/1"], "the second has given up")
         self.assertEqual(self.nodes[2].request("POST", "/v3/lock/unlock", {"key": encoded("door/1")}).status, 200)

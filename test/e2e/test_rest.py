@@ -22,8 +22,8 @@ IDLE_CONNECTIONS = 10000
 # The most memory that a node may need in all of these tests, whose data has a few MiB.
 RESIDENT_BYTES_MAX = 256 * 1024 * 1024
 
-POST = "POST /v1/data HTTP/1.1\r\nHost: x\r\n"
-GET = "GET /v1/data/a HTTP/1.1\r\nHost: x\r\n\r\n"
+POST = "POST /v1/data HTTP/1.1\r\nHost: localhost\r\n"
+GET = "GET /v1/data/a HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 
 def put_request(key, value, extra=""):
@@ -187,9 +187,9 @@ class RestTest(e2e.TestCase):
     def test_pipelined_requests_are_answered_in_order(self):
         for node in self.nodes:
             data = b"".join(
-                put_request(f"pipe-{i}", str(i)) + f"GET /v1/data/pipe-{i} HTTP/1.1\r\nHost: x\r\n\r\n".encode() for i in range(200)
+                put_request(f"pipe-{i}", str(i)) + f"GET /v1/data/pipe-{i} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode() for i in range(200)
             )
-            responses = exchange(node, data + b"GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+            responses = exchange(node, data + b"GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
             self.assertEqual(len(responses), 401)
             self.assertEqual({response.status for response in responses}, {200})
             self.assertEqual([r.json()["v"] for r in responses[1:400:2]], [str(i) for i in range(200)])
@@ -226,7 +226,7 @@ class RestTest(e2e.TestCase):
             self.assertEqual((response.status, rest), (200, b""))
 
     def test_http_1_0_and_connection_close(self):
-        for data in (b"GET /version HTTP/1.0\r\n\r\n", b"GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"):
+        for data in (b"GET /version HTTP/1.0\r\n\r\n", b"GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"):
             responses = exchange(self.nodes[0], data)
             self.assertEqual([response.status for response in responses], [200])
             self.assertEqual(responses[0].headers["connection"], "close")
@@ -386,6 +386,20 @@ class RestTest(e2e.TestCase):
                     self.assertEqual(node.request("POST", "/v1/data", pair, page).status, 200)
                     self.assertTrue(node.request("DELETE", "/v1/data/page", None, page).json()["deleted"])
 
+    def test_a_rebound_domain_reaches_nothing(self):
+        def status(host, method="GET", path="/v1/cluster"):
+            head = f"{method} {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+            return exchange(self.nodes[0], head.encode())[0].status
+
+        for host in ("evil.test", "evil.test:7777", "evil", "localhost.evil.test", "notlocalhost", "127.0.0.1.evil.test", "[evil.test]:1"):
+            for method, path in (("GET", "/v1/cluster"), ("PUT", "/v1/data/a"), ("POST", "/v3/kv/range"), ("GET", "/console/"), ("GET", "/metrics")):
+                self.assertEqual(status(host, method, path), 421, (host, path))
+        for host in ("localhost", "LocalHost.:80", "db.localhost:7777", "127.0.0.1:1", "10.1.2.3", "[::1]:7777"):
+            self.assertEqual(status(host), 200, host)
+        response = exchange(self.nodes[0], b"GET / HTTP/1.1\r\nHost: evil.test\r\nConnection: close\r\n\r\n")[0]
+        self.assert_json_error(response, 421, "host_not_allowed")
+        self.assertIn(b"--host-whitelist=", response.body)
+
     def test_unknown_paths(self):
         for path in ("/", "/v1", "/v1/", "/v2/data", "/v1/datax", "/v1/dat", "//v1/data", "/v1/cluster/x", "/healthz", "/index.html"):
             self.assert_json_error(self.request("GET", path), 404, "no_route")
@@ -401,10 +415,10 @@ class RestTest(e2e.TestCase):
         lines += ["G\x01T / HTTP/1.1", "GET /\x00 HTTP/1.1", "GET / HTTP/1.", "\x16\x03\x01\x02\x00\x01", " GET / HTTP/1.1", "GET * HTTP/1.1"]
         headers = ["Host : x", "No colon", ": empty", " Folded: x", "A: b\r\n c: folded", "A: b\x00c", "A: b\rc", "A\x7f: b", "Ä: b"]
         for line in lines:
-            self.assert_bad(f"{line}\r\nHost: x\r\n\r\n")
+            self.assert_bad(f"{line}\r\nHost: localhost\r\n\r\n")
         for header in headers:
-            self.assert_bad(f"GET /version HTTP/1.1\r\nHost: x\r\n{header}\r\n\r\n")
-        for hosts in ("", "Host: a\r\nHost: b\r\n"):
+            self.assert_bad(f"GET /version HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n")
+        for hosts in ("", "Host: localhost\r\nHost: b\r\n"):
             self.assert_bad(f"GET /version HTTP/1.1\r\n{hosts}\r\n")
         self.assert_bad("GET /version HTTP/1.1\nHost: x\n\n")
         # This looks like the preface of HTTP/2 at first, but isn't one.
@@ -452,7 +466,7 @@ class RestTest(e2e.TestCase):
 
     def test_no_length_is_an_empty_body(self):
         def post(path):
-            return f"POST {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode()
+            return f"POST {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
 
         data = post("/v1/data") + post("/health") + post("/v1/snapshot") + b"GET /version HTTP/1.0\r\n\r\n"
         bad_json, bad_method, snapshot, version = exchange(self.nodes[0], data)
@@ -461,7 +475,7 @@ class RestTest(e2e.TestCase):
         self.assertEqual((snapshot.status, version.status), (200, 200))
 
     def test_request_line_and_version(self):
-        self.assert_refused(b"GET /version HTTP/2.0\r\nHost: x\r\n\r\n", 505, "bad_http_version")
+        self.assert_refused(b"GET /version HTTP/2.0\r\nHost: localhost\r\n\r\n", 505, "bad_http_version")
         self.assert_refused(b"GET /" + b"y" * 300000, 414, "uri_too_long")
         self.assert_refused(b"GET /version HTTP/1.1\r\nX: " + b"y" * 70000, 431, "headers_too_large")
         responses = exchange(self.nodes[0], b"\r\n\r\n\r\nGET /version HTTP/1.0\r\n\r\n")
@@ -479,8 +493,8 @@ class RestTest(e2e.TestCase):
 
     def test_headers_without_end(self):
         endless = [
-            lambda i: b"GET /version HTTP/1.1\r\nHost: x\r\n" if i == 0 else b"X-%d: %s\r\n" % (i, b"y" * 1000),
-            lambda i: b"GET /version HTTP/1.1\r\nHost: x\r\nX: " if i == 0 else b"y" * 65536,
+            lambda i: b"GET /version HTTP/1.1\r\nHost: localhost\r\n" if i == 0 else b"X-%d: %s\r\n" % (i, b"y" * 1000),
+            lambda i: b"GET /version HTTP/1.1\r\nHost: localhost\r\nX: " if i == 0 else b"y" * 65536,
             lambda i: b"GET /version HTTP/1.1\r\n" if i == 0 else b"a: b\r\n" * 100,
             lambda i: b"GET /" if i == 0 else b"y" * 65536,
             lambda i: b"y" * 65536,
@@ -566,7 +580,7 @@ class RestTest(e2e.TestCase):
         for _ in range(20):
             stream = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
             self.addCleanup(stream.close)
-            stream.sendall(b"GET /v1/data/big HTTP/1.1\r\nHost: x\r\n\r\n" * 200)
+            stream.sendall(b"GET /v1/data/big HTTP/1.1\r\nHost: localhost\r\n\r\n" * 200)
             streams.append(stream)
         self.assertEqual(node.request("GET", "/v1/data/big").json()["v"], value)
         self.assert_memory(node.resident_bytes() - before, 20 * 4 * len(value))
@@ -582,7 +596,7 @@ class RestTest(e2e.TestCase):
         value = "x" * 350_000
         for node in self.nodes:
             with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
-                stream.sendall(b"GET /v1/watch?prefix=large-change HTTP/1.1\r\nHost: h\r\n\r\n")
+                stream.sendall(b"GET /v1/watch?prefix=large-change HTTP/1.1\r\nHost: localhost\r\n\r\n")
                 while b": watching" not in stream.recv(65536):
                     pass
                 for i in range(6):
@@ -607,7 +621,7 @@ class RestTest(e2e.TestCase):
                 stream = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
                 streams.append(stream)
                 if i % 2:
-                    stream.sendall(b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n")
+                    stream.sendall(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
             for stream in streams[1::2]:
                 self.assertEqual(read_one(stream, b"")[0].status, 200)
             e2e.wait_until(lambda: node.metrics()["coracle_client_connections"] >= count, "all are accepted")
@@ -625,11 +639,11 @@ class RestTest(e2e.TestCase):
     def test_clients_that_end_their_side_get_their_answers(self):
         for node in self.nodes:
             self.assertEqual([r.status for r in exchange(node, put_request("ended", "1"), finish=True)], [200])
-            get = b"GET /v1/data/ended HTTP/1.1\r\nHost: h\r\n\r\n"
+            get = b"GET /v1/data/ended HTTP/1.1\r\nHost: localhost\r\n\r\n"
             several = exchange(node, put_request("ended", "2") + get + put_request("ended", "3") + get, finish=True)
             self.assertEqual([r.status for r in several], [200, 200, 200, 200])
             self.assertEqual([several[1].json()["v"], several[3].json()["v"]], ["2", "3"])
-            metrics = exchange(node, b"GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n" * 400, finish=True)
+            metrics = exchange(node, b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n" * 400, finish=True)
             self.assertEqual([r.status for r in metrics], [200] * 400)
             self.assertEqual(exchange(node, b"", finish=True), [])
             self.assertEqual(exchange(node, get[:20], finish=True), [])
@@ -659,7 +673,7 @@ class RestTest(e2e.TestCase):
                 for _ in range(rng.randrange(1, 6)):
                     data[rng.randrange(len(data))] = rng.choice((rng.randrange(256), 10, 13, 32, 58, 48))
             for response in exchange(self.nodes[rng.randrange(3)], bytes(data), finish=True):
-                self.assertIn(response.status, (100, 200, 400, 404, 405, 413, 414, 431, 501, 505))
+                self.assertIn(response.status, (100, 200, 400, 404, 405, 413, 414, 421, 431, 501, 505))
                 if response.status >= 400:
                     self.assert_json_error(response, response.status)
 
@@ -742,7 +756,7 @@ class BrowserTest(e2e.TestCase):
 
     def connect(self, node, last_id, until):
         with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as stream:
-            stream.sendall(b"GET /v1/watch?prefix=es/ HTTP/1.1\r\nHost: h\r\nAccept: text/event-stream\r\nLast-Event-ID: %d\r\n\r\n" % last_id)
+            stream.sendall(b"GET /v1/watch?prefix=es/ HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\nLast-Event-ID: %d\r\n\r\n" % last_id)
             text = b""
             while until not in text or not text.endswith(b"\n\r\n"):
                 more = stream.recv(65536)
@@ -777,7 +791,7 @@ class OpenFilesTest(e2e.TestCase):
                     with contextlib.suppress(ConnectionResetError, BrokenPipeError):
                         stream = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
                         streams.enter_context(stream)
-                        stream.sendall(b"GET /livez HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
+                        stream.sendall(b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
                 self.assertEqual(client.put(f"large-{i}", "x" * 400_000).status, 200, node.tail())
         node.assert_alive()
         self.assertIn("too many open files, refusing connections", node.log())

@@ -136,7 +136,7 @@ class RightsTest(e2e.TestCase):
         data = b"" if body is None else json.dumps(body).encode()
         token = f"Authorization: Bearer {self.tokens[caller]}\r\n" if caller in self.tokens else ""
         with self.connect() as connection, connection.makefile("rb") as answer:
-            connection.sendall(f"{method} {target} HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n{token}Content-Length: {len(data)}\r\n\r\n".encode() + data)
+            connection.sendall(f"{method} {target} HTTP/1.1\r\nHost: localhost\r\nAccept: text/html\r\n{token}Content-Length: {len(data)}\r\n\r\n".encode() + data)
             status = int(answer.readline().split()[1])
             head = b"".join(iter(answer.readline, b"\r\n")).lower()
             if method == "HEAD":
@@ -150,7 +150,7 @@ class RightsTest(e2e.TestCase):
         return "ok" if status < 400 and not text.startswith(b'{"error"') else f"HTTP {status}", text
 
     def ask_grpc(self, caller, path, message):
-        fields = {":method": "POST", ":scheme": "http", ":authority": "a", ":path": path, "content-type": "application/grpc"}
+        fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc"}
         fields |= {"token": self.tokens[caller]} if caller in self.tokens else {}
         block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode("ascii")
         request = frame(1, 4, 1, block) + frame(0, 1, 1, struct.pack(">BI", 0, len(message)) + message)

@@ -99,7 +99,7 @@ class UsageTest(test_cli.CommandLine):
         self.run_ok("bench", "--grpc", "--quiet", "--keep", "--op=fill", "--outstanding=16", f"--keys={KEYS}", "--value-size=16", seconds=600)
         for _ in range(10):
             with socket.create_connection((node.api_host, node.api_port)) as leaving:
-                leaving.sendall(b"GET /v1/usage HTTP/1.1\r\nHost: a\r\n\r\n")
+                leaving.sendall(b"GET /v1/usage HTTP/1.1\r\nHost: localhost\r\n\r\n")
         answer = json.loads(self.run_ok("usage", "--json"))
         self.assertEqual((answer["keys"], answer["items"], answer["bytes"], len(answer["largest"])), (KEYS + 1, KEYS + 1, KEYS * 32 + 7, 20))
         e2e.wait_until(lambda: node.metrics().get('coracle_folder_keys{folder="last/"}') == 1, "the metrics of a folder")

@@ -164,7 +164,7 @@ def lose_power(nodes):
 def send(node, request):
     """Returns a connection with this HTTP request. The kernel takes both, even if the node is paused."""
     connection = socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S)
-    connection.sendall(f"{request} HTTP/1.1\r\nHost: node\r\nContent-Length: 0\r\n\r\n".encode())
+    connection.sendall(f"{request} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n".encode())
     return connection
 
 

@@ -79,7 +79,7 @@ enum replog_result {
 REPLOG_API const char *replog_result_text(enum replog_result result);
 
 struct replog_member {
-    const char *name; /* at most 255 bytes */
+    const char *name; /* at most 255 letters, digits, '-', '_' and '.'; starts with a letter or digit */
     const char *host; /* a name or an address */
     uint16_t port;
 };

@@ -1,4 +1,5 @@
 #include "api/findings.h"
+#include "base/node_id.h"
 
 #include <stdarg.h>
 
@@ -63,9 +64,22 @@ static const char *name_of(const struct member_state *state)
     return state->member->node_id[0] != '\0' ? state->member->node_id : "the member that hasn't started yet";
 }
 
+/* Returns true if the name can stand in a shell command as it is. A member that hasn't started has no name, and 0.4 let
+   any name in. */
+static bool has_plain_name(const struct member_state *state)
+{
+    return node_id_is_valid(bytes_of_string(state->member->node_id));
+}
+
 static const char *plural(uint64_t count)
 {
     return count == 1 ? "" : "s";
+}
+
+/* `whole` isn't 0. Both numbers come from another member, and may be anything. */
+static uint64_t percent_of(uint64_t part, uint64_t whole)
+{
+    return part <= UINT64_MAX / 100 ? 100 * part / whole : part / (whole / 100 + 100);
 }
 
 static bool votes(const struct member_state *state)
@@ -102,7 +116,8 @@ static void check_reach(const struct member_state *state, struct findings *out)
             WHY(finding, "It gets its vote by itself once it has caught up.");
         } else {
             WHY(finding, "It is a learner, until somebody promotes it.");
-            COMMAND(finding, "coracle member promote %s", state->member->node_id);
+            COMMAND(finding, "coracle member promote %016llx", (unsigned long long)state->member->id);
+            if (has_plain_name(state)) COMMAND(finding, "coracle member promote %s", state->member->node_id);
         }
     }
 }
@@ -154,7 +169,7 @@ static void check_limits(const struct member_state *state, struct findings *out)
     const struct member_report *report = state->report;
     if (report->quota_bytes > 0 && report->quota_used_bytes > report->quota_bytes / 5 * 4) {
         struct finding *finding = add(out, FINDING_WARNING, "%s has used %llu %% of its quota", name_of(state),
-                                      (unsigned long long)(100 * report->quota_used_bytes / report->quota_bytes));
+                                      (unsigned long long)(percent_of(report->quota_used_bytes, report->quota_bytes)));
         WHY(finding, "When it is used up, puts are refused. Delete keys, or raise --quota-bytes on all nodes.");
     }
     if (report->open_files_max > 0 && report->open_files > report->open_files_max / 5 * 4) {
@@ -188,7 +203,7 @@ static void check_certificate(const struct member_state *state, struct findings 
                   : add(out, FINDING_WARNING, "A certificate of %s ends in %llu day%s", name_of(state),
                         (unsigned long long)(days - 1), plural(days - 1));
     WHY(finding, "Renew it, and copy it to the node, which reads it without a restart.");
-    COMMAND(finding, "coracle cert node %s --renew", state->member->node_id);
+    if (has_plain_name(state)) COMMAND(finding, "coracle cert node %s --renew", state->member->node_id);
 }
 
 static void check_access(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
@@ -217,11 +232,12 @@ static void check_access(const struct cluster_state *cluster, const struct membe
 
 static void check_clock(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
 {
-    int64_t ahead_ms = (int64_t)state->report->clock_ms - cluster->now_ms;
-    uint64_t difference_ms = (uint64_t)(ahead_ms < 0 ? -ahead_ms : ahead_ms);
-    if (difference_ms < CLOCK_DIFFERENCE_MS + (ahead_ms < 0 ? cluster->report_interval_ms : 0)) return;
+    uint64_t there_ms = state->report->clock_ms, here_ms = (uint64_t)cluster->now_ms;
+    bool is_ahead = there_ms > here_ms;
+    uint64_t difference_ms = is_ahead ? there_ms - here_ms : here_ms - there_ms;
+    if (difference_ms < CLOCK_DIFFERENCE_MS + (is_ahead ? 0 : cluster->report_interval_ms)) return;
     struct finding *finding = add(out, FINDING_WARNING, "The clock of %s is %llu s %s the one here", name_of(state),
-                                  (unsigned long long)(difference_ms / 1000), ahead_ms > 0 ? "ahead of" : "behind");
+                                  (unsigned long long)(difference_ms / 1000), is_ahead ? "ahead of" : "behind");
     WHY(finding, "Certificates, tokens and times in logs depend on it.");
     COMMAND(finding, "timedatectl status");
 }
@@ -312,7 +328,8 @@ static void check_backup(const struct cluster_state *cluster, struct findings *o
         const struct member_report *report = cluster->members[i].report;
         if (report != NULL && report->backup_s > last_s) last_s = report->backup_s;
     }
-    uint64_t age_days = last_s == 0 ? 0 : ((uint64_t)cluster->now_ms / 1000 - last_s) / 86400;
+    uint64_t now_s = (uint64_t)cluster->now_ms / 1000;
+    uint64_t age_days = now_s > last_s ? (now_s - last_s) / 86400 : 0; /* the other member's clock may be ahead */
     if (last_s != 0 && age_days < 2) return;
     struct finding *finding =
         last_s == 0 ? add(out, FINDING_NOTE, "Nobody has made a backup since the members started")

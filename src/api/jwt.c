@@ -3,7 +3,7 @@
 #include "base/work.h"
 #include "json/base64.h"
 #include "json/json.h"
-#include "json/json_reader.h"
+#include "json/json_tree.h"
 
 /* Appends base64 with the URL-safe alphabet and without padding (RFC 7515 §2). */
 static void append_base64url(struct bytes bytes, struct buffer *out)
@@ -50,88 +50,59 @@ static bool next_part(struct bytes *rest, struct bytes *part)
     return true;
 }
 
-/* Called with each member of an object whose value is a string or a number. */
-typedef void (*member_reader)(void *user, struct bytes name, enum json_token token, struct bytes value);
-
-static bool read_object(struct bytes text, member_reader read, void *user)
+/* Returns the JSON object in a part of the token, or NULL. Duplicate names make it invalid (RFC 7519 §4). */
+static const struct json_value *read_object(struct bytes part, struct arena *arena)
 {
-    struct json_reader reader;
-    struct bytes name, value;
-    json_reader_init(&reader, text);
-    bool good = json_reader_next(&reader, &name) == JSON_TOKEN_OBJECT;
-    enum json_token token;
-    while (good && (token = json_reader_next(&reader, &name)) != JSON_TOKEN_OBJECT_END) {
-        struct buffer kept = {0};
-        good = token == JSON_TOKEN_NAME;
-        if (good) json_reader_keep(&reader, &name, &kept);
-        if (good) token = json_reader_next(&reader, &value);
-        if (good && (token == JSON_TOKEN_STRING || token == JSON_TOKEN_NUMBER)) {
-            read(user, name, token, value);
-        } else if (good) {
-            good = json_reader_skip(&reader, token);
-        }
-        buffer_free(&kept);
-    }
-    good = good && json_reader_at_end(&reader);
-    json_reader_free(&reader);
-    return good;
+    struct buffer json = {0};
+    const struct json_value *object =
+        base64_decode_any(part, &json) ? json_parse(buffer_bytes(&json), arena, NULL) : NULL;
+    buffer_free(&json); /* only `source` points into it, which isn't used */
+    return object != NULL && object->kind == JSON_TOKEN_OBJECT ? object : NULL;
 }
 
-struct expected_algorithm {
-    const char *name;
-    bool found;
-};
-
-static void read_header_member(void *user, struct bytes name, enum json_token token, struct bytes value)
-{
-    struct expected_algorithm *algorithm = user;
-    if (token != JSON_TOKEN_STRING || !bytes_equal(name, bytes_of_string("alg"))) return;
-    algorithm->found = bytes_equal(value, bytes_of_string(algorithm->name));
-}
-
-struct claims {
-    struct jwt *jwt;
-    bool has_user, has_revision;
-};
-
-static bool read_count(struct bytes number, uint64_t *out)
+/* Returns false unless the value is a whole number that isn't negative. */
+static bool read_count(const struct json_value *value, uint64_t *out)
 {
     bool negative;
-    return json_reader_integer(number, &negative, out) && !negative;
+    return value != NULL && value->kind == JSON_TOKEN_NUMBER &&
+           json_reader_integer(bytes_of_string(value->text), &negative, out) && !negative;
 }
 
-static void read_claim(void *user, struct bytes name, enum json_token token, struct bytes value)
+/* Reads an optional NumericDate (RFC 7519 §2). A fraction is rounded down, and then `rounding_s` is added. */
+static bool read_time(const struct json_value *value, uint64_t rounding_s, uint64_t *out_s)
 {
-    struct claims *claims = user;
-    struct jwt *jwt = claims->jwt;
-    if (token == JSON_TOKEN_STRING && bytes_equal(name, bytes_of_string("username"))) {
-        buffer_clear(&jwt->user);
-        if (value.size > 0) buffer_append(&jwt->user, value.data, value.size);
-        claims->has_user = true;
-    } else if (token == JSON_TOKEN_NUMBER && bytes_equal(name, bytes_of_string("revision"))) {
-        claims->has_revision = read_count(value, &jwt->revision);
-    } else if (token == JSON_TOKEN_NUMBER && bytes_equal(name, bytes_of_string("exp"))) {
-        /* Some issuers write a time with a fraction. Such a token counts as expired. */
-        if (!read_count(value, &jwt->expires_s)) jwt->expires_s = 0;
-    }
+    if (value == NULL || read_count(value, out_s)) return true;
+    if (value->kind != JSON_TOKEN_NUMBER || strpbrk(value->text, "-eE") != NULL) return false;
+
+    bool negative;
+    struct bytes whole = bytes_of(value->text, strcspn(value->text, "."));
+    return json_reader_integer(whole, &negative, out_s) && !__builtin_add_overflow(*out_s, rounding_s, out_s);
+}
+
+static bool read_claims(const struct json_value *claims, struct jwt *out)
+{
+    const struct json_value *user = json_get(claims, "username");
+    if (user == NULL || user->kind != JSON_TOKEN_STRING) return false;
+    buffer_append_string(&out->user, user->text);
+    return read_count(json_get(claims, "revision"), &out->revision) &&
+           read_time(json_get(claims, "exp"), 0, &out->expires_s) &&
+           read_time(json_get(claims, "nbf"), 1, &out->not_before_s);
 }
 
 bool jwt_read(struct bytes token, const char *algorithm, struct jwt *out)
 {
     *out = (struct jwt){.expires_s = UINT64_MAX};
-    struct bytes rest = token, header, payload;
-    if (token.size > JWT_BYTES_MAX || !next_part(&rest, &header) || !next_part(&rest, &payload)) return false;
+    struct bytes rest = token, header_part, claims_part;
+    if (token.size > JWT_BYTES_MAX || !next_part(&rest, &header_part) || !next_part(&rest, &claims_part)) return false;
     work_add(token.size * WORK_JSON_BYTE);
-    out->signed_part = bytes_of(token.data, header.size + 1 + payload.size);
-    struct buffer json = {0};
-    struct expected_algorithm expected = {.name = algorithm};
-    struct claims claims = {.jwt = out};
-    bool good = base64_decode_any(header, &json) && read_object(buffer_bytes(&json), read_header_member, &expected);
-    buffer_clear(&json);
-    good = good && expected.found && base64_decode_any(payload, &json) &&
-           read_object(buffer_bytes(&json), read_claim, &claims) && claims.has_user && claims.has_revision &&
-           base64_decode_any(rest, &out->signature);
-    buffer_free(&json);
+    out->signed_part = bytes_of(token.data, header_part.size + 1 + claims_part.size);
+
+    /* "crit" lists extensions that must be understood (RFC 7515 §4.1.11), and none is. */
+    struct arena arena = {0};
+    const struct json_value *header = read_object(header_part, &arena);
+    bool good = strcmp(json_get_text(header, "alg"), algorithm) == 0 && json_get(header, "crit") == NULL &&
+                read_claims(read_object(claims_part, &arena), out) && base64_decode_any(rest, &out->signature);
+    arena_free(&arena);
     return good;
 }
 

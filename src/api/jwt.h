@@ -1,8 +1,8 @@
 /*
  * jwt.h - JSON Web Tokens that name a user, as etcd makes them. (RFC 7515, RFC 7519)
  *
- * The claims are "username", "revision" (the users' revision when the token was made) and "exp". This module only reads
- * and writes the text. port/signer.h makes and checks the signatures.
+ * The claims are "username", "revision" (the users' revision when the token was made), and optionally "exp" and
+ * "nbf". Other claims are ignored, as in etcd. This module only reads and writes the text. port/signer.h makes and checks the signatures.
  */
 #ifndef CORACLE_API_JWT_H
 #define CORACLE_API_JWT_H
@@ -16,7 +16,8 @@ struct jwt {
     struct buffer signature;
     struct buffer user;
     uint64_t revision;
-    uint64_t expires_s; /* since 1970; UINT64_MAX if the token never expires */
+    uint64_t not_before_s; /* since 1970; 0 if the token has no such claim */
+    uint64_t expires_s;    /* since 1970; UINT64_MAX if the token never expires */
 };
 
 /* Appends the part of a token that is signed. */
@@ -24,7 +25,7 @@ void jwt_write(const char *algorithm, struct bytes user, uint64_t revision, uint
 /* Appends the signature. */
 void jwt_write_signature(struct bytes signature, struct buffer *out);
 
-/* Returns false if the token is malformed, lacks a claim, or was signed by another algorithm. Call jwt_free in any
+/* Returns false if the token is malformed, lacks a claim, has a claim of the wrong type or twice, or was signed by another algorithm. Call jwt_free in any
    case. */
 bool jwt_read(struct bytes token, const char *algorithm, struct jwt *out);
 void jwt_free(struct jwt *jwt);

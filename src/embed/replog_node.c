@@ -14,6 +14,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/node_id.h"
 #include "base/random.h"
 #include "os/disk.h"
 #include "os/disk_queue.h"
@@ -558,6 +559,13 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
         struct configured_member *to = &config->members.items[i];
         if (!is_text(from->name, NODE_ID_BYTES_MAX) || !is_text(from->host, ADDRESS_BYTES_MAX) || from->port == 0) {
             snprintf(text, REPLOG_TEXT_BYTES, "member %zu: its name or its host is empty or too long, or its port is 0",
+                     i + 1);
+            return false;
+        }
+        if (!node_id_is_valid(bytes_of_string(from->name))) {
+            snprintf(text, REPLOG_TEXT_BYTES,
+                     "member %zu: its name may only have letters, digits, '-', '_' and '.', and must start with a "
+                     "letter or digit",
                      i + 1);
             return false;
         }

@@ -1,5 +1,6 @@
 #include "json/json_tree.h"
 
+#include "base/work.h"
 #include "json/json.h"
 
 static const char *copy(struct bytes text, struct arena *arena)
@@ -27,10 +28,14 @@ static struct json_value *read_value(struct json_reader *reader, enum json_token
     *value = (struct json_value){.kind = token, .text = copy(text, arena)};
     bool is_object = token == JSON_TOKEN_OBJECT;
     struct json_value **end = &value->inside;
+    size_t name_count = 0;
     while (is_object || value->kind == JSON_TOKEN_ARRAY) {
         token = json_reader_next(reader, &text);
         if (token == JSON_TOKEN_OBJECT_END || token == JSON_TOKEN_ARRAY_END) break;
         const char *name = token == JSON_TOKEN_NAME ? copy(text, arena) : NULL;
+        if (name != NULL && strlen(name) != text.size) return fail(reader, "a name has a zero byte in it");
+        if (name != NULL && ++name_count > JSON_TREE_NAMES_MAX) return fail(reader, "an object has too many names");
+        work_add(name_count * WORK_JSON_BYTE);
         if (name != NULL && json_get(value, name) != NULL) return fail(reader, "a name comes twice in an object");
         if (name != NULL) token = json_reader_next(reader, &text);
         *end = read_value(reader, token, text, arena);
@@ -75,8 +80,9 @@ bool json_to_integer(const struct json_value *value, int64_t *out)
     uint64_t magnitude;
     if (value == NULL || value->kind != JSON_TOKEN_NUMBER) return false;
     if (!json_reader_integer(bytes_of_string(value->text), &negative, &magnitude)) return false;
+    if (magnitude > INT64_MAX) return false;
     *out = negative ? -(int64_t)magnitude : (int64_t)magnitude;
-    return magnitude <= INT64_MAX;
+    return true;
 }
 
 int64_t json_get_integer(const struct json_value *object, const char *name)

@@ -8,6 +8,9 @@
 #include "base/arena.h"
 #include "json/json_reader.h"
 
+/* The most names in one object. The search for duplicates takes quadratic time. */
+#define JSON_TREE_NAMES_MAX 256u
+
 struct json_value {
     enum json_token kind;      /* the first token of the value */
     const char *name;          /* if the value is in an object */

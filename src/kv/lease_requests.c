@@ -199,7 +199,7 @@ static void forward(struct kv *kv, struct lease_request *request, member_id lead
     time_ns latest = kv->moment->now + kv->log_settings->forward_timeout;
     if (kv->log_settings->forward_timeout != 0 && request->deadline > latest) request->deadline = latest;
     if (request->deadline < kv->lease_requests.deadline) kv->lease_requests.deadline = request->deadline;
-    time_ns left = request->deadline - kv->moment->now;
+    time_ns left = request->deadline - kv->moment->now, left_ms = left > 0 ? left / TIME_NS_PER_MS + 1 : 1;
     struct peer_message message = {
         .type = PEER_MACHINE_REQUEST,
         .from = kv->log_settings->raft.self,
@@ -207,7 +207,7 @@ static void forward(struct kv *kv, struct lease_request *request, member_id lead
         .context = sequence_of(&kv->lease_requests, request),
         .incarnation = kv->log_settings->incarnation,
         .requester = request->requester,
-        .machine = {request->lease, request->renew, (uint32_t)(left > 0 ? left / TIME_NS_PER_MS + 1 : 1)}};
+        .machine = {request->lease, request->renew, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX}};
     raft_effects_add_message(&effects->raft, &message);
     set_state(&kv->lease_requests, request, LEASE_FORWARDED);
 }

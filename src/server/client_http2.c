@@ -15,6 +15,9 @@
 #include "base/mem.h"
 #include "server/client.h"
 
+/* A longer grpc-timeout (146 years) counts as none, so that arithmetic on a deadline can't overflow. */
+#define TIMEOUT_MAX (TIME_NS_NEVER / 2)
+
 /* A request that exceeds this limit is answered with 'too many requests', unless it is the only one that waits. So a
    request of the largest size always fits. */
 #define WAITING_BYTES_MAX (4u * 1024 * 1024)
@@ -530,7 +533,7 @@ static void client_http2_on_call(void *user, struct http2_stream *http, const st
     struct client_call *call = call_new(client);
     clients->requests_total++;
     call->http = http;
-    call->deadline = request->timeout == TIME_NS_NEVER ? TIME_NS_NEVER : call->began + request->timeout;
+    call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
     call->needs_leader = request->has_leader;
     call->method = etcd_method_of(request->path);
     http2_stream_set_user(http, call);

@@ -23,8 +23,8 @@ struct seen {
     uint64_t mark; /* a part of the signature, which clients can't choose */
     uint64_t user;
     time_ns used;
-    uint64_t revision; /* for a token of a signer: the revision that it names, and its expiry time */
-    uint64_t expires_s;
+    uint64_t revision; /* for a token of a signer: the revision that it names, and when it is valid */
+    uint64_t not_before_s, expires_s;
 };
 
 struct identities {
@@ -247,7 +247,8 @@ static bool read_jwt(struct identities *identities, struct bytes token, struct s
         bool good = jwt_read(token, identities->signer->algorithm, &jwt) &&
                     signer_verify(identities->signer, jwt.signed_part, buffer_bytes(&jwt.signature));
         const struct user *user = good ? users_find(users, buffer_bytes(&jwt.user)) : NULL;
-        *out = (struct seen){.mark = mark, .revision = jwt.revision, .expires_s = jwt.expires_s};
+        *out = (struct seen){
+            .mark = mark, .revision = jwt.revision, .not_before_s = jwt.not_before_s, .expires_s = jwt.expires_s};
         out->used = loop_now(identities->loop);
         if (user != NULL) out->user = user->number;
         jwt_free(&jwt);
@@ -257,7 +258,8 @@ static bool read_jwt(struct identities *identities, struct bytes token, struct s
         seen->used = loop_now(identities->loop);
         *out = *seen;
     }
-    return (uint64_t)wall_clock_s(identities) < out->expires_s;
+    uint64_t now_s = (uint64_t)wall_clock_s(identities);
+    return out->not_before_s <= now_s && now_s < out->expires_s;
 }
 
 static bool find_by_jwt(struct identities *identities, struct bytes token, const struct kv_result *result,

@@ -316,15 +316,15 @@ class LongTokensTest(e2e.TestCase):
 
     SECRET = b"only the login service knows this"
 
-    def token(self, revision, groups_bytes):
+    def token(self, revision, groups_bytes, **more):
         def encoded(data):
             return base64.urlsafe_b64encode(data).rstrip(b"=")
 
-        claims = {"username": "root", "revision": revision, "exp": int(time.time()) + 300, "groups": "g" * groups_bytes}
+        claims = {"username": "root", "revision": revision, "exp": int(time.time()) + 300, "groups": "g" * groups_bytes, **more}
         text = encoded(b'{"alg":"HS256","typ":"JWT"}') + b"." + encoded(json.dumps(claims).encode())
         return (text + b"." + encoded(hmac.digest(self.SECRET, text, "sha256"))).decode()
 
-    def test_long_tokens(self):
+    def test_claims_and_long_tokens(self):
         secret = self.directory() / "secret"
         secret.write_bytes(self.SECRET)
         cluster = self.cluster(1, {"auth-token": f"jwt,priv-key={secret},sign-method=HS256"}).start()
@@ -344,6 +344,11 @@ class LongTokensTest(e2e.TestCase):
             self.assertEqual(response.status, 200, response)
             result = e2e.coracle("put", "k", "v", f"--endpoints={node.endpoint()}", f"--auth-jwt-token={token}")
             self.assertEqual(result.returncode, 0, result.stderr)
+        now = int(time.time())
+        for claims, status in (({"nbf": now - 60}, 200), ({"nbf": now + 3600}, 401), ({"exp": now - 1}, 401), ({"exp": str(now + 3600)}, 401)):
+            headers = {"Authorization": self.token(revision, 1, **claims)}
+            for _ in ("verified", "from the cache"):
+                self.assertEqual(node.request("POST", "/v3/kv/put", put, headers).status, status, claims)
         response = node.request("POST", "/v3/kv/put", put, {"Authorization": self.token(revision, 60_000)})
         self.assertEqual(response.status, 431)
         self.assertIn("65536 bytes", response.json()["error"]["message"])

@@ -98,8 +98,8 @@ static void tokens_of_others_are_read(void **state)
     assert_true(is_read(header, "{\"iss\":{\"a\":[1]},\"username\":\"ann\",\"revision\":3}", &jwt));
     assert_true(jwt.revision == 3 && jwt.expires_s == UINT64_MAX);
     jwt_free(&jwt);
-    assert_true(is_read(header, "{\"username\":\"ann\",\"revision\":3,\"exp\":-1}", &jwt));
-    assert_int_equal(jwt.expires_s, 0);
+    assert_true(is_read(header, "{\"username\":\"ann\",\"revision\":3,\"nbf\":10.5,\"exp\":20.5}", &jwt));
+    assert_true(jwt.not_before_s == 11 && jwt.expires_s == 20);
     jwt_free(&jwt);
 }
 
@@ -118,6 +118,21 @@ static void half_a_token_is_none(void **state)
         {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3} and more"},
         {"{\"alg\":\"ES256\"}", "[\"username\",\"ann\"]"},
         {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":\"20\"}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":null}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":[20]}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":{}}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":true}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":-1}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":1e400}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"nbf\":\"20\"}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"nbf\":null}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"nbf\":1e400}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"nbf\":18446744073709551615.5}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"exp\":1,\"exp\":2}"},
+        {"{\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3,\"username\":\"root\"}"},
+        {"{\"alg\":\"ES256\",\"crit\":[\"b64\"]}", "{\"username\":\"ann\",\"revision\":3}"},
+        {"{\"alg\":\"none\",\"alg\":\"ES256\"}", "{\"username\":\"ann\",\"revision\":3}"},
         {"", ""},
     };
     struct jwt jwt;

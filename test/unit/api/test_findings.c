@@ -103,6 +103,8 @@ static void test_one_problem_each(void **state)
 #define CASE(field, value, level, what) {offsetof(struct member_report, field), value, FINDING_##level, what}
         CASE(clock_ms, NOW_MS + 7000, WARNING, "The clock of node-2 is 7 s ahead of the one here"),
         CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind the one here"),
+        CASE(clock_ms, UINT64_C(1) << 63, WARNING, "The clock of node-2 is 9223370236854775 s ahead of the one here"),
+        CASE(backup_s, NOW_MS / 1000 + 1, NOTE, ""),
         CASE(machine, 1, NOTE, "node-1 and node-2 run on one machine"),
         CASE(log_sync_us, 150000, WARNING, "The disk of node-2 is slow: a sync takes 150 ms"),
         CASE(certificate_days, 10, WARNING, "A certificate of node-2 ends in 9 days"),
@@ -194,6 +196,18 @@ static void test_order(void **state)
     }
 }
 
+static void test_an_invalid_name_is_in_no_command(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_new(4);
+    scene->members[3] = (struct configured_member){.id = 0xabc, .node_id = "x;reboot", .role = MEMBER_LEARNER};
+    scene->reports[3].certificate_days = 1;
+    findings_make(&scene->cluster, &scene->findings);
+    assert_int_equal(scene->findings.count, 2);
+    assert_string_equal(scene->findings.items[0].command, "");
+    assert_string_equal(scene->findings.items[1].command, "coracle member promote 0000000000000abc");
+}
+
 static void test_reports(void **state)
 {
     (void)state;
@@ -215,7 +229,7 @@ int main(void)
         cmocka_unit_test(test_sentences), cmocka_unit_test(test_one_problem_each),
         cmocka_unit_test(test_limits),    cmocka_unit_test(test_archive),
         cmocka_unit_test(test_order),     cmocka_unit_test(test_reports),
-        cmocka_unit_test(test_a_witness),
+        cmocka_unit_test(test_a_witness), cmocka_unit_test(test_an_invalid_name_is_in_no_command),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -63,6 +63,15 @@ static void test_problems(void **state)
     assert_problem("{\"a\": 1, \"a\": 2}", "line 1, column 14: a name comes twice in an object");
     assert_problem("[\"\\u0000\"]", "line 1, column 10: a string has a zero byte in it");
     assert_problem("{} {}", "line 1, column 4: something follows the value");
+    assert_problem("{\"a\\u0000b\": 1}", "line 1, column 13: a name has a zero byte in it");
+
+    struct arena arena = {0};
+    struct buffer many = {0};
+    for (unsigned i = 0; i <= JSON_TREE_NAMES_MAX; i++) buffer_append_format(&many, "%c\"%u\":0", i > 0 ? ',' : '{', i);
+    buffer_append_byte(&many, '}');
+    assert_null(json_parse(buffer_bytes(&many), &arena, NULL));
+    buffer_free(&many);
+    arena_free(&arena);
 }
 
 static void compare(const struct json_value *ours, json_t *theirs)

@@ -153,27 +153,42 @@ static bool has_key(const char *key)
     return store_get(fixture_store(&rig.fixture), bytes_of_string(key), 0, &record) == ERR_OK;
 }
 
-/* The place in the queue is given up, although the deadline of the call has passed. */
-static void test_a_lock_that_times_out(void **state)
+static void wait_for_a_lock(const char *timeout_header)
 {
-    (void)state;
     rig_open(&rig, 64 * MIB);
     fixture_put(&rig.fixture, bytes_of_string("door/1"), bytes_of_string("")); /* somebody else has the lock */
     assert_int_equal(store_lease_grant(fixture_store(&rig.fixture), 2, 100), ERR_OK);
+    rig.now += 3600 * TIME_NS_PER_S;
     struct client_socket *socket = rig_connect(&rig);
     struct buffer frames = {0}, message = {0};
     frame_append_greeting(&frames);
-    frame_append_call(&frames, 1, "/v3lockpb.Lock/Lock", "grpc-timeout: 2S");
+    frame_append_call(&frames, 1, "/v3lockpb.Lock/Lock", timeout_header);
     protobuf_append_bytes(&message, 1, bytes_of_string("door"));
     protobuf_append_number(&message, 2, 2);
     frame_append_message(&frames, 1, buffer_bytes(&message), true);
     socket_say(socket, buffer_bytes(&frames));
     buffer_free(&frames);
     buffer_free(&message);
+}
+
+/* The place in the queue is given up, although the deadline of the call has passed. */
+static void test_a_lock_that_times_out(void **state)
+{
+    (void)state;
+    wait_for_a_lock("grpc-timeout: 2S");
     rig_wait(&rig, 1);
     assert_true(has_key("door/2"));
     rig_wait(&rig, 1);
     assert_false(has_key("door/2"));
+}
+
+/* The time since boot plus this timeout doesn't fit into 64 bits. */
+static void test_the_longest_timeout(void **state)
+{
+    (void)state;
+    wait_for_a_lock("grpc-timeout: 2562047H");
+    rig_wait(&rig, 3);
+    assert_true(has_key("door/2"));
 }
 
 /* ---- stopping ---- */
@@ -894,6 +909,7 @@ int main(void)
         cmocka_unit_test_teardown(test_a_stream_without_an_answer, close_rig),
         cmocka_unit_test_teardown(test_lengths_without_a_body, close_rig),
         cmocka_unit_test_teardown(test_a_lock_that_times_out, close_rig),
+        cmocka_unit_test_teardown(test_the_longest_timeout, close_rig),
         cmocka_unit_test_teardown(test_a_stop_amid_large_answers, close_rig),
         cmocka_unit_test_teardown(test_a_request_that_crosses_the_stop, close_rig),
         cmocka_unit_test_teardown(test_before_there_is_a_replog, close_rig),

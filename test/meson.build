@@ -46,6 +46,7 @@ if get_option('unit_tests')
             'evidence',
             'forced_start',
             'hardening',
+            'hostile_server',
             'k8s',
             'kill',
             'lifecycle',

@@ -217,7 +217,7 @@ const char *cli_size(int64_t bytes, char out[static CLI_SIZE_TEXT_BYTES])
     double value = (double)bytes;
     size_t unit = 0;
     for (; value >= 1000 && unit + 1 < ARRAY_COUNT(units); unit++) value /= 1000;
-    double rounded = (double)(int64_t)(value * 10 + 0.5) / 10;
+    double rounded = value > 0 ? (double)(int64_t)(value * 10 + 0.5) / 10 : value;
     snprintf(out, CLI_SIZE_TEXT_BYTES, rounded < 10 && unit > 0 ? "%.1f %s" : "%.0f %s", rounded, units[unit]);
     return out;
 }

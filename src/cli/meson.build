@@ -84,6 +84,7 @@ cli_sources = files(
     'online/node_view.c',
     'online/refusal.c',
     'online/remote.c',
+    'online/response_check.c',
     'online/session.c',
     'online/snapshot_download.c',
     'online/status.c',

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "json/utf8.h"
 
 /* A stream to a terminal. Between two writes, it may be within a character. */
 struct terminal {
@@ -87,4 +88,42 @@ void terminal_print_name(const char *name)
     buffer_append_byte(&line, '\n');
     fwrite(line.data, 1, line.size, stdout);
     buffer_free(&line);
+}
+
+void terminal_sanitize(char *text)
+{
+    for (size_t left = strlen(text), size; left > 0; text += size, left -= size) {
+        const uint8_t *at = (const uint8_t *)text;
+        size = utf8_character_bytes(bytes_of(at, left));
+        if (size == 0 || at[0] < ' ' || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0)) {
+            text[0] = '?';
+            size = 1;
+        }
+    }
+}
+
+bool terminal_is_plain_for_shell(const char *text, const char *others)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,@+=";
+    while (*text != '\0' && (strchr(plain, *text) != NULL || strchr(others, *text) != NULL)) text++;
+    return *text == '\0';
+}
+
+void terminal_append_shell_word(struct buffer *out, const char *text)
+{
+    if (text[0] != '\0' && terminal_is_plain_for_shell(text, "")) {
+        buffer_append_string(out, text);
+        return;
+    }
+
+    /* In fish, a backslash is special within single quotes, so it stands outside of them. */
+    buffer_append_byte(out, '\'');
+    for (; *text != '\0'; text++) {
+        if (*text == '\'' || *text == '\\') {
+            buffer_append_format(out, "'\\%c'", *text);
+        } else {
+            buffer_append_byte(out, (uint8_t)*text < ' ' ? '?' : (uint8_t)*text);
+        }
+    }
+    buffer_append_byte(out, '\'');
 }

@@ -2,7 +2,7 @@
  * terminal.h - keeps control characters away from terminals. Keys, values, names and error messages come from others,
  * and a terminal would obey what is in them: it would move the cursor, hide text, or send answers to the shell.
  *
- * Output that doesn't go to a terminal isn't changed.
+ * Data that doesn't go to a terminal isn't changed. Other text from a server is sanitized wherever it goes.
  */
 #ifndef CORACLE_CLI_TERMINAL_H
 #define CORACLE_CLI_TERMINAL_H
@@ -19,5 +19,14 @@ void terminal_protect(void);
 void terminal_append_name(struct buffer *out, struct bytes name);
 /* Prints such a line. */
 void terminal_print_name(const char *name);
+
+/* Replaces control characters, line ends included, and bytes that aren't UTF-8 by '?'. Doesn't write to a text that has
+   none, so protobuf-c's constant empty string may be passed. */
+void terminal_sanitize(char *text);
+
+/* Returns true if a POSIX shell takes all bytes of the text literally, apart from those in `others`. */
+bool terminal_is_plain_for_shell(const char *text, const char *others);
+/* Appends the text as one word of a command that the operator may paste into a shell, in quotes if necessary. */
+void terminal_append_shell_word(struct buffer *out, const char *text);
 
 #endif

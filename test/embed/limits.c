@@ -52,6 +52,9 @@ int main(int argc, char **argv)
     char text[REPLOG_TEXT_BYTES];
     if (replog_open(&options, &functions, NULL, text) == NULL) printf("open: %s\n", text);
     functions.save = save;
+    self.name = options.name = "a;b";
+    if (replog_open(&options, &functions, NULL, text) == NULL) printf("open: %s\n", text);
+    self.name = options.name = "a";
     node = replog_open(&options, &functions, NULL, text);
     if (node == NULL) return 1;
     size_t size = (size_t)REPLOG_COMMAND_BYTES_MAX + 1;

@@ -137,8 +137,9 @@ class Counter(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
         said = done.stdout.splitlines()
         self.assertEqual(said[0], "open: give the functions apply, save and load")
+        self.assertIn("open: member 1: its name may only have letters", said[1])
         self.assertCountEqual(
-            said[1:],
+            said[2:],
             [
                 "one byte more: the command is too large",
                 "applied 0",

@@ -28,7 +28,7 @@ static const char *download(struct chore *chore, const struct scratch_file *scra
     request.count_only = true;
     const Etcdserverpb__RangeResponse *answer = session_ask(chore->session, ETCD_RANGE, &request.base, 0);
     if (answer == NULL) return session_error_text(chore->session);
-    if (answer->header == NULL || answer->header->cluster_id != chore->head.position.cluster_id) {
+    if (answer->header->cluster_id != chore->head.position.cluster_id) {
         return "the node belongs to another cluster";
     }
     struct os_disk disk;

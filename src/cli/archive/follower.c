@@ -7,6 +7,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "cli/archive/archive.h"
+#include "kv/lessor.h"
 #include "store/store_leases.h"
 
 #define TURN_INTERVAL (50 * TIME_NS_PER_MS)
@@ -116,6 +117,10 @@ static void reach_goal(struct follower *follower)
 static void take_probe(struct follower *follower, const struct archive_position *cluster)
 {
     struct follower_news *news = &follower->news;
+    if (cluster->revision == 0 || cluster->revision >= INT64_MAX) {
+        note_failure(follower, "the cluster can't be read", bytes_of_string("its response has an impossible revision"));
+        return;
+    }
     if (news->position.revision == 0) {
         if (!follower->asked_for_users) return;
         news->position.cluster_id = cluster->cluster_id;
@@ -237,7 +242,7 @@ static void follower_lease_message(void *user, struct bytes message)
     struct follower *follower = user;
     uint64_t ttl_s = protobuf_number_in(message, LEASE_GRANTED_TTL);
     pthread_mutex_lock(&follower->lock);
-    if (follower->follows && ttl_s > 0) {
+    if (follower->follows && ttl_s > 0 && ttl_s <= LESSOR_TTL_MAX_S) {
         change_append_lease(&follower->records, protobuf_number_in(message, LEASE_ID), ttl_s);
     }
     pthread_mutex_unlock(&follower->lock);

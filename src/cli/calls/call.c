@@ -109,9 +109,11 @@ bool call_print_answer(struct call_run *run, enum client_method method, const Pr
     if (!run->as_etcdctl) {
         struct buffer packed = {0};
         client_pack(answer, &packed);
-        CHECK(client_to_json(client_method_row(method)->answer, buffer_bytes(&packed),
-                             &out)); /* it was unpacked before */
-        buffer_append_byte(&out, '\n');
+        if (client_to_json(client_method_row(method)->answer, buffer_bytes(&packed), &out)) {
+            buffer_append_byte(&out, '\n');
+        } else {
+            run->exit_code = cli_fail(CLI_FAILED, "the server's response can't be printed as JSON");
+        }
         buffer_free(&packed);
     } else if (is_unsupported(method, run->format)) {
         run->exit_code = cli_fail(CTL_BAD_FORMAT, "%s not supported as output format", call_format_names[run->format]);

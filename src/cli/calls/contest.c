@@ -125,9 +125,8 @@ int contest_elect(struct contest *contest, const char *name, const char *value, 
     request.name = client_binary(bytes_of_string(name));
     request.value = client_binary(bytes_of_string(value));
     V3electionpb__CampaignResponse *answer = win(contest, ETCD_CAMPAIGN, &request.base, &request.lease);
-    exit_code = answer != NULL && answer->leader != NULL
-                    ? hold_key(contest, "the leadership", answer->leader->key, command)
-                    : fail_to_win(contest, "the election wasn't won");
+    exit_code = answer != NULL ? hold_key(contest, "the leadership", answer->leader->key, command)
+                               : fail_to_win(contest, "the election wasn't won");
     return end(contest, exit_code);
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/release.h"
 #include "cli/cli.h"
+#include "cli/terminal.h"
 #include "os/keys.h"
 #include "replog/cluster/configuration.h"
 #include "json/base64.h"
@@ -28,13 +29,9 @@ static const char *with;
 static const struct json_value *ask(struct call_run *run, struct arena *arena, const char *method, const char *path,
                                     const struct buffer *body)
 {
-    const struct json_value *root = NULL;
     if (!call_begin(run, false)) return NULL;
-    const char *text = session_ask_rest(run->session, method, path, body != NULL ? (const char *)body->data : "");
-    if (text != NULL) {
-        size_t size = strlen(text);
-        root = json_parse(bytes_of(memcpy(arena_alloc(arena, size), text, size), size), arena, NULL);
-    }
+    const char *text = body != NULL ? (const char *)body->data : "";
+    const struct json_value *root = session_ask_json(run->session, method, path, text, "members", arena);
     run->exit_code = root != NULL ? CLI_OK : session_fail(run->session, NULL);
     return root;
 }
@@ -189,7 +186,8 @@ static const char *address_to_join(const struct json_value *root)
 {
     for (const struct json_value *member = first_member(root); member != NULL; member = member->next) {
         bool is_new = strcmp(json_get_text(member, "member_id"), json_get_text(root, "member_id")) == 0;
-        if (!is_new && json_get_flag(member, "reachable")) return json_get_text(member, "rpc_address");
+        const char *address = json_get_text(member, "rpc_address");
+        if (!is_new && json_get_flag(member, "reachable") && terminal_is_plain_for_shell(address, "[]")) return address;
     }
     return "";
 }
@@ -198,7 +196,7 @@ static const char *address_to_join(const struct json_value *root)
 static void explain_lost_token(const struct json_value *member)
 {
     const char *id = json_get_text(member, "member_id");
-    if (strcmp(state_of(member), "not started") != 0) return;
+    if (strcmp(state_of(member), "not started") != 0 || !terminal_is_plain_for_shell(id, "")) return;
     fprintf(stderr,
             "the node of the new member %s hasn't started; if its join token is lost, run `coracle member remove %s`, "
             "and then this command again\n",

@@ -87,11 +87,19 @@ static void fill_add(struct call_run *run, void *message)
     request->islearner = learner;
 }
 
+/* Scripts pass the output of `member add` to a shell, and the names and URLs in it come from the server. */
+static void append_in_double_quotes(const char *text, struct buffer *out)
+{
+    for (; *text != '\0'; text++) {
+        if (strchr("\"\\$`", *text) != NULL) buffer_append_byte(out, '\\');
+        buffer_append_byte(out, (uint8_t)*text);
+    }
+}
+
 static void print_add(struct call_run *run, const void *message, struct buffer *out)
 {
     const Etcdserverpb__MemberAddResponse *answer = message;
     const char *name = run->arguments[0], *comma = "";
-    if (answer->member == NULL) return;
     buffer_append_format(out, "Member %16" PRIx64 " added%s to cluster %16" PRIx64 "\n\nETCD_NAME=", answer->member->id,
                          answer->member->islearner ? " as learner" : "", answer->header->cluster_id);
     answer_text_quote(bytes_of_string(name), out);
@@ -99,8 +107,10 @@ static void print_add(struct call_run *run, const void *message, struct buffer *
     for (size_t i = 0; i < answer->n_members; i++) {
         const Etcdserverpb__Member *member = answer->members[i];
         for (size_t j = 0; j < member->n_peerurls; j++, comma = ",") {
-            buffer_append_format(out, "%s%s=%s", comma, member->id == answer->member->id ? name : member->name,
-                                 member->peerurls[j]);
+            buffer_append_string(out, comma);
+            append_in_double_quotes(member->id == answer->member->id ? name : member->name, out);
+            buffer_append_byte(out, '=');
+            append_in_double_quotes(member->peerurls[j], out);
         }
     }
     buffer_append_format(out, "\"\nETCD_INITIAL_ADVERTISE_PEER_URLS=\"%s\"\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "cli/online/session.h"
+#include "cli/terminal.h"
 
 struct asked {
     struct session *session;
@@ -18,7 +19,7 @@ struct call {
 static char *copy_text(struct bytes text)
 {
     char *copy = mem_alloc(text.size + 1);
-    memcpy(copy, text.data, text.size);
+    if (text.size > 0) memcpy(copy, text.data, text.size);
     copy[text.size] = '\0';
     return copy;
 }
@@ -34,6 +35,7 @@ static void ask_nodes_closed(void *user, const struct client_outcome *outcome)
     struct node_answer *answer = call->answer;
     answer->error = outcome->error;
     if (answer->text == NULL) answer->text = copy_text(outcome->text);
+    if (answer->error != ERR_OK) terminal_sanitize(answer->text);
     client_endpoint_text(outcome->endpoint, answer->endpoint);
     (*call->missing)--;
     session_wake(call->session);

@@ -179,7 +179,7 @@ static bool next_change(struct comparison *comparison, struct side *side, struct
     while (changes->message == NULL || changes->next == changes->message->n_events) {
         if (changes->last >= changes->end) return true;
         changes->next = 0;
-        changes->message = session_stream_next(changes->stream);
+        changes->message = session_stream_next_in_time(changes->stream);
         if (changes->message == NULL) return failed(comparison, side);
         if (changes->message->canceled) return watch_ended(comparison, side, changes->message);
     }

@@ -8,6 +8,7 @@
 
 #include "cli/cli.h"
 #include "cli/online/bug_report.h"
+#include "cli/terminal.h"
 #include "json/json_tree.h"
 
 #define FINDINGS_PATH "/v1/findings"
@@ -23,7 +24,7 @@ static void print_wrapped(const char *text)
 {
     size_t width = TEXT_END - TEXT_INDENT;
     while (text[0] != '\0') {
-        size_t size = strlen(text);
+        size_t size = strnlen(text, width + 1);
         if (size > width) {
             size = width;
             while (size > 0 && text[size] != ' ') size--;
@@ -35,6 +36,20 @@ static void print_wrapped(const char *text)
     }
 }
 
+/* The command comes from the node. If it has shell syntax other than simple quotes, all of it becomes one quoted word,
+   which can be read but runs nothing. */
+static void print_command(const char *command)
+{
+    struct buffer text = {0};
+    if (terminal_is_plain_for_shell(command, " '")) {
+        buffer_append_string(&text, command);
+    } else {
+        terminal_append_shell_word(&text, command);
+    }
+    printf("%*s$ %.*s\n", TEXT_INDENT, "", (int)text.size, (const char *)text.data);
+    buffer_free(&text);
+}
+
 static void print_findings(const struct json_value *answer, const char *endpoint)
 {
     printf("%s\n", json_get_text(answer, "sentence"));
@@ -44,7 +59,7 @@ static void print_findings(const struct json_value *answer, const char *endpoint
         printf("\n%-*s%s\n", TEXT_INDENT, json_get_text(finding, "level"), json_get_text(finding, "what"));
         print_wrapped(json_get_text(finding, "why"));
         const char *command = json_get_text(finding, "command");
-        if (command[0] != '\0') printf("%*s$ %s\n", TEXT_INDENT, "", command);
+        if (command[0] != '\0') print_command(command);
     }
     printf("\n%s says this.", endpoint);
 }
@@ -64,11 +79,8 @@ static const struct json_value *ask(struct session *session, const struct remote
     const struct json_value *first = NULL;
     for (; left > 0 && (first == NULL || is_bad(first)); left--) {
         if (first != NULL) session_use_next_node(session);
-        const char *text = session_ask_rest(session, "GET", FINDINGS_PATH, "");
-        if (text == NULL) break;
-        struct bytes copy = bytes_of(arena_alloc(arena, strlen(text)), strlen(text));
-        memcpy((void *)copy.data, text, copy.size);
-        const struct json_value *answer = json_parse(copy, arena, NULL);
+        const struct json_value *answer = session_ask_json(session, "GET", FINDINGS_PATH, "", "findings", arena);
+        if (answer == NULL) break;
         if (first != NULL && is_bad(answer)) continue;
         first = answer;
         snprintf(endpoint, CLIENT_ENDPOINT_TEXT_BYTES, "%s", session_endpoint(session));
@@ -82,9 +94,7 @@ static int diagnose(struct call_run *run)
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
     const struct json_value *answer = ask(session, &run->remote, &run->arena, endpoint);
     int exit_code;
-    if (answer == NULL && session_error(session) == ERR_OK) {
-        exit_code = cli_fail(CLI_FAILED, "the answer of %s can't be read", session_endpoint(session));
-    } else if (answer == NULL) {
+    if (answer == NULL) {
         exit_code = session_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
             fputs("Start a node, or name others with --endpoints. On a node's machine, `systemctl status coracle` says "

@@ -47,9 +47,9 @@ struct session *mirror_position_read(struct session *source, struct session *des
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = client_binary(bytes_of_string(MIRROR_KEY));
     const Etcdserverpb__RangeResponse *there = session_ask(destination, ETCD_RANGE, &request.base, 0);
-    if (there == NULL || there->header == NULL) return destination;
+    if (there == NULL) return destination;
     const Etcdserverpb__RangeResponse *here = session_ask(source, ETCD_RANGE, &request.base, 0);
-    if (here == NULL || here->header == NULL) return source;
+    if (here == NULL) return source;
     *out = (struct mirror_position){.source_id = here->header->cluster_id,
                                     .source_revision = here->header->revision,
                                     .destination_id = there->header->cluster_id,
@@ -156,7 +156,7 @@ static bool write_batch(struct mirror *mirror, bool is_exact)
     if (answer == NULL && session_error(mirror->destination) == ERR_TOO_LARGE) explain_too_large(mirror);
     mirror->batch_count = mirror->batch_bytes = 0;
     arena_reset(&mirror->arena);
-    if (answer == NULL || answer->header == NULL) {
+    if (answer == NULL) {
         mirror->failed = mirror->destination;
         return false;
     }

@@ -2,13 +2,14 @@
 
 #include <stdio.h>
 
+#include "cli/online/response_check.h"
 #include "json/json.h"
 #include "json/json_tree.h"
 
 /* Returns NULL if the text isn't a node's report. */
 static const struct json_value *parse(const char *text, struct arena *arena)
 {
-    const struct json_value *root = json_parse(bytes_of_string(text), arena, NULL);
+    const struct json_value *root = response_parse_json(text, arena);
     const struct json_value *members = json_get(root, "members");
     return members != NULL && members->kind == JSON_TOKEN_ARRAY ? root : NULL;
 }
@@ -119,6 +120,8 @@ const char *node_view_health(const struct node_view *view)
 
 bool node_view_may_ask(const struct remote_options *options, const struct member_view *member)
 {
-    if (member->api_address[0] == '\0' || (member->api_tls && !remote_is_secured(options))) return false;
+    /* Callers join addresses with commas, and expect one response for each. */
+    if (member->api_address[0] == '\0' || strchr(member->api_address, ',') != NULL) return false;
+    if (member->api_tls && !remote_is_secured(options)) return false;
     return remote_may_ask(options, member->api_address);
 }

@@ -7,6 +7,8 @@
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "cli/online/refusal.h"
+#include "cli/online/response_check.h"
+#include "cli/terminal.h"
 #include "client/answer_error.h"
 #include "os/net.h"
 #include "os/tls.h"
@@ -169,6 +171,7 @@ void session_forget_signal(struct session *session)
 static void copy_text(struct bytes text, char out[1024])
 {
     snprintf(out, 1024, "%.*s", (int)(text.size < 1000 ? text.size : 1000), (const char *)text.data);
+    terminal_sanitize(out);
 }
 
 static void note_text(struct session *session, struct bytes text)
@@ -188,6 +191,27 @@ static void note_outcome(struct session *session, const struct client_outcome *o
     copy_text(outcome->text, session->said);
     note_text(session, outcome->text);
     client_endpoint_text(outcome->endpoint, session->endpoint);
+}
+
+static void note_invalid_response(struct session *session, const char *problem)
+{
+    session->error = ERR_INTERNAL;
+    snprintf(session->said, sizeof session->said,
+             "invalid response from the server: %s; check the endpoint, and any proxy in between", problem);
+    note_text(session, bytes_of_string(session->said));
+}
+
+/* Returns NULL if the response is invalid, after noting why. */
+static void *unpack_response(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                             struct bytes message, struct arena *arena)
+{
+    arena_reset(arena);
+    ProtobufCMessage *response = client_unpack(client_method_row(method)->answer, message, arena);
+    const char *problem = response != NULL ? response_check(request, response) : "it can't be read";
+    if (problem == NULL) return response;
+
+    note_invalid_response(session, problem);
+    return NULL;
 }
 
 /* Replaces the server's text by a better sentence, if there is one. */
@@ -282,12 +306,13 @@ int session_fail_with(const struct session *session, enum error error, const cha
 
 struct call {
     struct session *session;
-    bool closed;
+    bool has_message, closed;
 };
 
 static void session_call_message(void *user, struct bytes message)
 {
     struct call *call = user;
+    call->has_message = true;
     buffer_clear(&call->session->answer);
     buffer_append(&call->session->answer, message.data, message.size);
 }
@@ -332,6 +357,8 @@ static bool wait_for_answer(struct session *session, struct client_request *requ
     while (!call.closed && session->signal_number == 0 && session->abandoned == ERR_OK) {
         session_wait(session, TIME_NS_NEVER);
     }
+    if (call.closed && session->error == ERR_OK && !call.has_message)
+        note_invalid_response(session, "it has no message");
     if (call.closed) return session->error == ERR_OK;
     client_cancel(grpc);
     session->error = session->abandoned;
@@ -351,13 +378,7 @@ void *session_ask(struct session *session, enum client_method method, const Prot
         explain_refusal(session, method, request);
         return NULL;
     }
-    arena_reset(&session->arena);
-    void *answer = client_unpack(client_method_row(method)->answer, buffer_bytes(&session->answer), &session->arena);
-    if (answer == NULL) {
-        session->error = ERR_INTERNAL;
-        snprintf(session->text, sizeof session->text, "the answer can't be read");
-    }
-    return answer;
+    return unpack_response(session, method, request, buffer_bytes(&session->answer), &session->arena);
 }
 
 const char *session_ask_rest(struct session *session, const char *method, const char *path, const char *body)
@@ -375,6 +396,18 @@ const char *session_ask_rest(struct session *session, const char *method, const 
     }
     session->explained = session->error != ERR_TIMEOUT; /* a node's own text says more than the error's */
     explain_refusal(session, ETCD_METHOD_COUNT, NULL);
+    return NULL;
+}
+
+const struct json_value *session_ask_json(struct session *session, const char *method, const char *path,
+                                          const char *body, const char *required, struct arena *arena)
+{
+    const char *text = session_ask_rest(session, method, path, body);
+    if (text == NULL) return NULL;
+
+    const struct json_value *root = response_parse_json(text, arena);
+    if (json_get(root, required) != NULL) return root;
+    note_invalid_response(session, "it can't be read");
     return NULL;
 }
 
@@ -403,6 +436,8 @@ void session_use_next_node(struct session *session)
 struct session_stream {
     struct session *session;
     enum client_method method;
+    const ProtobufCMessage *request; /* a copy of the first one, in `request_arena` */
+    struct arena request_arena;
     struct client_call *grpc; /* NULL if it ended, with `error` */
     enum error error;
     struct buffer waiting; /* messages, each one after its size */
@@ -442,6 +477,13 @@ struct session_stream *session_stream_open(struct session *session, enum client_
     struct session_stream *stream = mem_alloc_zero(sizeof *stream);
     stream->session = session;
     stream->method = method;
+
+    struct buffer packed = {0};
+    client_pack(request, &packed);
+    stream->request = client_unpack(request->descriptor, buffer_bytes(&packed), &stream->request_arena);
+    CHECK(stream->request != NULL);
+    buffer_free(&packed);
+
     struct client_request call = request_of(method, TIME_NS_NEVER);
     call.handler = &handler;
     call.user = stream;
@@ -468,6 +510,15 @@ static void release(struct session_stream *stream)
     stream->held = false;
 }
 
+/* Ends the stream with the session's error, and drops the messages that wait. */
+static void abort_stream(struct session_stream *stream)
+{
+    if (stream->grpc != NULL) client_cancel(stream->grpc);
+    stream->grpc = NULL;
+    stream->error = stream->session->error;
+    release(stream);
+}
+
 void *session_stream_take(struct session_stream *stream)
 {
     struct reader reader = reader_of(buffer_bytes(&stream->waiting));
@@ -480,17 +531,37 @@ void *session_stream_take(struct session_stream *stream)
     buffer_append(&stream->taken, message.data, message.size);
     stream->waiting_at += 4 + size;
     if (reader_left(&reader) == 0) release(stream);
-    arena_reset(&stream->arena);
-    return client_unpack(client_method_row(stream->method)->answer, buffer_bytes(&stream->taken), &stream->arena);
+
+    /* To skip an invalid message would lose changes without notice. */
+    void *response =
+        unpack_response(stream->session, stream->method, stream->request, buffer_bytes(&stream->taken), &stream->arena);
+    if (response == NULL) abort_stream(stream);
+    return response;
+}
+
+static void *next_message(struct session_stream *stream, time_ns until)
+{
+    struct session *session = stream->session;
+    for (;;) {
+        void *message = session_stream_take(stream);
+        if (message != NULL || stream->grpc == NULL || session->signal_number != 0) return message;
+        if (session_now(session) >= until) {
+            session->error = ERR_TIMEOUT;
+            abort_stream(stream);
+            return NULL;
+        }
+        session_wait(session, until);
+    }
 }
 
 void *session_stream_next(struct session_stream *stream)
 {
-    for (;;) {
-        void *message = session_stream_take(stream);
-        if (message != NULL || stream->grpc == NULL || stream->session->signal_number != 0) return message;
-        session_wait(stream->session, TIME_NS_NEVER);
-    }
+    return next_message(stream, TIME_NS_NEVER);
+}
+
+void *session_stream_next_in_time(struct session_stream *stream)
+{
+    return next_message(stream, session_now(stream->session) + session_timeout(stream->session));
 }
 
 bool session_stream_ended(const struct session_stream *stream)
@@ -512,5 +583,6 @@ void session_stream_free(struct session_stream *stream)
     release(stream);
     buffer_free(&stream->taken);
     arena_free(&stream->arena);
+    arena_free(&stream->request_arena);
     mem_free(stream);
 }

@@ -1,7 +1,8 @@
 /*
  * session.h - a command's connection to the cluster. Calls wait for their answer, while streams and the command's other
  * work go on. The session is client/client.h with the real event loop and network. Its calls work with a real etcd
- * too, except for session_ask_rest.
+ * too, except for session_ask_rest. A response that breaks the rules of response_check.h fails its call or ends its
+ * stream, with ERR_INTERNAL.
  */
 #ifndef CORACLE_CLI_ONLINE_SESSION_H
 #define CORACLE_CLI_ONLINE_SESSION_H
@@ -10,6 +11,7 @@
 #include "client/client.h"
 #include "client/methods.h"
 #include "os/loop.h"
+#include "json/json_tree.h"
 
 /* The most bytes of a stream that wait to be taken. Beyond that, the server has to wait. */
 #define SESSION_STREAM_BYTES_MAX (8u * 1024 * 1024)
@@ -49,6 +51,10 @@ void *session_ask(struct session *session, enum client_method method, const Prot
  * the body of the answer, which is valid until the next request. Returns NULL if the request failed.
  */
 const char *session_ask_rest(struct session *session, const char *method, const char *path, const char *body);
+/* Does the same, and returns the body as response_parse_json does, in `arena`. Returns NULL if the request failed, or if
+   the body isn't a JSON object with a member named `required`. */
+const struct json_value *session_ask_json(struct session *session, const char *method, const char *path,
+                                          const char *body, const char *required, struct arena *arena);
 /* Returns the timeout of the options. */
 time_ns session_timeout(const struct session *session);
 
@@ -94,6 +100,8 @@ void session_stream_send(struct session_stream *stream, const ProtobufCMessage *
 /* Waits for the next message, which is valid until the next call. Returns NULL if the stream ended (session_error says
    why) or a signal came. */
 void *session_stream_next(struct session_stream *stream);
+/* Does the same, but ends the stream with ERR_TIMEOUT if no message comes within the timeout of the options. */
+void *session_stream_next_in_time(struct session_stream *stream);
 /* Does the same without waiting. Returns NULL if there is no message, or if the stream ended. */
 void *session_stream_take(struct session_stream *stream);
 bool session_stream_ended(const struct session_stream *stream);

@@ -48,9 +48,9 @@ static void print_table(const struct json_value *answer)
     struct buffer out = {0};
     int64_t total[COLUMN_COUNT], rest[COLUMN_COUNT], figures[COLUMN_COUNT];
     for (size_t i = 0; i < COLUMN_COUNT; i++) rest[i] = total[i] = json_get_integer(answer, fields[i]);
-    int64_t left = json_get_integer(answer, "items");
+    int64_t all = json_get_integer(answer, "items"), listed = (int64_t)json_count(json_get(answer, "largest"));
     buffer_append_format(&out, "%10s  %8s  %12s  %9s  %s\n", "KEYS", "SIZE", "WITH HISTORY", "CHANGES", "NAME");
-    for (const struct json_value *item = json_get(answer, "largest")->inside; item != NULL; item = item->next, left--) {
+    for (const struct json_value *item = json_get(answer, "largest")->inside; item != NULL; item = item->next) {
         for (size_t i = 0; i < COLUMN_COUNT; i++) {
             figures[i] = json_get_integer(item, fields[i]);
             rest[i] = (int64_t)((uint64_t)rest[i] - (uint64_t)figures[i]);
@@ -59,9 +59,9 @@ static void print_table(const struct json_value *answer)
         append_name(item, &out);
         buffer_append_byte(&out, '\n');
     }
-    if (left > 0) {
+    if (all > listed) {
         append_figures(rest, &out);
-        buffer_append_format(&out, "(%" PRId64 " more)\n", left);
+        buffer_append_format(&out, "(%" PRId64 " more)\n", all - listed);
     }
     append_figures(total, &out);
     int64_t seconds = json_get_integer(answer, "changes_seconds");
@@ -79,13 +79,10 @@ static int show_usage(struct call_run *run)
     buffer_append_string(&path, "&prefix=");
     if (run->argument_count > 0) buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
     buffer_append_byte(&path, '\0');
-    const char *text = session_ask_rest(run->session, "GET", (const char *)path.data, "");
+    const struct json_value *answer =
+        session_ask_json(run->session, "GET", (const char *)path.data, "", "largest", &run->arena);
     buffer_free(&path);
-    if (text == NULL) return session_fail(run->session, NULL);
-    const struct json_value *answer = json_parse(bytes_of_string(text), &run->arena, NULL);
-    if (json_get(answer, "largest") == NULL) {
-        return cli_fail(CLI_FAILED, "the answer of %s can't be read", session_endpoint(run->session));
-    }
+    if (answer == NULL) return session_fail(run->session, NULL);
     if (run->remote.json) {
         printf("%.*s\n", (int)answer->source.size, (const char *)answer->source.data);
     } else {

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "cli/terminal.h"
 #include "kv/retention.h"
 
 /* The path is a header of HTTP/2, and a node takes 64 KiB of headers. The rest is for parameters and other headers. */
@@ -30,18 +31,17 @@ const struct json_value *past_ask(struct call_run *run, struct bytes path, struc
     if (!call_begin(run, false)) return NULL;
     char *terminated = memcpy(arena_alloc(arena, path.size + 1), path.data, path.size);
     terminated[path.size] = '\0';
-    const char *text = session_ask_rest(run->session, "GET", terminated, "");
-    if (text == NULL) {
+    const struct json_value *page = session_ask_json(run->session, "GET", terminated, "", "changes", arena);
+    if (page == NULL) {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
             fputs("If there is an archive, add --archive=TARGET.\n", stderr);
         }
         return NULL;
     }
-    size_t size = strlen(text);
-    const struct json_value *page =
-        json_parse(bytes_of(memcpy(arena_alloc(arena, size), text, size), size), arena, NULL);
-    if (json_get(page, "changes") != NULL && json_get_integer(page, "revision") > 0) return page;
+
+    /* A page that names itself as the next one would be asked for forever. */
+    if (json_get_integer(page, "revision") > 0 && strcmp(json_get_text(page, "next"), terminated) != 0) return page;
     run->exit_code = cli_fail(CLI_FAILED, "the answer of %s can't be read", session_endpoint(run->session));
     return NULL;
 }
@@ -82,8 +82,9 @@ void past_append_reach(const struct json_value *page, struct buffer *out)
     int64_t oldest = json_get_integer(page, "oldest_revision");
     const char *since = past_time_text(page, "oldest_time", text);
     if (json_get(page, "archive") != NULL) {
-        buffer_append_format(out, "`coracle archive check %s` says how far back the archive reaches.\n",
-                             json_get_text(page, "archive"));
+        buffer_append_string(out, "`coracle archive check ");
+        terminal_append_shell_word(out, json_get_text(page, "archive"));
+        buffer_append_string(out, "` says how far back the archive reaches.\n");
     } else if (oldest > 1) {
         buffer_append_format(out, "The history reaches back to revision %" PRId64 "%s%s. " RETENTION_ADVICE ".\n",
                              oldest, since != NULL ? ", and by time to " : "", since != NULL ? since : "");

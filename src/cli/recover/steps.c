@@ -5,8 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-
-#define PLAIN_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-:,@+="
+#include "cli/terminal.h"
 
 static void terminate(struct buffer *text)
 {
@@ -28,21 +27,6 @@ static void add_step(struct steps *steps, const char *machine, const char *forma
     va_end(arguments);
 }
 
-/* Names and addresses come from nodes, and the operator pastes them into root's shell. */
-static void append_for_shell(struct buffer *out, const char *text)
-{
-    if (text[0] != '\0' && text[strspn(text, PLAIN_BYTES)] == '\0') {
-        buffer_append_string(out, text);
-        return;
-    }
-    buffer_append_byte(out, '\'');
-    for (; *text != '\0'; text++) {
-        if (*text == '\'') buffer_append_string(out, "'\\'");
-        buffer_append_byte(out, (uint8_t)*text < ' ' ? '?' : (uint8_t)*text);
-    }
-    buffer_append_byte(out, '\'');
-}
-
 /* Appends to the commands of the last step. The only conversion is %s, whose text is quoted for the shell. */
 static void type(struct steps *steps, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void type(struct steps *steps, const char *format, ...)
@@ -52,7 +36,7 @@ static void type(struct steps *steps, const char *format, ...)
     va_start(arguments, format);
     for (; *format != '\0'; format++) {
         if (*format == '%') {
-            append_for_shell(out, va_arg(arguments, const char *));
+            terminal_append_shell_word(out, va_arg(arguments, const char *));
             format++;
         } else {
             buffer_append_byte(out, (uint8_t)*format);

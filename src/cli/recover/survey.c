@@ -1,13 +1,17 @@
 #include "cli/recover/survey.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "base/mem.h"
+#include "base/node_id.h"
 #include "cli/offline/node_data.h"
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
+#include "cli/online/response_check.h"
+#include "cli/terminal.h"
 #include "json/json_tree.h"
 
 #define METRICS_PATH "/metrics"
@@ -29,6 +33,18 @@ struct sighting *survey_member(struct survey *survey, uint32_t position)
     return sighting_of(survey, survey->members.items[position].id, ARRAY_COUNT(survey->sightings));
 }
 
+/* Names end up in commands that the operator pastes into root's shell. A member with an invalid name, which 0.4 let in,
+   goes by its id. */
+static void sanitize_members(struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct configured_member *member = &members->items[i];
+        if (member->node_id[0] != '\0' && !node_id_is_valid(bytes_of_string(member->node_id)))
+            snprintf(member->node_id, sizeof member->node_id, "%016" PRIx64, member->id);
+        terminal_sanitize(member->peer_urls.items[0].host);
+    }
+}
+
 /* Notes a member's log, and its list of members if this log is the newest. Returns NULL if it isn't of use. */
 static struct sighting *note_log(struct survey *survey, uint64_t cluster_id, const struct sighting *found,
                                  const struct configuration *members)
@@ -40,6 +56,7 @@ static struct sighting *note_log(struct survey *survey, uint64_t cluster_id, con
     }
     if (members->count > 0 && (survey->members.count == 0 || !sighting_is_newer(&survey->lister, found))) {
         survey->members = *members;
+        sanitize_members(&survey->members);
         survey->lister = *found;
     }
     if (sighting_is_newer(found, &survey->newest)) survey->newest = *found;
@@ -86,6 +103,7 @@ static uint64_t read_id(const struct json_value *object, const char *name)
 static void read_address(const struct json_value *row, const char *name, struct member_urls *out)
 {
     out->count = member_url_parse(bytes_of_string(json_get_text(row, name)), &out->items[0]) ? 1 : 0;
+    if (out->count == 0) out->items[0] = (struct member_url){0};
 }
 
 /* Returns the members that the node reaches. */
@@ -141,7 +159,8 @@ static const char *read_answer(struct survey *survey, const struct json_value *r
                              .last_index = (raft_index)json_get_integer(root, "last_index"),
                              .commit_index = (raft_index)json_get_integer(root, "commit_index"),
                              .revision = (uint64_t)json_get_integer(root, "revision")};
-    found.lacks_state = json_get_integer(root, "first_index") > json_get_integer(root, "snapshot_index") + 1;
+    found.lacks_state =
+        (raft_index)json_get_integer(root, "first_index") > (raft_index)json_get_integer(root, "snapshot_index") + 1;
     bool has_quorum = read_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
     note_answer(survey, read_id(root, "cluster_id"), found, &members, has_quorum);
     return NULL;
@@ -184,7 +203,7 @@ static bool ask(struct survey *survey, const struct remote_options *options, con
         if (answers[i].error == ERR_OK && members != NULL && strcmp(path, METRICS_PATH) == 0) {
             why = read_metrics(survey, answers[i].text, members[i]);
         } else if (answers[i].error == ERR_OK) {
-            why = read_answer(survey, json_parse(bytes_of_string(answers[i].text), &arena, NULL));
+            why = read_answer(survey, response_parse_json(answers[i].text, &arena));
         }
         struct sighting *sighting = members != NULL ? sighting_of(survey, members[i], MEMBERS_MAX) : NULL;
         if (why != NULL && sighting != NULL) snprintf(sighting->note, sizeof sighting->note, "%s", why);

@@ -1,0 +1,252 @@
+"""Runs the client commands against a server that lies: a real node behind a proxy that rewrites the body of each response."""
+
+import concurrent.futures
+import contextlib
+import itertools
+import json
+import re
+import signal
+import socket
+import subprocess
+import threading
+
+import cluster as e2e
+
+EVIL = "x\x1b[8m\x9b\n$ ;`touch RAN`;$(touch RAN)'\";touch RAN;#"
+INT64_MAX = 2**63 - 1
+DATA = 0  # the type of an HTTP/2 frame (RFC 9113, section 6.1)
+# Commands that follow a stream don't end by themselves. This only limits how long they get to crash.
+FOLLOW_S = 1
+
+
+def varint(number):
+    number %= 2**64
+    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
+
+
+def read_varint(data, at):
+    number = 0
+    for shift in itertools.count(0, 7):
+        number, at = number | (data[at] & 127) << shift, at + 1
+        if data[at - 1] < 128:
+            return number, at
+
+
+def fields_of(data):
+    """Returns the (number, value) pairs of a protobuf message, or None if the bytes aren't one."""
+    fields, at = [], 0
+    with contextlib.suppress(IndexError):
+        while at < len(data):
+            tag, at = read_varint(data, at)
+            value, at = read_varint(data, at)
+            if tag & 7 == 2:
+                value, at = data[at : at + value], at + value
+            if tag & 7 not in (0, 2) or not 0 < tag >> 3 < 16 or at > len(data):
+                return None
+            fields.append((tag >> 3, value))
+        return fields
+
+
+def rewrite_protobuf(data, change, path=()):
+    """`change` gets the path of field numbers and the value of each field, and returns a new value, or None to drop it."""
+    out = b""
+    for number, value in fields_of(data):
+        if isinstance(value, bytes) and fields_of(value):
+            value = rewrite_protobuf(value, change, (*path, number))
+        value = change((*path, number), value)
+        if isinstance(value, int):
+            out += varint(number << 3) + varint(value)
+        elif value is not None:
+            out += varint(number << 3 | 2) + varint(len(value)) + value
+    return out
+
+
+def rewrite_json(value, change, name=None):
+    if isinstance(value, dict):
+        value = {key: rewrite_json(inside, change, key) for key, inside in value.items()}
+    elif isinstance(value, list):
+        value = [rewrite_json(inside, change) for inside in value]
+    return change(name, value)
+
+
+class Proxy:
+    """Forwards HTTP/2, and rewrites the DATA frames that hold complete gRPC messages or a complete JSON text."""
+
+    def __init__(self, node, protobuf=lambda path, value: value, rest=lambda name, value: value):
+        self.node, self.protobuf, self.rest = node, protobuf, rest
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.endpoint = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self.serve, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def serve(self, client):
+        with contextlib.suppress(OSError), client, socket.create_connection((self.node.api_host, self.node.api_port)) as server:
+            threading.Thread(target=self.forward, args=(client, server), daemon=True).start()
+            with server.makefile("rb") as frames:
+                while len(head := frames.read(9)) == 9:
+                    payload = frames.read(int.from_bytes(head[:3], "big"))
+                    payload = self.rewrite(payload) if head[3] == DATA else payload
+                    client.sendall(len(payload).to_bytes(3, "big") + head[3:] + payload)
+
+    def forward(self, client, server):
+        with contextlib.suppress(OSError):
+            while data := client.recv(65536):
+                server.sendall(data)
+        with contextlib.suppress(OSError):
+            server.shutdown(socket.SHUT_RDWR)
+
+    def rewrite(self, payload):
+        with contextlib.suppress(ValueError):
+            return json.dumps(rewrite_json(json.loads(payload), self.rest)).encode()
+        out, rest = b"", payload
+        while rest:
+            end = 5 + int.from_bytes(rest[1:5], "big")
+            if rest[0] != 0 or end > len(rest) or fields_of(rest[5:end]) is None:
+                return payload
+            message = rewrite_protobuf(rest[5:end], self.protobuf)
+            out, rest = out + b"\0" + len(message).to_bytes(4, "big") + message, rest[end:]
+        return out
+
+
+def without(*dropped):
+    return lambda path, value: None if path == dropped else value
+
+
+def numbers(number, depth):
+    return lambda path, value: number if isinstance(value, int) and len(path) == depth else value
+
+
+def texts(text):
+    return lambda path, value: text if isinstance(value, bytes) and fields_of(value) is None else value
+
+
+def json_values(kind, new):
+    return lambda name, value: new if type(value) is kind else value
+
+
+PROTOBUF_LIES = {
+    "no header": without(1),
+    "no second field": without(2),
+    "an event without its key": without(11, 2),
+    "short keys": texts(b"z"),
+    "empty texts": texts(b""),
+    "hostile texts": texts(EVIL.encode()),
+    "texts as numbers": texts(7),
+    **{f"{number} at depth {depth}": numbers(number, depth) for number in (INT64_MAX, -INT64_MAX - 1) for depth in (1, 2, 3)},
+}
+REST_LIES = {
+    "hostile texts": json_values(str, EVIL),
+    "lists of addresses": lambda name, value: ",".join([value] * 12) if name == "api_address" else value,
+    "null for texts": json_values(str, None),
+    "numbers for lists": json_values(list, 1),
+    "long lists": lambda name, value: value * 12 if name == "members" else value,
+    "lists for objects": json_values(dict, []),
+    **{f"{number}": json_values(int, number) for number in (INT64_MAX, -INT64_MAX, -INT64_MAX - 1)},
+}
+GRPC_COMMANDS = [
+    *("get app/ --prefix", "get app/ --separator=/", "put b 1 --json", "del c --json", "hashkv", "lease grant 600", "alarm disarm"),
+    *("lock {unique} true", "elect {unique} v true", "undo app/ --rev=2 --dry-run", "compare {node}", "move-leader node-1", "backup {unique}"),
+    *("etcdctl endpoint status", "etcdctl endpoint status -w fields", "etcdctl endpoint health --cluster", "etcdctl member list -w table"),
+]
+FOLLOWING_COMMANDS = [
+    *("watch app/ --prefix --rev=2", "lease keepalive 7", "mirror {other}", "archive {unique}"),
+    *("etcdctl watch app/ --prefix --rev=2", "etcdctl make-mirror {other} --prefix=app/ --rev=2"),
+]
+REST_COMMANDS = ["status", "doctor", "recover", "member list", "usage", "history app/ --prefix", "member remove nobody"]
+
+
+class HostileServerTest(e2e.TestCase):
+    def setUp(self):
+        self.place = self.directory()
+        self.names = itertools.count()
+        self.node = self.start_node()
+        for key in ("app/a", "app/b/c", "app/d"):
+            self.assertEqual(self.node.request("PUT", f"/v1/data/{key}", b"value").status, 200)
+        self.assertEqual(self.node.request("POST", "/v3/lease/grant", {"ID": 7, "TTL": 3600}).status, 200)
+
+    def start_node(self):
+        cluster = self.cluster(1).start()
+        cluster.wait_until_writable()
+        return cluster.nodes[0]
+
+    def run_through(self, command, follows=False, other=None, **lies):
+        """Returns the exit code, and stdout and stderr together. Fails if the command crashes or hangs."""
+        words = command.format(node=self.node.endpoint(), other=other, unique=f"name-{next(self.names)}").split()
+        with contextlib.closing(Proxy(self.node, **lies)) as proxy:
+            environment = {**e2e.clean_environment(), "CORACLE_ENDPOINTS": proxy.endpoint, "ETCDCTL_ENDPOINTS": proxy.endpoint}
+            output = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+            with subprocess.Popen([e2e.BINARY_CHECKED, *words], env=environment, cwd=self.place, **output) as process:
+                try:
+                    text = process.communicate(timeout=FOLLOW_S if follows else e2e.WAIT_S)[0]
+                except subprocess.TimeoutExpired:
+                    process.kill()
+                    text = process.communicate()[0]
+        text = text.decode(errors="replace")
+        self.assertTrue(0 <= process.returncode <= 128 or (follows and process.returncode == -signal.SIGKILL), (process.returncode, text))
+        self.assertNotRegex(text, "Sanitizer|runtime error|check failed")
+        return process.returncode, text
+
+    def assert_harmless(self, text):
+        self.assertNotRegex(text, "[\x00-\x09\x0b-\x1f\x7f-\x9f]")
+        for command in re.findall(r"(?m)^ *\$ (.*)$", text) + re.findall(r"(?m)(?:--gone=|^ETCD_).*$", text):
+            subprocess.run(["sh", "-c", f"coracle() {{ :; }}\n{command}"], cwd=self.place, capture_output=True)
+            self.assertFalse((self.place / "RAN").exists(), command)
+
+    def test_no_grpc_response_crashes_a_command(self):
+        other = self.start_node().endpoint()
+        with concurrent.futures.ThreadPoolExecutor(len(FOLLOWING_COMMANDS)) as pool:
+            for name, lie in PROTOBUF_LIES.items():
+                commands = [(command, True) for command in FOLLOWING_COMMANDS] + [(command, False) for command in GRPC_COMMANDS]
+                runs = {command: pool.submit(self.run_through, command, follows, other, protobuf=lie) for command, follows in commands}
+                for command, run in runs.items():
+                    with self.subTest(lie=name, command=command):
+                        run.result()
+
+    def test_no_rest_response_crashes_a_command_or_reaches_the_terminal(self):
+        for (name, lie), command in itertools.product(REST_LIES.items(), REST_COMMANDS):
+            with self.subTest(lie=name, command=command):
+                self.assert_harmless(self.run_through(command, rest=lie)[1])
+
+    def test_an_invalid_event_ends_the_command(self):
+        other = self.start_node().endpoint()
+        for command in ("watch app/ --prefix --rev=2", "compare {node}", "etcdctl make-mirror {other} --prefix=app/ --rev=2"):
+            for lie, problem in (
+                (without(11, 2), "an event has no key"),
+                (lambda path, value: b"" if path == (11, 2, 1) else value, "a key that wasn't requested"),
+                (lambda path, value: 7 if path == (11, 2, 1) else value, "it can't be read"),
+            ):
+                with self.subTest(command=command, problem=problem):
+                    code, text = self.run_through(command, other=other, protobuf=lie)
+                    self.assertEqual(code, 1, text)
+                    self.assertIn(problem, text)
+
+    def test_names_of_members_are_harmless_in_etcdctl(self):
+        for command in ("member list", "endpoint status", "member add b --learner --peer-urls=http://127.0.0.1:1"):
+            code, text = self.run_through(f"etcdctl {command}", protobuf=texts(EVIL.encode()))
+            self.assertEqual(code, 0, text)
+            self.assertIn("touch RAN", text)
+            self.assert_harmless(text)
+
+    def test_recover_calls_a_member_with_an_invalid_name_by_its_id(self):
+        def lie(name, value):
+            if name != "members":
+                return value
+            return value + [{"member_id": f"{number:016x}", "node_id": EVIL} for number in (10, 11)]
+
+        _, text = self.run_through("recover", rest=lie)
+        self.assertIn("--gone=000000000000000a,000000000000000b\n", text)
+        code, text = self.run_through("recover --gone=000000000000000a,000000000000000b", rest=lie)
+        self.assertEqual(code, 0, text)
+        self.assertNotIn("touch", text)
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -24,9 +24,14 @@
  *   - Batches are missing or torn. Damage isn't the work of a copy.
  *   - At most one later segment was copied. When the directory was listed, there was a segment in use, and at most one
  *     spare. All earlier segments were complete.
+ *   - No segment's file is missing between the snapshot and the newest segment of the copy.
  *
- * What the copy has after the gap is moved aside, to files named *.incomplete-<n>. If a copy takes too long, and files
- * that it needs have disappeared, one of these conditions isn't met, and the member refuses to start.
+ * What the copy has after the gap is moved aside, to files named *.incomplete-<n>.
+ *
+ * Files do disappear if the copy takes too long, or if the disk is nearly full, since the member must go on serving. If
+ * each file was copied before it disappeared, the copy is good, even if its metadata no longer name these files.
+ * Otherwise `cp` fails, and the copy must be made again. The member rejects such a copy if its files show the loss. They
+ * don't if all of the newest segments are missing, because these might have been created after the listing.
  */
 #ifndef CORACLE_REPLOG_LOG_LOG_COPY_H
 #define CORACLE_REPLOG_LOG_LOG_COPY_H

@@ -226,9 +226,15 @@ static enum error scan_files(struct recovery *recovery)
 {
     recovery->first_needed = first_needed(recovery);
     if (recovery->first_needed > 0) MARK(LOG_COVERED_UNREAD);
+    /* A copy's metadata may be newer than its snapshot, and have given up segments that this snapshot needs. */
+    struct log_metadata *metadata = &recovery->manager->metadata;
+    if (recovery->manager->expects_gap && recovery->file_count > 0) {
+        uint64_t needed = recovery->files[recovery->first_needed].file.number;
+        if (needed < metadata->first_segment) metadata->first_segment = needed;
+    }
     for (uint32_t i = 0; i < recovery->file_count; i++) {
         struct found_file *found = &recovery->files[i];
-        if (found->file.number < recovery->manager->metadata.first_segment) continue; /* see remove_leftovers */
+        if (found->file.number < metadata->first_segment) continue; /* see remove_leftovers */
         enum error error = read_file(recovery, found, NULL);
         if (error != ERR_OK) return error;
         struct log_segment *segment = log_add_segment(recovery->manager, found->file);
@@ -339,6 +345,10 @@ static uint64_t expected_segment(const struct recovery *recovery)
     uint64_t in_use = last != NULL ? last->file.number : 0;
     if (recovery->metadata_lost) {
         return recovery->fresh || is_there(recovery, in_use + 1) ? in_use : last_file_number(recovery) + 1;
+    }
+    /* A running member has a segment in use, unless it has yet to begin segment 1. */
+    if (recovery->manager->expects_gap && last == NULL && !is_there(recovery, 1)) {
+        return metadata->first_segment - is_there(recovery, metadata->first_segment);
     }
     for (uint64_t number = in_use + 1; number < metadata->last_segment; number++) {
         if (number >= metadata->first_segment && !is_there(recovery, number)) return number;

@@ -223,6 +223,14 @@ static void take_stated(struct log_scan *scan)
 
 /* ---- Segments ---- */
 
+static bool was_fed(const struct log_scan *scan, uint64_t number)
+{
+    for (size_t i = 0; i < scan->fed_count; i++) {
+        if (scan->fed_segments[i] == number) return true;
+    }
+    return false;
+}
+
 static void read_header(struct log_scan *scan, const uint8_t *block)
 {
     switch (log_segment_header_decode(block, &scan->header)) {
@@ -280,7 +288,9 @@ static void read_header(struct log_scan *scan, const uint8_t *block)
     if (scan->header_verdict == LOG_PROOF_REFUSED) {
         NOTE(scan, 0, "the segment begins at entry %llu after a log that ends with %llu: %s",
              (unsigned long long)header->first_index, (unsigned long long)scan->proof.last.index, reason);
-        if (header->first_index > scan->proof.last.index + 1 && end_at_gap(scan)) return;
+        /* A copy may lack the end of the previous segment. If it lacks the file, acknowledged entries went with it. */
+        bool misses = header->first_index > scan->proof.last.index + 1;
+        if (misses && was_fed(scan, scan->file.number - 1) && end_at_gap(scan)) return;
         make_uncertain(scan);
         scan->open = false;
         scan->uncertainty.extent_unknown |= scan->segment_uncertainty.extent_unknown;
@@ -640,20 +650,12 @@ bool log_scan_next_batch(struct log_scan *scan, struct log_scan_batch *out)
 
 /* ---- The end ---- */
 
-static bool was_fed(const struct log_scan *scan, uint64_t number)
-{
-    for (size_t i = 0; i < scan->fed_count; i++) {
-        if (scan->fed_segments[i] == number) return true;
-    }
-    return false;
-}
-
 void log_scan_finish(struct log_scan *scan, uint64_t expected_last_segment, struct log_scan_result *out)
 {
     close_segment(scan);
     /* If the log continues in a later segment, the metadata are old, and the segment that they name was replaced. */
     bool is_missing = expected_last_segment > scan->good_file.number && !was_fed(scan, expected_last_segment);
-    if (is_missing && !scan->expects_gap) {
+    if (is_missing) {
         struct log_file missing = {.number = expected_last_segment, .made_as = expected_last_segment};
         if (note_begin(scan, missing, 0) != NULL) {
             buffer_append_string(&scan->text, "the segment is missing");

@@ -228,6 +228,64 @@ static void test_what_is_not_the_work_of_a_copy(void **state)
     }
 }
 
+/* Makes a snapshot that the copy doesn't get, and removes all segments but the last, as on a nearly full disk. */
+static void free_space(void)
+{
+    raft_index base = bench.log.base_index;
+    bench.rig.disk.copied = false;
+    bench_snapshot(&bench, bench.log.last_index);
+    log_manager_remove_before(bench.manager, bench.log.last_index, 0);
+    log_manager_give_room(bench.manager);
+    rig_run(&bench.rig);
+    bench.log.base_index = base;
+}
+
+/* `cp` succeeds: it has read the segment before its removal, and reads the metadata after it. */
+static void test_a_segment_is_removed_after_it_was_copied(void **state)
+{
+    (void)state;
+    for (unsigned spare_is_late = 0; spare_is_late < 2; spare_is_late++) {
+        begin(7, 3);
+        copy_file(bench_segment(1));
+        if (!spare_is_late) copy_file(bench_segment(2));
+        fill_segment();
+        free_space();
+        assert_false(rig_exists(&bench.rig, bench_segment(1)));
+        copy_the_rest();
+        assert_int_equal(start_copy(true), ERR_OK);
+        check_copy();
+        end();
+    }
+}
+
+/* `cp` fails, and somebody uses the copy anyway. It lacks acknowledged entries, so the member must not start. */
+static void test_a_segment_is_removed_before_it_was_copied(void **state)
+{
+    (void)state;
+    enum { EARLY_METADATA = 1, EARLY_SPARE = 2, HAS_OLDER_SEGMENT = 4, CASES = 8 };
+    for (unsigned order = 0; order < CASES; order++) {
+        bench_init(&bench, 8, 128 * KIB);
+        bench_recover_ok(&bench, LOG_CLEAN);
+        bench_append(&bench, 1, 100);
+        fill_segment();
+        bench_snapshot(&bench, bench.log.last_index);
+        bench_append(&bench, 1, 100);
+        begin_copy(); /* segment 2 is in use, and 3 is the spare */
+        if (order & EARLY_METADATA) copy_file(LOG_METADATA);
+        if (order & EARLY_SPARE) copy_file(bench_segment(3));
+        if (order & HAS_OLDER_SEGMENT) copy_file(bench_segment(1));
+        fill_segment();
+        free_space();
+        assert_false(rig_exists(&bench.rig, bench_segment(2)));
+        copy_the_rest();
+        assert_int_equal(start_copy(true), ERR_OK);
+        assert_int_equal(bench.result.outcome, LOG_UNCERTAIN);
+        assert_non_null(strstr(bench.result.damage, "missing"));
+        assert_int_equal(files_aside(), 0);
+        end();
+    }
+}
+
 /* Nothing disappears while somebody may be copying the files. */
 static void test_files_stay(void **state)
 {
@@ -313,6 +371,8 @@ int main(void)
         cmocka_unit_test(test_a_segment_without_its_header),
         cmocka_unit_test(test_new_segments_are_missing),
         cmocka_unit_test(test_what_is_not_the_work_of_a_copy),
+        cmocka_unit_test(test_a_segment_is_removed_after_it_was_copied),
+        cmocka_unit_test(test_a_segment_is_removed_before_it_was_copied),
         cmocka_unit_test(test_files_stay),
         cmocka_unit_test(test_random_copies),
     };

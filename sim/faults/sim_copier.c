@@ -36,7 +36,8 @@ static void sim_copier_next_event(struct sim_event *event)
 {
     struct sim_copier *copier = (struct sim_copier *)((char *)event - offsetof(struct sim_copier, next));
     const struct sim_node *source = source_of(copier);
-    if (source->state != SIM_NODE_UP || source->starts != copier->starts) {
+    bool vanished = sim_disk_find(&source->disk, copier->paths[copier->path_count - 1]) == NULL;
+    if (source->state != SIM_NODE_UP || source->starts != copier->starts || (vanished && copier->disk_was_full)) {
         end(copier);
         return;
     }
@@ -86,6 +87,7 @@ bool sim_copier_begin(struct sim_copier *copier, unsigned node)
     copier->node = node;
     copier->starts = source->starts;
     copier->offset = 0;
+    copier->disk_was_full = source->disk.capacity_bytes != 0;
     source->disk.copied = true;
     sim_disk_wipe(&copy->disk);
     sim_disk_each_file(&source->disk, "/data/", add_file, copier);

@@ -274,6 +274,7 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_DISK_FULL:
         node->may_fail = true;
         node->disk.capacity_bytes = sim_disk_used_bytes(&node->disk) + random_below(random, 512 * 1024);
+        if (node->disk.copied) nemesis->keeper.copier.disk_was_full = true;
         if (!sim_event_scheduled(&nemesis->disks_heal)) {
             sim_world_schedule(world, &nemesis->disks_heal, world->now + up_to(nemesis, HEAL_NS_MAX));
         }

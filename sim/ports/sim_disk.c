@@ -297,13 +297,14 @@ static enum error operation_read(struct disk *port, struct disk_file *file, uint
     if (uncached) {
         CHECK(offset % DISK_ALIGNMENT == 0 && size % DISK_ALIGNMENT == 0 && (uintptr_t)data % DISK_ALIGNMENT == 0);
     }
-    const struct sim_inode *inode = file->inode;
+    struct sim_inode *inode = file->inode;
     if (offset >= inode->size) return ERR_OK;
     if (size > inode->size - offset) size = (size_t)(inode->size - offset);
     if (sim_inode_is_unreadable(inode, offset, size)) {
         disk->counters.unreadable++;
         return fail(disk, ERR_IO, "read %s: Input/output error (unreadable sector)", file->path);
     }
+    if (uncached) sim_inode_drop_uncached(inode, offset, size);
     sim_inode_read(inode, uncached, offset, data, size);
     if (disk->hooks != NULL && disk->hooks->reading != NULL)
         disk->hooks->reading(disk->hooks_user, disk->node, file->path, offset, data, size);
@@ -337,9 +338,11 @@ static enum error sim_disk_operation_write(struct disk *port, struct disk_file *
     disk->counters.writes++;
     sim_world_fold_bytes(disk->world, data, size < 64 ? size : 64);
     bool aligned = offset % DISK_ALIGNMENT == 0 && size % DISK_ALIGNMENT == 0 && (uintptr_t)data % DISK_ALIGNMENT == 0;
-    if ((file->flags & DISK_UNCACHED) && aligned) sim_inode_drop_forgotten(inode, offset, size);
+    bool uncached = (file->flags & DISK_UNCACHED) && aligned;
+    if (uncached) sim_inode_drop_forgotten(inode, offset, size);
     if (part > 0) {
         sim_inode_write(disk, inode, offset, data, part);
+        if (uncached) sim_inode_mark_uncached(inode, offset, part);
         if (offset + part > inode->size) inode->size = offset + part;
     }
     if (fate == FATE_CRASH_BEFORE || fate == FATE_CRASH_AFTER) return crash(disk, "write", file->path);

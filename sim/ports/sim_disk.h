@@ -10,7 +10,8 @@
  * If only the process ends, the cache stays: unsynced data is still readable, and still not durable.
  *
  * A failed sync makes some of the sectors durable and forgets the others: they stay in the cache, no later sync writes
- * them, and a DISK_UNCACHED read doesn't see them.
+ * them, and a DISK_UNCACHED read doesn't see them. If they came from a DISK_UNCACHED write, that read also removes them
+ * from the cache. In os/disk.c, they were never there with O_DIRECT, and without it, the read evicts them.
  *
  * Operations that change something are counted, so that a fault can be set for the k-th of them. Operations that only
  * look (open, read, size, list, free space) are counted separately. A write that fails, or that reaches the end of the

@@ -146,6 +146,7 @@ static void page_write(struct sim_disk *disk, struct sim_inode *inode, uint64_t 
     }
     struct sim_page *page = page_at(disk, inode, number, size == SIM_PAGE_BYTES);
     struct sim_shadow *shadow = page->shadow;
+    shadow->uncached = false;
     uint32_t last = (uint32_t)((offset + size - 1) / SIM_SECTOR_BYTES);
     for (uint32_t sector = (uint32_t)(offset / SIM_SECTOR_BYTES); sector <= last; sector++) {
         if (shadow->dirty & 1u << sector) remember_version(disk, shadow, page, sector);
@@ -213,18 +214,42 @@ void sim_inode_sync(struct sim_disk *disk, struct sim_inode *inode, uint64_t off
     }
 }
 
+static bool overlaps(const struct sim_shadow *shadow, uint64_t offset, uint64_t size)
+{
+    uint64_t begin = shadow->page_number * SIM_PAGE_BYTES;
+    return begin + SIM_PAGE_BYTES > offset && begin < offset + size;
+}
+
+static void drop_forgotten(struct sim_inode *inode, struct sim_shadow *shadow)
+{
+    struct sim_page *page = inode->pages[shadow->page_number];
+    for (uint32_t sector = 0; sector < SIM_PAGE_SECTORS; sector++) {
+        if (!(shadow->forgotten & 1u << sector)) continue;
+        size_t at = (size_t)sector * SIM_SECTOR_BYTES;
+        memcpy(page->data + at, sim_page_durable(page) + at, SIM_SECTOR_BYTES);
+    }
+    shadow->forgotten = 0; /* the same as on the device now; the next sync frees the shadow */
+}
+
 void sim_inode_drop_forgotten(struct sim_inode *inode, uint64_t offset, uint64_t size)
 {
     for (struct sim_shadow *shadow = inode->shadows; shadow != NULL; shadow = shadow->next) {
-        uint64_t begin = shadow->page_number * SIM_PAGE_BYTES;
-        if (shadow->forgotten == 0 || begin + SIM_PAGE_BYTES <= offset || begin >= offset + size) continue;
-        struct sim_page *page = inode->pages[shadow->page_number];
-        for (uint32_t sector = 0; sector < SIM_PAGE_SECTORS; sector++) {
-            if (!(shadow->forgotten & 1u << sector)) continue;
-            size_t at = (size_t)sector * SIM_SECTOR_BYTES;
-            memcpy(page->data + at, sim_page_durable(page) + at, SIM_SECTOR_BYTES);
-        }
-        shadow->forgotten = 0; /* the same as on the device now; the next sync frees the shadow */
+        if (shadow->forgotten != 0 && overlaps(shadow, offset, size)) drop_forgotten(inode, shadow);
+    }
+}
+
+void sim_inode_mark_uncached(struct sim_inode *inode, uint64_t offset, uint64_t size)
+{
+    for (uint64_t number = offset / SIM_PAGE_BYTES; number * SIM_PAGE_BYTES < offset + size; number++) {
+        struct sim_page *page = number < inode->page_count ? inode->pages[number] : NULL;
+        if (page != NULL && page->shadow != NULL) page->shadow->uncached = true;
+    }
+}
+
+void sim_inode_drop_uncached(struct sim_inode *inode, uint64_t offset, uint64_t size)
+{
+    for (struct sim_shadow *shadow = inode->shadows; shadow != NULL; shadow = shadow->next) {
+        if (shadow->forgotten != 0 && shadow->uncached && overlaps(shadow, offset, size)) drop_forgotten(inode, shadow);
     }
 }
 

@@ -27,6 +27,7 @@ struct sim_shadow {
     uint64_t page_number;
     uint8_t dirty;     /* bit mask of sectors that the next sync writes */
     uint8_t forgotten; /* bit mask of sectors that differ on the device, which no sync will change */
+    bool uncached;     /* the last write of the page went past the cache */
     struct sim_shadow *next;
 };
 
@@ -71,6 +72,10 @@ void sim_inode_sync(struct sim_disk *disk, struct sim_inode *inode, uint64_t off
 /* Drops the cached content of forgotten sectors, as a write past the cache does. The cache then shows what the device
    holds. */
 void sim_inode_drop_forgotten(struct sim_inode *inode, uint64_t offset, uint64_t size);
+/* Records that the pages of this range were just written past the cache. */
+void sim_inode_mark_uncached(struct sim_inode *inode, uint64_t offset, uint64_t size);
+/* Like sim_inode_drop_forgotten, but only for the pages that were written past the cache. */
+void sim_inode_drop_uncached(struct sim_inode *inode, uint64_t offset, uint64_t size);
 /* Simulates a power loss. `survival` is the chance, per mille, that an unsynced sector survives. */
 void sim_inode_power_loss(struct sim_disk *disk, struct sim_inode *inode, unsigned survival);
 

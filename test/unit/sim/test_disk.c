@@ -309,6 +309,34 @@ static void test_a_failed_sync_forgets(void **state)
     mem_free(page);
 }
 
+/* So `cp`, which reads through the cache, sees the same log as the recovery after a failed sync. */
+static void test_an_uncached_read_drops_a_failed_uncached_write(void **state)
+{
+    (void)state;
+    unsigned forgetful = 0;
+    for (uint64_t seed = 1; seed <= 20; seed++) {
+        set_up(seed);
+        _Alignas(DISK_ALIGNMENT) static uint8_t written[SIM_PAGE_BYTES], on_device[SIM_PAGE_BYTES];
+        struct disk_file *file = open_file("/data/log/a", DISK_READ | DISK_WRITE | DISK_CREATE | DISK_UNCACHED);
+        memset(written, 1, sizeof written);
+        write_all(file, 0, written, sizeof written);
+        assert_int_equal(disk_sync(&disk.disk, file), ERR_OK);
+        memset(written, 2, sizeof written);
+        write_all(file, 0, written, sizeof written);
+        disk.fail_at = disk.counters.operations + 1;
+        assert_int_equal(disk_sync(&disk.disk, file), ERR_IO);
+
+        size_t got;
+        assert_int_equal(disk_read(&disk.disk, file, 0, on_device, sizeof on_device, &got), ERR_OK);
+        forgetful += memcmp(on_device, written, sizeof written) != 0;
+        uint8_t cached[SIM_PAGE_BYTES];
+        assert_int_equal(read_at("/data/log/a", 0, cached, sizeof cached), sizeof cached);
+        assert_memory_equal(cached, on_device, sizeof cached);
+        tear_down();
+    }
+    assert_true(forgetful > 0);
+}
+
 /* A write past the cache drops the cached page. After a partial write, the rest of the page therefore holds no older
    cached data. */
 static void test_an_uncached_write_drops_what_was_forgotten(void **state)
@@ -796,6 +824,7 @@ int main(void)
         cmocka_unit_test(test_a_removed_file_may_come_back),
         cmocka_unit_test(test_a_killed_process_leaves_the_cache),
         cmocka_unit_test(test_a_failed_sync_forgets),
+        cmocka_unit_test(test_an_uncached_read_drops_a_failed_uncached_write),
         cmocka_unit_test(test_an_uncached_write_drops_what_was_forgotten),
         cmocka_unit_test(test_power_fails_at_a_counted_operation),
         cmocka_unit_test(test_a_full_disk),

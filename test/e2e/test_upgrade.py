@@ -5,17 +5,12 @@ downgraded, and upgraded for good, under load and with kills. Clients must not n
 import os
 import random
 import re
-import subprocess
 
 import cluster as e2e
 from test_members import UNDER_FIRE, Clients, Machines
 
-
-def release_of(binary):
-    return re.search(r"\d+\.\d+", subprocess.run([binary, "version"], check=True, capture_output=True, text=True).stdout)[0]
-
-
-THIS_RELEASE, NEXT_RELEASE = release_of(e2e.BINARY), release_of(e2e.BINARY_NEXT)
+MAJOR, MINOR = map(int, re.search(r"(\d+)\.(\d+)", e2e.coracle("version").stdout).groups())
+THIS_RELEASE, NEXT_RELEASE = f"{MAJOR}.{MINOR}", f"{MAJOR}.{MINOR + 1}"
 
 
 class UpgradeTest(e2e.TestCase):

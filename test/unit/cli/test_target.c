@@ -99,7 +99,7 @@ static void assert_listing(struct target *target, const char *prefix, const char
         buffer_append_format(&names, "%s:%d ", listing.files[i].name, (int)listing.files[i].size_bytes);
     }
     buffer_append_byte(&names, '\0');
-    assert_string_equal(names.data, expected);
+    assert_string_equal((const char *)names.data, expected);
     buffer_free(&names);
     mem_free(listing.files);
 }

@@ -47,6 +47,7 @@ if get_option('unit_tests')
             'evidence',
             'forced_start',
             'hardening',
+            'hostile_server',
             'k8s',
             'kill',
             'lifecycle',

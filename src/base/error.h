@@ -112,6 +112,9 @@
     /* witnesses */                                                                                                                                            \
     X(ERR_WITNESS,                "is_a_witness",           "a witness has no data, and serves no clients; ask another member", 409,  9, true,  SCOPE_REQUEST) \
     X(ERR_TOO_MANY_WITNESSES,     "too_many_witnesses",     "the cluster has a witness already; replace or remove that one", 409,  9, false, SCOPE_REQUEST) \
+    /* DNS rebinding */                                                                                                                                        \
+    X(ERR_HOST_NOT_ALLOWED,       "host_not_allowed",       "the Host header is not allowed; see --host-whitelist", 421,  7, false, SCOPE_REQUEST) \
+    /* admission */ \
     X(ERR_JOIN_TOKEN_EXPIRED,     "join_token_expired",     "the join token has expired",                         403,  7, false, SCOPE_CONNECTION)
 /* clang-format on */
 

@@ -19,6 +19,17 @@ bool member_url_is_host_byte(uint8_t c)
            c == '_';
 }
 
+bool member_url_is_valid(const struct member_url *url)
+{
+    bool is_printable = true, is_name = true;
+    for (const char *at = url->host; *at != '\0'; at++) {
+        is_printable &= *at > ' ' && *at <= '~';
+        is_name &= member_url_is_host_byte((uint8_t)*at);
+    }
+    if (strchr(url->host, '/') != NULL) return is_printable && url->port == 0;
+    return url->host[0] != '\0' && url->port != 0 && (is_name || address_is_ipv6(url->host));
+}
+
 static bool parse_port(struct bytes text, uint16_t *port)
 {
     unsigned value = 0;

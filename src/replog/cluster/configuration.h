@@ -50,6 +50,8 @@ bool member_socket_parse(struct bytes text, struct member_url *out);
 void member_url_append(const struct member_url *url, struct buffer *out);
 /* Returns true if a host name may contain this byte: a letter, a digit, '-', '.' or '_'. */
 bool member_url_is_host_byte(uint8_t c);
+/* Returns true if the URL has a port and a host name or IP address, or else the printable path of a Unix socket. */
+bool member_url_is_valid(const struct member_url *url);
 
 /* Several addresses of one member, in the order in which they are tried. */
 #define MEMBER_URLS_MAX 4u

@@ -271,12 +271,21 @@ static enum error admit(const struct replog *log, uint64_t requester)
     return log->moment.applied < status.commit ? ERR_NO_LEADER : log->functions->admit(log->machine, requester);
 }
 
+static bool are_valid(const struct member_urls *urls)
+{
+    for (uint32_t i = 0; i < urls->count; i++) {
+        if (!member_url_is_valid(&urls->items[i])) return false;
+    }
+    return true;
+}
+
 /* Checks what a node says about itself. A member that admitted a joiner by its address proposes it as REPLOG_NOBODY, and
    may have missed a change of the policy. */
 static enum error check_own_request(const struct configuration *members, const struct member_change *change,
                                     uint64_t requester)
 {
     const char *name = change->member.node_id;
+    if (!are_valid(&change->member.peer_urls) || !are_valid(&change->member.client_urls)) return ERR_BAD_REQUEST;
     if (name[0] == 0) return ERR_OK; /* an operator's request has no name */
     const struct configured_member *entry = configuration_find(members, change->member.id);
     bool keeps_name = entry != NULL && strcmp(entry->node_id, name) == 0;

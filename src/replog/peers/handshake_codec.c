@@ -204,15 +204,9 @@ static bool decode_word(ProtobufCBinaryData from, char *out, size_t capacity)
 
 static bool decode_url(const Coracle__Peer__Url *from, struct member_url *out)
 {
-    if (from == NULL || from->host.len == 0 || from->port > UINT16_MAX) return false;
+    if (from == NULL || from->port > UINT16_MAX) return false;
     *out = (struct member_url){.https = from->https, .port = (uint16_t)from->port};
-    if (!decode_word(from->host, out->host, sizeof out->host)) return false;
-
-    /* Only a Unix socket has no port. */
-    if (strchr(out->host, '/') != NULL) return out->port == 0;
-    bool is_name = true;
-    for (size_t i = 0; i < from->host.len; i++) is_name &= member_url_is_host_byte(from->host.data[i]);
-    return out->port != 0 && (is_name || address_is_ipv6(out->host));
+    return decode_word(from->host, out->host, sizeof out->host) && member_url_is_valid(out);
 }
 
 static bool decode_proof(const Coracle__Peer__Proof *from, struct proof *out)

@@ -60,6 +60,15 @@
     X(COPIED_FILES, "a member found out that its files are a copy of those of a running one")                          \
     X(COPY_WITH_GAP, "a member that votes alone continued where its copied log has a gap")                             \
     X(SECOND_PROCESS, "a second process of a member was refused")                                                      \
+    X(PEER_ADMITTED_BY_TOKEN, "a node was admitted by a join token")                                                   \
+    X(PEER_ADMITTED_BY_SECRET, "a node was admitted by the cluster secret")                                            \
+    X(PEER_ADMITTED_BY_ADDRESS, "a node was admitted by its address")                                                  \
+    X(POLICY_TIGHTENED, "the admission policy changed from addresses to credentials")                                  \
+    X(EXPECTED_NODE_JOINS, "a node that is listed but isn't a member started without a credential")                    \
+    X(OPERATOR_FOLLOWED_ADVICE, "the operator made the join token that a rejected node asked for")                     \
+    X(ATTACKER_RELAYED, "the attacker passed a member's proofs on to another connection")                              \
+    X(ATTACKER_WAS_DIALED, "a member dialed an address that the attacker had taken over")                              \
+    X(ATTACKER_MET_STALE_MEMBER, "the attacker held an address while a member with an outdated policy ran")            \
     X(REPEAT_DROPPED, "a command came twice, and was applied once")                                                    \
     X(HISTORY_COMPACTED, "the leader proposed compaction because the history was over its budget")                     \
     X(CONTENTS_SCRUBBED, "the scrub of contents came round, in several slices")                                        \

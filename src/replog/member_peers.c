@@ -136,6 +136,7 @@ static void log_policy_change(const struct member *member, const struct configur
 {
     const struct configuration *last = &member->state.members;
     if (next->policy == last->policy && public_key_is(&next->secret_key, &last->secret_key)) return;
+    if (last->policy == ADMISSION_ADDRESSES) MARK(POLICY_TIGHTENED);
     const char *secret = public_key_is_none(&next->secret_key)                 ? "none"
                          : public_key_is(&next->secret_key, &last->secret_key) ? "unchanged"
                                                                                : "new";

@@ -66,11 +66,6 @@ static void take_addresses(const struct member_config *config, member_id self, s
     }
 }
 
-/* How long a restarted member waits for a leader before it relies on the configuration in its files, in multiples of the
-   longer one of election_timeout and rpc_timeout. It can't wait forever, since the members that it needs for a quorum may
-   have new keys. */
-#define STALE_FOR 3
-
 void membership_begin(struct membership *membership)
 {
     const struct member_config *config = membership->config;
@@ -86,7 +81,8 @@ void membership_begin(struct membership *membership)
     }
 
     time_ns timeout = config->election_timeout > config->rpc_timeout ? config->election_timeout : config->rpc_timeout;
-    if (state->life_count > 0) membership->stale_until = loop_now(membership->ports->loop) + STALE_FOR * timeout;
+    if (state->life_count > 0)
+        membership->stale_until = loop_now(membership->ports->loop) + MEMBERSHIP_STALE_TIMEOUTS * timeout;
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_is(replicated, &membership->secret_key)) {

@@ -26,6 +26,11 @@
 #include "replog/replog.h"
 
 /* Everything is borrowed. */
+/* How long a restarted member waits for a leader before it relies on the configuration in its files, in multiples of the
+   longer one of election_timeout and rpc_timeout. It can't wait forever, since the members that it needs for a quorum may
+   have new keys. */
+#define MEMBERSHIP_STALE_TIMEOUTS 3
+
 struct membership {
     const struct member_config *config;
     const struct member_ports *ports;

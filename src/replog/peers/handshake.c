@@ -478,6 +478,9 @@ static void receive_first_hello(struct connection *connection, const struct peer
     struct peers *peers = connection->peers;
     if (!enforce_admission(connection, decide_admission(connection, hello))) return;
     connection->identity.hello = *hello;
+    if (connection->identity.admitted.credential == ADMITTED_BY_TOKEN) MARK(PEER_ADMITTED_BY_TOKEN);
+    if (connection->identity.admitted.credential == ADMITTED_BY_SECRET) MARK(PEER_ADMITTED_BY_SECRET);
+    if (connection->identity.admitted.credential == ADMITTED_BY_ADDRESS) MARK(PEER_ADMITTED_BY_ADDRESS);
 
     /* Another node than the dialed member is at its address. It may know newer members, so the handshake goes on. */
     struct peer *dialed = connection->peer;

@@ -60,11 +60,15 @@
     X(REUSES_IDS, "a late request to join brings a removed member back")                                               \
     X(HEARS_OF_ANOTHER, "a member accepts messages for the previous member at its address")                            \
     X(LEFT_OUT_STAYS_SILENT, "a member doesn't campaign although its removal isn't committed yet")                     \
-    X(BELIEVES_STRANGERS, "a node is believed without a proof that it is the member it names")                         \
+    X(REJECT_BEFORE_AUTHENTICATE, "a member believes an unauthenticated peer that says that it was removed")           \
+    X(PROOF_FOR_ANY_CONNECTION, "a proof isn't bound to its connection, so it can be relayed")                         \
+    X(PROOF_FOR_ANY_ROLE, "a proof isn't bound to its signer's role, so it can be reflected")                          \
+    X(POLICY_FROM_SETTINGS, "a member without the secret trusts addresses, whatever the cluster's policy is")          \
+    X(STALE_TRUSTS_ADDRESSES, "a restarted member trusts addresses before it has heard from a leader")                 \
     X(LIVES_SHARE_A_NUMBER, "two lives of a member may have the same incarnation")                                     \
     X(OLD_DISK_TAKES_PART, "a member whose disk is older than what it has said votes, and acknowledges")               \
     X(FORCES_AT_EVERY_START, "a one-time setting that was left behind takes effect again")                             \
-    X(GREETS_WITH_OLD_TERM, "a member goes on greeting with the term that it started with")                            \
+    X(HISTORY_WITH_OLD_TERM, "a member's handshake names its first term, not its current one")                         \
     X(WIPED_TAKES_PART, "a wiped member takes part as if it had been empty from the beginning")                        \
     X(FOUNDED_BY_A_MAJORITY, "a majority of the members founds the cluster, without the others")                       \
     X(DAMAGE_IS_CUT_OFF, "a damaged log is cut where the damage begins")                                               \

@@ -3,6 +3,7 @@
 #include <limits.h>
 
 #include "base/check.h"
+#include "base/mark.h"
 #include "base/release.h"
 #include "base/version.h"
 #include "sim/ports/sim_keys.h"
@@ -41,6 +42,13 @@ static void note_complaint(char complaint[512], const char *event, const char *t
     snprintf(complaint, 512, "%.100s: %.400s", event, text);
 }
 
+/* Returns true if the line asks for a join token, or says that the node's credential doesn't fit the members. */
+static bool asks_for_credential(const char *fields)
+{
+    return strstr(fields, "`coracle member replace") != NULL || strstr(fields, "in this node's join token") != NULL ||
+           strstr(fields, "it has another cluster secret, or none") != NULL;
+}
+
 static void node_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
     struct sim_node *node = (struct sim_node *)logger;
@@ -58,7 +66,8 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
         note_complaint(node->complaint, event, fields);
     }
     bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "asked to be added") != NULL ||
-                 strstr(event, "looking for a member") != NULL || strstr(event, "doesn't let this node in") != NULL;
+                 strstr(event, "looking for a member") != NULL || strstr(event, "rejects this node") != NULL;
+    if (level >= LOGGER_LEVEL_WARN && asks_for_credential(fields)) node->locked_out = true;
     if (waits) note_complaint(node->waits_for, event, fields);
     const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";
     sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);
@@ -186,10 +195,26 @@ static void name_witness(const struct sim_cluster *cluster, struct configuration
     }
 }
 
+static void set_credentials(struct sim_node *node, struct member_config *config)
+{
+    const struct sim_cluster *cluster = node->cluster;
+    const struct configuration *members = sim_cluster_members(cluster);
+    uint32_t without = cluster->checker.commit > 0 ? cluster->without_secret : cluster->without_secret_at_first;
+    if (without >> node->member & 1) config->secret = NULL;
+    node->has_secret = config->secret != NULL;
+    if (node->has_token) config->token = &node->token;
+    if (config->expected_nodes != NULL && node->joins && !node->has_token) MARK(EXPECTED_NODE_JOINS);
+
+    node->started_at = cluster->world->now;
+    node->started_under_credentials = members != NULL && members->policy == ADMISSION_CREDENTIALS && !node->damaged &&
+                                      cluster->checker.nodes[node->member].known;
+    node->has_had_leader = false;
+}
+
 static void node_start(struct sim_node *node)
 {
     struct sim_cluster *cluster = node->cluster;
-    if (node->state != SIM_NODE_DOWN) return;
+    if (node->state != SIM_NODE_DOWN || node->awaits_token) return;
     sim_world_cancel(cluster->world, &node->start);
     sim_net_host_up(cluster->network, node->number);
     node->starts++;
@@ -201,6 +226,8 @@ static void node_start(struct sim_node *node)
     bool joins = cluster->nodes[node->member].joins;
     name_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
     config.member.priority = node->priority;
+    config.member.force_start |= node->force_start;
+    set_credentials(node, &config.member);
     config.member.learns = joins && config.serves_as_learner;
     const char *host = cluster->network->hosts[node->number].name;
     name_witness(cluster, &config.member.members, node->member);
@@ -264,6 +291,10 @@ static void turn_ended(void *user, unsigned number)
     /* Also checks a turn in which the node ended, because it may have acknowledged something before. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_look(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
+    if (replog != NULL && replog_moment(replog)->leader != 0) {
+        cluster->nodes[number].has_had_leader = true;
+        cluster->nodes[number].locked_out = false;
+    }
     if (cluster->changes != NULL && replog != NULL && !cluster->nodes[number].witness)
         sim_changes_look(cluster->changes, kv_store(server_kv(cluster->nodes[number].server)));
     if (cluster->hooks != NULL && cluster->hooks->turned != NULL) cluster->hooks->turned(cluster->hooks_user, number);
@@ -368,6 +399,31 @@ void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count)
 void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node)
 {
     cluster->nodes[node].witness = cluster->config.member.members.items[node].witness = true;
+}
+
+void sim_cluster_expect_all(struct sim_cluster *cluster)
+{
+    name_members(cluster, &cluster->expected_nodes, cluster->node_count, false);
+    cluster->config.member.expected_nodes = &cluster->expected_nodes;
+}
+
+bool sim_cluster_all_have_secret(const struct sim_cluster *cluster)
+{
+    return cluster->config.member.secret != NULL && (cluster->without_secret_at_first | cluster->without_secret) == 0;
+}
+
+void sim_cluster_give_token(struct sim_cluster *cluster, unsigned number, const struct private_key *key)
+{
+    struct sim_node *node = &cluster->nodes[number];
+    const struct configuration *members = sim_cluster_members(cluster);
+    node->token = (struct join_credential){.key = *key};
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *member = &members->items[i];
+        if (member->token_ends == 0 && !public_key_is_none(&member->key))
+            node->token.members[node->token.member_count++] = key_id_of(&member->key);
+    }
+    node->has_token = true;
+    node->locked_out = false;
 }
 
 bool sim_cluster_had_witness(const struct sim_cluster *cluster)

@@ -53,6 +53,18 @@ struct sim_node {
     time_ns down_for; /* how long it stays down after the current end */
     uint64_t starts;
     uint32_t priority;
+
+    /* The credentials that it was last started with. */
+    bool has_secret, has_token;
+    struct join_credential token;
+    bool force_start;  /* a setting of its next starts */
+    bool locked_out;   /* it has logged that it needs a credential, and has had no leader since */
+    bool awaits_token; /* it doesn't start until the operator has made one (sim_tokens.h) */
+
+    /* About its current process. */
+    time_ns started_at;
+    bool started_under_credentials; /* with intact files, after the cluster had committed that policy */
+    bool has_had_leader;
 };
 
 /* How often each log event occurred, over all nodes. This shows which states were reached. */
@@ -82,6 +94,9 @@ struct sim_cluster {
     struct sim_net *network;
     struct sim_checker checker;
     struct server_config config; /* shared by all nodes; each node's own fields are set when it starts */
+    /* The nodes that are started without config.member.secret, one bit each: before the first commit, and after it. */
+    uint32_t without_secret_at_first, without_secret;
+    struct configuration expected_nodes; /* see sim_cluster_expect_all */
     unsigned node_count;
     unsigned voters; /* the smaller of the current and the future number of voters; maintained by the caller */
     /* If the node at index node_count runs, it is a copy of another node. Nothing is expected of it. */
@@ -102,6 +117,12 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
 void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count);
 /* Makes this founder the witness. Must be called before any node starts. */
 void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node);
+/* Lists all nodes, as the pods of a StatefulSet are: under ADDRESSES, each may join without a credential. */
+void sim_cluster_expect_all(struct sim_cluster *cluster);
+/* Returns true if every node has the secret at every start. */
+bool sim_cluster_all_have_secret(const struct sim_cluster *cluster);
+/* Gives the node, which must be down, a join token with this key and the keys of the committed members. */
+void sim_cluster_give_token(struct sim_cluster *cluster, unsigned node, const struct private_key *key);
 /* Returns true if the cluster was founded with a witness. */
 bool sim_cluster_had_witness(const struct sim_cluster *cluster);
 /* Ends all nodes at once. */

@@ -5,9 +5,10 @@
 #include "sim/checks/sim_contents.h"
 #include "sim/clients/sim_holders.h"
 #include "sim/clients/sim_members.h"
+#include "sim/clients/sim_tokens.h"
 #include "sim/clients/sim_users.h"
 #include "sim/clients/sim_watchers.h"
-#include "sim/faults/sim_stranger.h"
+#include "sim/faults/sim_attacker.h"
 #include "sim/mutant.h"
 
 /* Limits of simulated time for a repaired cluster: to have a leader that serves, to answer every read, and to agree.
@@ -39,7 +40,8 @@ struct run {
     struct sim_watchers watchers;
     struct sim_members members;
     struct sim_users users;
-    struct sim_stranger stranger;
+    struct sim_tokens tokens;
+    struct sim_attacker attacker;
 };
 
 #define PICK(random, ...)                                                                                              \
@@ -189,6 +191,31 @@ static void draw_priorities(struct sim_cluster *cluster)
     cluster->config.member.steady_time = (time_ns)PICK(&random, 0, 100, 1000) * TIME_NS_PER_MS;
     for (unsigned i = 0; i < cluster->node_count; i++)
         cluster->nodes[i].priority = (uint32_t)PICK(&random, 0, 1, 50, 100);
+}
+
+/* Share of seeds with an attacker. */
+#define ATTACKED_PER_MILLE 600u
+
+/* Draws how nodes are admitted, and returns that as text. Without the secret, users change the policy to CREDENTIALS.
+   Unless every node has the secret, some need an operator who makes tokens. */
+static const char *draw_admission(struct sim_cluster *cluster, bool has_operator)
+{
+    static const struct private_key secret = {"the simulated cluster's secret"};
+    struct random random;
+    sim_world_random(cluster->world, "admission", 0, &random);
+    uint64_t percent = has_operator ? random_below(&random, 100) : 99;
+    if (percent < 25) return "a bare list";
+    if (percent < 40) {
+        sim_cluster_expect_all(cluster);
+        return "expected nodes";
+    }
+
+    cluster->config.member.secret = &secret;
+    if (percent >= 70) return "a secret";
+    cluster->without_secret = (uint32_t)random_between(&random, 1, (1u << cluster->node_count) - 1);
+    if (percent >= 60) return "a secret that some nodes lose";
+    cluster->without_secret_at_first = UINT32_MAX;
+    return "a secret that some nodes get later";
 }
 
 static const struct store *store_of(const struct sim_node *node)
@@ -478,21 +505,22 @@ static void draw_witness(struct sim_cluster *cluster, const struct sim_run_optio
     config->witness_log_bytes_max = config->segment_bytes * PICK(&random, 0, 0, 1, 2, 1000);
 }
 
-static void describe_drawn(const struct sim_run_options *options, const struct server_config *config, char *out,
-                           size_t size)
+static void describe_drawn(const struct sim_run_options *options, const struct server_config *config,
+                           const char *admission, char *out, size_t size)
 {
-    snprintf(
-        out, size,
-        "%u node%s%s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of %llu KiB, "
-        "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
-        options->node_count, options->node_count == 1 ? "" : "s",
-        options->witness == SIM_WITNESS_YES ? " with a witness" : "", options->load,
-        (long long)(options->duration / TIME_NS_PER_S), (long long)(config->member.election_timeout / TIME_NS_PER_MS),
-        (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
-        (unsigned long long)config->member.segment_bytes / 1024,
-        (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
-        (unsigned long long)config->member.cache_bytes_max / 1024,
-        (unsigned long long)config->member.log_tail_bytes / 1024);
+    snprintf(out, size,
+             "%u node%s%s, %s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of "
+             "%llu KiB, "
+             "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
+             options->node_count, options->node_count == 1 ? "" : "s",
+             options->witness == SIM_WITNESS_YES ? " with a witness" : "", admission, options->load,
+             (long long)(options->duration / TIME_NS_PER_S),
+             (long long)(config->member.election_timeout / TIME_NS_PER_MS),
+             (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
+             (unsigned long long)config->member.segment_bytes / 1024,
+             (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
+             (unsigned long long)config->member.cache_bytes_max / 1024,
+             (unsigned long long)config->member.log_tail_bytes / 1024);
 }
 
 static void check_history(struct run *run, struct sim_run_report *report)
@@ -518,7 +546,7 @@ static void run_ruined(struct run *run, struct sim_run_report *report)
     if (violated(run, report)) return;
     for (unsigned i = 0; i < run->cluster.node_count; i++) {
         struct replog_status status;
-        if (run->cluster.nodes[i].absent) continue;
+        if (run->cluster.nodes[i].absent || run->cluster.nodes[i].awaits_token) continue;
         bool takes_part = sim_cluster_status(&run->cluster, i, &status) && !status.raft.recovering;
         if (takes_part || sim_keeper_complaint(&run->nemesis.keeper, i)[0] != 0) continue;
         stuck(report, "every copy was damaged; node-%u doesn't take part, and names no file and no entry", i + 1);
@@ -542,7 +570,6 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     sim_watchers_run(&run->watchers);
     sim_members_run(&run->members);
     sim_users_run(&run->users);
-    sim_stranger_run(&run->stranger);
     time_ns end = world->now + options->duration;
     while (world->now < end && !run->cluster.checker.violated && !run->workload.violated &&
            (options->writes_max == 0 || writes_of(run) < options->writes_max)) {
@@ -555,6 +582,7 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     if (MUTANT(RUNS_DIFFER)) sim_world_fold(world, runs++);
     sim_world_note(world, SIM_NO_PROCESS, "faults end");
     sim_nemesis_end(&run->nemesis, random_chance(random, 250));
+    run->attacker.intercepts_running = false;
     sim_holders_quiet(&run->holders);
     sim_watchers_quiet(&run->watchers);
     sim_members_quiet(&run->members);
@@ -651,6 +679,7 @@ static void ask_as_root(struct run *run)
     for (unsigned i = 0; i < run->watchers.count; i++)
         client_set_user(run->watchers.watchers[i].caller.client, "root", password);
     if (run->members.cluster != NULL) client_set_user(run->members.caller.client, "root", password);
+    if (run->tokens.cluster != NULL) sim_rest_set_user(&run->tokens.rest, "root", password);
 }
 
 static void add_disk(struct sim_disk_counters *sum, const struct sim_disk_counters *one)
@@ -711,10 +740,6 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     draw_workload(&random, options.load, &load);
     draw_etcd(&run->world, &load);
     bool has_users = draw_users(&run->world, &load);
-    /* Without the common secret, nodes can't join by themselves if there are users. */
-    static const struct private_key secret = {"the simulated cluster's secret"};
-    sim_world_random(&run->world, "secret", 0, &own);
-    if (has_users || random_chance(&own, 500)) config.member.secret = &secret;
     sim_world_random(&run->world, "progress", 0, &own);
     config.watch_progress_interval = (time_ns)PICK(&own, 1, 3, 10) * TIME_NS_PER_S;
     report->node_count = options.node_count;
@@ -730,7 +755,6 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     run->cluster.config.member.force_new_cluster = options.node_count > 1 && run->world.seed % 2 == 1;
     draw_priorities(&run->cluster);
     if (options.witness == SIM_WITNESS_YES) draw_witness(&run->cluster, &options);
-    describe_drawn(&options, &run->cluster.config, report->drawn, sizeof report->drawn);
     for (unsigned i = 0; i < node_count; i++) {
         snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
         endpoints[i].port = SIM_API_PORT;
@@ -748,12 +772,16 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
     if (has_users && has_process)
         sim_users_init(&run->users, &run->world, &run->network, &run->cluster.checker, last, endpoints, node_count);
-    if (has_users) ask_as_root(run);
     last -= 2;
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
-    if (config.member.secret != NULL && has_process)
-        sim_stranger_init(&run->stranger, &run->world, &run->network, &run->cluster.checker, last,
-                          &run->cluster.config.member.members);
+    const char *admission = draw_admission(&run->cluster, has_process);
+    if (has_process && !sim_cluster_all_have_secret(&run->cluster))
+        sim_tokens_init(&run->tokens, &run->nemesis.keeper, last + 1, endpoints, node_count);
+    sim_world_random(&run->world, "attacked", 0, &own);
+    if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))
+        sim_attacker_init(&run->attacker, &run->cluster, last);
+    if (has_users) ask_as_root(run);
+    describe_drawn(&options, &run->cluster.config, admission, report->drawn, sizeof report->drawn);
     /* If a run must reach a number of writes, not all members may be damaged. */
     if (options.writes_max != 0) run->nemesis.keeper.rule = SIM_KEEPER_MINORITY;
 
@@ -775,11 +803,13 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     report->failed_starts = run->cluster.failed_starts;
     memcpy(report->faults, run->nemesis.counts, sizeof report->faults);
     report->faults[SIM_FAULT_MEMBERS] = run->members.joined + run->members.removed;
+    report->faults[SIM_FAULT_ATTACKER] = run->attacker.connections;
     for (unsigned i = 0; i < node_count; i++) add_disk(&report->disks, &run->cluster.nodes[i].disk.counters);
 
     sim_members_free(&run->members);
     sim_users_free(&run->users);
-    sim_stranger_free(&run->stranger);
+    sim_tokens_free(&run->tokens);
+    sim_attacker_free(&run->attacker);
     sim_keeper_free(&run->nemesis.keeper);
     sim_cluster_free(&run->cluster);
     sim_holders_free(&run->holders);

@@ -1,168 +1,530 @@
-#include "sim/faults/sim_stranger.h"
+#include "sim/faults/sim_attacker.h"
 
 #include <stdio.h>
 
+#include "base/check.h"
+#include "base/mark.h"
+#include "base/mem.h"
 #include "base/version.h"
+#include "replog/cluster/membership.h"
+#include "replog/peers/peer_connections.h"
 #include "sim/ports/sim_keys.h"
 
-#define NAME "stranger"
-#define SAME_CLAIM_NS_MAX (5 * TIME_NS_PER_S)
+#define NAME "attacker"
+#define MESSAGES_MAX 6u
+#define FLOOD_PER_MILLE 5u
+/* No run reaches this term by elections. */
+#define FORGED_TERM_MIN 1000000u
 
-/* Writes a list of members that looks newer than the one that was heard. */
-static void forge_members(struct sim_stranger *stranger, member_id self)
+struct sim_attack {
+    struct sim_attacker *attacker;
+    struct net_stream *stream;
+    unsigned victim; /* the node at the other end */
+    bool is_client;
+    bool is_silent;
+    bool was_at_address; /* the victim has found `key` at a member's address */
+    struct private_key key;
+    bool relays; /* `relayed` is sent first, unchanged */
+    struct peer_authenticate relayed;
+    struct buffer in;
+    LIST_ENTRY(sim_attack) in_attacker;
+};
+
+static bool chance(struct sim_attacker *attacker, unsigned per_mille)
 {
-    struct configuration members = stranger->members;
-    members.index += 1 + random_below(&stranger->random, 1000);
-    if (members.count > 1 && random_chance(&stranger->random, 500))
-        configuration_remove(&members, members.items[random_below(&stranger->random, members.count)].id);
-    if (members.count < MEMBERS_MAX && configuration_find(&members, self) == NULL) {
-        struct configured_member *added = &members.items[members.count++];
-        *added = (struct configured_member){.id = self, .peer_urls = member_urls_of(NAME, 1)};
-        snprintf(added->node_id, sizeof added->node_id, NAME);
-    }
-    for (uint32_t i = 0; i < members.count; i++) {
-        if (members.items[i].id == self) members.items[i].key = sim_keys.public_of(&stranger->key);
-    }
-    buffer_clear(&stranger->forged);
-    configuration_append(&members, &stranger->forged);
+    return random_chance(&attacker->random, per_mille);
 }
 
-/* ---- the handler of its connections ---- */
-
-static void sim_stranger_greeting(void *user, const struct peer_greeting *theirs, struct peer_greeting *out)
+static uint64_t below(struct sim_attacker *attacker, uint64_t limit)
 {
-    struct sim_stranger *stranger = user;
-    const struct configured_member *own = &stranger->config.members.items[stranger->config.members.count - 1];
-    *out = (struct peer_greeting){.version_min = PEER_PROTOCOL_VERSION,
-                                  .version_max = PEER_PROTOCOL_VERSION,
-                                  .cluster_id = stranger->cluster_id,
-                                  .member = own->id,
-                                  .incarnation = UINT64_C(1) << 60,
-                                  .founding_nonce = 1,
-                                  .receiver = theirs->member,
-                                  .term = random_below(&stranger->random, 1000)};
-    snprintf(out->node_id, sizeof out->node_id, "%s", own->node_id);
-    snprintf(out->product, sizeof out->product, "coracle %s", version_string());
-    if (stranger->cluster_id == 0) return;
-    forge_members(stranger, own->id);
-    out->members = buffer_bytes(&stranger->forged);
-    out->members_index = stranger->members.index + 1000;
-    out->removed = random_chance(&stranger->random, 300);
+    return random_below(&attacker->random, limit);
 }
 
-static enum peers_verdict sim_stranger_greeted(void *user, const struct peer_greeting *greeting, enum error *reason)
+static void fill(struct sim_attacker *attacker, uint8_t *bytes, size_t size)
 {
-    struct sim_stranger *stranger = user;
+    for (size_t i = 0; i < size; i++) bytes[i] = (uint8_t)random_u64(&attacker->random);
+}
+
+/* ---- what is open by design ---- */
+
+/* Returns true if the node missed the change to CREDENTIALS while it was down, and is still waiting for a leader. */
+static bool is_stale(const struct sim_cluster *cluster, unsigned number, const struct configuration *known)
+{
+    const struct sim_node *node = &cluster->nodes[number];
+    const struct member_config *config = &cluster->config.member;
+    time_ns timeout = config->election_timeout > config->rpc_timeout ? config->election_timeout : config->rpc_timeout;
+    time_ns drift = timeout / 100;
+    return known->policy == ADMISSION_ADDRESSES && node->started_under_credentials && !node->has_had_leader &&
+           cluster->world->now < node->started_at + MEMBERSHIP_STALE_TIMEOUTS * timeout - drift;
+}
+
+static bool has_keyless_entry(const struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (public_key_is_none(&members->items[i].key)) return true;
+    }
+    return false;
+}
+
+/* Returns true if the node must reject an unknown key, at whichever address it finds it. */
+static bool must_distrust_addresses(const struct sim_cluster *cluster, unsigned number)
+{
+    const struct sim_node *node = &cluster->nodes[number];
+    struct replog_status status;
+    if (node->state != SIM_NODE_UP) return false;
+    if (!sim_cluster_status(cluster, number, &status)) return node->has_secret || node->has_token;
+    if (has_keyless_entry(replog_members(server_replog(node->server)))) return false;
+    return status.members->policy == ADMISSION_CREDENTIALS || is_stale(cluster, number, status.members);
+}
+
+/* ---- forged messages ---- */
+
+/* Each draw has its own statement, because the order within one statement depends on the compiler. */
+
+static uint64_t forge_number(struct sim_attacker *attacker, uint64_t plausible)
+{
+    const uint64_t any = random_u64(&attacker->random);
+    const uint64_t choices[] = {plausible, plausible, plausible, plausible + 1, plausible + 1000, 0, UINT64_MAX, any};
+    return choices[below(attacker, ARRAY_COUNT(choices))];
+}
+
+static const struct configuration *known_members(const struct sim_attacker *attacker)
+{
+    const struct configuration *committed = sim_cluster_members(attacker->cluster);
+    return committed != NULL ? committed : &attacker->cluster->config.member.members;
+}
+
+static const struct configured_member *any_member(struct sim_attacker *attacker)
+{
+    const struct configuration *members = known_members(attacker);
+    return &members->items[below(attacker, members->count)];
+}
+
+static struct member_url own_url(void)
+{
+    return member_urls_of(NAME, SIM_RPC_PORT).items[0];
+}
+
+static struct proof prove_own_key(const struct sim_attack *attack, enum proof_purpose purpose)
+{
+    struct key_pair pair = {.private = attack->key, .public = sim_keys.public_of(&attack->key)};
+    struct proof_binding binding = {.signer_is_client = attack->is_client};
+    CHECK(net_exporter(attack->attacker->net, attack->stream, binding.exporter));
+    return proof_make(&sim_keys, &pair, purpose, &binding);
+}
+
+/* Returns a valid proof of a worthless key, a recorded proof, a valuable key with a wrong signature, or no proof. */
+static struct proof forge_proof(struct sim_attack *attack, enum proof_purpose purpose)
+{
+    struct sim_attacker *attacker = attack->attacker;
+    struct proof proof = prove_own_key(attack, purpose);
+    if (chance(attacker, purpose == PROOF_OF_MEMBER_KEY ? 700 : 200)) return proof;
+    if (chance(attacker, purpose == PROOF_OF_MEMBER_KEY ? 100 : 700)) return (struct proof){0};
+    if (chance(attacker, 500)) {
+        const struct peer_authenticate *recorded = &attacker->recorded[below(attacker, SIM_ATTACKER_RECORDED_MAX)];
+        return recorded->proofs[chance(attacker, 700) ? purpose : below(attacker, PROOF_PURPOSE_COUNT)];
+    }
+    proof.key = purpose == PROOF_OF_CLUSTER_SECRET ? known_members(attacker)->secret_key : any_member(attacker)->key;
+    if (chance(attacker, 500)) memset(proof.signature, 0, sizeof proof.signature);
+    return proof;
+}
+
+static void forge_authenticate(struct sim_attack *attack, struct peer_authenticate *out)
+{
+    out->version_min = out->version_max = PEER_PROTOCOL_VERSION;
+    if (chance(attack->attacker, 100)) {
+        out->version_min = (uint32_t)forge_number(attack->attacker, PEER_PROTOCOL_VERSION);
+        out->version_max = (uint32_t)forge_number(attack->attacker, PEER_PROTOCOL_VERSION);
+    }
+    for (enum proof_purpose purpose = 0; purpose < PROOF_PURPOSE_COUNT; purpose++)
+        out->proofs[purpose] = forge_proof(attack, purpose);
+}
+
+static void forge_hello(struct sim_attacker *attacker, const struct replog_status *victim, struct peer_hello *out)
+{
+    const struct configured_member *member = any_member(attacker);
+    out->member = forge_number(attacker, member->id);
+    snprintf(out->node_id, sizeof out->node_id, "%s", chance(attacker, 700) ? member->node_id : NAME);
+    out->incarnation = forge_number(attacker, UINT64_C(1) << 60);
+    snprintf(out->version, sizeof out->version, "%s", chance(attacker, 700) ? version_string() : "99.0.0");
+    out->peer_url = chance(attacker, 500) ? member->peer_urls.items[0] : own_url();
+    out->client_urls = member->client_urls;
+
+    out->standing = (enum peer_standing)below(attacker, PEER_IN_CLUSTER + 1);
+    if (out->standing == PEER_JOINING) {
+        out->join_role = (enum peer_join_role)below(attacker, PEER_JOINS_AS_WITNESS + 1);
+    } else if (out->standing == PEER_BOOTSTRAPPING) {
+        out->bootstrap.nonce = forge_number(attacker, 1);
+        out->bootstrap.cluster_token = forge_number(attacker, 0);
+        out->bootstrap.settings_hash = forge_number(attacker, 0);
+    } else {
+        out->cluster.nonce = forge_number(attacker, 1);
+        out->cluster.cluster_token = forge_number(attacker, 0);
+        out->cluster.id = forge_number(attacker, victim->cluster_id);
+        out->cluster.members_index = forge_number(attacker, known_members(attacker)->index);
+    }
+}
+
+/* Writes a configuration that looks newer, has the attacker in it, and may lack a member. */
+static void forge_members(struct sim_attack *attack, struct configuration *out)
+{
+    struct sim_attacker *attacker = attack->attacker;
+    *out = *known_members(attacker);
+    out->index = forge_number(attacker, out->index + 1);
+    out->policy = (enum admission_policy)below(attacker, ADMISSION_CREDENTIALS + 1);
+    if (chance(attacker, 500)) out->secret_key = sim_keys.public_of(&attack->key);
+    if (chance(attacker, 500) || out->count == MEMBERS_MAX) configuration_remove(out, any_member(attacker)->id);
+
+    struct configured_member *added = &out->items[out->count++];
+    *added = (struct configured_member){.key = sim_keys.public_of(&attack->key),
+                                        .peer_urls = member_urls_of(NAME, SIM_RPC_PORT)};
+    configured_member_set_name(added, NAME);
+}
+
+static void forge_handshake(struct sim_attack *attack, enum handshake_kind kind, const struct replog_status *victim,
+                            struct buffer *out)
+{
+    struct sim_attacker *attacker = attack->attacker;
+    struct handshake_message message;
+    memset(&message, 0, sizeof message);
+    message.kind = kind;
+    switch (kind) {
+    case HANDSHAKE_AUTHENTICATE:
+        forge_authenticate(attack, &message.authenticate);
+        break;
+    case HANDSHAKE_HELLO:
+        forge_hello(attacker, victim, &message.hello);
+        break;
+    case HANDSHAKE_MEMBERS:
+        forge_members(attack, &message.members);
+        break;
+    case HANDSHAKE_HISTORY:
+        message.history.term = forge_number(attacker, FORGED_TERM_MIN);
+        message.history.known.incarnation = forge_number(attacker, UINT64_C(1) << 60);
+        message.history.known.term = forge_number(attacker, victim->raft.term);
+        message.history.known.last_term = forge_number(attacker, victim->raft.last_term);
+        message.history.known.last_index = forge_number(attacker, victim->raft.last_index);
+        message.history.compared = forge_number(attacker, 0);
+        break;
+    case HANDSHAKE_ADDRESSES:
+        message.addresses.count = 1;
+        message.addresses.items[0].member = any_member(attacker)->id;
+        message.addresses.items[0].incarnation = forge_number(attacker, UINT64_C(1) << 60);
+        message.addresses.items[0].url = own_url();
+        break;
+    case HANDSHAKE_STATUS:
+        message.status.report_bytes = (uint32_t)below(attacker, PEER_REPORT_BYTES_MAX + 1);
+        fill(attacker, message.status.report, message.status.report_bytes);
+        break;
+    case HANDSHAKE_REJECT:
+    case HANDSHAKE_UNKNOWN:
+        message.kind = HANDSHAKE_REJECT;
+        message.reject.reason = chance(attacker, 600) ? ERR_REMOVED : (enum error)below(attacker, ERROR_COUNT);
+        message.reject.removed_member = forge_number(attacker, victim->self);
+        message.reject.members_index = forge_number(attacker, victim->raft.last_index);
+        snprintf(message.reject.detail, sizeof message.reject.detail, "%s", chance(attacker, 900) ? NAME : "\x1b[2J");
+        break;
+    }
+    handshake_encode(&message, out);
+}
+
+static void forge_raft_message(struct sim_attack *attack, const struct replog_status *victim, struct buffer *out)
+{
+    struct sim_attacker *attacker = attack->attacker;
+    const struct raft_status *raft = &victim->raft;
+    struct peer_message message = {.type = (enum peer_message_type)(1 + below(attacker, PEER_MESSAGE_TYPE_END - 1))};
+    message.from = forge_number(attacker, any_member(attacker)->id);
+    message.to = forge_number(attacker, victim->self);
+    message.term = forge_number(attacker, chance(attacker, 500) ? raft->term : FORGED_TERM_MIN);
+    message.log_term = forge_number(attacker, raft->last_term);
+    message.hint_term = forge_number(attacker, raft->last_term);
+    message.reason = (uint32_t)forge_number(attacker, 0);
+    message.priority = (uint32_t)forge_number(attacker, 0);
+
+    uint64_t *const indexes[] = {&message.index,      &message.commit,     &message.hint_index,
+                                 &message.hash_index, &message.held_index, &message.wanted_index};
+    uint64_t *const numbers[] = {&message.context,    &message.incarnation, &message.apply_hash, &message.machine[0],
+                                 &message.machine[1], &message.machine[2],  &message.requester,  &message.offer,
+                                 &message.offset,     &message.total};
+    bool *const flags[] = {&message.rejected,  &message.transfer, &message.recovering,
+                           &message.disk_full, &message.open,     &message.urgent};
+    for (size_t i = 0; i < ARRAY_COUNT(indexes); i++) *indexes[i] = forge_number(attacker, raft->last_index);
+    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) *numbers[i] = forge_number(attacker, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) *flags[i] = chance(attacker, 300);
+
+    struct entry *entry = NULL;
+    if (message.type == PEER_SNAPSHOT) message.data = bytes_of_string(NAME);
+    if (message.type == PEER_APPEND || message.type == PEER_FORWARD) {
+        struct configuration members;
+        forge_members(attack, &members);
+        entry = configuration_entry(&members);
+        message.entries = &entry;
+        message.entry_count = 1;
+    }
+    peer_message_encode(&message, out);
+    if (entry != NULL) entry_unref(entry);
+}
+
+/* ---- connections ---- */
+
+static void send_bytes(struct sim_attack *attack, struct buffer *out)
+{
+    struct bytes part = buffer_bytes(out);
+    net_write(attack->attacker->net, attack->stream, &part, 1);
+    buffer_free(out);
+}
+
+static void send_authenticate(struct sim_attack *attack, const struct peer_authenticate *authenticate)
+{
+    struct buffer out = {0};
+    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_AUTHENTICATE, .authenticate = *authenticate}, &out);
+    send_bytes(attack, &out);
+}
+
+/* Sends messages without waiting for responses: in the order of a real handshake, or in any order. */
+static void send_forgeries(struct sim_attack *attack, bool may_authenticate)
+{
+    struct sim_attacker *attacker = attack->attacker;
+    struct replog_status victim = {0};
+    sim_cluster_status(attacker->cluster, attack->victim, &victim);
+
+    struct buffer out = {0};
+    bool in_order = may_authenticate && chance(attacker, 500);
+    for (uint64_t i = 0, count = 1 + below(attacker, MESSAGES_MAX); i < count; i++) {
+        uint64_t kind = in_order && i <= HANDSHAKE_HISTORY ? i : below(attacker, HANDSHAKE_UNKNOWN + 4);
+        if (kind > HANDSHAKE_UNKNOWN || (kind == HANDSHAKE_AUTHENTICATE && !may_authenticate)) {
+            forge_raft_message(attack, &victim, &out);
+        } else {
+            forge_handshake(attack, (enum handshake_kind)kind, &victim, &out);
+        }
+    }
+    if (chance(attacker, 50)) fill(attacker, out.data + below(attacker, out.size), 1);
+    if (chance(attacker, 50)) out.size = 1 + below(attacker, out.size);
+    send_bytes(attack, &out);
+}
+
+static void attack_free(struct sim_attack *attack)
+{
+    LIST_REMOVE(attack, in_attacker);
+    buffer_free(&attack->in);
+    mem_free(attack);
+}
+
+static void attack_abort(struct sim_attack *attack)
+{
+    net_abort(attack->attacker->net, attack->stream);
+    attack_free(attack);
+}
+
+static struct sim_attack *attack_new(struct sim_attacker *attacker, unsigned victim)
+{
+    struct sim_attack *attack = mem_alloc_zero(sizeof *attack);
+    attacker->connections++;
+    attack->attacker = attacker;
+    attack->victim = victim;
+    fill(attacker, attack->key.bytes, sizeof attack->key.bytes);
+    LIST_INSERT_HEAD(&attacker->attacks, attack, in_attacker);
+    return attack;
+}
+
+static const struct net_stream_handler stream_handler;
+
+static struct sim_attack *attack_dial(struct sim_attacker *attacker, unsigned victim)
+{
+    const struct sim_cluster *cluster = attacker->cluster;
+    struct sim_attack *attack = attack_new(attacker, victim);
+    attack->is_client = true;
+    attack->stream = net_connect(attacker->net, cluster->network->hosts[victim].name, cluster->nodes[victim].rpc_port,
+                                 &stream_handler, attack);
+    return attack;
+}
+
+/* Proves the attacker's own key, with which the victim's policy alone decides. */
+static struct peer_authenticate honest_authenticate(const struct sim_attack *attack)
+{
+    return (struct peer_authenticate){.version_min = PEER_PROTOCOL_VERSION,
+                                      .version_max = PEER_PROTOCOL_VERSION,
+                                      .proofs[PROOF_OF_MEMBER_KEY] = prove_own_key(attack, PROOF_OF_MEMBER_KEY)};
+}
+
+/* Responds to a member that takes the attacker for another one. Nothing follows a valid proof here, since the address
+   may have become a credential by the time it arrives. */
+static void exploit_proofs(struct sim_attack *attack, const struct peer_authenticate *theirs)
+{
+    struct sim_attacker *attacker = attack->attacker;
+    struct sim_attack *relay = attack_dial(attacker, (unsigned)below(attacker, attacker->cluster->node_count));
+    relay->relays = true;
+    relay->relayed = *theirs;
+
+    if (!must_distrust_addresses(attacker->cluster, attack->victim) || chance(attacker, 200)) {
+        send_forgeries(attack, false);
+        return;
+    }
+    struct peer_authenticate response = honest_authenticate(attack);
+    attack->was_at_address = true;
+    if (chance(attacker, 300)) {
+        for (enum proof_purpose purpose = chance(attacker, 800); purpose < PROOF_PURPOSE_COUNT; purpose++)
+            response.proofs[purpose] = theirs->proofs[purpose];
+    } else if (chance(attacker, 200)) {
+        forge_authenticate(attack, &response);
+    } else if (chance(attacker, 500)) {
+        struct sim_attack *call_back = attack_dial(attacker, attack->victim);
+        call_back->key = attack->key;
+        call_back->was_at_address = true;
+    }
+    send_authenticate(attack, &response);
+}
+
+static void sim_attacker_connected(void *user)
+{
+    struct sim_attack *attack = user;
+    if (attack->is_silent) return;
+    if (attack->was_at_address) {
+        struct peer_authenticate own = honest_authenticate(attack);
+        if (must_distrust_addresses(attack->attacker->cluster, attack->victim)) send_authenticate(attack, &own);
+        return;
+    }
+    if (attack->relays) {
+        MARK(ATTACKER_RELAYED);
+        if (chance(attack->attacker, 300))
+            attack->relayed.proofs[PROOF_OF_MEMBER_KEY] = prove_own_key(attack, PROOF_OF_MEMBER_KEY);
+        send_authenticate(attack, &attack->relayed);
+    }
+    send_forgeries(attack, !attack->relays);
+}
+
+/* Returns false if the frame is one that only an admitted peer gets. */
+static bool receive_frame(struct sim_attack *attack, const struct peer_frame *frame)
+{
+    struct sim_attacker *attacker = attack->attacker;
+    struct handshake_message message;
+    if (frame->kind != PEER_FRAME_HANDSHAKE || handshake_decode(frame, &message) != ERR_OK) return false;
+    if (message.kind == HANDSHAKE_REJECT) return message.reject.removed_member == 0 && message.reject.detail[0] == 0;
+    if (message.kind != HANDSHAKE_AUTHENTICATE) return false;
+
+    const struct proof *proofs = message.authenticate.proofs;
+    attacker->recorded[attacker->recorded_count++ % SIM_ATTACKER_RECORDED_MAX] = message.authenticate;
+    if (!attack->is_client && !attack->is_silent) exploit_proofs(attack, &message.authenticate);
+    return !attack->is_client || (public_key_is_none(&proofs[PROOF_OF_CLUSTER_SECRET].key) &&
+                                  public_key_is_none(&proofs[PROOF_OF_JOIN_TOKEN].key));
+}
+
+static void sim_attacker_received(void *user, struct bytes bytes)
+{
+    struct sim_attack *attack = user;
+    struct sim_cluster *cluster = attack->attacker->cluster;
+    struct peer_frame frame;
+    size_t size;
+    buffer_append(&attack->in, bytes.data, bytes.size);
+    while (peer_frame_next(buffer_bytes(&attack->in), &frame, &size) == ERR_OK) {
+        if (!receive_frame(attack, &frame)) {
+            if (!attack->was_at_address || must_distrust_addresses(cluster, attack->victim)) {
+                sim_checker_violated(&cluster->checker, "node-%u admitted the attacker, which %s", attack->victim + 1,
+                                     attack->relays           ? "relayed a member's proofs"
+                                     : attack->was_at_address ? "was at a member's address"
+                                                              : "forged its messages");
+            }
+            attack_abort(attack);
+            return;
+        }
+        buffer_consume(&attack->in, size);
+    }
+}
+
+static void sim_attacker_closed(void *user, enum net_close_reason reason)
+{
     (void)reason;
-    struct reader reader = reader_of(greeting->members);
-    struct configuration heard;
-    if (greeting->cluster_id != 0 && configuration_read(&reader, &heard)) {
-        stranger->cluster_id = greeting->cluster_id;
-        stranger->members = heard;
-    }
-    return PEERS_MET;
+    attack_free(user);
 }
 
-static void sim_stranger_connected(void *user, const struct peer_greeting *greeting)
+static const struct net_stream_handler stream_handler = {
+    .connected = sim_attacker_connected, .received = sim_attacker_received, .closed = sim_attacker_closed};
+
+/* ---- other nodes' addresses ---- */
+
+static unsigned sim_attacker_route(void *user, unsigned from, unsigned to)
 {
-    (void)user, (void)greeting;
+    struct sim_attacker *attacker = user;
+    const struct sim_cluster *cluster = attacker->cluster;
+    if (from >= cluster->node_count || to >= cluster->node_count || !must_distrust_addresses(cluster, from)) return to;
+
+    struct replog_status status;
+    bool is_outdated = sim_cluster_status(cluster, from, &status) && status.members->policy == ADMISSION_ADDRESSES;
+    bool is_stopped = cluster->nodes[to].state == SIM_NODE_DOWN;
+    if (!is_stopped && !attacker->intercepts_running) return to;
+    if (!chance(attacker, is_outdated ? 700 : is_stopped ? 300 : 100)) return to;
+
+    if (is_outdated) MARK(ATTACKER_MET_STALE_MEMBER);
+    sim_world_note(cluster->world, from, "dials node-%u, and reaches the attacker", to + 1);
+    return attacker->process;
 }
 
-static void sim_stranger_lost(void *user, member_id member, bool crashed)
+static void sim_attacker_accepted(void *user, struct net_stream *stream, const char *peer)
 {
-    (void)user, (void)member, (void)crashed;
+    struct sim_attacker *attacker = user;
+    unsigned victim = 0;
+    while (strcmp(attacker->cluster->network->hosts[victim].name, peer) != 0) victim++;
+    MARK(ATTACKER_WAS_DIALED);
+
+    struct sim_attack *attack = attack_new(attacker, victim);
+    attack->stream = stream;
+    attack->is_silent = chance(attacker, 50);
+    net_attach(attacker->net, stream, &stream_handler, attack);
 }
 
-static void sim_stranger_message(void *user, const struct peer_message *message)
-{
-    struct sim_stranger *stranger = user;
-    sim_checker_violated(stranger->checker, "a stranger got a message of type %d from member %016llx",
-                         (int)message->type, (unsigned long long)message->from);
-}
-
-static const struct peers_handler handler = {.greeting = sim_stranger_greeting,
-                                             .greeted = sim_stranger_greeted,
-                                             .connected = sim_stranger_connected,
-                                             .lost = sim_stranger_lost,
-                                             .message = sim_stranger_message};
+static const struct net_listener_handler listener_handler = {.accepted = sim_attacker_accepted};
 
 /* ---- the process ---- */
 
-static void sim_stranger_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
+static void check_nothing_changed(struct sim_cluster *cluster)
 {
-    (void)logger, (void)level, (void)event, (void)fields;
-}
-
-/* Ends all connections, and begins new ones under another name. */
-static void claim_to_be_another(struct sim_event *event)
-{
-    struct sim_stranger *stranger = (struct sim_stranger *)((char *)event - offsetof(struct sim_stranger, next));
-    struct member_config *config = &stranger->config;
-    const struct configuration *known = stranger->members.count > 0 ? &stranger->members : &config->members;
-    struct configured_member *own = &config->members.items[config->members.count - 1];
-    *own = (struct configured_member){.id = random_u64(&stranger->random) | 1, .node_id = NAME};
-    if (random_chance(&stranger->random, 700)) {
-        const struct configured_member *victim = &known->items[random_below(&stranger->random, known->count)];
-        own->id = victim->id;
-        memcpy(own->node_id, victim->node_id, sizeof own->node_id);
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct replog_status status;
+        if (!sim_cluster_status(cluster, i, &status)) continue;
+        if (status.raft.term >= FORGED_TERM_MIN || configuration_find_name(status.members, NAME) != NULL)
+            sim_checker_violated(&cluster->checker, "node-%u has a term or a member from the attacker", i + 1);
     }
-    own->peer_urls = member_urls_of(NAME, 1);
-    memcpy(config->node_id, own->node_id, sizeof config->node_id);
-    peers_free(stranger->peers);
-    stranger->peers = peers_new(config, &stranger->ports, &handler, stranger, &stranger->key);
-    peers_set_members(stranger->peers, own->id, &config->members, true);
-    if (peers_start(stranger->peers) != ERR_OK) return; /* it doesn't listen, so this can't fail */
-    sim_world_schedule(stranger->world, event,
-                       stranger->world->now + (time_ns)random_below(&stranger->random, SAME_CLAIM_NS_MAX));
-    loop_set_timer(&stranger->loop.loop, stranger->world->now);
 }
 
-static void sim_stranger_timer(void *user)
+static void sim_attacker_act(struct sim_event *event)
 {
-    struct sim_stranger *stranger = user;
-    peers_tick(stranger->peers, loop_now(&stranger->loop.loop));
+    struct sim_attacker *attacker = (struct sim_attacker *)((char *)event - offsetof(struct sim_attacker, next));
+    struct sim_world *world = attacker->cluster->world;
+    check_nothing_changed(attacker->cluster);
+
+    unsigned victim = (unsigned)below(attacker, attacker->cluster->node_count);
+    if (chance(attacker, FLOOD_PER_MILLE)) {
+        sim_world_note(world, victim, "is flooded by the attacker");
+        for (unsigned i = 0; i < PEERS_UNAUTHENTICATED_MAX + 20; i++) attack_dial(attacker, victim)->is_silent = true;
+    }
+    attack_dial(attacker, victim);
+    sim_world_schedule(world, event, world->now + (time_ns)below(attacker, 2 * (uint64_t)attacker->interval));
 }
 
-static void sim_stranger_turn_end(void *user)
+void sim_attacker_init(struct sim_attacker *attacker, struct sim_cluster *cluster, unsigned process)
 {
-    struct sim_stranger *stranger = user;
-    if (stranger->peers == NULL) return;
-    peers_flush(stranger->peers);
-    loop_set_timer(&stranger->loop.loop, peers_deadline(stranger->peers));
+    static const time_ns intervals_ms[] = {100, 300, 1000};
+    *attacker = (struct sim_attacker){.cluster = cluster, .process = process, .intercepts_running = true};
+    sim_world_random(cluster->world, NAME, 0, &attacker->random);
+    attacker->interval = intervals_ms[below(attacker, ARRAY_COUNT(intervals_ms))] * TIME_NS_PER_MS;
+
+    attacker->net = sim_net_host(cluster->network, process, NAME);
+    for (uint16_t port = SIM_RPC_PORT; port <= SIM_RPC_PORT + 1; port++) {
+        struct net_listener *listener; /* freed with the network */
+        CHECK(net_listen(attacker->net, NAME, port, &listener_handler, attacker, &listener) == ERR_OK);
+    }
+    cluster->network->route = sim_attacker_route;
+    cluster->network->route_user = attacker;
+
+    attacker->next =
+        (struct sim_event){.run = sim_attacker_act, .kind = SIM_EVENT_CLIENT, .process = (uint16_t)process};
+    sim_world_schedule(cluster->world, &attacker->next, cluster->world->now);
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_stranger_timer, .turn_end = sim_stranger_turn_end};
-
-void sim_stranger_init(struct sim_stranger *stranger, struct sim_world *world, struct sim_net *network,
-                       struct sim_checker *checker, unsigned process, const struct configuration *members)
+void sim_attacker_free(struct sim_attacker *attacker)
 {
-    *stranger = (struct sim_stranger){.world = world, .checker = checker, .key = {"nobody knows this key"}};
-    stranger->logger = (struct logger){.level = LOGGER_LEVEL_ERROR, .write = sim_stranger_log};
-    sim_loop_init(&stranger->loop, world, process);
-    sim_world_random(world, "stranger", process, &stranger->random);
-    stranger->ports = (struct member_ports){.net = sim_net_host(network, process, NAME),
-                                            .loop = &stranger->loop.loop,
-                                            .keys = &sim_keys,
-                                            .logger = &stranger->logger};
-    member_config_defaults(&stranger->config);
-    stranger->config.listen.count = 0;
-    stranger->config.members = *members;
-    stranger->config.members.count++; /* itself, which claim_to_be_another fills in */
-    stranger->next =
-        (struct sim_event){.run = claim_to_be_another, .kind = SIM_EVENT_CLIENT, .process = (uint16_t)process};
-    loop_attach(&stranger->loop.loop, &loop_handler, stranger);
-}
-
-void sim_stranger_run(struct sim_stranger *stranger)
-{
-    if (stranger->world != NULL) sim_world_schedule(stranger->world, &stranger->next, stranger->world->now);
-}
-
-void sim_stranger_free(struct sim_stranger *stranger)
-{
-    if (stranger->world == NULL) return;
-    sim_world_cancel(stranger->world, &stranger->next);
-    sim_loop_detach(&stranger->loop);
-    peers_free(stranger->peers);
-    buffer_free(&stranger->forged);
+    if (attacker->cluster == NULL) return;
+    attacker->cluster->network->route = NULL;
+    sim_world_cancel(attacker->cluster->world, &attacker->next);
+    while (!LIST_EMPTY(&attacker->attacks)) attack_abort(LIST_FIRST(&attacker->attacks));
 }

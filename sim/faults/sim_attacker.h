@@ -1,43 +1,47 @@
 /*
- * sim_stranger.h - simulates somebody who reaches the port for members and belongs to nobody.
+ * sim_attacker.h - simulates an attacker on the network of the peer port.
  *
- * The stranger connects to all nodes with the code that members use (replog/peers/peer_connections.h), and has a key of
- * its own. Every few seconds it claims to be somebody else: a member, or nobody that is known. It sends lists of
- * members that it has made from the ones that it heard: newer, with itself added, or with a member removed. It must
- * never get a message. All other checks of a run hold as without a stranger.
+ * The attacker knows everything that isn't secret: the members, their ids, public keys, terms and indexes. It has no
+ * member's private key, no cluster secret and no join token. From before the bootstrap to the end of a run, it
  *
- * Only clusters with a common secret have a stranger, since the others let every node in.
+ *   - dials nodes, and sends handshake and Raft messages in any order, with plausible or random values in every field;
+ *   - takes over the address of a stopped member and, while faults last, intercepts connections to running ones. It
+ *     terminates TLS, so each connection has its own exporter;
+ *   - replays the proofs that it has recorded, reflects them on the same connection, and relays them to other nodes;
+ *   - floods a node with more silent connections than the node keeps.
+ *
+ * It is a violation if the attacker receives anything but Authenticate and Reject, or if one of its terms or members
+ * shows up in a node. All other checks hold as without it: no node exits, and the members still connect.
+ *
+ * Where an address is a credential, whoever holds it is admitted by design (replog/cluster/admission.h). So the attacker
+ * intercepts only the connections of nodes that must not trust that address.
  */
-#ifndef CORACLE_SIM_FAULTS_SIM_STRANGER_H
-#define CORACLE_SIM_FAULTS_SIM_STRANGER_H
+#ifndef CORACLE_SIM_FAULTS_SIM_ATTACKER_H
+#define CORACLE_SIM_FAULTS_SIM_ATTACKER_H
 
-#include "replog/peers/peer_connections.h"
-#include "sim/checks/sim_checker.h"
-#include "sim/ports/sim_loop.h"
-#include "sim/ports/sim_net.h"
+#include "replog/peers/handshake_codec.h"
+#include "sim/sim_cluster.h"
 
-struct sim_stranger {
-    struct sim_world *world; /* NULL if there is no stranger */
-    struct sim_checker *checker;
-    struct sim_loop loop;
-    struct member_ports ports;
-    struct logger logger;
-    struct member_config config;
-    struct private_key key;
-    struct peers *peers;
+#define SIM_ATTACKER_RECORDED_MAX 8u
+
+struct sim_attack; /* one connection */
+
+struct sim_attacker {
+    struct sim_cluster *cluster; /* NULL if there is no attacker */
+    unsigned process;
+    struct net *net;
     struct random random;
-    struct sim_event next; /* when it claims to be somebody else */
-    uint64_t cluster_id;   /* as it heard */
-    struct configuration members;
-    struct buffer forged; /* its list of members, encoded */
+    struct sim_event next;
+    time_ns interval;        /* mean time between two connections that it dials */
+    bool intercepts_running; /* also takes connections to members that run */
+    LIST_HEAD(, sim_attack) attacks;
+    struct peer_authenticate recorded[SIM_ATTACKER_RECORDED_MAX]; /* a ring buffer */
+    uint64_t recorded_count;
+    uint64_t connections;
 };
 
-/* The struct must not move until it is freed. No other process may have the number `process`. `members` has the nodes'
-   addresses. */
-void sim_stranger_init(struct sim_stranger *stranger, struct sim_world *world, struct sim_net *network,
-                       struct sim_checker *checker, unsigned process, const struct configuration *members);
-void sim_stranger_free(struct sim_stranger *stranger);
-/* Begins to connect. Does nothing if there is no stranger. */
-void sim_stranger_run(struct sim_stranger *stranger);
+/* Starts the attacks. The struct must not move until it is freed. No other process may have the number `process`. */
+void sim_attacker_init(struct sim_attacker *attacker, struct sim_cluster *cluster, unsigned process);
+void sim_attacker_free(struct sim_attacker *attacker);
 
 #endif

@@ -59,6 +59,7 @@
     X(REIGNS, "reigns", STORMS, "each new leader soon cut off, the previous one back")                                 \
     X(HOLD_BACK, "hold-back", STORMS, "frames between members held back one by one")                                   \
     X(OVERTAKE, "overtake", STORMS, "a snapshot overtaken by the next leader's log")                                   \
+    X(ATTACKER, "attacker", NETWORK, "a connection between a node and an attacker")                                    \
     X(MEMBERS, "members", OPERATOR, "a member that joined, or was removed")
 
 #define SIM_FAULT_ENUM(name, word, group, text) SIM_FAULT_##name,

@@ -609,6 +609,7 @@ void sim_keeper_new_node(struct sim_keeper *keeper, unsigned number)
     begin_anew(keeper, number);
     keeper->nodes[number] = (struct sim_keeper_node){.had_nothing = true};
     node->absent = node->stay_down = node->damaged = node->beyond_repair = false;
+    node->has_token = node->locked_out = false;
 }
 
 bool sim_keeper_can_spare(const struct sim_keeper *keeper, unsigned number, unsigned voters)
@@ -663,6 +664,24 @@ bool sim_keeper_replace(struct sim_keeper *keeper, unsigned number, time_ns down
     bool replaced = sim_keeper_wipe(keeper, number, down_for);
     if (!replaced) keeper->cluster->nodes[number].joins = joined;
     return replaced;
+}
+
+bool sim_keeper_reinstall(struct sim_keeper *keeper, unsigned number)
+{
+    struct sim_cluster *cluster = keeper->cluster;
+    bool is_new = !keeper->nodes[number].suspect && !cluster->checker.nodes[number].known;
+    bool is_lost = keeper->nodes[number].votes_lost && suspects(keeper) <= limit_of(keeper);
+    if (keeper->ruined || !(is_new || is_lost || (keeper->ended && suspects(keeper) == keeper->nodes[number].suspect)))
+        return false;
+
+    cluster->nodes[number].joins = true;
+    if (is_new) {
+        sim_cluster_crash(cluster, number, true, 0);
+        begin_anew(keeper, number);
+    } else {
+        wipe(keeper, number, 0);
+    }
+    return true;
 }
 
 /* Returns true if all other nodes durably know the newest life of this node, and that life isn't `incarnation`. */
@@ -940,6 +959,7 @@ const char *sim_keeper_complaint(const struct sim_keeper *keeper, unsigned node)
 
 void sim_keeper_end(struct sim_keeper *keeper)
 {
+    keeper->ended = true;
     if (suspects(keeper) > limit_of(keeper) && !keeper->ruined) now_ruined(keeper);
     for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
         keeper->nodes[i].lose_armed = false;

@@ -101,6 +101,7 @@ struct sim_keeper {
     struct sim_keeper_node nodes[SIM_NODES_MAX];
     enum sim_keeper_rule rule;
     bool ruined; /* the cluster may halt, but must not give wrong answers */
+    bool ended;  /* no more damage comes */
     uint64_t counts[SIM_DAMAGE_COUNT];
     uint64_t harmless; /* the part of `counts` that must not make a member recovering */
     uint64_t refused, repaired, wipes;
@@ -119,6 +120,9 @@ bool sim_keeper_damage(struct sim_keeper *keeper, unsigned node, enum sim_damage
 bool sim_keeper_wipe(struct sim_keeper *keeper, unsigned node, time_ns down_for);
 /* The same for a machine that is lost, together with its disk: a new one joins in the node's name, as another member. */
 bool sim_keeper_replace(struct sim_keeper *keeper, unsigned node, time_ns down_for);
+/* Stops a node that the cluster has locked out, and empties its disk, so that it can join as another member. Returns
+   false if the cluster may need that disk. */
+bool sim_keeper_reinstall(struct sim_keeper *keeper, unsigned node);
 /* Takes the node's word that it is ready, as orchestrators do: it isn't suspect any more, unless it was damaged
    again after its last start. Returns false if the node doesn't say so yet (api_vote_problem). */
 bool sim_keeper_trust(struct sim_keeper *keeper, unsigned node);

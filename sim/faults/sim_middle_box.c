@@ -78,13 +78,19 @@ static bool any(const struct held *held, time_ns now)
     return true;
 }
 
-static bool change_greeting(const struct sim_box_rules *rules, const struct peer_frame *frame, struct buffer *out)
+static bool read_authenticate(const struct peer_frame *frame, struct handshake_message *out)
 {
-    struct peer_greeting greeting;
-    if (rules->version_max == 0 || peer_greeting_decode(frame, &greeting) != ERR_OK) return false;
-    greeting.version_min = rules->version_min;
-    greeting.version_max = rules->version_max;
-    peer_greeting_encode(&greeting, out);
+    return frame->kind == PEER_FRAME_HANDSHAKE && handshake_decode(frame, out) == ERR_OK &&
+           out->kind == HANDSHAKE_AUTHENTICATE;
+}
+
+static bool change_versions(const struct sim_box_rules *rules, const struct peer_frame *frame, struct buffer *out)
+{
+    struct handshake_message message;
+    if (rules->version_max == 0 || !read_authenticate(frame, &message)) return false;
+    message.authenticate.version_min = rules->version_min;
+    message.authenticate.version_max = rules->version_max;
+    handshake_encode(&message, out);
     return true;
 }
 
@@ -104,7 +110,8 @@ static bool is_append(const struct peer_frame *frame)
 
 static bool is_meant(const struct sim_box_rules *rules, const struct peer_frame *frame)
 {
-    if (frame->kind == PEER_FRAME_GREETING) return rules->greetings_too;
+    struct handshake_message message;
+    if (frame->kind == PEER_FRAME_HANDSHAKE) return rules->authenticate_too && read_authenticate(frame, &message);
     switch (rules->frames) {
     case SIM_BOX_LOADED:
         return frame->trailer.size > 0;
@@ -123,10 +130,9 @@ static void take_frame(struct sim_box *box, const struct sim_box_rules *rules, s
                        struct sim_box_counters *counters)
 {
     struct buffer changed = {0};
-    bool greeting = frame->kind == PEER_FRAME_GREETING;
     counters->frames++;
-    if (greeting && change_greeting(rules, frame, &changed)) {
-        counters->greetings_changed++;
+    if (change_versions(rules, frame, &changed)) {
+        counters->versions_changed++;
         bytes = buffer_bytes(&changed);
     }
     bool spared = !is_meant(rules, frame);

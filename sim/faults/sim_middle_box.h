@@ -1,10 +1,11 @@
 /*
  * sim_middle_box.h - changes the traffic between two members: it drops, duplicates, delays and swaps whole frames of
- * the peer protocol, and changes the protocol versions in a node's greeting.
+ * the peer protocol, and changes the protocol versions in a node's Authenticate.
  *
  * TCP doesn't do this, but consensus must tolerate it: messages must not rely on their order, nor on all of them
  * arriving. One box handles one direction of one connection. The box keeps incomplete frames and delayed ones. Frames
- * that the rules let pass come out in order, at once.
+ * that the rules let pass come out in order, at once. So do the handshake's messages after Authenticate, which rely on
+ * the stream.
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_MIDDLE_BOX_H
 #define CORACLE_SIM_FAULTS_SIM_MIDDLE_BOX_H
@@ -12,7 +13,7 @@
 #include "base/bytes.h"
 #include "base/random.h"
 #include "base/types.h"
-#include "replog/peers/peer_codec.h"
+#include "replog/peers/handshake_codec.h"
 
 /* The frames that the rules apply to. LOADED: frames with entries or a part of a snapshot. BARE: all others, such as
    heartbeats, answers and votes. APPENDS: a leader's appends, including heartbeats. */
@@ -26,12 +27,12 @@ struct sim_box_rules {
     unsigned hold;      /* for hold_min to hold_max, while other frames pass */
     unsigned swap;      /* with the next frame */
     time_ns hold_min, hold_max;
-    bool greetings_too;                /* otherwise greetings pass */
-    uint32_t version_min, version_max; /* written into greetings; 0: unchanged */
+    bool authenticate_too;             /* otherwise Authenticate passes */
+    uint32_t version_min, version_max; /* written into Authenticate; 0: unchanged */
 };
 
 struct sim_box_counters {
-    uint64_t frames, dropped, duplicated, held, swapped, greetings_changed;
+    uint64_t frames, dropped, duplicated, held, swapped, versions_changed;
 };
 
 struct sim_box;

@@ -121,7 +121,7 @@ static void meddle(struct sim_nemesis *nemesis, unsigned node)
     struct random *random = &nemesis->random;
     /* Each draw has its own statement, because the order within one statement depends on the compiler. */
     struct sim_box_rules rules = {.hold_max = up_to(nemesis, TIME_NS_PER_S)};
-    rules.greetings_too = random_chance(random, 300);
+    rules.authenticate_too = random_chance(random, 300);
     unsigned *const chances[] = {&rules.drop, &rules.duplicate, &rules.hold, &rules.swap};
     for (unsigned i = 0; i < ARRAY_COUNT(chances); i++) {
         if (!random_chance(random, 600)) continue;
@@ -379,8 +379,9 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
     case SIM_FAULT_PAUSE:
         sim_world_pause(world, number, world->now + up_to(nemesis, PAUSE_NS_MAX));
         break;
-    case SIM_FAULT_RUIN:    /* not drawn by weight: it is the last fault of a run, if it happens */
-    case SIM_FAULT_MEMBERS: /* sim_members.h */
+    case SIM_FAULT_RUIN:     /* not drawn by weight: it is the last fault of a run, if it happens */
+    case SIM_FAULT_ATTACKER: /* sim_attacker.h */
+    case SIM_FAULT_MEMBERS:  /* sim_members.h */
     case SIM_FAULT_COUNT:
         CHECK(false);
     }
@@ -482,7 +483,8 @@ static const struct sim_cluster_hooks hooks = {.logged = sim_nemesis_logged, .tu
 /* Returns true if the seed draws how often this fault comes. */
 static bool has_weight(const struct sim_nemesis *nemesis, unsigned fault)
 {
-    return fault == SIM_FAULT_IN_TURNS ? sim_cluster_had_witness(nemesis->cluster) : fault != SIM_FAULT_MEMBERS;
+    if (fault == SIM_FAULT_IN_TURNS) return sim_cluster_had_witness(nemesis->cluster);
+    return fault != SIM_FAULT_ATTACKER && fault != SIM_FAULT_MEMBERS;
 }
 
 /* Gives most of the weight to one kind of storm, or to absences beside a witness, and reduces the others. */

@@ -423,6 +423,11 @@ static void established_event(struct sim_event *event)
     pipe_schedule(client);
 }
 
+static bool is_peer_port(const struct sim_net *network, uint16_t port)
+{
+    return network->peer_port != 0 && (uint16_t)(port - network->peer_port) <= 1;
+}
+
 static struct net_stream *operation_connect(struct net *net, const char *name, uint16_t port,
                                             const struct net_stream_handler *handler, void *user)
 {
@@ -440,6 +445,8 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     }
     bool unknown = target == SIM_HOSTS_MAX;
     if (unknown) target = host->number;
+    if (!unknown && network->route != NULL && is_peer_port(network, port))
+        target = network->route(network->route_user, host->number, target);
     unsigned numbers[2] = {host->number, target};
     for (unsigned side = 0; side < 2; side++) {
         struct net_stream *end = &connection->ends[side];
@@ -582,7 +589,7 @@ static void sim_net_operation_write(struct net_stream *stream, const struct byte
     }
     size_t before = to->in.bytes.size;
     for (size_t i = 0; i < part_count; i++) {
-        if (network->peer_port != 0 && (uint16_t)(connection->port - network->peer_port) <= 1 && !waits_for_accept) {
+        if (is_peer_port(network, connection->port) && !waits_for_accept) {
             pass_box(to, parts[i]);
         } else {
             buffer_append(&to->in.bytes, parts[i].data, parts[i].size);

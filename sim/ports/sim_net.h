@@ -16,7 +16,8 @@
  *     firewall forgot them);
  *   - attempts to connect hang: they are neither accepted nor refused while the fault lasts;
  *   - a host reads slowly, a little at a time and with pauses, so that senders have to queue;
- *   - on streams to the peer port, a middle box changes whole frames, including greetings (sim_middle_box.h).
+ *   - on streams to the peer port, a middle box changes whole frames (sim_middle_box.h);
+ *   - a connection to the peer port reaches another host than the one that was named (sim_attacker.h).
  *
  * Each host runs one process, which has the same number. Everything that arrives at the host is an event of that
  * process.
@@ -47,7 +48,7 @@ struct sim_host {
     time_ns slow_until; /* until then, its process reads at most slow_bytes at a time, every slow_gap */
     time_ns slow_gap;
     size_t slow_bytes;
-    uint32_t version_min, version_max; /* versions written into its greetings; 0: unchanged */
+    uint32_t version_min, version_max; /* versions written into its Authenticate; 0: unchanged */
 };
 
 struct sim_link {
@@ -71,6 +72,9 @@ struct sim_net {
     time_ns jitter;           /* upper limit of a random delay that is added to each latency */
     unsigned split_per_mille; /* chance that arriving bytes are split */
     uint16_t peer_port;       /* streams to this port and the next one pass a middle box; 0: none */
+    /* Returns the host that a new connection to these ports reaches instead of `to`. May be NULL. */
+    unsigned (*route)(void *user, unsigned from, unsigned to);
+    void *route_user;
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_link links[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
     LIST_HEAD(, sim_connection) connections, grave;

@@ -48,8 +48,9 @@ PURE = ["store", "replog", "kv", "json", "http", "api"]
 
 # The simulator's checkers compare what the cluster did with what it should have done. For that, they may include every pure
 # header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the keeper,
-# which tracks durable copies, the middle box, which changes frames of the peer protocol, and the stranger, which speaks it.
-SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|keeper|middle_box|stranger)")
+# which tracks durable copies, the middle box, which changes frames of the peer protocol, the attacker, which speaks it,
+# and the operator who makes join tokens.
+SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|keeper|middle_box|attacker|tokens)")
 
 # Headers from outside the repository. Pure folders may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
 # format macros, and sys/queue.h, which only has macros for lists.

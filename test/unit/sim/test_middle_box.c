@@ -181,23 +181,25 @@ static void test_swapped_frames_change_places_and_none_is_lost(void **state)
     tear_down();
 }
 
-static void test_greetings_are_spared_and_say_another_version(void **state)
+static void test_authenticate_is_spared_and_says_another_version(void **state)
 {
     (void)state;
     set_up(6);
-    struct peer_greeting greeting = {.version_min = 1, .version_max = 1, .member = 9, .node_id = "node-1"}, changed;
+    struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
+                                        .authenticate = {.version_min = 1, .version_max = 1, .proofs[0].key = {{9}}}};
     struct sim_box_rules rules = {.drop = 1000, .version_min = 2, .version_max = 4};
     struct buffer frame = {0};
     struct peer_frame back;
     size_t size;
-    peer_greeting_encode(&greeting, &frame);
+    handshake_encode(&message, &frame);
     sim_box_take(box, &rules, &dice, 0, buffer_bytes(&frame), &out, &counters);
     assert_int_equal(peer_frame_next(buffer_bytes(&out), &back, &size), ERR_OK);
-    assert_int_equal(peer_greeting_decode(&back, &changed), ERR_OK);
-    assert_true(changed.version_min == 2 && changed.version_max == 4 && changed.member == 9);
-    assert_true(counters.greetings_changed == 1 && counters.dropped == 0);
+    assert_int_equal(handshake_decode(&back, &message), ERR_OK);
+    assert_true(message.authenticate.version_min == 2 && message.authenticate.version_max == 4);
+    assert_int_equal(message.authenticate.proofs[0].key.bytes[0], 9);
+    assert_true(counters.versions_changed == 1 && counters.dropped == 0);
     buffer_clear(&out);
-    rules.greetings_too = true;
+    rules.authenticate_too = true;
     sim_box_take(box, &rules, &dice, 0, buffer_bytes(&frame), &out, &counters);
     assert_true(out.size == 0 && counters.dropped == 1);
     buffer_free(&frame);
@@ -225,7 +227,7 @@ int main(void)
         cmocka_unit_test(test_duplicates_come_at_once_or_later),
         cmocka_unit_test(test_held_frames_come_when_they_are_due),
         cmocka_unit_test(test_swapped_frames_change_places_and_none_is_lost),
-        cmocka_unit_test(test_greetings_are_spared_and_say_another_version),
+        cmocka_unit_test(test_authenticate_is_spared_and_says_another_version),
         cmocka_unit_test(test_what_is_no_frame_passes_as_it_is),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -494,14 +494,14 @@ static void test_a_slow_reader_makes_the_sender_queue(void **state)
     tear_down();
 }
 
-static size_t greetings_in(struct bytes bytes, uint32_t version_max)
+static size_t authenticates_in(struct bytes bytes, uint32_t version_max)
 {
     size_t count = 0, size;
     struct peer_frame frame;
     for (; peer_frame_next(bytes, &frame, &size) == ERR_OK; bytes = bytes_of(bytes.data + size, bytes.size - size)) {
-        struct peer_greeting greeting;
-        assert_int_equal(peer_greeting_decode(&frame, &greeting), ERR_OK);
-        assert_int_equal(greeting.version_max, version_max);
+        struct handshake_message message;
+        assert_int_equal(handshake_decode(&frame, &message), ERR_OK);
+        assert_int_equal(message.authenticate.version_max, version_max);
         count++;
     }
     assert_int_equal(bytes.size, 0);
@@ -513,37 +513,39 @@ static size_t greetings_in(struct bytes bytes, uint32_t version_max)
 static void test_a_middle_box_stands_in_the_way_of_peers(void **state)
 {
     (void)state;
-    struct peer_greeting greeting = {.version_min = 1, .version_max = 1, .member = 7, .node_id = "a"};
+    struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
+                                        .authenticate = {.version_min = 1, .version_max = 1, .proofs[0].key = {{7}}}};
     for (unsigned way = 0; way < 4; way++) {
         set_up(way + 1);
         network.peer_port = way == 3 ? 7001 : 7000;
         connect_client();
         run_for(TIME_NS_PER_S);
         struct buffer frame = {0};
-        peer_greeting_encode(&greeting, &frame);
-        struct sim_box_rules rules = {.greetings_too = true, .hold_max = 3600 * TIME_NS_PER_S};
+        handshake_encode(&message, &frame);
+        struct sim_box_rules rules = {.authenticate_too = true, .hold_max = 3600 * TIME_NS_PER_S};
         if (way == 0) rules.drop = 1000;
         if (way == 1) rules.duplicate = 1000;
         if (way >= 2) rules.hold = 1000;
         sim_net_meddle(&network, A, B, &rules, world.now + TIME_NS_PER_S);
         for (unsigned i = 0; i < 10; i++) send_bytes(&client, frame.data, frame.size);
         run_for(500 * TIME_NS_PER_MS);
-        size_t now = greetings_in(buffer_bytes(&server.got), 1);
+        size_t now = authenticates_in(buffer_bytes(&server.got), 1);
         static const size_t least[] = {0, 10, 0, 10}, most[] = {0, 19, 1, 10};
         assert_in_range(now, least[way], most[way]);
         sim_net_heal(&network);
         run_for(TIME_NS_PER_S);
         static const size_t in_the_end[] = {0, 20, 10, 10};
-        assert_int_equal(greetings_in(buffer_bytes(&server.got), 1), in_the_end[way]);
+        assert_int_equal(authenticates_in(buffer_bytes(&server.got), 1), in_the_end[way]);
         buffer_free(&frame);
         tear_down();
     }
 }
 
-static void test_a_host_greets_with_another_version(void **state)
+static void test_a_host_offers_another_version(void **state)
 {
     (void)state;
-    struct peer_greeting greeting = {.version_min = 1, .version_max = 1, .member = 7, .node_id = "a"};
+    struct handshake_message message = {.kind = HANDSHAKE_AUTHENTICATE,
+                                        .authenticate = {.version_min = 1, .version_max = 1, .proofs[0].key = {{7}}}};
     set_up(1);
     network.peer_port = 7000;
     network.hosts[A].version_min = 2;
@@ -551,10 +553,10 @@ static void test_a_host_greets_with_another_version(void **state)
     connect_client();
     run_for(TIME_NS_PER_S);
     struct buffer frame = {0};
-    peer_greeting_encode(&greeting, &frame);
+    handshake_encode(&message, &frame);
     send_bytes(&client, frame.data, frame.size);
     run_for(TIME_NS_PER_S);
-    assert_int_equal(greetings_in(buffer_bytes(&server.got), 3), 1);
+    assert_int_equal(authenticates_in(buffer_bytes(&server.got), 3), 1);
     buffer_free(&frame);
     tear_down();
 }
@@ -595,7 +597,7 @@ int main(void)
         cmocka_unit_test(test_an_attempt_to_connect_hangs_until_the_link_is_whole),
         cmocka_unit_test(test_a_slow_reader_makes_the_sender_queue),
         cmocka_unit_test(test_a_middle_box_stands_in_the_way_of_peers),
-        cmocka_unit_test(test_a_host_greets_with_another_version),
+        cmocka_unit_test(test_a_host_offers_another_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

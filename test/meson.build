@@ -34,6 +34,7 @@ if get_option('unit_tests')
             'audit',
             'auth',
             'budgets',
+            'catching_up',
             'cert',
             'cli',
             'compare',

@@ -11,6 +11,24 @@
    large. The largest key must fit into it. */
 #define BYTES_READ_ABOVE (512u * 1024)
 
+enum error api_check_state(const struct api *api, enum api_needs needs)
+{
+    if (needs == API_NEEDS_NOTHING) return ERR_OK;
+    if (api->kv != NULL && (api->caught_up || needs == API_NEEDS_LOG)) return ERR_OK;
+
+    if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
+    if (api->kv == NULL) return ERR_NOT_READY;
+    const struct replog_moment *moment = replog_moment(api->replog);
+    if (moment->diverged) return ERR_CORRUPT;
+    return moment->leader == 0 ? ERR_NO_LEADER : ERR_NOT_READY;
+}
+
+bool api_is_worth_waiting(const struct api *api, enum api_needs needs)
+{
+    enum error error = api_check_state(api, needs);
+    return error == ERR_NO_LEADER || error == ERR_NOT_READY;
+}
+
 size_t api_body_bytes_max(uint64_t value_bytes_max)
 {
     _Static_assert(STORE_KEY_BYTES_MAX <= BYTES_READ_ABOVE, "the largest key fits beside the largest value");

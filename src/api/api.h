@@ -125,6 +125,9 @@ struct api {
        /version, and the host's figures in /metrics are available. */
     const struct replog *replog;
     struct kv *kv; /* also NULL until then */
+    /* Set by the host, and never cleared: since its start, the node has applied a read index that a quorum confirmed
+       (Raft dissertation §6.4). See api_check_state. A witness has no data, so it only needs a replog. */
+    bool caught_up;
     struct api_host *host;
     struct audit *audit; /* NULL if there is no audit log */
     /* Updates resident_bytes and similar figures. Called before /metrics and /v1/cluster. */
@@ -144,6 +147,28 @@ struct api {
     struct shares watch_shares;               /* bytes that watchers take, by owner (etcd/watch.h) */
     struct etcd_watch_message *watch_message; /* the message that is being made (etcd/watch.h); NULL if there is none */
 };
+
+/* What a route or a method needs before it can be served. The default is the strictest. */
+enum api_needs {
+    API_NEEDS_CATCH_UP, /* everything that shows or changes replicated state */
+    API_NEEDS_LOG,      /* the node's status, which shows no keys, values, leases or users */
+    API_NEEDS_NOTHING,
+};
+
+/*
+ * Decides whether the node is in a state to serve a request. Every request passes this check before it begins.
+ *
+ * A node that has just started may have missed any change: `auth enable`, a new password, a revoked permission. A new or
+ * wiped node even replays the log from before these changes. So its users can't be trusted until it has caught up
+ * once. From then on it serves under the last rules that it has applied, also while it is cut off.
+ *
+ * Errors, which all mean that nothing was done:
+ *   ERR_NO_LEADER, ERR_NOT_READY    the node waits for a leader, or for a replog or entries
+ *   ERR_SHUTTING_DOWN, ERR_CORRUPT  the node will never catch up
+ */
+enum error api_check_state(const struct api *api, enum api_needs needs);
+/* Returns true if api_check_state fails now, but may succeed later. The host then holds the request for a while. */
+bool api_is_worth_waiting(const struct api *api, enum api_needs needs);
 
 /*
  * Returns the size of the largest body that a parser should accept: the largest value and key as base64, with JSON

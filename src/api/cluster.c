@@ -159,6 +159,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     json_append_format(out, ",'last_term':%" PRIu64, raft->last_term);
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
+    if (!api->caught_up) json_append_format(out, ",'catching_up':true");
     if (!api->host->is_witness) write_alarms(out, kv_alarms(api->kv));
     write_exposed_ports(out, api->host);
     buffer_append_string(out, ",\"members\":");

@@ -51,4 +51,8 @@ void api_write_members(const struct api *api, struct buffer *out);
    are none. Call api.refresh_member and api.refresh_log before. */
 const struct member_urls *api_client_urls(const struct api_host *host, const struct configured_member *member);
 
+/* A browser's EventSource gives up after an error status, but reconnects after a stream has ended. If the request is of
+   this kind and `error` is temporary, responds with an empty stream that names the error, and returns true. */
+bool api_watch_send_away(const struct api_call *call, const struct http1_request *request, enum error error);
+
 #endif

@@ -132,7 +132,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
-        return NULL; /* a local read works if the node has its store */
+        return live || api->caught_up ? NULL : "the node hasn't caught up since its start";
     }
 }
 

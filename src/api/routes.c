@@ -17,12 +17,14 @@
 #define READS (METHOD(HTTP1_GET) | METHOD(HTTP1_HEAD))
 #define ANY_METHOD (~0u)
 
-/* Properties of routes. There is no replog while a new or wiped node waits for the other members. */
+/* Properties of routes. A route without IS_STATUS, IS_CHECK or IS_STATIC is served only by a node that has caught up
+   (api_check_state). */
 enum {
-    NEEDS_LOG = 1,    /* refused without a replog */
-    MAY_WAIT = 2,     /* the host may wait for a replog before it begins the call (api_lacks_replog) */
-    WITHOUT_DATA = 8, /* a witness answers it, too, as it does checks */
-    IS_CHECK = 4,     /* see api_is_check */
+    MAY_WAIT = 1,    /* waits also while a new or wiped node has no replog (api_should_wait) */
+    IS_STATUS = 2,   /* see api_is_status */
+    IS_CHECK = 4,    /* see api_is_check */
+    IS_STATIC = 8,   /* the response doesn't depend on the cluster */
+    ON_WITNESS = 16, /* a witness serves it, too, as it does status and checks */
 };
 
 static const struct route {
@@ -32,38 +34,38 @@ static const struct route {
     unsigned properties;
     const char *parameters[PARAMETERS_MAX];
 } routes[] = {
-    {"/v1/data/", READS, api_get_key, NEEDS_LOG | MAY_WAIT, {"revision", "at", "serializable"}},
-    {"/v1/data/", METHOD(HTTP1_PUT), api_put_key, NEEDS_LOG | MAY_WAIT, {"ttl"}},
-    {"/v1/data/", METHOD(HTTP1_DELETE), api_delete_key, NEEDS_LOG | MAY_WAIT, {NULL}},
-    {"/v1/data", METHOD(HTTP1_POST), api_put, NEEDS_LOG | MAY_WAIT, {"ttl"}},
+    {"/v1/data/", READS, api_get_key, MAY_WAIT, {"revision", "at", "serializable"}},
+    {"/v1/data/", METHOD(HTTP1_PUT), api_put_key, MAY_WAIT, {"ttl"}},
+    {"/v1/data/", METHOD(HTTP1_DELETE), api_delete_key, MAY_WAIT, {NULL}},
+    {"/v1/data", METHOD(HTTP1_POST), api_put, MAY_WAIT, {"ttl"}},
     {"/v1/data",
      READS,
      api_list,
-     NEEDS_LOG | MAY_WAIT,
+     MAY_WAIT,
      {"prefix", "after", "limit", "keys_only", "separator", "revision", "at", "serializable"}},
-    {"/v1/data", METHOD(HTTP1_DELETE), api_delete_prefix, NEEDS_LOG | MAY_WAIT, {"prefix"}},
-    {"/v1/history", READS, api_history, NEEDS_LOG | MAY_WAIT, {"key", "prefix", "limit", "revision", "skip", "at"}},
-    {"/v1/txn", METHOD(HTTP1_POST), api_txn, NEEDS_LOG | MAY_WAIT, {NULL}},
+    {"/v1/data", METHOD(HTTP1_DELETE), api_delete_prefix, MAY_WAIT, {"prefix"}},
+    {"/v1/history", READS, api_history, MAY_WAIT, {"key", "prefix", "limit", "revision", "skip", "at"}},
+    {"/v1/txn", METHOD(HTTP1_POST), api_txn, MAY_WAIT, {NULL}},
     {"/v1/watch", READS, api_watch, MAY_WAIT, {"prefix", "key", "from_revision"}},
-    {"/v1/usage", READS, api_usage, NEEDS_LOG | MAY_WAIT, {"prefix", "separator", "limit"}},
-    {"/v1/audit", READS, api_audit, NEEDS_LOG, {"from_revision", "to_revision"}},
-    {"/v1/snapshot", METHOD(HTTP1_POST), api_snapshot, NEEDS_LOG | MAY_WAIT, {NULL}},
-    {"/v1/cluster", READS, api_cluster, NEEDS_LOG | WITHOUT_DATA, {NULL}},
-    {"/v1/findings", READS, api_findings, NEEDS_LOG | WITHOUT_DATA, {NULL}},
-    {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, NEEDS_LOG, {NULL}},
-    {"/v1/cluster/members", READS, api_members, NEEDS_LOG, {NULL}},
-    {"/v1/cluster/members", METHOD(HTTP1_POST), api_member_add, NEEDS_LOG, {NULL}},
-    {"/v1/cluster/members/", METHOD(HTTP1_DELETE), api_member_change, NEEDS_LOG, {"force"}},
-    {"/v1/cluster/members/", ANY_METHOD, api_member_change, NEEDS_LOG, {NULL}},
+    {"/v1/usage", READS, api_usage, MAY_WAIT, {"prefix", "separator", "limit"}},
+    {"/v1/audit", READS, api_audit, 0, {"from_revision", "to_revision"}},
+    {"/v1/snapshot", METHOD(HTTP1_POST), api_snapshot, MAY_WAIT, {NULL}},
+    {"/v1/cluster", READS, api_cluster, IS_STATUS, {NULL}},
+    {"/v1/findings", READS, api_findings, IS_STATUS, {NULL}},
+    {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, 0, {NULL}},
+    {"/v1/cluster/members", READS, api_members, 0, {NULL}},
+    {"/v1/cluster/members", METHOD(HTTP1_POST), api_member_add, 0, {NULL}},
+    {"/v1/cluster/members/", METHOD(HTTP1_DELETE), api_member_change, 0, {"force"}},
+    {"/v1/cluster/members/", ANY_METHOD, api_member_change, 0, {NULL}},
     {"/health", READS, api_health, IS_CHECK, {"serializable", "exclude"}},
     {"/livez", READS, api_livez, IS_CHECK, {"verbose", "exclude"}},
     {"/livez/", READS, api_livez, IS_CHECK, {"verbose", "exclude"}},
     {"/readyz", READS, api_readyz, IS_CHECK, {"verbose", "exclude"}},
     {"/readyz/", READS, api_readyz, IS_CHECK, {"verbose", "exclude"}},
-    {"/version", READS, api_version, WITHOUT_DATA, {NULL}},
-    {"/console/", READS, api_console, 0, {NULL}},
-    {"/console", READS, api_root, 0, {NULL}},
-    {"/", READS, api_root, 0, {NULL}},
+    {"/version", READS, api_version, IS_STATIC | ON_WITNESS, {NULL}},
+    {"/console/", READS, api_console, IS_STATIC, {NULL}},
+    {"/console", READS, api_root, IS_STATIC, {NULL}},
+    {"/", READS, api_root, IS_STATIC, {NULL}},
     {"/metrics", READS, api_metrics, IS_CHECK, {"folders"}},
 };
 
@@ -120,11 +122,49 @@ static bool is_cross_origin_write(const struct http1_request *request)
     return origin.size > 0 && !is_origin_of(origin, http1_request_header(request, "host"));
 }
 
-bool api_lacks_replog(const struct api *api, const struct http1_request *request)
+static enum api_needs needs_of_route(const struct route *route)
 {
-    if (api->kv != NULL || api->host->shutting_down || api->host->is_witness) return false;
+    if (route->properties & (IS_CHECK | IS_STATIC)) return API_NEEDS_NOTHING;
+    return route->properties & IS_STATUS ? API_NEEDS_LOG : API_NEEDS_CATCH_UP;
+}
+
+enum api_needs api_needs_of(const struct http1_request *request)
+{
+    if (etcd_is_json_path(request->path)) {
+        const struct etcd_method *method = etcd_method_of_json(request->path);
+        return method != NULL ? method->needs : API_NEEDS_NOTHING;
+    }
     const struct route *route = find_route(request->path, METHOD(request->method));
-    return (route != NULL && route->properties & MAY_WAIT) || etcd_is_json_path(request->path);
+    return route != NULL ? needs_of_route(route) : API_NEEDS_NOTHING;
+}
+
+bool api_should_wait(const struct api *api, const struct http1_request *request)
+{
+    if (api->host->is_witness || !api_is_worth_waiting(api, API_NEEDS_CATCH_UP)) return false;
+    const struct route *route = find_route(request->path, METHOD(request->method));
+    if (api->kv == NULL && route != NULL && !(route->properties & MAY_WAIT)) return false;
+    return api_is_worth_waiting(api, api_needs_of(request));
+}
+
+bool api_is_status(const struct http1_request *request)
+{
+    const struct route *route = find_route(request->path, METHOD(request->method));
+    return route != NULL && route->properties & IS_STATUS;
+}
+
+/* Responds to a request that api_check_state has rejected with `error`. */
+static enum api_wait reject_for_state(struct api_call *call, const struct route *route,
+                                      const struct http1_request *request, enum error error)
+{
+    if (route->handler == api_watch && api_watch_send_away(call, request, error)) return API_DONE;
+    struct buffer why = {0};
+    if (call->api->kv != NULL && api_is_worth_waiting(call->api, API_NEEDS_CATCH_UP)) {
+        buffer_append_format(&why,
+                             "%s, and serves no data until it has caught up after its start; retry, or ask "
+                             "another node",
+                             error_text(error));
+    }
+    return api_fail(call, error, &why);
 }
 
 bool api_is_check(struct bytes path)
@@ -175,12 +215,11 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     if (request->query.size > 0 && !rest_check_parameters(request, route->parameters, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
-    if (api->host->is_witness && !(route->properties & (IS_CHECK | WITHOUT_DATA)))
+    if (api->host->is_witness && !(route->properties & (IS_CHECK | IS_STATUS | ON_WITNESS)))
         return api_fail(call, ERR_WITNESS, NULL);
     /* A node that is stopping answers as long as it can. The replog knows when to refuse. */
-    if (api->kv == NULL && route->properties & NEEDS_LOG) {
-        return api_fail(call, api->host->shutting_down ? ERR_SHUTTING_DOWN : ERR_NOT_READY, NULL);
-    }
+    enum error error = api_check_state(api, needs_of_route(route));
+    if (error != ERR_OK) return reject_for_state(call, route, request, error);
     return route->handler(call, request);
 }
 

@@ -44,9 +44,14 @@
 /* Returns true if the path is for probes and monitoring, which need no credentials. */
 bool api_is_check(struct bytes path);
 
-/* Returns true if the answer depends on a replog that doesn't exist yet. The host may then wait before it begins the
-   call. */
-bool api_lacks_replog(const struct api *api, const struct http1_request *request);
+/* Returns true if the request asks for the node's view of the cluster, which operators need most when there is no quorum. */
+bool api_is_status(const struct http1_request *request);
+
+/* Returns what the request's route or method needs (api_check_state). An unknown path needs nothing to be rejected. */
+enum api_needs api_needs_of(const struct http1_request *request);
+/* Returns true if api_begin would reject the request only because the node has no replog yet, or hasn't caught up. The
+   host then holds the request for a while. */
+bool api_should_wait(const struct api *api, const struct http1_request *request);
 
 /* Begins a call. `request` is borrowed until the function returns. */
 enum api_wait api_begin(struct api *api, struct api_call *call, const struct http1_request *request,

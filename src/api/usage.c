@@ -186,7 +186,8 @@ enum error api_write_folder_metrics(const struct api_call *call, const struct ht
 {
     struct api *api = call->api;
     struct largest_folders *folders = api->largest_folders;
-    if (folders == NULL) return ERR_OK;
+    /* The names of folders are data. The other metrics are still served, since they matter most without a quorum. */
+    if (folders == NULL || api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK) return ERR_OK;
     enum error error = check_metrics(call, api_asks_for_folders(request));
     if (error != ERR_OK) return api_asks_for_folders(request) ? error : ERR_OK;
     time_ns age = api->host->wall_clock - folders->ended;

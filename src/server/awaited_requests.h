@@ -14,6 +14,9 @@
 #include "api/api.h"
 #include "server/scheduler.h"
 
+/* No awaited request ever has this number, so the server can use it for a request of its own. Its result is ignored. */
+#define AWAITED_REQUESTS_UNUSED_NUMBER 1u
+
 /* Passes a request on to the replog, or to another part of the server that has the result. `request` may be anything
    but API_YIELD. Its command is moved. If an error is returned, it is the result. */
 typedef enum error (*awaited_requests_handler)(void *user, uint64_t number, const struct awaited_request *request);

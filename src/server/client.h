@@ -46,8 +46,8 @@ struct http_call {
     const struct http_call_functions *functions;
     struct client_connection *client;
     struct api_call api;
-    struct http1_request *held; /* waits until there is a replog, or until its user is known */
-    bool waits_for_replog;
+    struct http1_request *held; /* waits until the node can serve it, or until its user is known */
+    bool waits_for_node;
     time_ns began;
 };
 
@@ -233,7 +233,9 @@ bool client_allows_host(const struct client_connection *client, const struct htt
 void http_call_begin(struct http_call *call, const struct http1_request *request);
 /* Continues a call that waited for the result of an awaited request. */
 void http_call_go_on(struct http_call *call, const struct kv_result *result);
-/* Continues a call that waits for a replog, if it does. Call this when there is one, or when the wait is over. */
+/* Returns true if the call is held until the node can serve it (clients_serve), and shouldn't be held any longer. */
+bool http_call_wait_is_over(const struct http_call *call, time_ns now);
+/* Begins a call that is held in this way, if it is. */
 void http_call_end_wait(struct http_call *call);
 void http_call_free(struct http_call *call);
 
@@ -264,7 +266,7 @@ size_t client_http2_receive(struct client_connection *client, struct bytes bytes
 void client_http2_flush(struct client_connection *client);
 /* Called about once a second. Ends calls that take too long. */
 void client_http2_sweep(struct client_connection *client, time_ns now);
-/* Continues the calls that wait for a replog. */
+/* Begins the calls that were held until the node could serve them, if their wait is over. */
 void client_http2_end_wait(struct client_connection *client);
 /* Refuses new calls. Streams that don't end by themselves are ended, and all other calls are answered. */
 void client_http2_stop(struct client_connection *client);

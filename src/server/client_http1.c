@@ -288,7 +288,7 @@ void client_http1_sweep(struct client_connection *client, time_ns now)
         /* The client doesn't read its answer. */
         if (http1->body.marked && now >= client->active + clients->config->idle_timeout) client_drop(client);
     }
-    if (now >= http1->call.began + clients->config->api_timeout) http_call_end_wait(&http1->call);
+    if (http_call_wait_is_over(&http1->call, now)) http_call_end_wait(&http1->call);
 }
 
 void client_http1_stop(struct client_connection *client)

@@ -50,7 +50,7 @@ struct client_call {
     struct api_method_calls *calls; /* the counters of its method, since the start */
     bool is_counted;                /* its start was counted, but not yet its end */
     struct buffer token;            /* kept until the user is known */
-    bool waits_for_replog;
+    bool waits_for_node;
     bool identifying;
     struct caller caller;
     bool needs_leader;
@@ -505,12 +505,27 @@ static bool begin(struct client_call *call, struct bytes token)
         fail(call, ETCD_ERROR_NO_LEADER);
         return true;
     }
-    if (call->method->stream != NULL && clients->api->kv == NULL) {
-        fail(call, ETCD_ERROR_STOPPED);
+    enum etcd_error rejection;
+    if (etcd_rejects_for_state(clients->api, call->method, &rejection)) {
+        begin_audit(call, token);
+        fail(call, rejection);
         return true;
     }
     if (call->method->stream != NULL && !call->method->one_answer) grpc_begin(call->http);
     return identify(call, token, NULL);
+}
+
+/* Returns true if the call is held until the node can serve it (clients_serve). */
+static bool should_wait(const struct client_call *call, time_ns now)
+{
+    const struct clients *clients = call->client->clients;
+    if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
+    if (clients->api->kv == NULL) return true; /* the client hasn't been greeted, and is free to use another node */
+    if (call->needs_leader && lacks_a_leader(clients)) return false;
+
+    bool has_deadline = call->deadline != TIME_NS_NEVER;
+    if (has_deadline && now >= call->deadline) return false;
+    return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
 }
 
 /* A witness gives etcd's clients a learner's refusal, since they try another member after that one. Coracle's own
@@ -550,9 +565,9 @@ static void client_http2_on_call(void *user, struct http2_stream *http, const st
         fail(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
         return;
     }
-    call->waits_for_replog = clients->api->kv == NULL && !clients->stopped;
-    if (!call->waits_for_replog && begin(call, request->token)) return;
-    if (call->waits_for_replog) {
+    call->waits_for_node = should_wait(call, call->began);
+    if (!call->waits_for_node && begin(call, request->token)) return;
+    if (call->waits_for_node) {
         count_waiting(call, request->token.size);
         list_call(call);
     }
@@ -774,14 +789,14 @@ void client_http2_flush(struct client_connection *client)
     if (http2_done(http2_of(client))) client->closing = true;
 }
 
-/* Continues a call if it waits for a replog. */
-static void end_wait(struct client_call *call)
+/* Begins a call that was held for the node's sake, if its wait is over. */
+static void end_wait(struct client_call *call, time_ns now)
 {
-    if (call->plain != NULL && call->plain->call.waits_for_replog) {
+    if (call->plain != NULL && http_call_wait_is_over(&call->plain->call, now)) {
         count_waiting(call, 0);
         http_call_end_wait(&call->plain->call);
-    } else if (call->waits_for_replog) {
-        call->waits_for_replog = false;
+    } else if (call->waits_for_node && !should_wait(call, now)) {
+        call->waits_for_node = false;
         count_waiting(call, 0);
         if (begin(call, buffer_bytes(&call->token))) grpc_release(call->http);
     }
@@ -790,11 +805,11 @@ static void end_wait(struct client_call *call)
 static void sweep_call(struct client_call *call, time_ns now)
 {
     const struct clients *clients = call->client->clients;
+    end_wait(call, now);
     if (call->plain != NULL) {
-        if (now >= call->began + clients->config->api_timeout) end_wait(call);
         if (is_stream(call)) api_stream_tick(&call->plain->call.api, now);
     } else if (call->stream == NULL) {
-        return; /* waits for a replog, or for its user to be known */
+        return; /* still held, or a unary call */
     } else if (now >= call->deadline) {
         etcd_stream_finish(call->stream, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     } else if (call->needs_leader && clients->leader_is_lost) {
@@ -813,7 +828,8 @@ void client_http2_sweep(struct client_connection *client, time_ns now)
 
 void client_http2_end_wait(struct client_connection *client)
 {
-    for (struct client_call *call = client->http2->listed; call != NULL; call = call->next) end_wait(call);
+    for (struct client_call *call = client->http2->listed; call != NULL; call = call->next)
+        end_wait(call, client_now(client));
     notify_output(client);
 }
 

@@ -406,7 +406,8 @@ void clients_serve(struct clients *clients)
 {
     for (struct client_connection *client = clients->first; client != NULL; client = client->next) {
         if (client->dead) continue;
-        if (client->http1 != NULL) http_call_end_wait(&client->http1->call);
+        if (client->http1 != NULL && http_call_wait_is_over(&client->http1->call, client_now(client)))
+            http_call_end_wait(&client->http1->call);
         if (client->http2 != NULL) client_http2_end_wait(client);
     }
 }

@@ -46,9 +46,13 @@ enum error clients_start(struct clients *clients);
 /* Logs a line for each address, in etcd's form. */
 void clients_log_addresses(const struct clients *clients);
 
-/* Tells the clients that the API has a replog now. Until then, requests that need one wait, as long as any request may.
-   Connections that speak HTTP/2 get no answer before, as in etcd: their clients ask other members meanwhile, or wait,
-   but would take an answer as final. */
+/*
+ * Begins the held requests that the node can serve now. Called when the API gets a replog, and when it has caught up.
+ *
+ * Until then, requests wait as long as they would wait for a leader, and are then rejected (api_check_state). Catching up
+ * usually takes one round trip, and etcd's clients don't retry a write that was rejected. Without a replog, connections
+ * that speak HTTP/2 aren't even greeted, as in etcd: their clients ask other members meanwhile, or wait.
+ */
 void clients_serve(struct clients *clients);
 
 /* Passes on the results of awaited requests. The outcomes may be taken. If a call is gone, its result is dropped. */

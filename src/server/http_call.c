@@ -76,8 +76,8 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
     clients->requests_total++;
     end_audit(call); /* of an answer in pieces before this request */
     call->began = client_now(call->client);
-    call->waits_for_replog = api_lacks_replog(clients->api, request) && call->functions->hold(call, request);
-    if (!call->waits_for_replog) begin(call, request, NULL);
+    call->waits_for_node = api_should_wait(clients->api, request) && call->functions->hold(call, request);
+    if (!call->waits_for_node) begin(call, request, NULL);
 }
 
 void http_call_go_on(struct http_call *call, const struct kv_result *result)
@@ -94,10 +94,18 @@ void http_call_go_on(struct http_call *call, const struct kv_result *result)
     proceed(call, wait, out);
 }
 
+bool http_call_wait_is_over(const struct http_call *call, time_ns now)
+{
+    const struct clients *clients = call->client->clients;
+    if (!call->waits_for_node) return false;
+    return clients->stopped || now >= call->began + clients->config->api_timeout ||
+           !api_should_wait(clients->api, call->held);
+}
+
 void http_call_end_wait(struct http_call *call)
 {
-    if (!call->waits_for_replog) return;
-    call->waits_for_replog = false;
+    if (!call->waits_for_node) return;
+    call->waits_for_node = false;
     begin_held(call, NULL);
 }
 

@@ -280,6 +280,22 @@ static bool find_by_jwt(struct identities *identities, struct bytes token, const
 
 /* ---- passwords ---- */
 
+/* Has the password compared with the hash of the user that it names, whose number is put into out->user. Returns false
+   if the credentials are malformed. */
+static bool begin_comparison(struct identities *identities, struct bytes text, struct caller *out,
+                             struct awaited_request *awaited_request)
+{
+    struct bytes name, password;
+    buffer_clear(&identities->decoded);
+    if (!credentials_decode(text, &identities->decoded, &name, &password)) return false;
+    const struct user *user = users_find(kv_users(identities->api->kv), name);
+    out->user = user != NULL ? user->number : 0;
+    awaited_request->wait = API_CHECK_PASSWORD;
+    awaited_request->password = password;
+    awaited_request->hash = user_password_hash(user);
+    return true;
+}
+
 /* Finds the user in two steps. First this member has to learn of the latest changes of users, and then the password is
    hashed. Between the calls, out->problem says which step is under way. */
 static bool find_by_password(struct identities *identities, struct bytes text, const struct kv_result *result,
@@ -302,15 +318,23 @@ static bool find_by_password(struct identities *identities, struct bytes text, c
         return false;
     }
     *out = (struct caller){.problem = ERR_BAD_PASSWORD};
-    struct bytes name, password;
-    buffer_clear(&identities->decoded);
-    if (was_compared || !credentials_decode(text, &identities->decoded, &name, &password)) return true;
-    const struct user *user = users_find(users, name);
-    out->user = user != NULL ? user->number : 0;
-    awaited_request->wait = API_CHECK_PASSWORD;
-    awaited_request->password = password;
-    awaited_request->hash = user_password_hash(user);
-    return false;
+    return was_compared || !begin_comparison(identities, text, out, awaited_request);
+}
+
+/* Finds the user of a status request by the last passwords that this member has applied, if it can't learn of newer
+   ones now. The password may have been changed since, so a match isn't remembered for other requests, and a mismatch
+   doesn't prove it wrong. Between the calls, out->problem is ERR_NO_LEADER. */
+static bool find_by_last_password(struct identities *identities, struct bytes text, const struct kv_result *result,
+                                  struct caller *out, struct awaited_request *awaited_request)
+{
+    if (result != NULL) {
+        bool matches = result->error == ERR_OK && out->user != 0;
+        *out = matches ? (struct caller){.user = out->user} : (struct caller){.problem = ERR_NO_LEADER};
+        return true;
+    }
+    if (find_by_password(identities, text, NULL, out, awaited_request)) return true; /* it was remembered */
+    *out = (struct caller){.problem = ERR_NO_LEADER};
+    return !begin_comparison(identities, text, out, awaited_request);
 }
 
 /* ---- all credentials ---- */
@@ -361,12 +385,29 @@ bool identities_find(struct identities *identities, const struct credentials *cr
     return common_name == NULL || find_by_name(kv_users(kv), common_name, result, out, awaited_request);
 }
 
+static bool is_status_without_quorum(const struct api *api, const struct http1_request *request)
+{
+    if (api->kv == NULL || !kv_users(api->kv)->enabled) return false;
+    return replog_moment(api->replog)->leader == 0 && api_is_status(request);
+}
+
 bool identities_find_by_http(struct identities *identities, const struct http1_request *request,
                              const char *common_name, const struct kv_result *result, struct caller *out,
                              struct awaited_request *awaited_request)
 {
     if (api_is_check(request->path) && !api_asks_for_folders(request)) return true;
+    const struct api *api = identities->api;
+    enum error rejection = api->caught_up ? ERR_OK : api_check_state(api, api_needs_of(request));
+    if (rejection != ERR_OK) { /* api_begin rejects the request, whoever has sent it */
+        *out = (struct caller){.problem = rejection};
+        return true;
+    }
+
     struct credentials credentials = credentials_of(http1_request_header(request, "authorization"));
+    if (credentials.kind == CREDENTIALS_PASSWORD &&
+        (result == NULL ? is_status_without_quorum(api, request) : out->problem == ERR_NO_LEADER)) {
+        return find_by_last_password(identities, credentials.text, result, out, awaited_request);
+    }
     /* The gateway ignores certificates, as in etcd, whose gateway would show a certificate of its own. */
     if (etcd_is_json_path(request->path)) common_name = NULL;
     return identities_find(identities, &credentials, common_name, result, out, awaited_request);

@@ -39,7 +39,8 @@ void identities_free(struct identities *identities);
 bool identities_find(struct identities *identities, const struct credentials *credentials, const char *common_name,
                      const struct kv_result *result, struct caller *out, struct awaited_request *awaited_request);
 
-/* Does the same for an HTTP request. Anybody may ask for a check (api_is_check), so no user is looked for then. */
+/* Does the same for an HTTP request. Anybody may ask for a check (api_is_check), so no user is looked for then. If
+   the member knows no leader, the password of a status request (api_is_status) is checked without a read barrier. */
 bool identities_find_by_http(struct identities *identities, const struct http1_request *request,
                              const char *common_name, const struct kv_result *result, struct caller *out,
                              struct awaited_request *awaited_request);

@@ -41,6 +41,9 @@
 /* Denials are logged at most once in this time. The line names the last one, and has the number of all. */
 #define REFUSALS_LOG_INTERVAL TIME_NS_PER_S
 
+/* The request number of the node's own read barrier (ask_for_read_index). */
+#define CATCH_UP_REQUEST AWAITED_REQUESTS_UNUSED_NUMBER
+
 enum server_phase {
     SERVER_NEW,
     SERVER_RUNNING,
@@ -68,7 +71,8 @@ struct server {
     struct api api;
     struct api_host host;
     struct largest_folders largest_folders;
-    uint64_t events_left; /* what is left of EVENTS_WORK_MAX in this turn */
+    uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this turn */
+    bool awaits_read_index; /* CATCH_UP_REQUEST is in flight */
 
     time_ns stop_deadline;
     bool hands_over;      /* this member led when the stop began */
@@ -76,7 +80,7 @@ struct server {
     bool refuses;         /* the requests that were left are refused */
     bool announced;       /* the log says that the node serves */
     bool told_waiting;    /* the owner knows that the node waits for others */
-    time_ns without_leader_since;
+    time_ns stuck_since;  /* since when it has been unable to catch up */
 };
 
 static time_ns now_of(const struct server *server)
@@ -160,12 +164,32 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     return ERR_OK;
 }
 
+/* A node has caught up once a linearizable read of its own succeeds. A read that times out is replaced by a new one, so
+   the rules under which the node begins to serve are at most one request timeout old, however long it took to get
+   there. */
+static void ask_for_read_index(struct server *server)
+{
+    if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
+    server->awaits_read_index = true;
+    member_step(server->member, &(struct replog_event){.type = REPLOG_READ, .request = CATCH_UP_REQUEST});
+}
+
+static void take_read_index(struct server *server, enum error error)
+{
+    server->awaits_read_index = false;
+    if (error != ERR_OK) return;
+    server->api.caught_up = true;
+    clients_serve(server->clients);
+}
+
 /* Passes the results of the log's steps to the calls that wait for them. */
 static void answer_clients(struct server *server)
 {
     kv_take_results(server->kv, &server->results);
     for (uint32_t i = 0; i < server->results.count; i++) {
-        if (server->results.items[i].error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_REQUESTS]++;
+        const struct kv_result *result = &server->results.items[i];
+        if (result->error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_REQUESTS]++;
+        if (result->request == CATCH_UP_REQUEST) take_read_index(server, result->error);
     }
     clients_answer(server->clients, &server->results);
 }
@@ -199,6 +223,7 @@ static void connect_api(struct server *server)
 {
     server->api.replog = member_log(server->member);
     server->api.kv = server->kv;
+    server->api.caught_up = server->host.is_witness;
 }
 
 static void server_on_joined(void *user)
@@ -284,17 +309,17 @@ static void set_timer(struct server *server, bool at_once)
 /* How long a node looks for a leader before its owner is told that others are missing, in election timeouts. */
 #define LEADER_PATIENCE 5
 
-/* Tells the owner once that the node has to wait for other members. Before that, somebody who starts machines one after
+/* Tells the owner once that the node has to wait for other members, or for an operator. Before that, somebody who starts machines one after
    the other, or restarts them, shouldn't go on to the next one. */
 static void announce_waiting(struct server *server)
 {
     const struct replog *replog = server->api.replog;
     if (server->announced || server->told_waiting || server->phase != SERVER_RUNNING) return;
     time_ns now = now_of(server);
-    bool has_leader = replog != NULL && replog_moment(replog)->leader != 0;
-    if (server->without_leader_since == 0 || has_leader || member_is_forcing(server->member))
-        server->without_leader_since = now;
-    if (now < server->without_leader_since + LEADER_PATIENCE * server->config.member.election_timeout) return;
+    const struct replog_moment *moment = replog != NULL ? replog_moment(replog) : NULL;
+    bool can_catch_up = moment != NULL && moment->leader != 0 && !moment->disk_full && !moment->diverged;
+    if (server->stuck_since == 0 || can_catch_up || member_is_forcing(server->member)) server->stuck_since = now;
+    if (now < server->stuck_since + LEADER_PATIENCE * server->config.member.election_timeout) return;
     server->told_waiting = true;
     if (server->handler->waits != NULL) server->handler->waits(server->user);
 }
@@ -302,7 +327,7 @@ static void announce_waiting(struct server *server)
 /* Logs once that the node is ready. Programs that start a node wait for this line, as with etcd. */
 static void announce_ready(struct server *server)
 {
-    if (server->announced || server->phase != SERVER_RUNNING || server->api.replog == NULL) return;
+    if (server->announced || server->phase != SERVER_RUNNING || !server->api.caught_up) return;
     struct replog_status status;
     replog_status(server->api.replog, &status);
     /* A new member gets its name last. Others may count on a member that has a name. An etcd isn't ready before that,
@@ -398,7 +423,10 @@ static void server_on_turn_end(void *user)
     struct server *server = user;
     if (server->phase == SERVER_NEW || server->phase == SERVER_ENDED) return;
     /* First what may step the log, so that it shares this turn's write and messages. */
-    if (server->phase == SERVER_RUNNING) member_prepare(server->member);
+    if (server->phase == SERVER_RUNNING) {
+        member_prepare(server->member);
+        ask_for_read_index(server);
+    }
     clients_go_on(server->clients);
     carry_out(server);
     const char *failure = member_failure(server->member);

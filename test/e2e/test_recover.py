@@ -221,7 +221,7 @@ class MachinesTest(e2e.TestCase):
         site.recover("node-1", "--gone=node-2,node-3", "--run", code=2)
 
         site.stop("node-1")
-        site.start("node-1")  # it remembers no login, and can't check a password
+        site.start("node-1")  # it remembers no login, and hasn't caught up
         access, site.access = site.access, site.access[:1]
         self.assertNotIn("hidden", site.recover("node-1", "--gone=node-2,node-3", "--user=root:hidden", "--timeout=300"))
         site.access = access

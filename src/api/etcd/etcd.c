@@ -50,6 +50,23 @@ bool etcd_refuses_as_learner(const struct api *api)
     return !api->host->serves_as_learner && etcd_is_learner(api);
 }
 
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum etcd_error *out)
+{
+    enum error error = api_check_state(api, method->needs);
+    if (error == ERR_OK) return false;
+
+    /* Only "no leader" tells a client that nothing was done. But etcd's Go client ends its watches for good after this
+       error, while it reconnects after any other that has the status UNAVAILABLE. */
+    if (error == ERR_CORRUPT) {
+        *out = etcd_error_of(error);
+    } else if (method->stream == NULL || method->one_request) {
+        *out = ETCD_ERROR_NO_LEADER;
+    } else {
+        *out = error == ERR_SHUTTING_DOWN ? ETCD_ERROR_STOPPED : ETCD_ERROR_TIMEOUT;
+    }
+    return true;
+}
+
 enum error etcd_check_caller(const struct api *api, const struct etcd_method *method, const struct caller *caller)
 {
     if (method->callers == ETCD_FOR_ANYBODY) return ERR_OK;
@@ -166,7 +183,8 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     buffer_clear(&call->problem);
     audit_note_message(call->awaited_request.caller.audit, method->request, message);
     if (api->host->is_witness && !method->for_witnesses) return etcd_fail(call, ETCD_ERROR_LEARNER);
-    if (api->kv == NULL) return etcd_fail(call, etcd_error_of(ERR_NOT_READY));
+    enum etcd_error rejection;
+    if (etcd_rejects_for_state(api, method, &rejection)) return etcd_fail(call, rejection);
     if (!method->for_learners && etcd_refuses_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     call->begins_late = etcd_may_be_behind(api, method, &call->awaited_request.caller);
     if (!call->begins_late) return begin_method(call);

@@ -39,6 +39,7 @@ struct etcd_method {
     bool finish_missing_lease;             /* ERR_LEASE_NOT_FOUND is passed to `finish` like a success */
     bool for_witnesses;                    /* a witness answers it, too */
     bool for_learners;                     /* learners answer it, too */
+    enum api_needs needs;
     enum etcd_callers callers;
     bool errors_unknown; /* errors of the replog have the status UNKNOWN, because etcd is a client of itself here */
     const ProtobufCMessageDescriptor *request, *response; /* the types of the messages, for JSON */
@@ -50,6 +51,8 @@ struct etcd_method {
 };
 
 const struct etcd_method *etcd_method_of(struct bytes path);
+/* Returns true, and sets *out, if api_check_state rejects a call of this method. */
+bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *method, enum etcd_error *out);
 /* Returns true if the method only tells whether the node works. */
 bool etcd_is_check(const struct etcd_method *method);
 /* Returns the method's place in the table, which is below API_METHODS_MAX. etcd_method_at returns the method at a

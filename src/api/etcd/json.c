@@ -89,8 +89,8 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
         reply_error(call, GRPC_UNIMPLEMENTED, bytes_of_string("Method Not Allowed"));
         return API_DONE;
     }
-    if (method->stream != NULL && (call->api->kv == NULL || call->api->host->is_witness)) {
-        enum etcd_error error = call->api->host->is_witness ? ETCD_ERROR_LEARNER : etcd_error_of(ERR_NOT_READY);
+    enum etcd_error error = ETCD_ERROR_LEARNER;
+    if (method->stream != NULL && (call->api->host->is_witness || etcd_rejects_for_state(call->api, method, &error))) {
         reply_error(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
         return API_DONE;
     }

@@ -139,7 +139,7 @@ static const struct etcd_method methods[] = {
     {ETCD_METHOD(etcdserverpb, "Maintenance/Alarm", "maintenance/alarm", alarm), .callers = ETCD_FOR_USERS,
      .begin = alarm_begin, .finish = alarm_finish},
     {ETCD_METHOD(etcdserverpb, "Maintenance/Status", "maintenance/status", status), .callers = ETCD_FOR_USERS,
-     .for_learners = true, .for_witnesses = true, .begin = status_begin},
+     .for_learners = true, .for_witnesses = true, .needs = API_NEEDS_LOG, .begin = status_begin},
     {ETCD_METHOD(etcdserverpb, "Maintenance/Defragment", "maintenance/defragment", defragment),
      .callers = ETCD_FOR_ROOT, .begin = defragment_begin},
     {ETCD_METHOD(etcdserverpb, "Maintenance/Hash", "maintenance/hash", hash), .callers = ETCD_FOR_READERS_OF_ALL,

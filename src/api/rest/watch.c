@@ -184,7 +184,6 @@ static enum error admission(const struct api_call *call, const struct watch_requ
     const struct api *api = call->api;
     if (request->key.size == 0 && !request->is_prefix) return ERR_EMPTY_KEY;
     if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
-    if (api->kv == NULL) return ERR_NOT_READY;
     if (request->key.size == 0 && request->range_end.size == 0) return ERR_EMPTY_KEY;
     if (request->key.size > STORE_KEY_BYTES_MAX) return ERR_KEY_TOO_LARGE;
     if (request->from > 0 && !request->goes_on && request->from < store_compacted_revision(kv_store(api->kv))) {
@@ -197,14 +196,17 @@ static enum error admission(const struct api_call *call, const struct watch_requ
     return users_check_read(kv_users(api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
 }
 
-/* Answers with a stream that ends at once, and has the reason as a comment. */
-static void send_away(const struct api_call *call, enum error error)
+bool api_watch_send_away(const struct api_call *call, const struct http1_request *request, enum error error)
 {
+    bool comes_back = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(EVENT_STREAM));
+    if (!comes_back || !error_may_retry(error)) return false;
+
     struct buffer text = {0};
     buffer_append_format(&text, ": %s\n\n", error_text(error));
     struct http_answer answer = {.status = 200, .content_type = EVENT_STREAM, .no_store = true};
     api_reply(call, &answer, buffer_bytes(&text));
     buffer_free(&text);
+    return true;
 }
 
 static enum api_wait begin_watching(struct api_call *call, const struct watch_request *request)
@@ -248,10 +250,9 @@ enum api_wait api_watch(struct api_call *call, const struct http1_request *http)
     struct watch_request request = {.from = 0};
     struct buffer why = {0};
     enum error error = read_request(http, &request, &why) ? admission(call, &request) : ERR_BAD_REQUEST;
-    enum api_wait wait = API_DONE;
-    bool comes_back = bytes_equal(http1_request_header(http, "accept"), bytes_of_string(EVENT_STREAM));
-    if (comes_back && error_may_retry(error)) {
-        send_away(call, error);
+    enum api_wait wait;
+    if (api_watch_send_away(call, http, error)) {
+        wait = API_DONE;
     } else if (error == ERR_DENIED) {
         wait = begin_late(call, &request);
     } else if (error != ERR_OK) {

@@ -98,8 +98,8 @@ static int diagnose(struct call_run *run)
         exit_code = session_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
             fputs("Start a node, or name others with --endpoints. On a node's machine, `systemctl status coracle` says "
-                  "whether\nit runs, and `journalctl -u coracle` why it doesn't. Without a quorum, nodes can't "
-                  "check\npasswords: see `coracle recover`.\n",
+                  "whether\nit runs, and `journalctl -u coracle` why it doesn't. Without a quorum, a node accepts "
+                  "only\nthe last password that it knows: see `coracle recover`.\n",
                   stderr);
         }
     } else {

@@ -70,6 +70,7 @@ bool node_view_read(const char *text, struct node_view *out)
     out->revision = read_number(root, "revision");
     out->is_witness = json_get_flag(root, "witness");
     out->recovering = json_get_flag(root, "recovering");
+    out->catching_up = json_get_flag(root, "catching_up");
     out->diverged = json_get_flag(root, "diverged");
     out->disk_full = json_get_flag(root, "disk_full");
     out->over_quota = has_alarm(root, "NOSPACE");
@@ -115,6 +116,7 @@ const char *node_view_health(const struct node_view *view)
     if (view->corrupt) return "alarm CORRUPT";
     if (view->over_quota) return "over quota";
     if (view->leader[0] == '\0') return "no leader";
+    if (view->catching_up) return "catching up";
     return "ok";
 }
 

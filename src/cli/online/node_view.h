@@ -33,7 +33,7 @@ struct node_view {
     uint64_t term, commit_index, applied_index, revision;
     char apply_hash[32];
     bool is_witness; /* then it has no revision, hash or alarms */
-    bool recovering, diverged, disk_full;
+    bool recovering, catching_up, diverged, disk_full;
     bool over_quota, corrupt; /* the cluster's alarms */
     bool is_exposed;          /* other machines can connect to it without TLS */
     struct member_view members[MEMBERS_MAX];

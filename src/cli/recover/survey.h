@@ -5,7 +5,7 @@
  * has every committed entry that any of the others has (Raft dissertation §3.6.1). The list of members is that of the newest
  * log.
  *
- * A node without a leader can't check a password. So a node that doesn't tell its status is asked for its metrics, which
+ * A node without a leader may not know the newest password. So a node that doesn't tell its status is asked for its metrics, which
  * need no user. They say how new its log is, but not who the members are.
  */
 #ifndef CORACLE_CLI_RECOVER_SURVEY_H

@@ -167,6 +167,7 @@ void fixture_open(struct fixture *fixture)
     fixture->api = (struct api){
         .kv = fixture->kv,
         .replog = fixture->replog,
+        .caught_up = true,
         .host = &fixture->host,
         .refresh_host = refresh_host,
         .refresh_member = refresh_host,

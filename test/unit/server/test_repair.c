@@ -417,6 +417,7 @@ static void test_found_by_a_follower_that_lags(void **state)
         write_more(10);
         take_down(behind);
         write_more(600);
+        run_for(2 * TIME_NS_PER_S); /* a snapshot in progress would replace the corrupt one */
         if (!snapshot) assert_int_equal(said("snapshot counts"), 0);
         damage(leader(), places[i]);
         sim_cluster_start(&scene->cluster, behind);

@@ -1,0 +1,235 @@
+"""Tests 'Nodes that are behind' in SECURITY.md: after a start, a node serves no data until it has caught up once."""
+
+import base64
+import concurrent.futures
+import json
+import socket
+import struct
+
+import cluster as e2e
+import test_rights as rights
+from test_members import FAST, Machines
+from test_second_site import command, open_stream
+
+KEY, VALUE = "classified/key", "confidential"
+ROOT = "root:secret"
+SETTINGS = {**FAST, "bcrypt-cost": 4}
+IMPATIENT = {**SETTINGS, "api-timeout": 1500}
+PATIENT = {**SETTINGS, "api-timeout": e2e.WAIT_S * 1000}
+LOCAL_READ = f"/v1/data/{KEY}?serializable=true"
+
+# Everything else must be rejected, also routes and methods that are added later.
+OPEN_ROUTES = {"/v1/cluster", "/v1/findings", "/health", "/livez", "/livez/", "/readyz", "/readyz/", "/version", "/metrics", "/",
+               "/console", "/console/"}
+OPEN_METHODS = {"Maintenance/Status", "Health/Check", "Health/List", "Health/Watch"}
+
+
+def encoded(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def ask(node, user, method, path, body=None, headers=None):
+    with e2e.Client(node.api_host, node.api_port, user=user) as client:
+        return client.request(method, path, body, headers)
+
+
+def call(node, path):
+    """Sends an empty message over gRPC. Returns the first message of the response, or None, and the raw trailers."""
+    fields = {":method": "POST", ":scheme": "http", ":authority": "localhost", ":path": path, "content-type": "application/grpc"}
+    block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode("ascii")
+    request = rights.frame(4, 0, 0, b"") + rights.frame(1, 4, 1, block) + rights.frame(0, 1, 1, bytes(5))
+    with socket.create_connection((node.api_host, node.api_port), e2e.WAIT_S) as connection, connection.makefile("rb") as frames:
+        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + request)
+        while True:
+            size, kind, flags, stream = struct.unpack(">IBBI", b"\0" + frames.read(9))
+            payload = frames.read(size)
+            if stream == 1 and kind == 0:
+                return payload, b""
+            if stream == 1 and flags & 1:
+                return None, payload
+
+
+def is_live(node):
+    try:
+        return ask(node, None, "GET", "/livez").status == 200
+    except e2e.Unavailable:
+        return False
+
+
+class CatchingUpTest(e2e.TestCase):
+    def change(self, node, user, method, path, body):
+        """Repeats a change, which must be idempotent or end in an error that says 'already', through elections."""
+
+        def done():
+            response = ask(node, user, method, path, body)
+            return response.status == 200 or any(text in response.body for text in (b"already", b"user name is empty"))
+
+        e2e.wait_until(done, f"{method} {path}")
+
+    def begin(self, settings):
+        cluster = self.cluster(3, settings).start()
+        cluster.wait_until_writable()
+        self.prepare(cluster.nodes)
+        return cluster.nodes
+
+    def prepare(self, nodes):
+        self.change(nodes[0], None, "PUT", f"/v1/data/{KEY}", VALUE.encode())
+        self.change(nodes[0], None, "POST", "/v3/auth/user/add", {"name": "root", "password": "secret"})
+        self.change(nodes[0], None, "POST", "/v3/auth/user/grant", {"user": "root", "role": "root"})
+        e2e.wait_until_equal(nodes)
+
+    def enable(self, node):
+        self.change(node, None, "POST", "/v3/auth/enable", {})
+
+    def start_alone(self, node, others):
+        for other in others:
+            other.kill()
+        node.start()
+        e2e.wait_until(lambda: is_live(node), f"{node.name} is live")
+
+    def test_a_member_that_missed_auth_enable_serves_only_its_status(self):
+        stale, *others = self.begin(IMPATIENT)
+        stale.stop()
+        self.enable(others[0])
+        ready_lines = stale.log().count("ready to serve")
+        self.start_alone(stale, others)
+
+        methods = {path: gateway for path, gateway in rights.server_methods().items() if path.rpartition(".")[2] not in OPEN_METHODS}
+        requests = [(method, path + KEY * path.endswith("/")) for path, verbs in rights.server_routes() if path not in OPEN_ROUTES
+                    for method in verbs]
+        requests += [("GET", LOCAL_READ)]
+        requests += [("POST", gateway) for gateway in methods.values() if gateway]
+        with concurrent.futures.ThreadPoolExecutor(len(requests) + len(methods)) as pool:
+            responses = pool.map(lambda request: ask(stale, None, *request), requests)
+            calls = pool.map(lambda path: call(stale, path), methods)
+            for request, response in zip(requests, responses):
+                self.assertEqual(response.status, 503, (request, response))
+            for path, (message, trailers) in zip(methods, calls):
+                self.assertIsNone(message, path)
+                # etcd's Go client doesn't resume a watch that ends with "no leader".
+                self.assertIn(b"timed out" if path.endswith(("/Watch", "KeepAlive")) else b"no leader", trailers, path)
+        self.assertIn("caught up", self.assert_json_error(ask(stale, None, "GET", LOCAL_READ), 503, "no_leader"))
+
+        for path in ("/livez", "/health?serializable=true", "/v1/cluster", "/v1/findings", "/metrics", "/metrics?folders=true", "/version"):
+            response = ask(stale, None, "GET", path)
+            self.assertEqual(response.status, 200, path)
+            self.assertNotRegex(response.body, b"classified|coracle_folder_", path)
+        for path in rights.server_methods().keys() - methods.keys():
+            self.assertIsNotNone(call(stale, path)[0], path)
+        self.assertEqual(ask(stale, None, "GET", "/readyz/serializable_read").status, 503)
+        self.assertTrue(stale.cluster()["catching_up"])
+        self.assertIn("no leader", command(stale, "status").stdout)
+        self.assertIn("The quorum is lost", command(stale, "doctor").stdout)
+        self.assertEqual(stale.log().count("ready to serve"), ready_lines)
+
+        others[0].start()
+        others[1].start()
+        e2e.wait_until(lambda: stale.log().count("ready to serve") > ready_lines, "the member has caught up")
+        self.assertEqual(ask(stale, None, "GET", LOCAL_READ).status, 401)
+
+    def test_requests_wait_and_are_judged_by_the_true_rules(self):
+        stale, *others = self.begin(PATIENT)
+        stale.stop()
+        self.enable(others[0])
+        self.start_alone(stale, others)
+
+        requests = [(None, "GET", LOCAL_READ), (None, "PUT", "/v1/data/a", b"1"), (ROOT, "GET", LOCAL_READ),
+                    (ROOT, "PUT", "/v1/data/b", b"2")]
+        with concurrent.futures.ThreadPoolExecutor(len(requests) + 1) as pool:
+            responses = pool.map(lambda request: ask(stale, *request), requests)
+            members = pool.submit(call, stale, "/etcdserverpb.Cluster/MemberList")
+            e2e.wait_until(lambda: stale.metrics()["coracle_client_connections"] > len(requests) + 1, "the requests have arrived")
+            others[0].start()
+            others[1].start()
+            self.assertEqual([response.status for response in responses], [401, 401, 200, 200])
+            self.assertIn(b"user name is empty", members.result()[1])
+
+    def test_a_password_that_was_changed_meanwhile_opens_only_the_status(self):
+        stale, *others = self.begin(IMPATIENT)
+        self.enable(stale)
+        login = {"name": "root", "password": "secret"}
+        token = e2e.wait_until(lambda: ask(stale, None, "POST", "/v3/auth/authenticate", login).json().get("token"), "a token")
+        bearer = {"Authorization": f"Bearer {token}"}
+        self.assertEqual(ask(stale, None, "GET", LOCAL_READ, headers=bearer).status, 200)
+        stale.stop()
+        ask_for_change = ("POST", "/v3/auth/user/changepw", {"name": "root", "password": "another"})
+        e2e.wait_until(lambda: ask(others[0], ROOT, *ask_for_change).status in (200, 401), "the password is changed")
+        self.start_alone(stale, others)
+
+        self.assertIn("no leader", command(stale, "status", f"--user={ROOT}").stdout)
+        self.assertIn("The quorum is lost", command(stale, "doctor", f"--user={ROOT}").stdout)
+        self.assertEqual(ask(stale, None, "GET", "/v1/cluster").status, 401)
+        self.assertEqual(ask(stale, "root:guessed", "GET", "/v1/cluster").status, 503)
+        self.assertEqual(ask(stale, ROOT, "GET", LOCAL_READ).status, 503)
+        self.assertEqual(ask(stale, None, "GET", LOCAL_READ, headers=bearer).status, 503)
+        self.assertEqual(ask(stale, None, "POST", "/v3/auth/authenticate", login).status, 503)
+
+        others[0].start()
+        others[1].start()
+        e2e.wait_until(lambda: ask(stale, "root:another", "GET", LOCAL_READ).status == 200, "the new password counts")
+        self.assertEqual(ask(stale, None, "GET", LOCAL_READ, headers=bearer).status, 401)
+        e2e.wait_until(lambda: ask(stale, ROOT, "GET", "/v1/cluster").status == 401, "the old password is wrong")
+
+    def test_a_running_member_that_is_cut_off_keeps_its_last_rules(self):
+        survivor, *others = self.begin(IMPATIENT)
+        self.enable(survivor)
+        e2e.wait_until(lambda: ask(survivor, ROOT, "GET", LOCAL_READ).status == 200, "root has logged in")
+        for other in others:
+            other.kill()
+        e2e.wait_until(lambda: survivor.metrics()["etcd_server_has_leader"] == 0, "the member has lost its leader")
+        self.assertEqual(ask(survivor, ROOT, "GET", LOCAL_READ).json()["v"], VALUE)
+        self.assertEqual(ask(survivor, None, "GET", LOCAL_READ).status, 401)
+
+    def test_a_node_that_replays_the_log_never_believes_that_authentication_is_off(self):
+        secret = self.directory() / "secret"
+        secret.write_text("0123456789abcdef" * 4)
+        machines = Machines(self, 5, {**PATIENT, "cluster-secret-file": secret})
+        first, _, wiped = nodes = machines.found(3)
+        self.prepare(nodes)
+        for i in range(20):  # many appends lie between the value and `auth enable`
+            self.change(first, None, "PUT", f"/v1/data/filler/{i}", bytes(200_000))
+        self.enable(first)
+        wiped.stop()
+        wiped.wipe()
+
+        learner, voter = machines.nodes[3:]
+        for node, start in ((wiped, wiped.start),
+                            (learner, lambda: machines.join(learner, "four", nodes, "--learner", "--serve-clients")),
+                            (voter, lambda: machines.join(voter, "five", nodes))):
+            start()
+            e2e.wait_until(lambda: is_live(node), f"{node.name} is live", interval=0.001)
+            self.assertEqual(ask(node, None, "GET", LOCAL_READ).status, 401, node.name)
+            e2e.wait_until(lambda: ask(node, None, "GET", "/readyz").status == 200, f"{node.name} is ready")
+
+    def test_a_watch_is_judged_again_when_a_snapshot_changes_the_rules(self):
+        late, *others = self.begin({**PATIENT, "snapshot-log-bytes": "64KiB", "log-tail-bytes": "64KiB", "log-cache-bytes": "64KiB"})
+        watch = open_stream(late, "POST", "/v3/watch", json.dumps({"create_request": {"key": encoded(KEY)}}))
+        self.addCleanup(watch.close)
+        self.assertTrue(json.loads(watch.readline())["result"]["created"])
+        last_index = late.cluster()["last_index"]
+        late.pause()
+
+        for other in others:
+            other.user = ROOT
+            other.stop()  # what was sent to the paused member is lost with the connection
+        for other in others:
+            other.start()
+            e2e.wait_until(lambda: is_live(other), f"{other.name} is live")
+        self.enable(others[0])
+        self.change(others[0], ROOT, "PUT", f"/v1/data/{KEY}", b"newer")
+
+        def log_is_cut():
+            ask(others[0], ROOT, "PUT", "/v1/data/filler", bytes(500_000))
+            return all(status and status["first_index"] > last_index + 10 for status in (other.cluster() for other in others))
+
+        e2e.wait_until(log_is_cut, "the entries that the member lacks are gone")
+        late.resume()
+        result = json.loads(watch.readline())["result"]
+        self.assertTrue(result["canceled"], result)
+        self.assertNotIn("events", result)
+        self.assertEqual(ask(late, None, "GET", LOCAL_READ).status, 401)
+        self.assertGreater(ask(late, ROOT, "GET", "/v1/cluster").json()["first_index"], last_index + 10)
+
+
+if __name__ == "__main__":
+    e2e.main()

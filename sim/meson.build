@@ -8,6 +8,7 @@ sim_sources = files(
     'clients/sim_asker.c',
     'clients/sim_caller.c',
     'clients/sim_holders.c',
+    'clients/sim_intruder.c',
     'clients/sim_listing.c',
     'clients/sim_members.c',
     'clients/sim_rest.c',

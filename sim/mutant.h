@@ -93,6 +93,7 @@
     X(CHECKPOINT_STAYS, "a renewal leaves in the log that less than the TTL is left")                                  \
     X(DEPOSED_LEADER_RENEWS, "a leader that was deposed goes on renewing leases")                                      \
     X(JUDGED_ONLY_WHEN_ASKED, "permissions are checked when a request arrives, but not when it is applied")            \
+    X(SERVES_WHILE_CATCHING_UP, "a node that has just started serves under rules that may be stale")                   \
     X(OLD_TOKEN_COUNTS, "a token stays valid when its user gets another password")                                     \
     X(BEGINNING_IS_ENOUGH, "a range may be read if its first key may be read")                                         \
     X(WITNESS_DROPS_EARLY, "a witness drops entries that only the leader has")                                         \

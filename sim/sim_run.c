@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "sim/checks/sim_contents.h"
 #include "sim/clients/sim_holders.h"
+#include "sim/clients/sim_intruder.h"
 #include "sim/clients/sim_members.h"
 #include "sim/clients/sim_users.h"
 #include "sim/clients/sim_watchers.h"
@@ -39,6 +40,7 @@ struct run {
     struct sim_watchers watchers;
     struct sim_members members;
     struct sim_users users;
+    struct sim_intruder intruder;
     struct sim_stranger stranger;
 };
 
@@ -542,6 +544,7 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     sim_watchers_run(&run->watchers);
     sim_members_run(&run->members);
     sim_users_run(&run->users);
+    sim_intruder_run(&run->intruder);
     sim_stranger_run(&run->stranger);
     time_ns end = world->now + options->duration;
     while (world->now < end && !run->cluster.checker.violated && !run->workload.violated &&
@@ -748,6 +751,10 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
     if (has_users && has_process)
         sim_users_init(&run->users, &run->world, &run->network, &run->cluster.checker, last, endpoints, node_count);
+    last--;
+    has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
+    if (has_users && has_process)
+        sim_intruder_init(&run->intruder, &run->cluster, &run->users, last, endpoints, node_count);
     if (has_users) ask_as_root(run);
     last -= 2;
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
@@ -778,6 +785,7 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     for (unsigned i = 0; i < node_count; i++) add_disk(&report->disks, &run->cluster.nodes[i].disk.counters);
 
     sim_members_free(&run->members);
+    sim_intruder_free(&run->intruder);
     sim_users_free(&run->users);
     sim_stranger_free(&run->stranger);
     sim_keeper_free(&run->nemesis.keeper);

@@ -93,6 +93,7 @@ static void sim_users_answered(void *user, const ProtobufCMessage *answer, const
                    error_code(outcome->error));
     if (reached) {
         users->step++;
+        if (step == ENABLE) users->is_enabled = true;
         if (step == GRANT_ROLE) set_rights(users, SIM_RIGHTS_HELD);
         if (step == GRANT_ROLE) users->granted++;
         if (step == GRANT_ROLE || step == DELETE_ROLE) rest(users);

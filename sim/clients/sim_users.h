@@ -29,8 +29,9 @@ struct sim_users {
     struct sim_caller root, visitor; /* first: `root` is cast to struct sim_users */
     struct sim_checker *checker;     /* receives violations; NULL if there are no users */
     bool active;
-    unsigned step;  /* of the administrator's current round */
-    unsigned round; /* the round's number, which its role has too */
+    bool is_enabled; /* `auth enable` was acknowledged */
+    unsigned step;   /* of the administrator's current round */
+    unsigned round;  /* the round's number, which its role has too */
     bool asking;
     unsigned password; /* number in the visitor's current password */
 

@@ -869,6 +869,7 @@ class EtcdWayTest(e2e.TestCase):
         nodes = machines.found(3)
         new = machines.nodes[3]
         change_members("add", peer_address(new), nodes=nodes)
+        e2e.wait_until(lambda: len(members(nodes[0])) == 4, "node-1 has applied the change, whichever node took it")
         rows = members(nodes[0])
         self.assertEqual([row["node_id"] for row in rows], ["node-1", "node-2", "node-3", ""])
         listed = member_command("list", nodes=nodes)

@@ -24,6 +24,7 @@ struct connection {
 /* The state of a handshake. */
 enum connection_step {
     CONNECTION_READY,
+    CONNECTION_WAITS_FOR_HELLO, /* an accepted connection waits to read, and hasn't sent its Finished message yet */
     CONNECTION_WAITS_TO_READ,
     CONNECTION_WAITS_TO_WRITE,
     CONNECTION_FAILED,         /* `failure` has the reason */
@@ -72,6 +73,7 @@ struct connection_security {
     /* Takes over the socket. `host` is the name that was dialled, and is copied. NULL means that the socket was
        accepted. */
     struct connection (*secure)(struct connection_security *security, int fd, const char *host);
+    bool is_peer_port;
     const char *failure_event; /* the event that is logged if an accepted connection fails the handshake */
 };
 

@@ -2,16 +2,24 @@
 #include "os/handshakes.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <netinet/in.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/random.h"
 
 #define WORKER_NICENESS 5
-#define LOG_INTERVAL_MS 1000 /* between two log lines about failures */
-#define DROP_BYTES 4096      /* size of one read from a refused peer */
+#define JOBS_MAX 2u
+#define PEER_PORT_JOBS_MAX 1u /* for accepted connections */
+#define HANDSHAKES_MIN 8u     /* accepted even if file descriptors are scarce */
+#define LOG_INTERVAL_MS 1000  /* between two log lines about failures */
+#define DROP_BYTES 4096       /* size of one read from a refused peer */
 
 /*
  *     WAITS: for the socket --> QUEUED: for a worker --> WORKS --> done
@@ -20,13 +28,32 @@
  */
 enum state { WAITS, QUEUED, WORKS, REFUSED, CLOSED };
 
+/* How far the other end has come. Only that of accepted connections matters. */
+enum stage {
+    STAGE_SILENT,    /* nothing has arrived */
+    STAGE_HELLO,     /* its first flight is incomplete, or waits for a worker */
+    STAGE_RESPONDED, /* we have sent our flight, and need one more of the other end */
+    STAGE_COUNT,
+};
+
+struct source_address {
+    uint8_t bytes[16];
+};
+
+/* An address from which handshakes come. It exists as long as it has one. */
+struct source {
+    struct source_address address;
+    size_t count, stage_counts[STAGE_COUNT];
+    LIST_ENTRY(source) in_all;
+};
+
 struct handshake {
     struct handshakes *all;
+    struct source *source;
     struct connection connection;
     enum state state;
-    bool accepted;
-    const char *failure_event; /* NULL if the connection was dialled */
-    bool abandoned;            /* cancelled while a worker has it; closed when the worker is done */
+    enum stage stage;
+    bool abandoned; /* cancelled while a worker has it; closed when the worker is done */
     handshake_done *done;
     void *user;
     uint64_t deadline_ms;
@@ -41,16 +68,24 @@ struct handshake {
 struct handshakes {
     struct os_loop *loop;
     struct logger *logger;
+    struct connection_security *security;
+    bool accepts;
+    bool has_low_priority;
+    size_t count_max, job_count_max;
+    int reserved_fd_min; /* the lowest file descriptor that is left to others */
+
     TAILQ_HEAD(, handshake) all; /* the oldest first, which is also the order of deadlines */
     TAILQ_HEAD(, handshake) queue;
-    size_t accepted_count;
+    LIST_HEAD(, source) sources;
+    size_t count, stage_counts[STAGE_COUNT];
     size_t job_count;
+    enum stage last_job_stage;
+    struct random random;
+
     size_t references; /* the owner's, the timer's, and one for each handshake's memory */
     uv_timer_t timer;
-    struct {
-        uint64_t logged_ms; /* 0 before the first line */
-        size_t unlogged_count;
-    } failures[2]; /* dialled connections, accepted connections */
+    uint64_t logged_ms; /* of the last failure that was logged; 0 before the first */
+    size_t unlogged_count;
 };
 
 static void start_jobs(struct handshakes *all);
@@ -59,6 +94,67 @@ static void handshakes_unref(struct handshakes *all)
 {
     CHECK(all->references > 0);
     if (--all->references == 0) mem_free(all);
+}
+
+/* ---- counting by source and stage ---- */
+
+/* All peers on Unix sockets are one source. One machine usually has a complete /64 of IPv6 addresses. */
+static struct source_address source_address_of(int fd)
+{
+    struct source_address address = {0};
+    struct sockaddr_storage peer = {0};
+    socklen_t size = sizeof peer;
+    if (getpeername(fd, (struct sockaddr *)&peer, &size) != 0) return address;
+    if (peer.ss_family == AF_INET) {
+        memcpy(address.bytes + 12, &((const struct sockaddr_in *)&peer)->sin_addr, 4);
+    } else if (peer.ss_family == AF_INET6) {
+        const struct in6_addr *v6 = &((const struct sockaddr_in6 *)&peer)->sin6_addr;
+        size_t offset = IN6_IS_ADDR_V4MAPPED(v6) ? 12 : 0;
+        memcpy(address.bytes + offset, v6->s6_addr + offset, offset > 0 ? 4 : 8);
+    }
+    return address;
+}
+
+static void add_to_counts(struct handshake *handshake)
+{
+    struct handshakes *all = handshake->all;
+    struct source_address address = source_address_of(handshake->connection.fd);
+    struct source *source;
+    LIST_FOREACH (source, &all->sources, in_all) {
+        if (memcmp(&source->address, &address, sizeof address) == 0) break;
+    }
+    if (source == NULL) {
+        source = mem_alloc_zero(sizeof *source);
+        source->address = address;
+        LIST_INSERT_HEAD(&all->sources, source, in_all);
+    }
+
+    handshake->source = source;
+    source->count++;
+    source->stage_counts[handshake->stage]++;
+    all->count++;
+    all->stage_counts[handshake->stage]++;
+}
+
+static void remove_from_counts(struct handshake *handshake)
+{
+    struct source *source = handshake->source;
+    handshake->all->count--;
+    handshake->all->stage_counts[handshake->stage]--;
+    source->stage_counts[handshake->stage]--;
+    if (--source->count > 0) return;
+    LIST_REMOVE(source, in_all);
+    mem_free(source);
+}
+
+static void advance_stage(struct handshake *handshake, enum stage stage)
+{
+    if (stage <= handshake->stage) return;
+    handshake->all->stage_counts[handshake->stage]--;
+    handshake->source->stage_counts[handshake->stage]--;
+    handshake->stage = stage;
+    handshake->all->stage_counts[stage]++;
+    handshake->source->stage_counts[stage]++;
 }
 
 /* ---- the end of a handshake ---- */
@@ -77,7 +173,7 @@ static void leave(struct handshake *handshake)
     CHECK(handshake->state != WORKS && handshake->state != CLOSED);
     if (handshake->state == QUEUED) TAILQ_REMOVE(&all->queue, handshake, in_queue);
     TAILQ_REMOVE(&all->all, handshake, in_all);
-    if (handshake->accepted) all->accepted_count--;
+    remove_from_counts(handshake);
     handshake->state = CLOSED;
     uv_close((uv_handle_t *)&handshake->poll, poll_closed);
 }
@@ -91,16 +187,16 @@ static void close_now(struct handshake *handshake)
 static void log_failure(struct handshake *handshake, const char *why)
 {
     struct handshakes *all = handshake->all;
-    size_t kind = handshake->accepted;
-    uint64_t now_ms = uv_now(all->timer.loop), logged_ms = all->failures[kind].logged_ms;
-    if (logged_ms != 0 && now_ms < logged_ms + LOG_INTERVAL_MS) {
-        all->failures[kind].unlogged_count++;
+    uint64_t now_ms = uv_now(all->timer.loop);
+    if (all->logged_ms != 0 && now_ms < all->logged_ms + LOG_INTERVAL_MS) {
+        all->unlogged_count++;
         return;
     }
-    logger_warn(all->logger, kind ? handshake->failure_event : "TLS handshake failed", "%s=%s what=\"%s\" others=%zu",
-                handshake->accepted ? "from" : "to", handshake->peer, why, all->failures[kind].unlogged_count);
-    all->failures[kind].logged_ms = now_ms;
-    all->failures[kind].unlogged_count = 0;
+    logger_warn(all->logger, all->accepts ? all->security->failure_event : "TLS handshake failed",
+                "%s=%s what=\"%s\" others=%zu", all->accepts ? "from" : "to", handshake->peer, why,
+                all->unlogged_count);
+    all->logged_ms = now_ms;
+    all->unlogged_count = 0;
 }
 
 static void handshake_ready(uv_poll_t *poll, int status, int events);
@@ -117,7 +213,7 @@ static void fail(struct handshake *handshake, enum connection_step step, const c
     handshake->done = NULL;
     if (why != NULL) log_failure(handshake, why);
     if (done != NULL) done(handshake->user, &outcome);
-    if (handshake->accepted && why != NULL && shutdown(handshake->connection.fd, SHUT_WR) == 0) {
+    if (handshake->all->accepts && why != NULL && shutdown(handshake->connection.fd, SHUT_WR) == 0) {
         handshake->state = REFUSED;
         wait_for(handshake, UV_READABLE);
     } else {
@@ -169,9 +265,10 @@ static void work(uv_work_t *job)
 {
     static _Thread_local bool is_nice;
     struct handshake *handshake = job->data;
-    /* On Linux this changes only the calling thread. */
-    if (!is_nice) setpriority(PRIO_PROCESS, 0, WORKER_NICENESS);
-    is_nice = true;
+    if (handshake->all->has_low_priority && !is_nice) {
+        setpriority(PRIO_PROCESS, 0, WORKER_NICENESS); /* on Linux this changes only the calling thread */
+        is_nice = true;
+    }
     handshake->step = handshake->connection.operations->handshake(&handshake->connection);
 }
 
@@ -195,7 +292,10 @@ static void worked(uv_work_t *job, int status)
         close_now(handshake);
     } else if (handshake->step == CONNECTION_READY) {
         succeed(handshake);
+    } else if (handshake->step == CONNECTION_WAITS_FOR_HELLO) {
+        wait_for(handshake, UV_READABLE);
     } else if (handshake->step == CONNECTION_WAITS_TO_READ) {
+        advance_stage(handshake, STAGE_RESPONDED);
         wait_for(handshake, UV_READABLE);
     } else if (handshake->step == CONNECTION_WAITS_TO_WRITE) {
         wait_for(handshake, UV_WRITABLE);
@@ -206,10 +306,25 @@ static void worked(uv_work_t *job, int status)
     start_jobs(all);
 }
 
+/* Returns the first queued handshake of the sources that have the fewest. Stages take turns, so that neither new
+   handshakes nor trickling ones can starve the others. */
+static struct handshake *next_job(const struct handshakes *all)
+{
+    struct handshake *best = TAILQ_FIRST(&all->queue), *handshake;
+    if (!all->accepts) return best;
+    TAILQ_FOREACH (handshake, &all->queue, in_queue) {
+        size_t count = handshake->source->count, best_count = best->source->count;
+        bool has_turn = handshake->stage != all->last_job_stage && best->stage == all->last_job_stage;
+        if (count < best_count || (count == best_count && has_turn)) best = handshake;
+    }
+    return best;
+}
+
 static void start_jobs(struct handshakes *all)
 {
-    while (all->job_count < HANDSHAKE_JOBS_MAX && !TAILQ_EMPTY(&all->queue)) {
-        struct handshake *handshake = TAILQ_FIRST(&all->queue);
+    while (all->job_count < all->job_count_max && !TAILQ_EMPTY(&all->queue)) {
+        struct handshake *handshake = next_job(all);
+        all->last_job_stage = handshake->stage;
         TAILQ_REMOVE(&all->queue, handshake, in_queue);
         handshake->state = WORKS;
         handshake->work.data = handshake;
@@ -218,13 +333,14 @@ static void start_jobs(struct handshakes *all)
     }
 }
 
-/* Handshakes are done in order. In a flood the newest one comes first: the oldest ones are ended anyway, and an honest
+/* Handshakes are done in order. In a flood the newest hello comes first: the oldest ones are evicted anyway, and an honest
    client then doesn't wait behind others. */
 static void enqueue(struct handshake *handshake)
 {
     struct handshakes *all = handshake->all;
     handshake->state = QUEUED;
-    if (all->accepted_count > HANDSHAKES_MAX / 2) {
+    advance_stage(handshake, STAGE_HELLO);
+    if (all->accepts && all->count > all->count_max / 2 && handshake->stage == STAGE_HELLO) {
         TAILQ_INSERT_HEAD(&all->queue, handshake, in_queue);
     } else {
         TAILQ_INSERT_TAIL(&all->queue, handshake, in_queue);
@@ -258,33 +374,73 @@ static void handshake_ready(uv_poll_t *poll, int status, int events)
     enqueue(handshake); /* the next use of the socket returns its error, if it has one */
 }
 
-/* ---- interface ---- */
+/* ---- eviction ---- */
 
-static void end_oldest(struct handshakes *all)
+/* Returns the size of the handshake's group. If all sources have equally few, the fullest stage counts as largest. */
+static size_t eviction_weight(const struct handshake *handshake)
 {
-    struct handshake *handshake;
-    TAILQ_FOREACH (handshake, &all->all, in_all) {
-        if (!handshake->accepted || handshake->state == WORKS) continue;
-        if (handshake->state != REFUSED) {
-            struct handshake_outcome outcome = {.step = CONNECTION_FAILED, .peer = handshake->peer};
-            log_failure(handshake, "too many handshakes are under way; ended the oldest for a new one");
-            handshake->done(handshake->user, &outcome);
-        }
-        close_now(handshake);
-        return;
-    }
+    if (handshake->state == WORKS) return 0;
+    size_t group_count = handshake->source->stage_counts[handshake->stage];
+    return group_count * (HANDSHAKES_MAX + 1) + handshake->all->stage_counts[handshake->stage];
 }
 
-struct handshake *handshakes_begin(struct handshakes *all, struct connection connection, const char *failure_event,
-                                   const char *peer, handshake_done *done, void *user)
+/* Returns a rejected connection if there is one. Otherwise returns a random one of the older half of the largest group:
+   if the oldest were evicted, a flood that fills the table within a round trip would let nobody through. */
+static struct handshake *choose_victim(struct handshakes *all)
 {
-    bool accepted = failure_event != NULL;
-    if (accepted && all->accepted_count >= HANDSHAKES_MAX) end_oldest(all);
+    struct handshake *handshake;
+    size_t weight_max = 0, candidate_count = 0;
+    TAILQ_FOREACH (handshake, &all->all, in_all) {
+        if (handshake->state == REFUSED) return handshake;
+        size_t weight = eviction_weight(handshake);
+        if (weight > weight_max) {
+            weight_max = weight;
+            candidate_count = 0;
+        }
+        candidate_count += weight == weight_max;
+    }
+    CHECK(weight_max > 0); /* there are more handshakes than jobs */
+
+    uint64_t index = random_below(&all->random, (candidate_count + 1) / 2);
+    TAILQ_FOREACH (handshake, &all->all, in_all) {
+        if (eviction_weight(handshake) == weight_max && index-- == 0) break;
+    }
+    CHECK(handshake != NULL);
+    return handshake;
+}
+
+/* Evicts a handshake if the accepted socket exceeds a limit. Returns the socket, perhaps under another number. */
+static int make_room(struct handshakes *all, int fd)
+{
+    bool is_reserved = fd >= all->reserved_fd_min;
+    if (all->count < (is_reserved ? HANDSHAKES_MIN : all->count_max)) return fd;
+
+    struct handshake *victim = choose_victim(all);
+    if (victim->state != REFUSED) {
+        struct handshake_outcome outcome = {.step = CONNECTION_FAILED, .peer = victim->peer};
+        log_failure(victim, "too many handshakes are in progress; closed this one for a new one");
+        victim->done(victim->user, &outcome);
+    }
+    close_now(victim);
+
+    /* Take the victim's number. Otherwise the next socket would, and a flood would fill the reserve one by one. */
+    int moved = is_reserved ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
+    if (moved < 0) return fd;
+    close(moved < fd ? fd : moved);
+    return moved < fd ? moved : fd;
+}
+
+/* ---- interface ---- */
+
+struct handshake *handshakes_begin(struct handshakes *all, int fd, const char *host, const char *peer,
+                                   handshake_done *done, void *user)
+{
+    CHECK(all->accepts == (host == NULL));
+    if (all->accepts) fd = make_room(all, fd);
+    struct connection connection = all->security->secure(all->security, fd, host);
     struct handshake *handshake = mem_alloc_zero(sizeof *handshake);
     handshake->all = all;
     handshake->connection = connection;
-    handshake->accepted = accepted;
-    handshake->failure_event = failure_event;
     handshake->done = done;
     handshake->user = user;
     handshake->deadline_ms = uv_now(all->timer.loop) + HANDSHAKE_MS;
@@ -296,10 +452,10 @@ struct handshake *handshakes_begin(struct handshakes *all, struct connection con
         return NULL;
     }
     TAILQ_INSERT_TAIL(&all->all, handshake, in_all);
-    if (accepted) all->accepted_count++;
+    add_to_counts(handshake);
     all->references++;
     if (!uv_is_active((uv_handle_t *)&all->timer)) set_timer(all);
-    if (accepted) {
+    if (all->accepts) {
         wait_for(handshake, UV_READABLE);
     } else {
         enqueue(handshake);
@@ -325,11 +481,28 @@ void handshakes_cancel_all(struct handshakes *all, void *user)
     }
 }
 
-struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger)
+static void set_limits(struct handshakes *all)
+{
+    struct rlimit limit;
+    size_t fd_count =
+        getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > INT_MAX ? INT_MAX : (size_t)limit.rlim_cur;
+    size_t quarter = fd_count / 4;
+    all->count_max = quarter > HANDSHAKES_MAX ? HANDSHAKES_MAX : quarter < HANDSHAKES_MIN ? HANDSHAKES_MIN : quarter;
+    all->reserved_fd_min = (int)(fd_count - (quarter < HANDSHAKE_RESERVED_FDS ? quarter : HANDSHAKE_RESERVED_FDS));
+    all->job_count_max = all->accepts && all->security->is_peer_port ? PEER_PORT_JOBS_MAX : JOBS_MAX;
+    all->has_low_priority = all->accepts && !all->security->is_peer_port;
+}
+
+struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, struct connection_security *security,
+                                  enum handshakes_direction direction)
 {
     struct handshakes *all = mem_alloc_zero(sizeof *all);
     all->loop = loop;
     all->logger = logger;
+    all->security = security;
+    all->accepts = direction == HANDSHAKES_ACCEPTED;
+    set_limits(all);
+    random_seed(&all->random, uv_hrtime());
     all->references = 2;
     TAILQ_INIT(&all->all);
     TAILQ_INIT(&all->queue);

@@ -1,16 +1,22 @@
 /*
- * handshakes.h - the handshakes of one loop's connections. A connection becomes a stream after its handshake.
+ * handshakes.h - the TLS handshakes of one port, either those that it accepts or those that it dials. A connection
+ * becomes a stream after its handshake.
  *
- * The cryptography of a handshake takes a millisecond or more. So libuv's threads do it, in one job for each flight of
- * the peer. A slow or silent peer takes up a socket and little memory, but no thread. These threads have a lower
- * priority than the others, and two of the four are always left for looking up names. So a flood of handshakes delays
- * other handshakes, but hardly any open connection.
+ * The cryptography of a handshake takes up to a few milliseconds. So libuv's threads do it, in one job for each flight
+ * of the peer. A slow or silent peer takes up a socket and some memory, but no thread.
  *
+ * - Each `struct handshakes` has its own limits and its own queue. The jobs for accepted connections of a client port
+ *   and a peer port together use three of the four threads. So a flood at one port keeps no slot or thread from the
+ *   other one, nor from dialed connections. Threads that have served a client port run at a lower priority.
  * - A handshake must end within HANDSHAKE_MS, even if data keeps arriving.
- * - If HANDSHAKES_MAX of accepted connections are under way, a new one ends the oldest. An honest client needs only
- *   milliseconds, so it still gets through.
- * - The socket of a refused peer stays open until the peer ends it, or until the time is up. Closing it earlier would
- *   reset it if the peer is still sending, and then the peer might never read why it was refused.
+ * - A port accepts HANDSHAKES_MAX at once, or a quarter of the limit of open files if that is less. It also leaves the
+ *   last HANDSHAKE_RESERVED_FDS file descriptors to others. Beyond these limits, a new connection evicts another one.
+ * - Accepted handshakes are grouped by source (an IPv4 address or an IPv6 /64) and by how far they have come. The
+ *   largest group loses one. So a flood evicts its own connections, unless it comes from an honest peer's address and
+ *   takes the same steps. Even then each attempt has a chance, since the victim is a random one of the older half.
+ * - The source with the fewest handshakes gets the next job.
+ * - The socket of a rejected peer stays open until the peer ends it, the time is up, or its slot is needed. Closing it
+ *   earlier would reset it if the peer is still sending, and then the peer might never read why it was rejected.
  */
 #ifndef CORACLE_OS_HANDSHAKES_H
 #define CORACLE_OS_HANDSHAKES_H
@@ -22,7 +28,9 @@
 
 #define HANDSHAKE_MS 10000
 #define HANDSHAKES_MAX 512u
-#define HANDSHAKE_JOBS_MAX 2u
+#define HANDSHAKE_RESERVED_FDS 64u /* at most a quarter of the limit */
+
+enum handshakes_direction { HANDSHAKES_DIALED, HANDSHAKES_ACCEPTED };
 
 struct handshakes;
 struct handshake;
@@ -35,19 +43,19 @@ struct handshake_outcome {
 };
 
 /* Called on the loop when the handshake is over. The handshake must not be used after that. During handshakes_begin, it
-   is only called for the oldest handshake, which the new one may end. */
+   is only called for an evicted handshake. */
 typedef void handshake_done(void *user, const struct handshake_outcome *outcome);
 
-/* The loop and the logger are borrowed. Failures are logged. */
-struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger);
+/* The loop, the logger and `security` are borrowed. Failures are logged. */
+struct handshakes *handshakes_new(struct os_loop *loop, struct logger *logger, struct connection_security *security,
+                                  enum handshakes_direction direction);
 /* Ends all handshakes without calling `done`. */
 void handshakes_free(struct handshakes *handshakes);
 
-/* Takes over the connection. `peer` is an address for people. `failure_event` is the event that is logged if an
-   accepted connection fails, a view; NULL means that the connection was dialled. Returns NULL if the connection was
-   closed for lack of memory; `done` isn't called then. */
-struct handshake *handshakes_begin(struct handshakes *handshakes, struct connection connection,
-                                   const char *failure_event, const char *peer, handshake_done *done, void *user);
+/* Takes over the connected socket. `host` is the name that was dialed, or NULL if the socket was accepted. `peer` is an
+   address for log messages. Returns NULL if the socket was closed for lack of memory; `done` isn't called then. */
+struct handshake *handshakes_begin(struct handshakes *handshakes, int fd, const char *host, const char *peer,
+                                   handshake_done *done, void *user);
 /* Closes the connection. `done` isn't called. */
 void handshake_cancel(struct handshake *handshake);
 /* Cancels all handshakes of this user. */

@@ -41,9 +41,9 @@ struct attempt {
     uint16_t port;
     size_t next; /* index of the next address to try */
     enum net_close_reason failure;
-    struct connection_security *security; /* NULL if the connection isn't secured */
-    struct handshake *handshake;          /* has the socket while it is under way */
-    bool secures;                         /* the handshake begins when libuv has released the socket */
+    struct handshakes *handshakes; /* of its port; NULL if the connection isn't secured */
+    struct handshake *handshake;   /* has the socket while it is under way */
+    bool secures;                  /* the handshake begins when libuv has released the socket */
     struct os_addresses addresses;
 };
 
@@ -78,7 +78,6 @@ struct net_stream {
 };
 
 struct net_listener {
-    struct os_net *net;
     struct os_port *port;
     struct listener *socket;
     const struct net_listener_handler *handler;
@@ -89,15 +88,14 @@ struct net_listener {
 struct os_port {
     struct net port;
     struct os_net *net;
-    struct connection_security *security; /* NULL if streams aren't secured */
+    struct handshakes *dialed, *accepted; /* NULL if streams aren't secured */
     bool cut;
     struct os_port *next;
 };
 
 struct os_net {
     struct os_port plain;
-    struct os_port *secured;       /* a list */
-    struct handshakes *handshakes; /* NULL before the first one */
+    struct os_port *secured; /* a list */
     struct os_loop *loop;
     struct logger *logger;
     struct net_stream *streams;
@@ -609,7 +607,7 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
     stream->handler = handler;
     stream->user = user;
     struct attempt *attempt = stream->attempt = mem_alloc_zero(sizeof *attempt);
-    attempt->security = own->security;
+    attempt->handshakes = own->dialed;
     attempt->host = mem_copy_string(host);
     attempt->port = tcp_port;
     attempt->failure = NET_NO_ADDRESS;
@@ -619,7 +617,7 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
         return stream;
     }
     bool is_numeric = os_addresses_numeric(host, tcp_port, &attempt->addresses);
-    if ((!is_numeric || own->security != NULL) && !os_thread_start_pool(os_loop_uv(net->loop))) {
+    if ((!is_numeric || port->secured) && !os_thread_start_pool(os_loop_uv(net->loop))) {
         attempt->failure = NET_UNSECURED;
         snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREADS_REFUSED);
         os_loop_defer(net->loop, &stream->task);
@@ -649,12 +647,6 @@ static bool is_own_end(int fd)
     return own_size == peer_size && memcmp(&own, &peer, own_size) == 0;
 }
 
-static struct handshakes *handshakes_of(struct os_net *net)
-{
-    if (net->handshakes == NULL) net->handshakes = handshakes_new(net->loop, net->logger);
-    return net->handshakes;
-}
-
 static void stream_connected(struct net_stream *stream);
 
 static void dialled_handshake_done(void *user, const struct handshake_outcome *outcome)
@@ -681,11 +673,10 @@ static void begin_handshake(struct net_stream *stream)
     struct attempt *attempt = stream->attempt;
     char peer[NET_ADDRESS_TEXT_BYTES];
     os_address_format(&attempt->addresses.at[attempt->next - 1], peer);
-    struct connection connection = attempt->security->secure(attempt->security, stream->connection.fd, attempt->host);
+    int fd = stream->connection.fd;
     stream->connection.fd = -1;
     attempt->secures = false;
-    attempt->handshake =
-        handshakes_begin(handshakes_of(stream->net), connection, NULL, peer, dialled_handshake_done, stream);
+    attempt->handshake = handshakes_begin(attempt->handshakes, fd, attempt->host, peer, dialled_handshake_done, stream);
     if (attempt->handshake == NULL) try_next_address(stream);
 }
 
@@ -701,7 +692,7 @@ static void connect_ready(struct net_stream *stream)
         return;
     }
     if (!stream->closing) stream->deadline_ms = 0;
-    if (stream->attempt->security != NULL) {
+    if (stream->attempt->handshakes != NULL) {
         stream->attempt->secures = true;
         stream->watched = 0;
         uv_close((uv_handle_t *)&stream->poll, poll_closed);
@@ -814,24 +805,20 @@ static void accepted_handshake_done(void *user, const struct handshake_outcome *
 static void socket_accepted(void *user, int fd, const char *peer)
 {
     struct net_listener *listener = user;
-    struct connection_security *security = listener->port->security;
     if (listener->port->cut) {
         connection_reset_when_closed(fd);
         close(fd);
-    } else if (security == NULL) {
+    } else if (listener->port->accepted == NULL) {
         accept_connection(listener, connection_plain(fd), peer);
     } else {
-        struct connection connection = security->secure(security, fd, NULL);
-        handshakes_begin(handshakes_of(listener->net), connection, security->failure_event, peer,
-                         accepted_handshake_done, listener);
+        handshakes_begin(listener->port->accepted, fd, NULL, peer, accepted_handshake_done, listener);
     }
 }
 
 static void net_port_stop_listening(struct net_listener *listener)
 {
-    struct os_net *net = listener->net;
     listener_close(listener->socket, listener->handler->drains_backlog);
-    if (net->handshakes != NULL) handshakes_cancel_all(net->handshakes, listener);
+    if (listener->port->accepted != NULL) handshakes_cancel_all(listener->port->accepted, listener);
     LIST_REMOVE(listener, in_net);
     mem_free(listener);
 }
@@ -847,7 +834,6 @@ static enum error net_port_listen(struct net *port, const char *host, uint16_t t
         mem_free(listener);
         return error;
     }
-    listener->net = own->net;
     listener->port = own;
     listener->handler = handler;
     listener->user = user;
@@ -901,9 +887,10 @@ struct net *os_net_secured_port(struct os_net *net, struct connection_security *
 {
     struct os_port *port = mem_alloc(sizeof *port);
     *port = (struct os_port){.port.operations = &operations,
-                             .port.secured = security != NULL,
+                             .port.secured = true,
                              .net = net,
-                             .security = security,
+                             .dialed = handshakes_new(net->loop, net->logger, security, HANDSHAKES_DIALED),
+                             .accepted = handshakes_new(net->loop, net->logger, security, HANDSHAKES_ACCEPTED),
                              .next = net->secured};
     net->secured = port;
     return &port->port;
@@ -920,7 +907,7 @@ void os_net_set_cut(struct net *port, bool cut)
     }
     struct net_listener *listener;
     LIST_FOREACH (listener, &net->listeners, in_net) {
-        if (listener->port == own && net->handshakes != NULL) handshakes_cancel_all(net->handshakes, listener);
+        if (listener->port == own && own->accepted != NULL) handshakes_cancel_all(own->accepted, listener);
     }
 }
 
@@ -948,7 +935,10 @@ void os_net_free(struct os_net *net)
         stream_end(stream);
         free_if_unused(stream);
     }
-    if (net->handshakes != NULL) handshakes_free(net->handshakes);
+    for (struct os_port *port = net->secured; port != NULL; port = port->next) {
+        handshakes_free(port->dialed);
+        handshakes_free(port->accepted);
+    }
     uv_close((uv_handle_t *)&net->deadline_timer, timer_closed);
     net_unref(net);
 }

@@ -45,7 +45,7 @@ struct os_net *os_net_new(struct os_loop *loop, struct logger *logger);
 struct net *os_net_port(struct os_net *net);
 
 /* Returns another port, which lives until os_net_free. Its listeners and streams are secured with `security`, for
-   example by os/tls.h, unless that is NULL. `security` is borrowed until the loop is freed. */
+   example by os/tls.h. `security` is borrowed until the loop is freed. */
 struct net *os_net_secured_port(struct os_net *net, struct connection_security *security);
 
 /* Cuts a port off, or joins it again. Its streams are reset, and get `closed` later. While it is cut off, it dials

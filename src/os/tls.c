@@ -388,7 +388,7 @@ static enum connection_step tls_handshake(struct connection *connection)
     bool is_peer_port = session->tls->settings.is_peer_port;
     if (session->ssl == NULL && !session->dialled) {
         enum first_bytes first = look_at_first_bytes(session->fd);
-        if (first == FIRST_WILL_COME) return CONNECTION_WAITS_TO_READ;
+        if (first == FIRST_WILL_COME) return CONNECTION_WAITS_FOR_HELLO;
         if (first == FIRST_ARE_MISSING)
             return CONNECTION_FAILED; /* not worth a log line: port scanners and health checks do this */
         if (first != FIRST_ARE_TLS && session->tls->settings.allows_plaintext) {
@@ -425,7 +425,11 @@ static enum connection_step tls_handshake(struct connection *connection)
         return CONNECTION_READY;
     }
     int error = SSL_get_error(session->ssl, outcome);
-    if (error == SSL_ERROR_WANT_READ) return CONNECTION_WAITS_TO_READ;
+    if (error == SSL_ERROR_WANT_READ) {
+        uint8_t byte;
+        bool has_responded = session->dialled || SSL_get_finished(session->ssl, &byte, 1) > 0;
+        return has_responded ? CONNECTION_WAITS_TO_READ : CONNECTION_WAITS_FOR_HELLO;
+    }
     if (error == SSL_ERROR_WANT_WRITE) return CONNECTION_WAITS_TO_WRITE;
     enum connection_step step = explain_failure(session, error);
     ERR_clear_error();
@@ -792,6 +796,7 @@ struct os_tls *os_tls_new(const struct os_tls_settings *given, struct logger *lo
     struct os_tls *tls = mem_alloc_zero(sizeof *tls);
     tls->security = (struct connection_security){
         .secure = tls_secure,
+        .is_peer_port = settings->is_peer_port,
         .failure_event = settings->failure_event != NULL ? settings->failure_event : "TLS handshake failed",
     };
     tls->settings = *settings;

@@ -328,7 +328,7 @@ class Test(e2e.TestCase):
         self.assert_memory(node.resident_bytes(), before + (64 << 20))
         writer.finish()
         self.assertEqual(writer.failed, 0)
-        self.assertIn("too many handshakes are under way", node.log())
+        self.assertIn("too many handshakes are in progress", node.log())
 
     def test_certificates_that_a_node_makes_itself(self):
         cluster = self.cluster(3, {**FAST, "auto-tls": "true", "peer-auto-tls": "true"})

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/in.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -747,7 +748,7 @@ static void half_open_handshakes_hold_nobody_up(void **state)
     write_text(first, "still");
     while (first->received_count < received + 5) run_turns(1);
     assert_true(talk("localhost"));
-    assert_true(was_logged("too many handshakes are under way"));
+    assert_true(was_logged("too many handshakes are in progress"));
     size_t open = 0;
     for (size_t i = 0; i < HALF_OPEN_COUNT; i++) {
         uint8_t byte;
@@ -762,6 +763,18 @@ static void half_open_handshakes_hold_nobody_up(void **state)
     (void)before;
 #endif
     end();
+}
+
+/* Connects from 127.0.0.`host`. The socket doesn't block. */
+static int connect_from(uint32_t host, uint16_t port)
+{
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK - 1 + host)}};
+    struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    assert_int_equal(bind(fd, (struct sockaddr *)&from, sizeof from), 0);
+    assert_int_equal(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
+    assert_int_equal(fcntl(fd, F_SETFL, O_NONBLOCK), 0);
+    return fd;
 }
 
 static SSL *plain_ssl(SSL_CTX **context, int fd, int version)
@@ -781,6 +794,137 @@ static int handshake_beside(SSL *ssl)
         if (outcome == 1 || SSL_get_error(ssl, outcome) != SSL_ERROR_WANT_READ) return outcome;
         run_turns(1);
     }
+}
+
+/* Returns a member's end of a connection to test.port, before its handshake. */
+static SSL *member_new(void)
+{
+    SSL_CTX *context;
+    SSL *ssl = plain_ssl(&context, connect_from(1, test.port), TLS1_3_VERSION);
+    SSL_CTX_free(context);
+    assert_int_equal(SSL_use_certificate_file(ssl, tls_files_path("client.crt"), SSL_FILETYPE_PEM), 1);
+    assert_int_equal(SSL_use_PrivateKey_file(ssl, tls_files_path("client.key"), SSL_FILETYPE_PEM), 1);
+    SSL_set_alpn_protos(ssl, (const unsigned char *)"\14" OS_TLS_PEER_PROTOCOL, sizeof OS_TLS_PEER_PROTOCOL);
+    SSL_set_connect_state(ssl);
+    return ssl;
+}
+
+static void member_free(SSL *ssl)
+{
+    close(SSL_get_fd(ssl));
+    SSL_free(ssl);
+    ERR_clear_error();
+}
+
+static bool is_readable(int fd)
+{
+    return poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 0) > 0;
+}
+
+/* Sends the member's hello, and waits until the response has arrived, without reading it. */
+static void member_send_hello(SSL *ssl)
+{
+    BIO *socket = SSL_get_rbio(ssl);
+    BIO_up_ref(socket);
+    SSL_set0_rbio(ssl, BIO_new(BIO_s_mem()));
+    assert_int_equal(SSL_do_handshake(ssl), -1);
+    SSL_set0_rbio(ssl, socket);
+    while (!is_readable(SSL_get_fd(ssl))) run_turns(1);
+    run_turns(2);
+}
+
+#define FLOOD_COUNT (2 * HANDSHAKES_MAX + 100)
+
+static void open_flood(int fds[static FLOOD_COUNT], uint32_t host, uint16_t port, struct bytes first)
+{
+    for (size_t i = 0; i < FLOOD_COUNT; i++) {
+        fds[i] = connect_from(host, port);
+        assert_int_equal(send(fds[i], first.data, first.size, MSG_NOSIGNAL), first.size);
+        if (i % 16 == 0) run_turns(1);
+    }
+    await_line("too many handshakes are in progress");
+}
+
+/* A member is far away, so that a flood fills the table twice while the member's next flight is in transit. */
+static void floods_evict_their_own_connections(void **state)
+{
+    (void)state;
+    uint8_t hello[4096];
+    begin(&self_signed, NULL);
+    SSL *template = member_new();
+    int template_fd = SSL_get_fd(template);
+    SSL_set_bio(template, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+    assert_int_equal(SSL_do_handshake(template), -1);
+    int hello_size = BIO_read(SSL_get_wbio(template), hello, sizeof hello);
+    assert_true(hello_size > 50);
+    SSL_free(template);
+    close(template_fd);
+    end();
+
+    const struct {
+        uint32_t host; /* the member's is 1 */
+        size_t sent_bytes;
+        bool at_client_port, member_is_silent;
+    } cases[] = {
+        {.host = 1},
+        {.host = 1, .sent_bytes = 50},
+        {.host = 2, .member_is_silent = true},
+        {.host = 2, .sent_bytes = (size_t)hello_size},
+        {.host = 1, .at_client_port = true, .member_is_silent = true},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct os_tls_settings https = tls_files_settings("ca", "server");
+        begin(&self_signed, &https);
+        struct net_listener *other;
+        assert_int_equal(net_listen(client_net, "127.0.0.1", 0, &listener_handler, &test, &other), ERR_OK);
+        SSL *member = member_new();
+        if (!cases[i].member_is_silent) member_send_hello(member);
+
+        static int fds[FLOOD_COUNT];
+        uint16_t port = cases[i].at_client_port ? net_listener_port(client_net, other) : test.port;
+        open_flood(fds, cases[i].host, port, bytes_of(hello, cases[i].sent_bytes));
+        if (handshake_beside(member) != 1) fail_msg("case %zu: the member was evicted", i);
+        run_until(one_accepted);
+
+        for (size_t j = 0; j < FLOOD_COUNT; j++) reset_plain(fds[j]);
+        member_free(member);
+        end();
+    }
+}
+
+/* Other files have taken all but a few descriptors. The flood's own sockets are above the limit. */
+static void a_flood_leaves_file_descriptors_to_others(void **state)
+{
+    (void)state;
+    enum { LIMIT = 1024, FREE_COUNT = HANDSHAKE_RESERVED_FDS + 20, COUNT = 300 };
+    struct rlimit before;
+    os_raise_open_files_limit();
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
+    struct rlimit small = {.rlim_cur = LIMIT, .rlim_max = before.rlim_max};
+    begin(&self_signed, NULL);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &small), 0);
+    struct net *port = os_net_secured_port(test.os_net, os_tls_security(server_tls));
+    struct net_listener *listener;
+    assert_int_equal(net_listen(port, "127.0.0.1", 0, &listener_handler, &test, &listener), ERR_OK);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
+
+    int flood[COUNT], others[LIMIT];
+    for (size_t i = 0; i < COUNT; i++) {
+        int fd = connect_from(1, net_listener_port(port, listener));
+        flood[i] = fcntl(fd, F_DUPFD_CLOEXEC, LIMIT);
+        close(fd);
+    }
+    size_t other_count = 0;
+    do {
+        others[other_count] = dup(flood[0]);
+    } while (others[other_count++] < LIMIT - FREE_COUNT);
+    run_turns(COUNT);
+
+    assert_true(was_logged("too many handshakes are in progress"));
+    for (int fd = LIMIT - HANDSHAKE_RESERVED_FDS; fd < LIMIT; fd++) assert_int_equal(fcntl(fd, F_GETFD), -1);
+    for (size_t i = 0; i < other_count; i++) close(others[i]);
+    for (size_t i = 0; i < COUNT; i++) reset_plain(flood[i]);
+    end();
 }
 
 static void renegotiation_is_refused(void **state)
@@ -893,6 +1037,8 @@ int main(void)
         cmocka_unit_test(an_open_key_is_a_warning),
         cmocka_unit_test(versions_and_cipher_suites_are_as_set),
         cmocka_unit_test(half_open_handshakes_hold_nobody_up),
+        cmocka_unit_test(floods_evict_their_own_connections),
+        cmocka_unit_test(a_flood_leaves_file_descriptors_to_others),
         cmocka_unit_test(renegotiation_is_refused),
         cmocka_unit_test(oversized_chains_are_refused),
         cmocka_unit_test(a_handshake_is_given_up),

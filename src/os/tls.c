@@ -19,7 +19,9 @@
 #include "os/certificate.h"
 #include "os/tls_context.h"
 
-#define RECORD_BYTES 16384u /* the largest content of a record (RFC 8446 §5.1) */
+#define RECORD_BYTES 16384u            /* the largest content of a record (RFC 8446 §5.1) */
+#define BATCH_BYTES (8 * RECORD_BYTES) /* the most data that a peer port encrypts for one send */
+#define RECORDS_PER_KEY (1u << 23)     /* below AES-GCM's limit of 2^24.5 (RFC 8446 §5.5) */
 #define SECONDS_PER_DAY 86400
 #define FILES_COUNT 6u
 
@@ -75,8 +77,14 @@ struct session {
     bool peer_ended_socket;
     bool pending; /* there may be decrypted data, or an end, to receive */
     bool dialled;
-    bool is_verified;  /* see tls_verdict */
-    bool has_received; /* shows that the peer has accepted the connection */
+    bool is_verified;               /* see tls_verdict */
+    uint64_t received_bytes;        /* of data */
+    uint64_t control_message_count; /* received after the handshake */
+    /* Only on a peer port: see send_batches. */
+    bool is_batching;
+    struct buffer batch; /* records that the socket hasn't taken completely */
+    size_t batch_sent_bytes;
+    uint32_t sent_record_count;
     char *common_name;
     char *why;
     char *host; /* the host that was dialled; this and `verdict` are NULL after the handshake */
@@ -104,6 +112,10 @@ static int socket_write(BIO *bio, const char *data, int size)
 {
     struct session *session = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
+    if (session->is_batching || session->batch.size > 0) {
+        buffer_append(&session->batch, data, (size_t)size);
+        return size;
+    }
     ssize_t sent;
     do {
         sent = send(session->fd, data, (size_t)size, MSG_NOSIGNAL);
@@ -328,6 +340,7 @@ static void session_free(struct session *session)
     end_handshake(session);
     tls_unref(session->tls);
     SSL_free(session->ssl);
+    buffer_free(&session->batch);
     mem_free(session->common_name);
     mem_free(session->why);
     mem_free(session);
@@ -372,6 +385,22 @@ static void note_peer(struct session *session)
     certificate_free(certificate);
     /* A member's first message follows its handshake immediately, and may be in the socket by now. */
     session->pending = settings->is_peer_port || SSL_has_pending(session->ssl) != 0;
+}
+
+static bool has_too_many_control_messages(const struct session *session)
+{
+    return session->control_message_count > OS_TLS_CONTROL_MESSAGES_MAX + session->received_bytes / RECORD_BYTES;
+}
+
+/* SSL_read handles key updates and session tickets until data follows, so a peer could keep it from returning. */
+static void count_control_message(int is_sent, int version, int type, const void *data, size_t size, SSL *ssl,
+                                  void *user)
+{
+    (void)version, (void)data, (void)size;
+    struct session *session = user;
+    if (is_sent || type != SSL3_RT_HANDSHAKE) return;
+    session->control_message_count++;
+    if (has_too_many_control_messages(session)) SSL_set_shutdown(ssl, SSL_RECEIVED_SHUTDOWN); /* ends SSL_read */
 }
 
 static bool has_peer_protocol(const struct session *session)
@@ -420,6 +449,10 @@ static enum connection_step tls_handshake(struct connection *connection)
         /* No data follows that could carry the acknowledgement, and some clients wait for it before they send their
            request. */
         setsockopt(session->fd, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
+        SSL_set_msg_callback(session->ssl, count_control_message);
+        SSL_set_msg_callback_arg(session->ssl, session);
+        /* Peer connections are few and busy, so they keep their buffers. */
+        if (is_peer_port) SSL_clear_mode(session->ssl, SSL_MODE_RELEASE_BUFFERS);
         note_peer(session);
         end_handshake(session);
         return CONNECTION_READY;
@@ -444,7 +477,7 @@ static int failure_of(struct session *session, int ssl_error)
     unsigned long error = ERR_peek_error();
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET : 0;
     /* With TLS 1.3, a server checks the client's certificate after the client has ended its handshake. */
-    bool is_refused = reason > 0 && reason < 256 && session->dialled && !session->has_received;
+    bool is_refused = reason > 0 && reason < 256 && session->dialled && session->received_bytes == 0;
     if (is_refused && session->why == NULL) explain_alert(session, reason);
     ERR_clear_error();
     return ssl_error == SSL_ERROR_SYSCALL && session->failure != 0 ? session->failure : EPROTO;
@@ -478,12 +511,12 @@ static ssize_t tls_receive(struct connection *connection, void *data, size_t siz
         forget_errors();
         if (SSL_read_ex(session->ssl, (uint8_t *)data + total, size - total, &received) == 1) {
             total += received;
-            session->has_received = true;
+            session->received_bytes += received;
             session->pending = !session->socket_is_empty || SSL_has_pending(session->ssl) != 0;
             if (!session->pending) break; /* another call would only find that nothing is left */
             continue;
         }
-        int error = SSL_get_error(session->ssl, 0);
+        int error = has_too_many_control_messages(session) ? SSL_ERROR_SSL : SSL_get_error(session->ssl, 0);
         session->pending = error != SSL_ERROR_WANT_READ;
         bool is_over = error != SSL_ERROR_WANT_READ && error != SSL_ERROR_ZERO_RETURN;
         if (total > 0 && is_over) session->receive_failure = failure_of(session, error);
@@ -513,28 +546,29 @@ static struct bytes next_record(const struct bytes *parts, size_t part_count, si
     return bytes_of(room, size);
 }
 
-static ssize_t tls_send(struct connection *connection, const struct bytes *parts, size_t part_count)
+/* Encrypts the parts from `offset` on, until about `max_bytes` are done. Returns as `send` does, but 0 if no bytes are
+   left. */
+static ssize_t write_records(struct session *session, const struct bytes *parts, size_t part_count, size_t offset,
+                             size_t max_bytes)
 {
-    struct session *session = connection->session;
     uint8_t room[RECORD_BYTES];
-    size_t total = 0, offset = 0;
-    if (session->send_failure != 0) {
-        errno = session->send_failure;
-        return -1;
-    }
+    size_t total = 0;
     for (;;) {
         while (part_count > 0 && offset >= parts->size) {
             offset -= parts->size;
             parts++;
             part_count--;
         }
-        if (part_count == 0) return (ssize_t)total;
+        if (part_count == 0 || total >= max_bytes) return (ssize_t)total;
         struct bytes record = next_record(parts, part_count, offset, room);
         size_t sent;
         forget_errors();
         if (SSL_write_ex(session->ssl, record.data, record.size, &sent) == 1) {
             total += sent;
             offset += sent;
+            if (session->is_batching && ++session->sent_record_count % RECORDS_PER_KEY == 0) {
+                SSL_key_update(session->ssl, SSL_KEY_UPDATE_NOT_REQUESTED);
+            }
             continue;
         }
         int error = SSL_get_error(session->ssl, 0);
@@ -544,6 +578,60 @@ static ssize_t tls_send(struct connection *connection, const struct bytes *parts
         errno = EAGAIN;
         return -1;
     }
+}
+
+/* Returns false and sets errno unless the socket has taken the complete batch. */
+static bool flush_batch(struct session *session)
+{
+    struct buffer *batch = &session->batch;
+    size_t offset = session->batch_sent_bytes;
+    ssize_t sent;
+    do {
+        sent = send(session->fd, batch->data + offset, batch->size - offset, MSG_NOSIGNAL);
+    } while (sent < 0 && errno == EINTR);
+    if (sent < 0) {
+        if (!connection_would_block(errno)) session->send_failure = errno;
+        return false;
+    }
+
+    session->batch_sent_bytes += (size_t)sent;
+    if (session->batch_sent_bytes < batch->size) {
+        errno = EAGAIN;
+        return false;
+    }
+    buffer_clear(batch);
+    session->batch_sent_bytes = 0;
+    return true;
+}
+
+/*
+ * Sends several records with one system call. If the socket takes only a part of a batch, the rest stays in the
+ * session, and the batch's last byte of data is reported as not taken. The caller then waits until the socket is
+ * writable and offers that byte again, so it never believes that everything was sent while a record is still here.
+ */
+static ssize_t send_batches(struct session *session, const struct bytes *parts, size_t part_count)
+{
+    size_t total = session->batch.size > 0 ? 1 : 0;
+    while (session->batch.size == 0 || flush_batch(session)) {
+        session->is_batching = true;
+        ssize_t encrypted = write_records(session, parts, part_count, total, BATCH_BYTES);
+        session->is_batching = false;
+        if (encrypted <= 0) return encrypted < 0 ? -1 : (ssize_t)total;
+        total += (size_t)encrypted;
+    }
+    return total > 1 && connection_would_block(errno) ? (ssize_t)total - 1 : -1;
+}
+
+static ssize_t tls_send(struct connection *connection, const struct bytes *parts, size_t part_count)
+{
+    struct session *session = connection->session;
+    if (session->send_failure != 0) {
+        errno = session->send_failure;
+        return -1;
+    }
+    /* Clients are too many for a buffer each. */
+    if (!session->tls->settings.is_peer_port) return write_records(session, parts, part_count, 0, SIZE_MAX);
+    return send_batches(session, parts, part_count);
 }
 
 static bool tls_pending(const struct connection *connection)

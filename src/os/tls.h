@@ -15,6 +15,8 @@
  * - Sessions aren't resumed, so every connection is checked against the current files. Connections are neither
  *   renegotiated nor compressed.
  * - The peer's certificates can have OS_TLS_CHAIN_BYTES_MAX in all, and OS_TLS_CHAIN_DEPTH_MAX authorities.
+ * - After the handshake, the peer may send OS_TLS_CONTROL_MESSAGES_MAX key updates and session tickets, and one more for
+ *   each 16 KiB of data. More break the connection.
  *
  * A peer port (os_tls_settings.is_peer_port) has fixed rules, which OpenSSL's configuration file doesn't change:
  *
@@ -34,6 +36,7 @@
 #include "os/tls_settings.h"
 
 #define OS_TLS_WATCH_MS 1000
+#define OS_TLS_CONTROL_MESSAGES_MAX 32u
 
 struct os_tls;
 

@@ -187,7 +187,7 @@ void run_turns(int count)
     run_until(turns_are_over);
 }
 
-static bool secured;
+static bool secured, is_peer_port;
 
 int net_test_use_tls(void **state)
 {
@@ -200,10 +200,16 @@ int net_test_use_tls(void **state)
     return 0;
 }
 
+int net_test_use_peer_tls(void **state)
+{
+    is_peer_port = true;
+    return net_test_use_tls(state);
+}
+
 int net_test_forget_tls(void **state)
 {
     (void)state;
-    secured = false;
+    secured = is_peer_port = false;
     tls_files_end();
     return 0;
 }
@@ -212,6 +218,7 @@ static struct net *secured_port(void)
 {
     struct os_tls_settings settings = tls_files_settings("ca", "both");
     settings.requires_certificates = true;
+    settings.is_peer_port = is_peer_port;
     char text[ERROR_TEXT_BYTES];
     test.tls = os_tls_new(&settings, &test.logger, text);
     if (test.tls == NULL) fail_msg("%s", text);

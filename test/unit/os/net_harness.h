@@ -77,6 +77,7 @@ int net_test_finish(void **state);
 
 /* Set up and tear down a group of tests in which all streams use TLS. */
 int net_test_use_tls(void **state);
+int net_test_use_peer_tls(void **state);
 int net_test_forget_tls(void **state);
 
 /* These functions check that no callback comes during the call. */

@@ -714,5 +714,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(both_may_close, net_test_begin, net_test_finish),
     };
     return cmocka_run_group_tests(tests, NULL, NULL) +
-           cmocka_run_group_tests_name("TLS", without_plain_sockets, net_test_use_tls, net_test_forget_tls);
+           cmocka_run_group_tests_name("TLS", without_plain_sockets, net_test_use_tls, net_test_forget_tls) +
+           cmocka_run_group_tests_name("peer TLS", without_plain_sockets, net_test_use_peer_tls, net_test_forget_tls);
 }

@@ -262,5 +262,6 @@ int main(void)
                                         net_test_finish),
     };
     return cmocka_run_group_tests(tests, NULL, NULL) +
-           cmocka_run_group_tests_name("TLS", tests, net_test_use_tls, net_test_forget_tls);
+           cmocka_run_group_tests_name("TLS", tests, net_test_use_tls, net_test_forget_tls) +
+           cmocka_run_group_tests_name("peer TLS", tests, net_test_use_peer_tls, net_test_forget_tls);
 }

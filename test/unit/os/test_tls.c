@@ -804,6 +804,7 @@ static SSL *member_new(void)
     SSL_CTX_free(context);
     assert_int_equal(SSL_use_certificate_file(ssl, tls_files_path("client.crt"), SSL_FILETYPE_PEM), 1);
     assert_int_equal(SSL_use_PrivateKey_file(ssl, tls_files_path("client.key"), SSL_FILETYPE_PEM), 1);
+    assert_int_equal(SSL_set1_groups_list(ssl, "X25519"), 1); /* avoids a HelloRetryRequest */
     SSL_set_alpn_protos(ssl, (const unsigned char *)"\14" OS_TLS_PEER_PROTOCOL, sizeof OS_TLS_PEER_PROTOCOL);
     SSL_set_connect_state(ssl);
     return ssl;
@@ -927,6 +928,33 @@ static void a_flood_leaves_file_descriptors_to_others(void **state)
     end();
 }
 
+static bool has_received_a_byte(void)
+{
+    return test.servers[0].received_count == 1;
+}
+
+static void key_updates_are_limited(void **state)
+{
+    (void)state;
+    begin(&self_signed, NULL);
+    SSL *member = member_new();
+    assert_int_equal(handshake_beside(member), 1);
+    run_until(one_accepted);
+    for (unsigned i = 0; i < 2 * OS_TLS_CONTROL_MESSAGES_MAX; i++) {
+        assert_int_equal(SSL_key_update(member, SSL_KEY_UPDATE_REQUESTED), 1);
+        assert_int_equal(SSL_do_handshake(member), 1);
+        if (i > 0) continue;
+        assert_int_equal(SSL_write(member, "a", 1), 1);
+        run_until(has_received_a_byte);
+    }
+    assert_int_equal(SSL_write(member, "b", 1), 1);
+    run_until(server_closed);
+    assert_int_equal(test.servers[0].reason, NET_RESET);
+    assert_int_equal(test.servers[0].received_count, 1);
+    member_free(member);
+    end();
+}
+
 static void renegotiation_is_refused(void **state)
 {
     (void)state;
@@ -1039,6 +1067,7 @@ int main(void)
         cmocka_unit_test(half_open_handshakes_hold_nobody_up),
         cmocka_unit_test(floods_evict_their_own_connections),
         cmocka_unit_test(a_flood_leaves_file_descriptors_to_others),
+        cmocka_unit_test(key_updates_are_limited),
         cmocka_unit_test(renegotiation_is_refused),
         cmocka_unit_test(oversized_chains_are_refused),
         cmocka_unit_test(a_handshake_is_given_up),

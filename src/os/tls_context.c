@@ -1,15 +1,20 @@
 #define _GNU_SOURCE 1
+#define OPENSSL_SUPPRESS_DEPRECATED 1 /* RAND_set_rand_method has no successor short of a provider */
 #include "os/tls_context.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/err.h>
+#include <openssl/rand.h>
 #include <openssl/x509v3.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <sys/auxv.h>
+#include <sys/random.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include <uv.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -560,9 +565,25 @@ static SSL_CTX *load(struct tls_context *context, const struct os_tls_settings *
     return NULL;
 }
 
+static int read_urandom(unsigned char *out, int size)
+{
+    return uv_random(NULL, NULL, out, (size_t)size, 0, NULL) == 0;
+}
+
+/* OpenSSL has no random numbers if a sandbox hides getrandom(2). libuv reads /dev/urandom then. */
+static void ensure_random_source(void)
+{
+    static const RAND_METHOD urandom = {.bytes = read_urandom};
+    uint8_t byte;
+    if (getrandom(&byte, 1, GRND_NONBLOCK) < 0 && errno == ENOSYS) RAND_set_rand_method(&urandom);
+}
+
 bool tls_context_load(const struct os_tls_settings *settings, struct tls_context *out,
                       char text[static ERROR_TEXT_BYTES])
 {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    CHECK(pthread_once(&once, ensure_random_source) == 0);
+
     *out = (struct tls_context){0};
     out->accepting = load(out, settings, settings->certificate_file, settings->key_file, text);
     if (out->accepting == NULL) return false;

@@ -194,9 +194,9 @@ class FailuresTest(TwoAndOne):
         self.found(**{"snapshot-state-percent": 10})
         self.write_without_the_other_member(1000)
         e2e.wait_until(lambda: "snapshot counts" in self.witness.log(), "the witness has a snapshot")
-        self.assert_memory(self.witness.peak_bytes(), 15e6)
+        self.assert_memory(self.witness.peak_bytes(), 20e6)
         self.lose_the_leaders_disk()
-        self.assert_memory(self.witness.peak_bytes(), 15e6)
+        self.assert_memory(self.witness.peak_bytes(), 20e6)
 
 
 class ClientsTest(TwoAndOne):

@@ -76,7 +76,7 @@ need_go() {
     export GOTOOLCHAIN=local
     if [ ! -x "$directory/bin/go" ]; then
         need go:golang-go
-        oldest=$(printf '%s\n' "$GO_VERSION" "$(go env GOVERSION | sed 's/^go//')" | sort -V | head -n 1)
+        oldest=$(printf '%s\n' "$GO_VERSION" "$(go env GOVERSION | sed 's/^go//')" | sort -V | sed -n 1p)
         [ "$oldest" != $GO_VERSION ] || return 0
         architecture=$(go env GOARCH)
         module=golang.org/toolchain@v0.0.1-go$GO_VERSION.linux-$architecture

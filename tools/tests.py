@@ -5,6 +5,8 @@
                               that take long to build
   needs NAME...               prints the packages that these tests need beside the usual ones; a Python test lists them in a line
                               `# needs: …`
+  builds BUILD_DIR NAME...    prints what these tests depend on according to Meson: lines with a build and its targets, where
+                              `checked` is BUILD_DIR itself; test/meson.build explains the others
   count LOG...                sums up logs of `meson test`: prints which programs skipped tests, and as the last line `N passed, M
                               failed`
 """
@@ -12,15 +14,17 @@
 import json
 import pathlib
 import re
-import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 
 
+def introspect(build_dir, what):
+    return json.loads(pathlib.Path(build_dir, "meson-info", f"intro-{what}.json").read_text())
+
+
 def select(build_dir, *parts):
-    listing = subprocess.run(["meson", "introspect", "--tests", build_dir], check=True, capture_output=True, text=True).stdout
-    names = [test["name"] for test in json.loads(listing)]
+    names = [test["name"] for test in introspect(build_dir, "tests")]
     if build_dir.endswith("tsan"):  # it can't find anything in programs with one thread
         names = [name for name in names if name.startswith(("unit/", "e2e/", "embed/", "clients/"))]
     for name in names:
@@ -34,6 +38,19 @@ def needs(*names):
         for path in (ROOT / "test" / folder / f"test_{program}.py", ROOT / folder / f"test_{program}.py"):
             if path.exists():
                 print(*re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE))
+
+
+def builds(build_dir, *names):
+    files = {target["id"]: target["filename"][0] for target in introspect(build_dir, "targets")}
+    targets = {}
+    for test in introspect(build_dir, "tests"):
+        if test["name"] in names:
+            own = [f"checked:{pathlib.Path(files[target]).resolve().relative_to(pathlib.Path(build_dir).resolve())}" for target in test["depends"]]
+            for entry in own + test["env"].get("CORACLE_TEST_DEPENDS", "").split():
+                build, target = entry.split(":")
+                targets.setdefault(build, set()).add(target)
+    for build in targets:
+        print(build, *sorted(targets[build]))
 
 
 def counts_of(output, good):
@@ -74,4 +91,4 @@ def count(*logs):
 
 
 if __name__ == "__main__":
-    sys.exit({"select": select, "needs": needs, "count": count}[sys.argv[1]](*sys.argv[2:]))
+    sys.exit({"select": select, "needs": needs, "builds": builds, "count": count}[sys.argv[1]](*sys.argv[2:]))

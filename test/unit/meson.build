@@ -42,6 +42,7 @@ test_support_library = static_library(
     dependencies: [sim_dep, os_dep, proto_dep, cmocka, jansson, nghttp2],
 )
 
+unit_programs = {}
 foreach folder : unit_folders
     unit_deps = [get_variable(folder + '_dep'), cmocka, jansson, nghttp2]
     if folder in ['replog', 'server', 'client']
@@ -60,14 +61,16 @@ foreach folder : unit_folders
         unit_deps += simulator_dep
     endif
     foreach name : get_variable(folder + '_tests')
+        unit_program = executable(
+            'test_@0@_@1@'.format(folder, name),
+            folder / 'test_@0@.c'.format(name),
+            link_with: test_support_library,
+            dependencies: unit_deps,
+        )
+        unit_programs += {folder / name: unit_program}
         test(
             'unit' / folder / name,
-            executable(
-                'test_@0@_@1@'.format(folder, name),
-                folder / 'test_@0@.c'.format(name),
-                link_with: test_support_library,
-                dependencies: unit_deps,
-            ),
+            unit_program,
             suite: 'unit',
             env: test_environment,
             workdir: meson.project_source_root(),

@@ -178,7 +178,7 @@ class EnduranceTest(CommandLine):
         for node in self.machines.nodes:
             node.user = ROOT_USER
         copy_ports = e2e.free_ports(2)
-        self.copy = e2e.Node("copy", self.directory() / "copy", *(("127.0.0.1", port) for port in copy_ports))
+        self.copy = e2e.Node("copy", self.directory() / "copy", *(("127.0.0.1", port) for port in copy_ports), binary=e2e.BINARY_NEXT)
         self.copy.flags = [f"--api-port={copy_ports[0]}", f"--rpc-port={copy_ports[1]}"]
         self.copy.user = ROOT_USER
         self.addCleanup(self.copy.end)

@@ -54,6 +54,7 @@ if get_option('unit_tests')
             'members',
             'old_disk',
             'past',
+            'peer_tls',
             'ranges',
             'readme',
             'recover',

@@ -25,9 +25,11 @@ struct connection {
     struct peer *peer;
     enum handshake_state state; /* once it is CLOSED, the struct is freed as soon as no callback uses it */
     bool outgoing;
-    bool reported;         /* peers_handler.connected was called, so `lost` must follow */
-    bool goodbye;          /* the other end closes on purpose */
-    struct member_url url; /* that was dialed; of an accepted connection, only `host`, which is the other end's address as text */
+    bool reported; /* peers_handler.connected was called, so `lost` must follow */
+    bool goodbye;  /* the other end closes on purpose */
+    struct member_url
+        url; /* that was dialed; of an accepted connection, only `host`, which is the other end's address as text */
+    uint64_t origin; /* of an accepted connection (address_origin) */
     struct admission_evidence evidence;
     struct peer_identity identity;
     /* What this end has sent, so that it only sends what is new. The incarnation is 0 before the first Hello. */

@@ -139,15 +139,8 @@ static const struct net_stream_handler stream_handler = {.connected = peers_on_c
                                                          .drained = peers_on_drained,
                                                          .closed = peers_on_closed};
 
-/* Returns HOST of "HOST:PORT". */
-static struct bytes host_of(const char *address)
-{
-    const char *colon = strrchr(address, ':');
-    return colon != NULL ? bytes_of(address, (size_t)(colon - address)) : bytes_of_string(address);
-}
-
-/* Closes an unauthenticated connection if there are too many, preferably one from the same host as `address`. */
-static void limit_unauthenticated(struct peers *peers, const char *address)
+/* Closes an unauthenticated connection if there are too many, preferably one from `origin`. */
+static void limit_unauthenticated(struct peers *peers, uint64_t origin)
 {
     struct connection *connection, *oldest = NULL, *oldest_from_host = NULL;
     uint32_t count = 0;
@@ -155,7 +148,7 @@ static void limit_unauthenticated(struct peers *peers, const char *address)
         if (connection->outgoing || connection->state != HANDSHAKE_AUTHENTICATING) continue;
         count++;
         oldest = connection; /* new connections are added in front */
-        if (bytes_equal(host_of(connection->url.host), host_of(address))) oldest_from_host = connection;
+        if (connection->origin == origin) oldest_from_host = connection;
     }
     if (count >= PEERS_UNAUTHENTICATED_MAX) connection_end(oldest_from_host != NULL ? oldest_from_host : oldest, false);
 }
@@ -163,9 +156,11 @@ static void limit_unauthenticated(struct peers *peers, const char *address)
 static void peers_on_accepted(void *user, struct net_stream *stream, const char *address)
 {
     struct peers *peers = user;
-    limit_unauthenticated(peers, address);
+    uint64_t origin = address_origin(address);
+    limit_unauthenticated(peers, origin);
     struct connection *connection = connection_add(peers, HANDSHAKE_CONNECTING);
     connection->stream = stream;
+    connection->origin = origin;
     snprintf(connection->url.host, sizeof connection->url.host, "%s", address);
     net_attach(peers->ports->net, stream, &stream_handler, connection);
     handshake_begin(connection);

@@ -328,7 +328,7 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [cluster_id, node_id, member_id, version, cluster_release, leader, role, term, members]
+                required: [cluster_id, node_id, member_id, version, cluster_release, leader, role, term, admission, members]
                 properties:
                   cluster_id: {$ref: '#/components/schemas/Id'}
                   node_id: {type: string}
@@ -342,6 +342,7 @@ paths:
                   catching_up: {const: true, description: This member hasn't caught up since its start. It serves no data until then}
                   last_term: {type: integer, description: Term of the last entry of this member's log}
                   revision: {$ref: '#/components/schemas/Revision'}
+                  admission: {$ref: '#/components/schemas/Admission'}
                   unencrypted_ports:
                     type: array
                     items: {type: string, enum: [api_port]}
@@ -462,7 +463,8 @@ paths:
       operationId: addMember
       summary: Adds a member. Start its node afterwards
       description: |
-        A node that is started with `--join` adds itself. Call this if the address has to be fixed before, or if the new member takes the place of another one.
+        A node that is started with `--join` and the cluster secret adds itself. Call this for any other node, or if the new member takes the place of another one.
+        Without `token_key`, the first node that the cluster finds at `peer_urls` becomes the member.
         The new member votes once it has caught up. Then the member that it replaces leaves.
       requestBody:
         required: true
@@ -836,6 +838,14 @@ components:
       type: string
       description: The release whose format the members write. This release and later ones can read it
       pattern: '^[0-9]+\.[0-9]+$'
+    Admission:
+      description: How a node whose key isn't pinned becomes a member (OPERATIONS.md, 'Members')
+      type: object
+      required: [policy, secret]
+      additionalProperties: false
+      properties:
+        policy: {type: string, enum: [addresses, credentials], description: 'Under `addresses`, a node at a listed address needs no credential'}
+        secret: {type: boolean, description: The cluster has a secret}
     Members:
       type: array
       items:
@@ -848,6 +858,7 @@ components:
           rpc_address: {type: string}
           api_address: {type: string}
           api_tls: {const: true, description: Clients have to use TLS at this address}
+          key_id: {type: string, pattern: '^[0-9a-f]{32}$', description: 'The first half of the member''s public key, by which a join token names it. Missing until it is known'}
           version: {type: string, description: Version of the member's program. Missing until it is known}
           reachable: {type: boolean}
           is_leader: {type: boolean}
@@ -903,11 +914,12 @@ components:
         application/json:
           schema:
             type: object
-            required: [cluster_release, members]
+            required: [cluster_release, admission, members]
             additionalProperties: false
             properties:
               cluster_release: {$ref: '#/components/schemas/Release'}
               member_id: {$ref: '#/components/schemas/Id', description: The member that was changed}
+              admission: {$ref: '#/components/schemas/Admission'}
               members: {$ref: '#/components/schemas/Members'}
     MemberConflict:
       description: |

@@ -1,6 +1,6 @@
 /*
  * fuzz_texts.c - reads any bytes as each kind of text that users write: settings (including etcd's), lists of members,
- * endpoints, times, transactions and seeds.
+ * join tokens, endpoints, times, transactions and seeds.
  *
  * If a reader rejects a text, it must give a reason.
  */
@@ -17,6 +17,7 @@
 #include "node/config_read.h"
 #include "node/join_k8s.h"
 #include "node/join_static.h"
+#include "node/join_token.h"
 #include "sim/program/sim_seeds.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -54,6 +55,16 @@ static void read_members(struct bytes text, struct buffer *problems)
                   problems);
 }
 
+/* A token has only one text, and always names a member. */
+static void read_join_token(struct bytes text)
+{
+    struct join_credential token;
+    char again[JOIN_TOKEN_TEXT_BYTES];
+    if (!join_token_parse(text, &token)) return;
+    join_token_format(&token, again);
+    CHECK(bytes_equal(text, bytes_of_string(again)));
+}
+
 static void read_etcd_file(struct bytes text, struct buffer *problems)
 {
     struct etcd_file_value values[ETCD_FLAG_COUNT] = {0};
@@ -83,6 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct buffer problems = {0};
     read_settings(text, &problems);
     read_members(text, &problems);
+    read_join_token(text);
     read_arguments(text, &problems);
     read_etcd_file(text, &problems);
 

@@ -57,6 +57,19 @@ static bool is_withheld(const struct api *api, bool self)
     return api->host->is_witness && !self && !replog_heard_open(api->replog);
 }
 
+/* Writes the id of the key that the member proves, if it is known. This node's own key may not be pinned yet. */
+static void write_key_id(struct buffer *out, const struct api *api, const struct configured_member *member, bool self)
+{
+    const struct public_key *key = self ? &api->host->member.key : &member->key;
+    bool is_token = !self && (member->token_ends != 0 || member->node_id[0] == 0);
+    if (is_token || public_key_is_none(key)) return;
+
+    struct key_id id = key_id_of(key);
+    buffer_append_string(out, ",\"key_id\":\"");
+    for (size_t i = 0; i < KEY_ID_BYTES; i++) buffer_append_format(out, "%02x", id.bytes[i]);
+    buffer_append_byte(out, '"');
+}
+
 static void write_member(struct buffer *out, const struct api *api, const struct replog_status *status,
                          const struct configured_member *member)
 {
@@ -68,6 +81,7 @@ static void write_member(struct buffer *out, const struct api *api, const struct
     const struct member_urls *client_urls = withheld ? &nowhere : api_client_urls(api->host, member);
     write_address(out, "api_address", client_urls);
     if (client_urls->count > 0 && client_urls->items[0].https) json_append_format(out, ",'api_tls':true");
+    if (!withheld) write_key_id(out, api, member, self);
     const char *version = self ? api->host->version : peer != NULL ? peer->version : "";
     if (version[0] != 0) json_append_format(out, ",'version':%s", version);
     bool is_reachable = self || (peer != NULL && peer->reachable);
@@ -103,7 +117,9 @@ static void write_member(struct buffer *out, const struct api *api, const struct
 void api_write_members(const struct api *api, struct buffer *out)
 {
     const struct replog_status *status = api_log(api);
-    buffer_append_byte(out, '[');
+    json_append_format(out, ",'admission':{'policy':%s,'secret':%hhd},'members':[",
+                       status->members->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials",
+                       !public_key_is_none(&status->members->secret_key));
     for (uint32_t i = 0; i < status->members->count; i++) write_member(out, api, status, &status->members->items[i]);
     buffer_append_byte(out, ']');
 }
@@ -162,7 +178,6 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     if (!api->caught_up) json_append_format(out, ",'catching_up':true");
     if (!api->host->is_witness) write_alarms(out, kv_alarms(api->kv));
     write_exposed_ports(out, api->host);
-    buffer_append_string(out, ",\"members\":");
     api_write_members(api, out);
     buffer_append_byte(out, '}');
 }

@@ -44,7 +44,7 @@ static inline struct bytes api_path_below(const struct http1_request *request, c
     return bytes_of(request->path.data + strlen(root), request->path.size - strlen(root));
 }
 
-/* Appends the members as a JSON array. */
+/* Appends the fields "admission" and "members" to a JSON object that has other fields already. */
 void api_write_members(const struct api *api, struct buffer *out);
 
 /* Returns the URLs that the member has announced since this node started, or those in the log or the settings if there

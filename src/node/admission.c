@@ -2,40 +2,91 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <unistd.h>
 
+#include "node/join_token.h"
 #include "os/keys.h"
 
-#define SECRET_BYTES_MAX 4096u
+#define SECRET_FILE_BYTES_MAX 4096u
+/* The length of a join token of release 0.4, which had only hexadecimal digits. */
+#define TOKEN_OF_0_4_BYTES 32u
 
-/* Reads the first line of a file. */
-static enum error read_secret(const char *path, struct private_key *out, char text[static ERROR_TEXT_BYTES])
+static bool is_space(uint8_t c)
 {
-    char secret[SECRET_BYTES_MAX];
+    return c == ' ' || (c >= '\t' && c <= '\r');
+}
+
+/* Removes what editors and shells put around a value: whitespace, and a byte order mark. */
+static struct bytes trim(struct bytes text)
+{
+    if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) text = bytes_of(text.data + 3, text.size - 3);
+    while (text.size > 0 && is_space(text.data[0])) text = bytes_of(text.data + 1, text.size - 1);
+    while (text.size > 0 && is_space(text.data[text.size - 1])) text.size--;
+    return text;
+}
+
+static bool has_data(const struct config *config)
+{
+    return config->raft_state_file != NULL && access(config->raft_state_file, F_OK) == 0;
+}
+
+/* The secret is the first line of the file that isn't blank. */
+static enum error read_secret(const struct config *config, struct admission *out, char text[static ERROR_TEXT_BYTES])
+{
+    const char *path = config_text(config, SETTING_CLUSTER_SECRET_FILE);
+    if (path == NULL) return ERR_OK;
+
+    uint8_t content[SECRET_FILE_BYTES_MAX];
     FILE *file = fopen(path, "re");
-    bool got = file != NULL && fgets(secret, sizeof secret, file) != NULL;
+    size_t size = file != NULL ? fread(content, 1, sizeof content, file) : 0;
     if (file == NULL || ferror(file)) {
         snprintf(text, ERROR_TEXT_BYTES, "cluster_secret_file: can't be read: %.500s: %s", path, strerror(errno));
         if (file != NULL) fclose(file);
         return ERR_CONFIG;
     }
     fclose(file);
-    struct bytes line = bytes_of(secret, got ? strcspn(secret, "\r\n") : 0);
-    if (line.size < ADMISSION_SECRET_BYTES_MIN) {
+
+    struct bytes rest = trim(bytes_of(content, size));
+    size_t line_bytes = 0;
+    while (line_bytes < rest.size && rest.data[line_bytes] != '\n' && rest.data[line_bytes] != '\r') line_bytes++;
+    struct bytes secret = trim(bytes_of(rest.data, line_bytes));
+    if (secret.size < ADMISSION_SECRET_BYTES_MIN) {
         snprintf(text, ERROR_TEXT_BYTES,
-                 "cluster_secret_file: the first line of %.500s is shorter than %u bytes; make a secret with: "
-                 "openssl rand -hex 32",
-                 path, ADMISSION_SECRET_BYTES_MIN);
+                 "cluster_secret_file: the secret in %.500s is shorter than %u characters, so it could be guessed; "
+                 "make one with `openssl rand -hex 32`, and give it to all nodes%s",
+                 path, ADMISSION_SECRET_BYTES_MIN,
+                 has_data(config) ? ". Keep their data: members know each other by their keys, not by the old secret"
+                                  : "");
         return ERR_CONFIG;
     }
-    *out = os_key_of_text(line);
+    out->secret = os_key_of_text(secret);
+    out->has_secret = true;
     return ERR_OK;
+}
+
+static enum error read_token(const struct config *config, struct admission *out, char text[static ERROR_TEXT_BYTES])
+{
+    const char *given = config_text(config, SETTING_JOIN_TOKEN);
+    if (given == NULL) return ERR_OK;
+
+    struct bytes token = trim(bytes_of_string(given));
+    out->has_token = join_token_parse(token, &out->token);
+    if (out->has_token) return ERR_OK;
+
+    /* A member may still have the token with which it joined under 0.4. */
+    bool is_of_0_4 =
+        token.size == TOKEN_OF_0_4_BYTES && strspn((const char *)token.data, "0123456789abcdef") == token.size;
+    if (is_of_0_4 && has_data(config)) return ERR_OK;
+
+    snprintf(text, ERROR_TEXT_BYTES,
+             "join_token: is incomplete, mistyped, or from another release; copy the whole word that `coracle member "
+             "add` printed, which begins with " JOIN_TOKEN_PREFIX ". A node that has joined needs no token");
+    return ERR_CONFIG;
 }
 
 enum error admission_read(const struct config *config, struct admission *out, char text[static ERROR_TEXT_BYTES])
 {
-    const char *path = config_text(config, SETTING_CLUSTER_SECRET_FILE);
-    const char *token = config_text(config, SETTING_JOIN_TOKEN);
-    *out = (struct admission){.has_secret = path != NULL, .has_token = token != NULL};
-    if (token != NULL) out->token.key = os_key_of_text(bytes_of_string(token));
-    return path != NULL ? read_secret(path, &out->secret, text) : ERR_OK;
+    *out = (struct admission){0};
+    enum error error = read_token(config, out, text);
+    return error == ERR_OK ? read_secret(config, out, text) : error;
 }

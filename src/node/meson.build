@@ -11,6 +11,7 @@ node_sources = files(
     'join.c',
     'join_k8s.c',
     'join_static.c',
+    'join_token.c',
     'lifecycle.c',
     'lifecycle_error.c',
     'memory_share.c',

@@ -52,16 +52,17 @@ const struct setting settings_table[SETTING_COUNT] = {
         "The file, or in mode k8s the directory, that lists the cluster's members. Without it this node is alone."},
     [SETTING_JOIN] = {
         "join", "join", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "HOST:PORT of any member's rpc_port, or several with commas. A new node asks there to be added to the cluster. If a member with its name is "
-        "gone, the new node replaces it. Keep this setting afterwards: without it, a node listens on this machine only."},
+        "HOST:PORT of any member's rpc_port, or several with commas. A new node asks there to be added to the cluster, with its join token or the "
+        "cluster secret. If a member with its name is gone, the new node replaces it. Keep this setting afterwards: "
+        "without it, a node listens on this machine only."},
     [SETTING_JOIN_TOKEN] = {
         "join_token", "join-token", NULL, NULL, SETTING_IS_TEXT, NULL, 0, 0, NULL,
-        "The token that `coracle member add` printed for this node. It is good once. A cluster with users lets a new node in only with a token, "
-        "the cluster's secret, or a certificate that names it."},
+        "The token that `coracle member add` printed for this node. It admits one node, within an hour, and may stay in the settings afterwards. "
+        "A node with the cluster secret needs none."},
     [SETTING_CLUSTER_SECRET_FILE] = {
         "cluster_secret_file", "cluster-secret-file", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
-        "A file whose first line is a secret that all nodes of the cluster share. Nodes found the cluster and join it only with this secret, a "
-        "token, or a certificate that names them."},
+        "A file whose first line is a secret of at least 32 characters that all nodes share. It admits new and wiped nodes. A cluster with a "
+        "secret admits no node by its address alone."},
     [SETTING_DATA_DIR] = {
         "data_dir", "data-dir", NULL, NULL, SETTING_IS_PATH, NULL, 0, 0, NULL,
         "The directory of the data, which are in its member/, as with etcd. The four paths below can put parts of "

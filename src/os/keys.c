@@ -36,6 +36,13 @@ struct private_key os_key_of_text(struct bytes text)
     return key;
 }
 
+struct private_key os_key_make(void)
+{
+    struct private_key key;
+    CHECK(uv_random(NULL, NULL, key.bytes, sizeof key.bytes, 0, NULL) == 0);
+    return key;
+}
+
 void os_key_make_text(char text[static KEY_TEXT_BYTES])
 {
     uint8_t random[KEY_TEXT_BYTES / 2];

@@ -8,6 +8,9 @@
 
 extern const struct keys os_keys;
 
+/* Returns a new key, from the kernel's random generator. */
+struct private_key os_key_make(void);
+
 /* Writes a text that nobody can guess. */
 #define KEY_TEXT_BYTES 33u
 void os_key_make_text(char text[static KEY_TEXT_BYTES]);

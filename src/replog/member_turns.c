@@ -617,6 +617,8 @@ void member_report(const struct member *member, struct member_figures *out)
     *out = member->figures;
     out->log_sync_lately = recent_durations_mean(&out->recent_log_syncs, member_now(member));
     out->peer_count = peers_report(member->peers, out->peers);
+    out->key = member->membership.key;
+    out->secret_key = member->membership.secret_key;
     out->log_bytes = log_manager_bytes(member->log_files);
     out->snapshot_bytes = snapshot_handler_current(member->snapshots)->size_bytes;
     struct scrub_status scrub;

@@ -102,6 +102,7 @@ struct snapshot_handler *member_snapshots(const struct member *member);
 struct member_figures {
     struct peer_figures peers[MEMBERS_MAX];
     uint32_t peer_count;
+    struct public_key key, secret_key; /* this node's own; the second is none if its settings have no secret */
     uint64_t log_bytes, snapshot_bytes;
     uint64_t snapshots_made, snapshots_installed;
     uint64_t scrub_passes, scrub_bytes;

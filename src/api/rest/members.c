@@ -154,7 +154,7 @@ static enum api_wait reply_members(const struct api_call *call)
         buffer_append_format(&body, "\"member_id\":\"%016" PRIx64 "\",", call->awaited_request.member);
     char release[RELEASE_TEXT_BYTES];
     release_format(api_log(api)->members->release, release);
-    buffer_append_format(&body, "\"cluster_release\":\"%s\",\"members\":", release);
+    buffer_append_format(&body, "\"cluster_release\":\"%s\"", release);
     api_write_members(api, &body);
     buffer_append_byte(&body, '}');
     return api_reply_json(call, &body);

@@ -28,7 +28,7 @@ static const struct group {
      "users, roles and members.\n"},
     {"alarm", "list or disarm alarms, which refuse writes", "An alarm refuses writes until it is disarmed.\n"},
     {"member", "list, add, remove, replace or promote members",
-     "Members vote, and hold the data. A node joins with `coracle serve --id=NAME --join=HOST:PORT`.\n"},
+     "Members vote, and hold the data. A new node joins with the flags that `coracle member add` prints.\n"},
     {"upgrade", "finish an upgrade: from then on there is no way back to the release before",
      "To upgrade, replace the program of one node after the other. `coracle status` shows the progress.\n"},
     {"auth", "turn authentication on or off, or see whether it is on",

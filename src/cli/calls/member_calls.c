@@ -11,6 +11,7 @@
 #include "base/release.h"
 #include "cli/cli.h"
 #include "cli/terminal.h"
+#include "node/join_token.h"
 #include "os/keys.h"
 #include "replog/cluster/configuration.h"
 #include "json/base64.h"
@@ -167,27 +168,33 @@ static int promote(struct call_run *run)
 /* How long a node may be started with the token that was printed for it. */
 #define TOKEN_SECONDS 3600
 
-/* Makes a token for the new node, and adds its public key to the body. The token itself isn't sent. */
-static void add_token(struct buffer *body, char token[static KEY_TEXT_BYTES])
+/* Makes a token for a new node of these members, and adds its public key to the body. The token itself isn't sent.
+   Returns false if no member has a key id. */
+static bool add_token(const struct json_value *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
 {
-    os_key_make_text(token);
-    struct private_key key = os_key_of_text(bytes_of_string(token));
-    struct public_key public = os_keys.public_of(&key);
+    struct join_credential credential = {.key = os_key_make()};
+    for (const struct json_value *member = first_member(now); member != NULL; member = member->next)
+        join_token_add_member(&credential, bytes_of_string(json_get_text(member, "key_id")));
+    if (credential.member_count == 0) return false;
+    join_token_format(&credential, token);
+
+    struct public_key public = os_keys.public_of(&credential.key);
     struct buffer text = {0};
     base64_encode(bytes_of(public.bytes, KEY_BYTES), &text);
     buffer_append_byte(&text, '\0');
     json_append_format(body, ",'token_key':%s,'token_ends':%ld", (const char *)text.data,
                        (long)time(NULL) + TOKEN_SECONDS);
     buffer_free(&text);
+    return true;
 }
 
-/* Returns the address at which the new node can ask, that of a member that the answering one reaches. */
-static const char *address_to_join(const struct json_value *root)
+/* Returns the address of a reachable member that the new node can authenticate by its token. */
+static const char *address_to_join(const struct json_value *now)
 {
-    for (const struct json_value *member = first_member(root); member != NULL; member = member->next) {
-        bool is_new = strcmp(json_get_text(member, "member_id"), json_get_text(root, "member_id")) == 0;
+    for (const struct json_value *member = first_member(now); member != NULL; member = member->next) {
         const char *address = json_get_text(member, "rpc_address");
-        if (!is_new && json_get_flag(member, "reachable") && terminal_is_plain_for_shell(address, "[]")) return address;
+        bool is_usable = json_get_flag(member, "reachable") && json_get_text(member, "key_id")[0] != '\0';
+        if (is_usable && terminal_is_plain_for_shell(address, "[]")) return address;
     }
     return "";
 }
@@ -217,8 +224,11 @@ static bool has_address(const char *urls, const char *address)
    object without its closing brace. */
 static int add_member(struct call_run *run, const char *urls, const struct json_value *now, struct buffer *body)
 {
-    char token[KEY_TEXT_BYTES] = "";
-    add_token(body, token);
+    char token[JOIN_TOKEN_TEXT_BYTES];
+    if (!add_token(now, body, token)) {
+        return run->exit_code = cli_fail(CLI_FAILED, "can't make a join token, since the node reports no member's key; "
+                                                     "use the same release of `coracle` as the cluster");
+    }
     if (witness) buffer_append_string(body, ",\"witness\":true");
     buffer_append(body, "}", 2);
     const struct json_value *root = ask(run, &run->arena, "POST", MEMBERS_PATH, body), *member = first_member(now);
@@ -231,9 +241,8 @@ static int add_member(struct call_run *run, const char *urls, const struct json_
     if (run->remote.json) {
         print_json(root, token);
     } else {
-        printf("added %s; start its node%s with %s--join=%s%s%s\n", json_get_text(root, "member_id"),
-               token[0] != 0 ? " within an hour," : "", witness ? "--witness " : "", address_to_join(root),
-               token[0] != 0 ? " --join-token=" : "", token);
+        printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
+               json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
     }
     fflush(stdout); /* `member replace` goes on, and the node needs the token */
     return run->exit_code;
@@ -280,7 +289,7 @@ static bool report(const struct json_value *root, const char *old_id, const char
     const char *step = find_member(root, old_id, false) == NULL ? "done: the old member has left"
                        : successor == NULL                      ? "waiting"
                        : strcmp(state_of(successor), "not started") == 0
-                           ? "waiting for the new node: start it with --join=HOST:PORT of a member"
+                           ? "waiting for the new node: start it with --join and its --join-token"
                        : strcmp(state_of(successor), "catching up") == 0 ? "the new member catches up"
                                                                          : "the new member votes; the old one leaves";
     if (*said == NULL || strcmp(*said, step) != 0) fprintf(stderr, "%s\n", step);
@@ -376,9 +385,8 @@ const struct call member_calls[] = {
      .description =
          "Adds a member before its node is started. HOST:PORT is the address for the other members (its\n"
          "rpc_port). Then start the node with the flags that this prints. The token in them is good for one\n"
-         "node and one hour. This command is needed if authentication is on, or if the address has to be fixed\n"
-         "first. Otherwise a node that is started with --join=HOST:PORT of any member asks to be added by\n"
-         "itself.\n",
+         "node and one hour. Keep it secret until then. A node that has the cluster secret\n"
+         "(--cluster-secret-file) needs no token: it adds itself with --join=HOST:PORT of any member.\n",
      .examples = "  coracle member add 10.0.0.4:6666\n"
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.4)\n",
      .flags = CALL_FLAGS(add_flags),
@@ -388,7 +396,7 @@ const struct call member_calls[] = {
      .summary = "remove a member for good",
      .description =
          "Removes a member, given by its name or id, for good. If its node runs, it hands over leadership and\n"
-         "stops. It can join again as a new member, with an empty directory.\n",
+         "stops. It can join again as a new member, with an empty directory and a join token or the secret.\n",
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,

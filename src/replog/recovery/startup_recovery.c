@@ -270,8 +270,8 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s says that this node is a cluster by itself, and the configuration names %u members. To add the others, "
-            "leave the configuration out here, and start them with --join=HOST:PORT of this node. If the data were "
-            "restored or imported, do that again with this configuration",
+            "leave the configuration out here, and start them with the flags that `coracle member add` prints. If the "
+            "data were restored or imported, do that again with this configuration",
             config->raft_state_file, config->members.count);
         return ERR_CONFIG;
     }

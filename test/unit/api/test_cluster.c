@@ -94,7 +94,8 @@ static void test_leader(void **state)
         "\"applied_index\":99,\"last_index\":102,\"first_index\":91,\"snapshot_index\":90,\"revision\":1,"
         "\"apply_hash\":\"ffffffffffffffff\",\"last_term\":0,\"recovering\":false,\"diverged\":false,\"disk_full\":"
         "false,"
-        "\"alarms\":[],\"unencrypted_ports\":[],\"members\":["
+        "\"alarms\":[],\"unencrypted_ports\":[],"
+        "\"admission\":{\"policy\":\"credentials\",\"secret\":false},\"members\":["
         "{\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"version\":\"1.2.3\",\"reachable\":true,\"is_leader\":true,\"learner\":false,"
         "\"entries_behind\":0,\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",
@@ -132,7 +133,8 @@ static void test_follower_without_leader(void **state)
         "index\":100,"
         "\"applied_index\":99,\"last_index\":102,\"first_index\":91,\"snapshot_index\":90,\"revision\":1,"
         "\"apply_hash\":\"ffffffffffffffff\",\"last_term\":0,\"recovering\":true,\"diverged\":true,\"disk_full\":true,"
-        "\"alarms\":[\"NOSPACE\",\"CORRUPT\"],\"unencrypted_ports\":[],\"members\":["
+        "\"alarms\":[\"NOSPACE\",\"CORRUPT\"],\"unencrypted_ports\":[],"
+        "\"admission\":{\"policy\":\"credentials\",\"secret\":false},\"members\":["
         "{\"node_id\":\"node-1\",\"member_id\":\"0000000000000011\",\"rpc_address\":\"host:1\","
         "\"api_address\":\"host:2\",\"version\":\"1.2.3\",\"reachable\":true,\"is_leader\":false,\"learner\":true,"
         "\"match_index\":101,\"log_sync_us\":0,\"data_bytes\":",

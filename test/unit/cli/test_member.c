@@ -158,7 +158,7 @@ static int run(const char *line, const struct answer *answers)
 /* Parts of answers. */
 #define MEMBER(id, name, rest)                                                                                         \
     "{\"node_id\":\"" name "\",\"member_id\":\"000000000000000" id "\",\"rpc_address\":\"10.0.0." id                   \
-    ":6666\",\"api_address\":\"10.0.0." id ":7777\"" rest "}"
+    ":6666\",\"api_address\":\"10.0.0." id ":7777\",\"key_id\":\"0123456789abcdef0123456789abcde" id "\"" rest "}"
 #define MEMBERS(rows) "{\"member_id\":\"0000000000000004\",\"members\":[" rows "]}"
 
 /* ---- the request of each command ---- */
@@ -170,10 +170,10 @@ static void each_command_is_one_request(void **state)
         const char *line, *asked, *printed;
     } cases[] = {
         {"add 10.0.0.4:6666", "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"]}",
-         "added 0000000000000004; start its node within an hour, with --join= --join-token="},
+         "added 0000000000000004; start its node within an hour, with --join=10.0.0.1:6666 --join-token=cjt1"},
         {"add a:1,b:2 --learner --force",
          "POST /v1/cluster/members {\"peer_urls\":[\"a:1\",\"b:2\"],\"learner\":true,\"force\":true}",
-         "added 0000000000000004; start its node within an hour, with --join= --join-token="},
+         "added 0000000000000004; start its node within an hour, with --join=10.0.0.1:6666 --join-token=cjt1"},
         {"remove node-4", "DELETE /v1/cluster/members/node-4", "removed 0000000000000004\n"},
         {"remove 0000000000000004 --force", "DELETE /v1/cluster/members/0000000000000004?force=true",
          "removed 0000000000000004\n"},
@@ -186,13 +186,24 @@ static void each_command_is_one_request(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         bool adds = strncmp(cases[i].line, "add", 3) == 0; /* the command asks for the members first */
-        static const struct answer now = {200, "{\"members\":[]}"}, done = {200, MEMBERS()};
+        static const struct answer now = {200, MEMBERS(MEMBER("1", "node-1", ",\"reachable\":true"))},
+                                   done = {200, MEMBERS()};
         assert_int_equal(
             run(cases[i].line, (struct answer[]){adds ? now : done, adds ? done : (struct answer){0}, {0}}), CLI_OK);
         assert_string_equal(node.asked[adds], cases[i].asked);
         assert_memory_equal(printed[0], cases[i].printed, strlen(cases[i].printed) + !adds); /* a token follows */
         assert_string_equal(printed[1], "");
     }
+}
+
+/* The joiner couldn't authenticate the cluster. */
+static void no_member_is_added_without_a_key_id_for_its_token(void **state)
+{
+    (void)state;
+    static const struct answer answers[] = {{200, MEMBERS("{\"node_id\":\"a\",\"key_id\":\"00\"}")}, {0}};
+    assert_int_equal(run("add 10.0.0.4:6666", answers), CLI_FAILED);
+    assert_string_equal(printed[0], "");
+    assert_non_null(strstr(printed[1], "can't make a join token"));
 }
 
 static void an_upgrade_is_finished_by_one_request(void **state)
@@ -279,7 +290,7 @@ static void a_replacement_is_followed_to_its_end(void **state)
         node.asked[1],
         "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"],\"replaces\":\"0000000000000003\"}");
     assert_string_equal(node.asked[5], "GET /v1/cluster/members");
-    assert_string_equal(printed[1], "waiting for the new node: start it with --join=HOST:PORT of a member\n"
+    assert_string_equal(printed[1], "waiting for the new node: start it with --join and its --join-token\n"
                                     "the new member catches up\n"
                                     "the new member votes; the old one leaves\n"
                                     "done: the old member has left\n");
@@ -311,6 +322,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_command_is_one_request),
+        cmocka_unit_test(no_member_is_added_without_a_key_id_for_its_token),
         cmocka_unit_test(an_upgrade_is_finished_by_one_request),
         cmocka_unit_test(the_list_says_what_each_does),
         cmocka_unit_test(refusals_are_passed_on),

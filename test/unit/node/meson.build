@@ -1,2 +1,2 @@
-node_tests = ['config', 'context', 'join', 'lifecycle', 'memory_share']
+node_tests = ['admission', 'config', 'context', 'join', 'lifecycle', 'memory_share']
 test_support += files('own_directory.c')

@@ -15,6 +15,7 @@
 #include "node/cut_switch.h"
 #include "node/encryption.h"
 #include "node/join.h"
+#include "node/join_k8s.h"
 #include "node/lifecycle.h"
 #include "node/memory_share.h"
 #include "node/places.h"
@@ -54,7 +55,8 @@ struct context {
     struct os_passwords *passwords;
     struct os_signer *signer; /* for users' tokens; NULL if there is none */
     struct admission admission;
-    struct audit_sink *audit; /* NULL if there is no audit log */
+    struct configuration pods; /* in mode k8s */
+    struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
 
     bool asked; /* a signal asked to stop */
@@ -503,6 +505,10 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
     struct member_config *member = &context->server_config.member;
     if (context->admission.has_secret) member->secret = &context->admission.secret;
     if (context->admission.has_token) member->token = &context->admission.token;
+    if (config_number(context->config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S) {
+        join_k8s_list_pods(&member->members.items[0], &context->pods);
+        member->expected_nodes = &context->pods;
+    }
     unsigned cost = (unsigned)config_number(context->config, SETTING_BCRYPT_COST);
     if (!is_witness(context)) context->passwords = os_passwords_new(context->loop, cost);
     if (!is_witness(context) && context->passwords == NULL) {

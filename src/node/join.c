@@ -146,16 +146,11 @@ static const struct configured_member *join_further_pod(const struct config *con
 {
     const char *name = config_text(config, SETTING_NODE_ID), *first = out->items[0].node_id;
     size_t prefix = strlen(first) - 1; /* "db-" */
-    const struct member_url *url = &out->items[0].peer_urls.items[0];
     if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S || strncmp(name, first, prefix) != 0)
         return NULL;
     if (name[prefix] == 0 || name[prefix + strspn(name + prefix, "0123456789")] != 0) return NULL;
     struct configured_member *self = &out->items[out->count++];
-    char host[ADDRESS_BYTES_MAX + 1];
-    snprintf(host, sizeof host, "%s%s", name, url->host + strlen(first));
-    configured_member_set_name(self, name);
-    self->peer_urls = member_urls_of(host, url->port);
-    self->client_urls = member_urls_of(host, out->items[0].client_urls.items[0].port);
+    join_k8s_describe_pod(&out->items[0], name, self);
     out->joins = true;
     return self;
 }
@@ -337,7 +332,7 @@ static void note_witness(const struct config *config, const struct configuration
     if (members->joins) self->witness |= wanted;
     if (members->count == 1 && !members->joins && (wanted || self->witness)) {
         config_problem(config, problems, SETTING_WITNESS, "needs members that have the data",
-                       "add --join=HOST:PORT of one of them");
+                       "add --join=HOST:PORT of one of them, with a join token or the cluster secret");
     } else if (wanted && !self->witness) {
         config_problem(config, problems, SETTING_WITNESS, "is given, but the list of founders doesn't say so",
                        "write \"witness\": true for this node, in the list on all machines");

@@ -150,6 +150,26 @@ bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint16_t 
     return problems->size == problems_before;
 }
 
+void join_k8s_describe_pod(const struct configured_member *first, const char *name, struct configured_member *out)
+{
+    const struct member_url *url = &first->peer_urls.items[0];
+    char host[ADDRESS_BYTES_MAX + 1];
+    snprintf(host, sizeof host, "%s%s", name, url->host + strlen(first->node_id));
+    configured_member_set_name(out, name);
+    out->peer_urls = member_urls_of(host, url->port);
+    out->client_urls = member_urls_of(host, first->client_urls.items[0].port);
+}
+
+void join_k8s_list_pods(const struct configured_member *first, struct configuration *out)
+{
+    *out = (struct configuration){.count = MEMBERS_MAX};
+    for (uint32_t i = 0; i < out->count; i++) {
+        char name[POD_NAME_BYTES_MAX + sizeof "4294967295"];
+        snprintf(name, sizeof name, "%.*s%u", (int)strlen(first->node_id) - 1, first->node_id, i);
+        join_k8s_describe_pod(first, name, &out->items[i]);
+    }
+}
+
 /* Returns the text that was read. For an empty file this is "", since NULL data mean that the file couldn't be read. */
 static struct bytes text_of(const struct buffer *read)
 {

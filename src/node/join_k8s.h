@@ -26,4 +26,9 @@ bool join_k8s_parse(struct bytes labels, struct bytes name_space, uint16_t rpc_p
 bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struct configuration *out,
                    struct buffer *problems);
 
+/* Fills in the name and the addresses of the pod `name`, from those of pod 0. */
+void join_k8s_describe_pod(const struct configured_member *first, const char *name, struct configured_member *out);
+/* Lists the pods 0 to MEMBERS_MAX - 1, which are all that a StatefulSet can have as members at once. */
+void join_k8s_list_pods(const struct configured_member *first, struct configuration *out);
+
 #endif

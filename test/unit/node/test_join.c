@@ -732,6 +732,14 @@ static void a_further_pod_joins_the_first_ones(void **state)
             assert_string_equal(resolved.cluster.items[3].node_id, cases[i].id + strlen("--id="));
         }
         if (i == 1) assert_string_equal(resolved.cluster.items[3].peer_urls.items[0].host, "coracle-3.peers");
+        if (i == 1) {
+            /* The others expect it at the address that it has. */
+            struct configuration pods;
+            join_k8s_list_pods(&resolved.cluster.items[0], &pods);
+            assert_int_equal(pods.count, MEMBERS_MAX);
+            assert_string_equal(pods.items[3].node_id, "coracle-3");
+            assert_non_null(member_urls_shared(&pods.items[3].peer_urls, &resolved.cluster.items[3].peer_urls));
+        }
         release(&resolved);
     }
 }

@@ -18,12 +18,14 @@
 #include "cli/local/cert_files.h"
 #include "node/cut_switch.h"
 #include "node/join_static.h"
+#include "os/keys.h"
 #include "os/net_address.h"
 #include "json/json.h"
 
 #define POLL_MS 10u
 #define CUT_PATIENCE_MS 10000u
 #define CERTIFICATES "certs"
+#define SECRET "cluster.secret"
 #define COMMAND_LINE_BYTES_MAX 8192
 
 /* ---- files ---- */
@@ -83,6 +85,21 @@ static bool write_and_free(const char *path, struct buffer *text)
     good = stream != NULL && fclose(stream) == 0 && good;
     if (!good) cli_fail(CLI_FAILED, "can't write %s: %s", path, strerror(errno));
     buffer_free(text);
+    return good;
+}
+
+/* Writes a new secret that only the owner can read. An interrupted `init` may have left one behind. */
+static bool create_secret(const char *directory)
+{
+    char *path = local_cluster_path(directory, SECRET, NULL);
+    char secret[KEY_TEXT_BYTES];
+    os_key_make_text(secret);
+    unlink(path);
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    bool good = fd >= 0 && dprintf(fd, "%s\n", secret) == KEY_TEXT_BYTES;
+    good = fd >= 0 && close(fd) == 0 && good;
+    if (!good) cli_fail(CLI_FAILED, "can't write %s: %s", path, strerror(errno));
+    mem_free(path);
     return good;
 }
 
@@ -167,12 +184,14 @@ static struct buffer node_json(const char *directory, const char *cluster_file, 
 {
     struct buffer out = {0};
     char *data = local_cluster_path(directory, member->node_id, "data");
+    char *secret = local_cluster_path(directory, SECRET, NULL);
     json_append_format(&out,
                        "{\n  'node_id': %s,\n  'cluster_mode': 'static',\n  'cluster_config_path': %s,\n"
-                       "  'data_dir': %s",
-                       member->node_id, cluster_file, data);
+                       "  'cluster_secret_file': %s,\n  'data_dir': %s",
+                       member->node_id, cluster_file, secret, data);
     if (member->client_urls.items[0].https) add_security(&out, directory, member->node_id);
     buffer_append_string(&out, "\n}\n");
+    mem_free(secret);
     mem_free(data);
     return out;
 }
@@ -205,7 +224,7 @@ bool local_cluster_create(const char *directory, const struct configuration *mem
         return false;
     }
     char *cluster_file = local_cluster_path(base, "cluster.json", NULL);
-    bool good = is_new(cluster_file, directory);
+    bool good = is_new(cluster_file, directory) && create_secret(base);
     if (good && local_cluster_is_secure(members)) good = create_certificates(base, members);
     for (uint32_t i = 0; good && i < members->count; i++) {
         good = create_node(base, cluster_file, &members->items[i]);
@@ -292,6 +311,7 @@ bool local_cluster_print(const char *directory, const struct configuration *memb
         print_json(base, member->node_id, "config.json", node_json(base, cluster_file, member));
     }
     if (good) print_json(base, "cluster.json", NULL, cluster_json(members));
+    if (good) printf("%s/" SECRET "\na random secret, which admits new and wiped nodes\n", base);
     if (good && local_cluster_is_secure(members)) {
         printf("%s/" CERTIFICATES
                "\nan authority, and certificates of the nodes and of the user " CERT_FILES_ADMINISTRATOR "\n",

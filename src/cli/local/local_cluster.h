@@ -2,6 +2,7 @@
  * local_cluster.h - a cluster on this machine: its files, and the processes of its nodes.
  *
  *     DIR/cluster.json           the members (join mode static)
+ *     DIR/cluster.secret         the cluster secret, which admits new and wiped nodes
  *     DIR/certs/                 if it is secure: certificates of the nodes, and of the user root (cert_files.h)
  *     DIR/<node>/config.json     the node's settings
  *     DIR/<node>/data/           its data; delete it to simulate a wiped disk

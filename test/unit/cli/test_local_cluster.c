@@ -13,6 +13,7 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 
 #include "base/mem.h"
@@ -79,6 +80,9 @@ static void what_init_makes_a_node_accepts(void **state)
         assert_int_equal(config_number(&config, SETTING_RPC_PORT), 6000 + i);
         assert_int_equal(cluster.count, 3);
         assert_string_equal(listen_host, "127.0.0.1");
+        struct stat secret;
+        assert_int_equal(stat(config_text(&config, SETTING_CLUSTER_SECRET_FILE), &secret), 0);
+        assert_int_equal(secret.st_mode & 0777, 0600);
         config_free(&config);
     }
 }

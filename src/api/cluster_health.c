@@ -83,6 +83,12 @@ static void report_progress(const struct api_host *host, struct member_progress 
     }
 }
 
+static bool has_other_secret(const struct api_host *host)
+{
+    const struct public_key *own = &host->member.secret_key, *replicated = &host->log.members->secret_key;
+    return !public_key_is_none(own) && !public_key_is_none(replicated) && !public_key_is(own, replicated);
+}
+
 static struct member_report own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
@@ -112,6 +118,7 @@ static struct member_report own_report(const struct api *api)
         .archive = host->archive,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
+        .has_other_secret = has_other_secret(host),
         .priority = replog_settings(api->replog)->priority,
         .serves_as_learner = host->serves_as_learner,
         .durable_index = host->log.raft.durable_index,
@@ -161,6 +168,7 @@ static void describe(struct api *api, struct cluster_state *state, struct member
         .is_over_quota = alarms_any(alarms, ALARM_NO_SPACE),
         .is_corrupt = alarms_any(alarms, ALARM_CORRUPT) || log->diverged,
         .has_authentication = kv_users(api->kv)->enabled,
+        .trusts_addresses = log->members->policy == ADMISSION_ADDRESSES,
         .report_interval_ms = (uint64_t)(api->host->member_config->rpc_timeout / 2 / TIME_NS_PER_MS),
         .now_ms = api->host->wall_clock / TIME_NS_PER_MS,
     };

@@ -99,8 +99,9 @@ static void check_reach(const struct member_state *state, struct findings *out)
 {
     if (!state->is_reachable) {
         struct finding *finding = add(out, FINDING_WARNING, "%s can't be reached", name_of(state));
-        WHY(finding, "Start it, or repair its network. It catches up by itself. If its disk is lost, start it with an "
-                     "empty data directory.");
+        WHY(finding,
+            "Start it, or repair its network. It catches up by itself. If its disk is lost, start it with an "
+            "empty data directory. It may then need the cluster secret, or a token from `coracle member replace`.");
         COMMAND(finding, "systemctl status coracle");
     } else if (state->entries_behind != UINT64_MAX && state->entries_behind >= ENTRIES_BEHIND) {
         struct finding *finding = add(out, FINDING_WARNING, "%s is %llu entries behind", name_of(state),
@@ -208,26 +209,29 @@ static void check_certificate(const struct member_state *state, struct findings 
 
 static void check_access(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
 {
-    uint64_t ports = state->member->witness ? 2 : 3; /* a witness serves no clients */
-    bool is_plain = (state->report->exposed_ports & ports & 1) != 0;
-    uint64_t unguarded = state->report->unguarded_ports & ports;
+    if (state->member->witness) return; /* it serves no clients */
+    bool is_plain = (state->report->exposed_ports & 1) != 0;
     struct finding *finding;
     if (cluster->has_authentication) {
         if (!is_plain) return;
         finding = add(out, FINDING_NOTE, "%s talks to clients without TLS", name_of(state));
         WHY(finding, "Passwords and data cross the network as plain text.");
-    } else if (is_plain || (unguarded & 1) != 0) {
+    } else if (is_plain || (state->report->unguarded_ports & 1) != 0) {
         finding = add(out, FINDING_WARNING, "Everybody who reaches %s may read and change all keys", name_of(state));
         WHY(finding, "Its port for clients is open to other machines, without %s and without users.",
             is_plain ? "TLS" : "certificates for clients");
         COMMAND(finding, "coracle auth enable");
     }
-    if (!cluster->has_authentication && (unguarded & 2) != 0) {
-        finding = add(out, FINDING_WARNING, "Every node that reaches %s may join the cluster", name_of(state));
-        WHY(finding, "Its port for members is open to other machines, and a member gets all keys. Give all nodes the "
-                     "same --cluster-secret-file, or switch authentication on.");
-        COMMAND(finding, "coracle auth enable");
-    }
+}
+
+static void check_secret(const struct member_state *state, struct findings *out)
+{
+    if (state->report->has_other_secret == 0) return;
+    struct finding *finding =
+        add(out, FINDING_WARNING, "The cluster secret of %s isn't the one in effect", name_of(state));
+    WHY(finding,
+        "If it loses its disk, it can't rejoin with that secret. Correct its --cluster-secret-file. If you are "
+        "rotating the secret, restart the other members with the new one, too.");
 }
 
 static void check_clock(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
@@ -243,6 +247,24 @@ static void check_clock(const struct cluster_state *cluster, const struct member
 }
 
 /* ---- rules for all members together ---- */
+
+/* The policy is only a risk if other machines can reach a peer port without a certificate. */
+static void check_admission(const struct cluster_state *cluster, struct findings *out)
+{
+    if (!cluster->trusts_addresses) return;
+    bool is_exposed = false;
+    for (uint32_t i = 0; i < cluster->member_count; i++) {
+        const struct member_report *report = cluster->members[i].report;
+        is_exposed |= report != NULL && (report->unguarded_ports & 2) != 0;
+    }
+    struct finding *finding =
+        add(out, is_exposed ? FINDING_WARNING : FINDING_NOTE, "The cluster admits new nodes by their address");
+    WHY(finding,
+        "Whoever takes over the address of a stopped member, or the name of a pod in k8s mode, becomes a member "
+        "and gets all data. To require credentials, restart the nodes one by one with the same "
+        "--cluster-secret-file, or enable authentication.");
+    COMMAND(finding, "(umask 077; openssl rand -hex 32 >cluster.secret)");
+}
 
 static void check_versions(const struct cluster_state *cluster, struct findings *out)
 {
@@ -451,8 +473,10 @@ void findings_make(const struct cluster_state *cluster, struct findings *out)
         check_limits(state, out);
         check_certificate(state, out);
         check_access(cluster, state, out);
+        check_secret(state, out);
         check_clock(cluster, state, out);
     }
+    check_admission(cluster, out);
     check_versions(cluster, out);
     check_size(cluster, out);
     check_machines(cluster, out);

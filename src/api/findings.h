@@ -50,6 +50,7 @@ struct cluster_state {
     bool has_leader;
     bool is_over_quota, is_corrupt; /* the alarms of the cluster */
     bool has_authentication;
+    bool trusts_addresses;       /* the admission policy is ADMISSION_ADDRESSES */
     uint64_t report_interval_ms; /* a clock in a report seems behind by up to this time */
     int64_t now_ms;              /* this member's clock, in milliseconds since 1970 */
 };

@@ -47,6 +47,7 @@ struct member_report {
     uint64_t durable_index;     /* the last entry of the log that is on the disk */
     uint64_t is_recovering;     /* doesn't count for a quorum */
     uint64_t is_disk_full;
+    uint64_t has_other_secret; /* the secret in its settings isn't the cluster's */
     uint64_t priority;
     uint64_t serves_as_learner;
     uint64_t audit_lines_missing; /* since the start */

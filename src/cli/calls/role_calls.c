@@ -86,6 +86,17 @@ static void print_revoke(struct call_run *run, const void *answer, struct buffer
 
 /* ---- authentication ---- */
 
+/* Returns true if the cluster has several members and no secret. Returns false if the server doesn't say, as etcd. */
+static bool lacks_cluster_secret(struct call_run *run)
+{
+    const struct json_value *root =
+        session_ask_json(run->session, "GET", "/v1/cluster/members", "", "admission", &run->arena);
+    if (root == NULL) return false;
+    const struct json_value *members = json_get(root, "members");
+    bool has_several = members != NULL && members->inside != NULL && members->inside->next != NULL;
+    return has_several && !json_get_flag(json_get(root, "admission"), "secret");
+}
+
 /* Turns authentication on. Gives the user root its role first, if only that is missing. */
 static int auth_enable(struct call_run *run)
 {
@@ -95,6 +106,7 @@ static int auth_enable(struct call_run *run)
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     role.name = grant.user = grant.role = root;
     if (!call_begin(run, false)) return run->exit_code;
+    bool lacks_secret = lacks_cluster_secret(run); /* afterwards, only a user may ask */
     const void *answer = call_try(run, ETCD_AUTH_ENABLE, &request.base);
     if (answer == NULL && strstr(session_error_text(run->session), "does not have root role") != NULL) {
         bool good = call_try(run, ETCD_ROLE_ADD, &role.base) != NULL || session_error(run->session) == ERR_ROLE_EXISTS;
@@ -110,6 +122,13 @@ static int auth_enable(struct call_run *run)
     run->format = CALL_SIMPLE; /* etcdctl has no other format for this answer */
     if (!call_print_answer(run, ETCD_AUTH_ENABLE, answer))
         puts(run->as_etcdctl ? "Authentication Enabled" : "authentication is on");
+    if (lacks_secret) {
+        fputs(
+            "warning: the cluster has no secret, so a member that loses its disk now needs a join token from `coracle "
+            "member replace`, unless its peer certificate admits it. To avoid that, restart the nodes one by one with "
+            "the same --cluster-secret-file\n",
+            stderr);
+    }
     return run->exit_code;
 }
 

@@ -67,6 +67,17 @@ static void test_a_witness(void **state)
     assert_string_equal(scene->findings.items[1].what, "node-1 can't be reached");
 }
 
+static void test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it(void **state)
+{
+    (void)state;
+    static const char what[] = "The cluster admits new nodes by their address";
+    struct scene *scene = scene_new(3);
+    scene->cluster.trusts_addresses = true;
+    assert_finds(scene, "All 3 members serve.", FINDING_NOTE, what);
+    scene->reports[1].unguarded_ports = 2;
+    assert_finds(scene, "All 3 members serve.", FINDING_WARNING, what);
+}
+
 static void test_sentences(void **state)
 {
     (void)state;
@@ -112,7 +123,8 @@ static void test_one_problem_each(void **state)
         CASE(certificate_days, 200, NOTE, ""),
         CASE(exposed_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
         CASE(unguarded_ports, 1, WARNING, "Everybody who reaches node-2 may read and change all keys"),
-        CASE(unguarded_ports, 2, WARNING, "Every node that reaches node-2 may join the cluster"),
+        CASE(unguarded_ports, 2, NOTE, ""),
+        CASE(has_other_secret, 1, WARNING, "The cluster secret of node-2 isn't the one in effect"),
         CASE(thread_room, 1, WARNING, "node-2 may start only 0 more threads"),
         CASE(thread_room, 8, WARNING, "node-2 may start only 7 more threads"),
         CASE(thread_room, 9, NOTE, ""),
@@ -226,10 +238,15 @@ static void test_reports(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sentences), cmocka_unit_test(test_one_problem_each),
-        cmocka_unit_test(test_limits),    cmocka_unit_test(test_archive),
-        cmocka_unit_test(test_order),     cmocka_unit_test(test_reports),
-        cmocka_unit_test(test_a_witness), cmocka_unit_test(test_an_invalid_name_is_in_no_command),
+        cmocka_unit_test(test_sentences),
+        cmocka_unit_test(test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it),
+        cmocka_unit_test(test_one_problem_each),
+        cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_archive),
+        cmocka_unit_test(test_order),
+        cmocka_unit_test(test_reports),
+        cmocka_unit_test(test_a_witness),
+        cmocka_unit_test(test_an_invalid_name_is_in_no_command),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -119,6 +119,19 @@ class ForcedStartTest(e2e.TestCase):
         self.start_until(nodes[0], "the cluster has a leader")
         wait_for_members(nodes)
 
+    def test_a_copy_at_another_address_becomes_a_cluster_of_its_own(self):
+        """Tools inspect or migrate data this way, while the cluster runs."""
+        nodes = self.begin()
+        copy = self.machines.nodes[3]
+        nodes[0].stop()
+        shutil.copytree(nodes[0].data, copy.data)
+        nodes[0].start()
+        self.machines.start(copy, nodes[0].name, "--force-new-cluster")
+        self.assert_value(copy, "first")
+        self.put(copy, "only in the copy")
+        wait_for_members(nodes)
+        self.assert_value(nodes[0], "first")
+
     def test_a_crash_does_not_spend_a_pending_setting(self):
         survivor = self.lose_quorum()
         set_rpc_timeout(survivor, 60000)

@@ -90,6 +90,8 @@ static struct member_report own_report(const struct api *api)
     struct kv_status status;
     kv_status(api->kv, &status);
     struct disk_room room = api_disk_room(api);
+    struct audit_status audit =
+        api->audit != NULL ? audit_status(api->audit) : (struct audit_status){.level = AUDIT_OFF};
     struct member_report report = {
         .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
         .machine = host->machine,
@@ -108,7 +110,9 @@ static struct member_report own_report(const struct api *api)
                            (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
         .early_compactions = status.early_compactions,
         .backup_s = (uint64_t)(host->last_backup / TIME_NS_PER_S),
-        .audit_lines_missing = api->audit != NULL ? audit_status(api->audit).sink.lines_missing : 0,
+        .audit_lines_missing = audit.sink.lines_missing,
+        .audit_gap_count = audit.sink.gap_count,
+        .audit_level = audit.level,
         .archive = host->archive,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
@@ -147,6 +151,18 @@ bool api_find_progress(const struct api *api, member_id id, struct member_progre
         if (out->id == id) return true;
     }
     return false;
+}
+
+void api_compare_audit_levels(struct api *api)
+{
+    api->refresh_host(api->user);
+    const struct replog_status *log = api_log(api);
+    for (uint32_t i = 0; i < log->members->count; i++) {
+        const struct configured_member *member = &log->members->items[i];
+        struct member_report report;
+        if (member->witness || member->id == log->self || !api_find_report(api, member->id, &report)) continue;
+        audit_note_member(api->audit, log->members, i, report.audit_level);
+    }
 }
 
 /* ---- GET /v1/findings ---- */

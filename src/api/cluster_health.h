@@ -33,4 +33,7 @@ bool api_find_report(const struct api *api, member_id id, struct member_report *
    leader, or if it hasn't reported since it was elected. */
 bool api_find_progress(const struct api *api, member_id id, struct member_progress *out);
 
+/* Tells api->audit what the other data members log. Needs an audit log and a replog. */
+void api_compare_audit_levels(struct api *api);
+
 #endif

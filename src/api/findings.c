@@ -148,6 +148,16 @@ static void check_disk(const struct member_state *state, struct findings *out)
                                       name_of(state), (unsigned long long)(report->log_sync_us / 1000));
         WHY(finding, "Each write waits for the disks of a majority. Look for other programs that use this disk.");
     }
+    if (report->is_recovering != 0) {
+        struct finding *finding = add(out, FINDING_WARNING, "%s is recovering, and doesn't vote", name_of(state));
+        WHY(finding, "It may have lost data, and takes part again once it has everything. Keep the other members "
+                     "running.");
+    }
+}
+
+static void check_audit(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
+{
+    const struct member_report *report = state->report;
     if (report->audit_lines_missing > 0) {
         struct finding *finding =
             add(out, FINDING_WARNING, "The audit log of %s lacks %llu line%s", name_of(state),
@@ -157,10 +167,25 @@ static void check_disk(const struct member_state *state, struct findings *out)
             "the gaps. This finding stays until the node is restarted.");
         COMMAND(finding, "journalctl -u coracle -g 'audit log'");
     }
-    if (report->is_recovering != 0) {
-        struct finding *finding = add(out, FINDING_WARNING, "%s is recovering, and doesn't vote", name_of(state));
-        WHY(finding, "It may have lost data, and takes part again once it has everything. Keep the other members "
-                     "running.");
+    if (report->audit_gap_count > 0) {
+        struct finding *finding = add(out, FINDING_WARNING, "The audit log of %s has %llu gap%s", name_of(state),
+                                      (unsigned long long)report->audit_gap_count, plural(report->audit_gap_count));
+        WHY(finding, "Its file was deleted, moved or truncated, or the node crashed or ran without the log. Lines with "
+                     "the action lines_missing have the reason. This finding stays until the node is restarted.");
+        COMMAND(finding, "journalctl -u coracle -g 'audit log'");
+    }
+
+    for (uint32_t i = 0; i < cluster->member_count && !state->member->witness; i++) {
+        const struct member_state *other = &cluster->members[i];
+        if (other->report == NULL || other->report->audit_level <= report->audit_level) continue;
+        const char *flag = report->audit_level == 0 ? "--audit-log" : "--audit-reads";
+        struct finding *finding =
+            add(out, FINDING_WARNING, "%s runs without %s, unlike %s", name_of(state), flag, name_of(other));
+        WHY(finding,
+            "Each node logs only the requests that it gets, so a client can avoid the audit log by using "
+            "this one. Restart it with %s.",
+            flag);
+        return;
     }
 }
 
@@ -448,6 +473,7 @@ void findings_make(const struct cluster_state *cluster, struct findings *out)
         check_reach(state, out);
         if (state->report == NULL) continue;
         check_disk(state, out);
+        check_audit(cluster, state, out);
         check_limits(state, out);
         check_certificate(state, out);
         check_access(cluster, state, out);

@@ -35,6 +35,8 @@ static const struct {
     {27, offsetof(struct member_report, archive.error_count)},
     {40, offsetof(struct member_report, priority)},
     {41, offsetof(struct member_report, serves_as_learner)},
+    {50, offsetof(struct member_report, audit_gap_count)},
+    {51, offsetof(struct member_report, audit_level)},
 };
 #define FIELD_COUNT (sizeof fields / sizeof fields[0])
 /* A repeated message with the fields of struct member_progress, numbered from 1. */

@@ -50,6 +50,8 @@ struct member_report {
     uint64_t priority;
     uint64_t serves_as_learner;
     uint64_t audit_lines_missing; /* since the start */
+    uint64_t audit_gap_count;     /* gaps of unknown size, since the start */
+    uint64_t audit_level;         /* enum audit_level */
     struct archive_report archive;
     struct member_progress progress[MEMBERS_MAX]; /* only a leader fills it in */
 };

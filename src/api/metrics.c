@@ -425,6 +425,9 @@ static void write_audit(struct buffer *body, const struct audit *audit)
     counter(body, "coracle_audit_lines_total", "Lines that were written to the audit log.", status.sink.lines_written);
     counter(body, "coracle_audit_lines_missing_total",
             "Lines that the audit log lost, because its disk was slow or failed.", status.sink.lines_missing);
+    counter(body, "coracle_audit_gaps_total",
+            "Gaps of unknown size in the audit log: its file was deleted, moved or truncated, or the node crashed.",
+            status.sink.gap_count);
     counter(body, "coracle_audit_refusals_left_out_total",
             "Refused requests that the audit log only counted, because their sender made too many.",
             status.refusals_left_out);

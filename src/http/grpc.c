@@ -324,8 +324,15 @@ static void hand_out(struct grpc_call *call)
     call_free(call);
 }
 
+static void grpc_on_rejected(void *user, enum error error)
+{
+    struct grpc *grpc = user;
+    if (grpc->handler->rejected != NULL) grpc->handler->rejected(grpc->user, error);
+}
+
 static void refuse_plain(struct grpc_call *call, enum error error)
 {
+    grpc_on_rejected(call->grpc, error);
     struct bytes text = bytes_of_string(error_text(error));
     struct http_answer answer = {
         .status = error_http_status(error), .content_type = "text/plain; charset=utf-8", .body_bytes = text.size};
@@ -409,6 +416,7 @@ static void read_headers(const struct http2_request *request, struct call_header
 static void refuse_call(struct grpc_call *call, int http_status, enum grpc_status status, const char *before,
                         struct bytes quoted, const char *after)
 {
+    grpc_on_rejected(call->grpc, ERR_BAD_REQUEST);
     call->hidden = true;
     struct buffer text = {0};
     buffer_append_format(&text, "%s\"%.*s\"%s", before, (int)quoted.size, (const char *)quoted.data, after);
@@ -548,7 +556,8 @@ static const struct http2_handler from_http2 = {.request = grpc_on_request,
                                                 .data = grpc_on_data,
                                                 .end = grpc_on_end,
                                                 .drained = grpc_on_drained,
-                                                .closed = grpc_on_closed};
+                                                .closed = grpc_on_closed,
+                                                .rejected = grpc_on_rejected};
 
 /* ---- the connection ---- */
 

@@ -58,7 +58,8 @@ struct grpc_request {
 };
 
 /* `message` and `half_closed` are called in grpc_feed and grpc_release, and `drained` in grpc_out. `closed` is
-   called in grpc_feed, grpc_out, grpc_sweep and grpc_free, and the others in grpc_feed. Only http_head may be NULL. */
+   called in grpc_feed, grpc_out, grpc_sweep and grpc_free, and the others in grpc_feed. Only http_head and `rejected` may be
+   NULL. */
 struct grpc_handler {
     /* A call has begun. Set its user pointer here. The call may also be answered here. */
     void (*call)(void *user, struct http2_stream *stream, const struct grpc_request *request);
@@ -80,6 +81,9 @@ struct grpc_handler {
     /* The last callback of this stream. Everything was answered and sent (HTTP2_NO_ERROR), or the call was cancelled, or
        the connection ended. */
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
+
+    /* A request was rejected before it reached `call` or `http_request`. */
+    void (*rejected)(void *user, enum error error);
 };
 
 struct grpc_limits {

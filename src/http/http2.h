@@ -35,6 +35,7 @@
 #define CORACLE_HTTP_HTTP2_H
 
 #include "base/bytes.h"
+#include "base/error.h"
 #include "base/types.h"
 #include "http/http1.h"
 
@@ -110,6 +111,8 @@ struct http2_handler {
     /* The last callback of this stream. `error` is HTTP2_NO_ERROR if the whole answer was sent. Otherwise it is the
        error of the reset, by the client or by us, or HTTP2_CANCEL if the connection is freed. */
     void (*closed)(void *user, struct http2_stream *stream, uint32_t error);
+    /* A request was rejected, and gets no other callback. May be NULL. */
+    void (*rejected)(void *user, enum error error);
 };
 
 /* `handler` and `user` are borrowed for the life of the connection. The first bytes to send (SETTINGS) are ready at

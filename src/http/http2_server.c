@@ -86,6 +86,11 @@ static bool has_all(const struct head *head)
            (head->authority.size > 0 || head->host != NULL);
 }
 
+static void report_rejected(struct http2 *http2, enum error error)
+{
+    if (http2->handler->rejected != NULL) http2->handler->rejected(http2->user, error);
+}
+
 /* Creates the stream, and gives the request to the handler. */
 static void begin_request(struct http2 *http2, int32_t number, struct head *head, bool ended)
 {
@@ -96,6 +101,7 @@ static void begin_request(struct http2 *http2, int32_t number, struct head *head
     if (head->too_large || head->path.size == 0) {
         stream->hidden = true;
         http2_respond_headers(stream, head->too_large ? 431 : 501, NULL, 0);
+        report_rejected(http2, head->too_large ? ERR_TOO_LARGE : ERR_BAD_REQUEST);
         return;
     }
     if (head->authority.size > 0) { /* this replaces Host (RFC 9113 §8.3.1) */
@@ -116,6 +122,7 @@ static void begin_request(struct http2 *http2, int32_t number, struct head *head
 /* Refuses a request without creating a stream. The client pays as much as for a request that it resets itself. */
 static void refuse(struct http2 *http2, int32_t number, enum http2_error error)
 {
+    report_rejected(http2, error == HTTP2_REFUSED_STREAM ? ERR_OVERLOADED : ERR_BAD_REQUEST);
     http2_control_number(http2, HTTP2_RST_STREAM, number, error);
     http2_pay(http2, HTTP2_CALM_COST_UNANSWERED, "too_many_resets");
 }

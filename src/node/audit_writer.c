@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "os/thread.h"
+#include "replog/files/disk_tools.h"
 #include "json/json.h"
 
 /* There are two buffers of this size: the queue, and the lines that are being written. */
@@ -24,6 +25,10 @@
 #define ROUND_INTERVAL (250 * TIME_NS_PER_MS)
 /* How long a node that stops waits for a disk that hangs. */
 #define CLOSE_PATIENCE_S 3
+/* How long a file may be gone from its path before SIGUSR1 comes. Lines go to the moved file meanwhile. */
+#define MOVED_PATIENCE (3 * TIME_NS_PER_S)
+/* The limit of what a line has beside its head and its fields. */
+#define LINE_FRAME_BYTES_MAX 32u
 
 #define SYSLOG "syslog"
 #define SYSLOG_SOCKET "/dev/log"
@@ -44,22 +49,31 @@ struct audit_writer {
     unsigned old_files_max;
     struct os_signal *signal;
     pthread_t thread;
-    struct line_head head; /* for the core thread */
+
+    /* For the core thread: */
+    struct line_head head;
+    uint64_t sequence;    /* of the last line, including dropped ones */
+    uint64_t found_bytes; /* the file's size at the start */
+    char *marker_path;    /* NULL until audit_writer_resume has succeeded */
 
     pthread_mutex_t mutex; /* protects the fields of this paragraph */
     pthread_cond_t wake;
     struct buffer queue;
     struct audit_sink_state state;
-    uint64_t dropped; /* lines that found no room after those in the queue */
+    uint64_t dropped;        /* lines that found no room after those in the queue */
+    const char *earlier_gap; /* the reason of a gap before this run, until the thread takes it */
     bool reopens, stops;
 
     /* For the writer's thread: */
     int fd; /* -1 if it isn't open */
     bool is_regular;
-    bool is_torn; /* the file ends within a line */
+    bool is_watched;  /* it is a regular file that had a name when it was opened */
+    time_ns moved_at; /* since when its path leads elsewhere; 0 if it doesn't */
+    bool is_torn;     /* the file ends within a line */
     bool is_unsynced;
     uint64_t file_bytes;
-    uint64_t untold; /* missing lines that the log doesn't mention yet */
+    uint64_t untold;        /* missing lines that the log doesn't mention yet */
+    const char *untold_gap; /* the reason of a gap that the log doesn't mention yet, or NULL */
     struct buffer batch;
 };
 
@@ -78,6 +92,15 @@ static void append_head(struct line_head *head, const char *node_id, struct buff
     long millis = now.tv_nsec / 1000000;
     for (size_t i = 3; i-- > 0; millis /= 10) head->text.data[HEAD_MILLIS_AT + i] = (uint8_t)('0' + millis % 10);
     buffer_append(out, head->text.data, head->text.size);
+}
+
+static void note_gap(struct audit_writer *writer, const char *reason)
+{
+    writer->untold_gap = reason;
+    pthread_mutex_lock(&writer->mutex);
+    writer->state.gap_count++;
+    writer->state.gap_reason = reason;
+    pthread_mutex_unlock(&writer->mutex);
 }
 
 /* ---- the file or socket; functions that return an int return 0 or an errno ---- */
@@ -109,6 +132,8 @@ static int open_file(struct audit_writer *writer)
     writer->fd = open(writer->path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
     if (writer->fd < 0 || fcntl(writer->fd, F_SETFL, O_APPEND) != 0 || fstat(writer->fd, &status) != 0) return errno;
     writer->is_regular = S_ISREG(status.st_mode);
+    writer->is_watched = writer->is_regular && status.st_nlink > 0;
+    writer->moved_at = 0;
     writer->file_bytes = (uint64_t)status.st_size;
     writer->is_torn = writer->is_regular && status.st_size > 0 && ends_within_line(writer->path, status.st_size);
     return 0;
@@ -118,7 +143,9 @@ static int sync_target(struct audit_writer *writer)
 {
     bool syncs = writer->is_unsynced && writer->is_regular;
     writer->is_unsynced = false;
-    return !syncs || fdatasync(writer->fd) == 0 ? 0 : errno;
+    int error = !syncs || fdatasync(writer->fd) == 0 ? 0 : errno;
+    if (error != 0) note_gap(writer, "fsync_failed");
+    return error;
 }
 
 static void close_target(struct audit_writer *writer)
@@ -251,18 +278,33 @@ static uint64_t count_lines(struct bytes lines)
     return count;
 }
 
-static int tell_missing(struct audit_writer *writer)
+/* Writes a line "lines_missing" with the reason, or with the count if `reason` is NULL. */
+static int write_missing(struct audit_writer *writer, const char *reason)
 {
-    if (writer->untold == 0) return 0;
     struct line_head head = {0};
     struct buffer line = {0};
     append_head(&head, writer->node_id, &line);
-    buffer_append_format(&line, ",\"action\":\"lines_missing\",\"count\":%llu}\n", (unsigned long long)writer->untold);
+    buffer_append_string(&line, ",\"action\":\"lines_missing\",");
+    if (reason != NULL) {
+        buffer_append_format(&line, "\"reason\":\"%s\"}\n", reason);
+    } else {
+        buffer_append_format(&line, "\"count\":%llu}\n", (unsigned long long)writer->untold);
+    }
     struct bytes left = buffer_bytes(&line);
     int error = write_lines(writer, &left);
-    if (error == 0) writer->untold = 0;
     buffer_free(&line);
     buffer_free(&head.text);
+    return error;
+}
+
+static int tell_missing(struct audit_writer *writer)
+{
+    int error = writer->untold_gap != NULL ? write_missing(writer, writer->untold_gap) : 0;
+    if (error != 0) return error;
+    writer->untold_gap = NULL;
+
+    error = writer->untold > 0 ? write_missing(writer, NULL) : 0;
+    if (error == 0) writer->untold = 0;
     return error;
 }
 
@@ -287,6 +329,34 @@ static time_ns monotonic_now(void)
     return (time_ns)uv_hrtime();
 }
 
+/* Notes a gap if somebody has taken lines away. Closes a file that is gone, so that the next write creates it again.
+   `may_move` says that SIGUSR1 has announced a move. */
+static void check_file(struct audit_writer *writer, bool may_move, bool stops)
+{
+    struct stat own, named;
+    if (writer->fd < 0 || !writer->is_watched || fstat(writer->fd, &own) != 0) return;
+    if (own.st_nlink == 0) {
+        note_gap(writer, "file_deleted");
+        close_target(writer);
+        return;
+    }
+
+    if ((uint64_t)own.st_size < writer->file_bytes) {
+        note_gap(writer, "file_truncated");
+        writer->is_torn = own.st_size > 0 && ends_within_line(writer->path, own.st_size);
+    }
+    writer->file_bytes = (uint64_t)own.st_size;
+
+    if (may_move || (stat(writer->path, &named) == 0 && named.st_dev == own.st_dev && named.st_ino == own.st_ino)) {
+        writer->moved_at = 0;
+        return;
+    }
+    if (writer->moved_at == 0) writer->moved_at = monotonic_now();
+    if (!stops && monotonic_now() < writer->moved_at + MOVED_PATIENCE) return;
+    note_gap(writer, "file_moved");
+    close_target(writer);
+}
+
 static void *audit_writer_run(void *user)
 {
     struct audit_writer *writer = user;
@@ -305,10 +375,14 @@ static void *audit_writer_run(void *user)
         stops = writer->stops;
         writer->dropped = 0;
         writer->reopens = false;
+        const char *earlier_gap = writer->earlier_gap;
+        writer->earlier_gap = NULL;
         pthread_mutex_unlock(&writer->mutex);
 
         bool is_due = monotonic_now() >= due;
         if (is_due) due = monotonic_now() + ROUND_INTERVAL;
+        if (earlier_gap != NULL) note_gap(writer, earlier_gap);
+        check_file(writer, reopens, stops);
         if (reopens) close_target(writer);
         struct audit_sink_state round;
         write_batch(writer, dropped, is_due, &round);
@@ -330,11 +404,15 @@ static void audit_writer_on_write(struct audit_sink *sink, struct bytes fields, 
     struct audit_writer *writer = (struct audit_writer *)sink;
     pthread_mutex_lock(&writer->mutex);
     size_t before = writer->queue.size;
-    if (before + writer->head.text.size + fields.size + 2 > (is_minor ? QUEUE_BYTES_MAX / 2 : QUEUE_BYTES_MAX)) {
+    writer->sequence++;
+    if (before + writer->head.text.size + fields.size + LINE_FRAME_BYTES_MAX >
+        (is_minor ? QUEUE_BYTES_MAX / 2 : QUEUE_BYTES_MAX)) {
         writer->dropped++;
         writer->state.lines_missing++;
     } else {
         append_head(&writer->head, writer->node_id, &writer->queue);
+        buffer_append_string(&writer->queue, ",\"seq\":");
+        buffer_append_decimal(&writer->queue, writer->sequence);
         buffer_append(&writer->queue, fields.data, fields.size);
         buffer_append(&writer->queue, "}\n", 2);
     }
@@ -398,6 +476,7 @@ static void writer_free(struct audit_writer *writer)
     buffer_free(&writer->head.text);
     mem_free(writer->path);
     mem_free(writer->node_id);
+    mem_free(writer->marker_path);
     mem_free(writer);
 }
 
@@ -417,6 +496,7 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
         writer_free(writer);
         return ERR_CONFIG;
     }
+    writer->found_bytes = writer->file_bytes;
     if (!os_thread_start("coracle-audit", audit_writer_run, writer, &writer->thread)) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REFUSED);
         writer_free(writer);
@@ -425,6 +505,76 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
     writer->signal = os_signal_new(loop, SIGUSR1, audit_writer_on_signal, writer);
     *out = &writer->sink;
     return ERR_OK;
+}
+
+/* ---- the marker file ---- */
+
+/* Writes the file in place: any torn content counts as a crash. Returns 0 or an errno. */
+static int write_marker(const char *path, const char *content)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) return errno;
+    errno = ENOSPC; /* for a short write */
+    ssize_t size = (ssize_t)strlen(content);
+    int error = write(fd, content, (size_t)size) == size && ftruncate(fd, size) == 0 && fsync(fd) == 0 ? 0 : errno;
+    close(fd);
+    if (error != 0) return error;
+
+    char *directory = path_directory(path);
+    fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    error = fd >= 0 && fsync(fd) == 0 ? 0 : errno;
+    if (fd >= 0) close(fd);
+    mem_free(directory);
+    return error;
+}
+
+/* Returns the reason of the gap that the marker file shows, or NULL if it shows none. */
+static const char *read_marker(const char *path, uint64_t file_bytes)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL) return errno == ENOENT ? NULL : "unclean_stop";
+    char content[48] = "";
+    bool has_line = fgets(content, sizeof content, file) != NULL;
+    fclose(file);
+
+    unsigned long long closed_bytes;
+    if (has_line && strcmp(content, "off\n") == 0) return "was_off";
+    if (!has_line || sscanf(content, "closed %llu", &closed_bytes) != 1) return "unclean_stop";
+    return file_bytes < closed_bytes ? "file_shrank_while_stopped" : NULL;
+}
+
+enum error audit_writer_resume(struct audit_sink *sink, const struct config *config, char text[static ERROR_TEXT_BYTES])
+{
+    struct audit_writer *writer = (struct audit_writer *)sink;
+    struct buffer name = {0};
+    buffer_append_format(&name, "%s.audit", config->raft_state_file);
+    buffer_append_byte(&name, 0);
+    const char *path = (const char *)name.data;
+
+    int error = 0;
+    if (writer != NULL) {
+        const char *gap = read_marker(path, writer->found_bytes);
+        pthread_mutex_lock(&writer->mutex);
+        writer->earlier_gap = gap;
+        pthread_mutex_unlock(&writer->mutex);
+        error = write_marker(path, "open\n");
+        if (error == 0) writer->marker_path = mem_copy_string(path);
+    } else if (access(path, F_OK) == 0) {
+        error = write_marker(path, "off\n");
+    }
+    if (error != 0) snprintf(text, ERROR_TEXT_BYTES, "%.300s can't be written: %s", path, strerror(error));
+    buffer_free(&name);
+    return error != 0 ? ERR_IO : ERR_OK;
+}
+
+/* Leaves the marker at "open" if the log lacks lines and doesn't say so, or if this write fails. */
+static void mark_closed(const struct audit_writer *writer)
+{
+    if (writer->marker_path == NULL || writer->untold > 0 || writer->untold_gap != NULL) return;
+    char content[48];
+    bool keeps_size = writer->is_regular && may_rename(writer->path); /* /dev/stdout is new at each start */
+    snprintf(content, sizeof content, "closed %llu\n", (unsigned long long)(keeps_size ? writer->file_bytes : 0));
+    write_marker(writer->marker_path, content);
 }
 
 bool audit_writer_close(struct audit_sink *sink)
@@ -439,6 +589,7 @@ bool audit_writer_close(struct audit_sink *sink)
         pthread_detach(writer->thread); /* it keeps the writer until the process ends */
         return false;
     }
+    mark_closed(writer);
     writer_free(writer);
     return true;
 }

@@ -530,6 +530,7 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
     struct heap_ahead *ahead = is_witness(context) ? NULL : heap_ahead_begin();
     error = server_start(context->server, text);
     if (ahead != NULL) heap_ahead_end(ahead);
+    if (error == ERR_OK) error = audit_writer_resume(context->audit, context->config, text);
     if (error != ERR_OK) free_server(context);
     return error;
 }

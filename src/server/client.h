@@ -180,6 +180,15 @@ static inline struct audit_client client_for_audit(const struct client_connectio
     return (struct audit_client){client->address, name, credentials_of(authorization)};
 }
 
+/* Logs a request that was rejected before it could be read. */
+static inline void client_audit_unreadable(const struct client_connection *client, enum error error)
+{
+    struct audit *audit = client->clients->api->audit;
+    if (audit == NULL || client->only_checks) return;
+    struct audit_client from = client_for_audit(client, bytes_of(NULL, 0));
+    audit_unreadable(audit, &from, client->flow.origin, error);
+}
+
 /* Returns true if a request over HTTP/1.1 waits for its answer, or for the rest of it. */
 static inline bool client_http1_is_waiting(const struct client_connection *client)
 {

@@ -173,11 +173,7 @@ static void client_http1_on_result(struct pending *pending, const struct kv_resu
 
 void client_http1_refuse(struct client_connection *client, enum error error)
 {
-    struct audit *audit = client->clients->api->audit;
-    if (audit != NULL && !client->only_checks) {
-        struct audit_client from = client_for_audit(client, bytes_of(NULL, 0));
-        audit_unreadable(audit, &from, client->flow.origin, error);
-    }
+    client_audit_unreadable(client, error);
     api_refuse(&client->http1->call.api, error, &client->out);
     client->closing = true;
     client_mark_dirty(client);

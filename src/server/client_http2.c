@@ -553,6 +553,7 @@ static void client_http2_on_call(void *user, struct http2_stream *http, const st
     call->method = etcd_method_of(request->path);
     http2_stream_set_user(http, call);
     if (call->method == NULL) {
+        client_audit_unreadable(client, ERR_NO_ROUTE);
         struct buffer text = {0};
         etcd_describe_unknown(request->path, &text);
         finish(call, GRPC_UNIMPLEMENTED, buffer_bytes(&text));
@@ -737,13 +738,19 @@ static void client_http2_on_http_request(void *user, struct http2_stream *stream
 
 /* ---- the connection ---- */
 
+static void client_http2_on_rejected(void *user, enum error error)
+{
+    client_audit_unreadable(user, error);
+}
+
 static const struct grpc_handler handler = {.call = client_http2_on_call,
                                             .message = client_http2_on_message,
                                             .half_closed = client_http2_on_half_closed,
                                             .drained = client_http2_on_drained,
                                             .closed = client_http2_on_closed,
                                             .http_head = client_http2_on_http_head,
-                                            .http_request = client_http2_on_http_request};
+                                            .http_request = client_http2_on_http_request,
+                                            .rejected = client_http2_on_rejected};
 
 void client_http2_open(struct client_connection *client)
 {

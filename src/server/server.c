@@ -440,7 +440,8 @@ static void server_on_turn_end(void *user)
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_refusals(server);
-    if (server->api.audit != NULL) audit_turn_end(server->api.audit, server->api.replog, now_of(server));
+    bool is_due = server->api.audit != NULL && audit_turn_end(server->api.audit, server->api.replog, now_of(server));
+    if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
     /* Watchers that are behind come last, because this may take milliseconds. */
     catch_up(server);
     if (go_on_stopping(server)) return;

@@ -7,6 +7,7 @@ import resource
 import signal
 import socket
 import stat
+import struct
 
 import cluster as e2e
 import test_cli
@@ -27,6 +28,16 @@ def parse(data):
 
 def having(lines, **fields):
     return [line for line in lines if all(line.get(name) == value for name, value in fields.items())]
+
+
+def frame(kind, flags, stream, payload):
+    return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
+
+
+def http2_request(fields):
+    """Returns the start of a connection, and the headers of a request whose body is still to come."""
+    block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode()
+    return b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block)
 
 
 class Audited(test_cli.CommandLine):
@@ -272,14 +283,10 @@ class RefusalsTest(Audited):
                 client.sendall(head + b"\r\n\r\n")
                 self.assertRegex(client.recv(100), b"^HTTP/1.1 4")
 
-        def frame(kind, flags, stream, payload):
-            return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
-
         fields = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.KV/Put", ":authority": "localhost"}
         fields["content-type"] = "application/grpc"
-        block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items()).encode()
         with socket.create_connection((self.node.api_host, self.node.api_port)) as client:
-            client.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(1, 4, 1, block))
+            client.sendall(http2_request(fields))
             client.sendall(frame(0, 1, 1, b"\0\x7f\0\0\0"))  # announces a message of 2 GB
             self.line(method="/etcdserverpb.KV/Put", outcome="refused", reason="request_too_large")
         self.assertRegex(self.line(method=None, reason="request_too_large")["address"], r"^127\.0\.0\.1:")
@@ -317,6 +324,132 @@ class RefusalsTest(Audited):
         self.assertGreater(left_out, 2000)
         self.assertEqual(sum(line["count"] for line in self.lines(action="refusals_left_out")), left_out)
         self.assertEqual(len(self.lines(key="f" * 900)) + left_out, 3000)
+
+
+class CompletenessTest(Audited):
+    def named(self, field, action):
+        return {item["key"] for line in self.lines() for item in line.get(field, []) if item["action"] == action}
+
+    def test_no_transaction_hides_a_read(self):
+        self.begin(1, **{"audit-reads": "true"})
+
+        def read(key):
+            return {"request_range": {"key": b64(key.encode())}}
+
+        padding = [read("\1" * 1000 + str(i)) for i in range(20)]
+        writes = {"none": [], "put": [{"request_put": {"key": b64(b"other")}}]}
+        writes["no change"] = [{"request_delete_range": {"key": b64(b"absent")}}]
+        writes["many puts"] = [{"request_put": {"key": b64(b"%0500d" % i)}} for i in range(50)]
+        cases = [(f"{name} after {len(before)}", before + write) for name, write in writes.items() for before in ([], padding)]
+        for key, operations in cases:
+            compare = [{"key": b64(key.encode()), "target": "VERSION", "version": 0}]
+            nested = {"request_txn": {"success": [read(key)]}}
+            self.assertEqual(self.gateway("kv/txn", {"compare": compare, "success": [*operations, nested]}).status, 200)
+        self.stop_all()
+        for action in ("read", "compare"):
+            self.assertLessEqual({key for key, _ in cases}, self.named("keys", action))
+
+    def test_a_read_names_its_real_subject(self):
+        self.begin(1, **{"audit-reads": "true"})
+        self.gateway("kv/range?key=decoy", {"key": b64(b"range")})
+        self.gateway("kv/txn?prefix=decoy", {"success": [{"request_range": {"key": b64(b"txn")}}]})
+        self.gateway("lease/timetolive", {"ID": 255, "keys": True})
+        self.node.request("GET", "/v1/data")
+        self.line(key="range", outcome="ok")
+        self.line(keys=[{"action": "read", "key": "txn"}], outcome="ok")
+        self.line(lease="00000000000000ff", outcome="ok")
+        self.line(method="GET /v1/data", prefix="", outcome="ok")
+
+    def test_large_changes_name_all_their_keys(self):
+        self.begin(1)
+        keys = {f"{i:0500}" for i in range(100)}
+        self.gateway("lease/grant", {"ID": 1, "TTL": 3600})
+        self.gateway("kv/txn", {"success": [{"request_put": {"key": b64(key.encode()), "lease": 1}} for key in keys]})
+        self.gateway("lease/revoke", {"ID": 1})
+        self.stop_all()
+        self.assertEqual(self.named("keys", "put"), keys)
+        self.assertEqual(self.named("changes", "delete"), keys)
+        self.assertEqual([line["seq"] for line in self.lines()], list(range(1, len(self.lines()) + 1)))
+
+    def test_a_maintenance_call_is_logged_if_its_client_has_gone(self):
+        self.begin(3, **{"election-timeout": 3000, "api-timeout": 60000})
+        leader = self.nodes.wait_for_leader()
+        for follower in self.nodes.followers():
+            follower.pause()
+        with socket.create_connection((leader.api_host, leader.api_port)) as gone:
+            gone.sendall(b"POST /v1/snapshot HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n")
+            self.assertEqual(leader.request("GET", "/version").status, 200)
+            gone.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.assertNotEqual(self.line(action="snapshot")["outcome"], "ok")
+
+    def test_http2_requests_that_never_reach_a_route(self):
+        self.begin(1)
+        grpc = {"content-type": "application/grpc"}
+        cases = [({"content-length": "999999999"}, "request_too_large"), ({**grpc, "grpc-timeout": "x"}, "bad_request")]
+        cases += [({"Upper": "case"}, "bad_request"), (grpc, "no_route")]
+        for fields, reason in cases:
+            fields = {":method": "POST", ":scheme": "http", ":path": "/v1/data", ":authority": "localhost", **fields}
+            with socket.create_connection((self.node.api_host, self.node.api_port)) as client:
+                client.sendall(http2_request(fields))
+                self.line(address=f"127.0.0.1:{client.getsockname()[1]}", outcome="refused", reason=reason)
+
+    def test_a_member_that_logs_less_is_reported(self):
+        self.begin(3, **{"audit-reads": "true"})
+        other = self.nodes.nodes[2]
+        flags = other.flags
+
+        def doctor():
+            return e2e.coracle("doctor", environment=self.environment).stdout
+
+        for round_number, (flag, setting) in enumerate((("--audit-reads", "audit_reads"), ("--audit-log", "audit_log")), 1):
+            other.stop()
+            other.flags = [each for each in flags if not each.startswith((flag, "--audit-reads"))]
+            other.start()
+            self.line(node="node-1", action="member_unaudited", name="node-3", lacks=setting)
+            e2e.wait_until(lambda: f"node-3 runs without {flag}" in doctor(), "a warning")
+            other.stop()
+            other.flags = flags
+            other.start()
+            e2e.wait_until(lambda: len(self.lines(node="node-1", action="member_audited")) == round_number, "its end")
+            e2e.wait_until(lambda: "runs without" not in doctor(), "no warning")
+        self.line(node="node-3", action="lines_missing", reason="was_off")
+
+
+class GapsTest(Audited):
+    def assert_gap(self, reason, count=1):
+        e2e.wait_until(lambda: f"reason={reason}" in self.node.log(), "a warning")
+        e2e.wait_until(self.node.audit.exists, "a new file")
+        self.line(action="lines_missing", reason=reason)
+        self.nodes.wait_until_writable()
+        self.line(revision=self.put("after"))
+        self.assertEqual(self.node.metrics()["coracle_audit_gaps_total"], count)
+        self.assertIn(f"The audit log of node-1 has {count} gap", e2e.coracle("doctor", environment=self.environment).stdout)
+
+    def test_the_file_is_taken_away(self):
+        self.begin(1)
+        self.line(revision=self.put("before"))
+        self.node.audit.unlink()
+        self.assert_gap("file_deleted")
+        os.truncate(self.node.audit, 0)
+        self.assert_gap("file_truncated", 2)
+        self.node.audit.rename(self.node.directory / "moved")
+        self.assert_gap("file_moved", 3)
+
+    def test_gaps_between_two_runs(self):
+        self.begin(1)
+        self.line(revision=self.put("before"))
+        self.node.stop()
+        self.nodes.start().wait_until_writable()
+        self.line(revision=self.put("clean"))
+        self.assertEqual(self.lines(action="lines_missing"), [])
+
+        self.node.kill()
+        self.node.start()
+        self.assert_gap("unclean_stop")
+        self.node.stop()
+        self.node.audit.unlink()
+        self.node.start()
+        self.assert_gap("file_shrank_while_stopped")
 
 
 class WritingTest(Audited):

@@ -34,6 +34,7 @@ struct audit_call {
     enum call_state state;
     uint32_t budget;
     bool is_stranger;   /* authentication is on, and the call has no user */
+    bool is_cut;        /* the subject lacks some of a transaction's keys */
     const char *action; /* of a call that is logged although it proposes nothing; NULL for a read */
     struct buffer who;  /* the fields from "user" to "method" */
     struct buffer subject;
@@ -73,7 +74,8 @@ struct audit {
     uint32_t budget_used_bytes[USER_BUDGETS + STRANGER_BUDGETS];
     uint64_t left_out, left_out_told;
     time_ns swept_at, warns_at;
-    uint64_t missing_told;
+    uint64_t missing_told, gaps_told;
+    member_id unaudited[MEMBERS_MAX]; /* members that were logged as logging less than this one; 0 in a free slot */
 };
 
 /* ---- lines ---- */
@@ -122,6 +124,37 @@ static void tell_left_out(struct audit *audit)
     audit_append_number(line, "count", audit->left_out - audit->left_out_told);
     audit->sink->write(audit->sink, buffer_bytes(line), true);
     audit->left_out_told = audit->left_out;
+}
+
+/* The lines that follow a line whose list of keys was cut. */
+struct continuation {
+    struct audit *audit;
+    struct bytes who;
+    bool is_minor;
+    uint64_t part;
+};
+
+static struct buffer *continuation_begin(struct continuation *lines)
+{
+    struct buffer *line = line_begin(lines->audit, lines->who.data, lines->who.size);
+    append_word(line, "action", "continued");
+    audit_append_number(line, "part", ++lines->part);
+    return line;
+}
+
+static void continuation_next_line(void *user)
+{
+    struct continuation *lines = user;
+    write_ok(lines->audit, lines->is_minor);
+    continuation_begin(lines);
+}
+
+/* Logs all keys and ranges that the transaction names. Their size is bounded by that of the request. */
+static void write_all_keys(struct audit *audit, struct bytes who, const struct txn *txn, bool is_minor)
+{
+    struct continuation lines = {audit, who, is_minor, 0};
+    audit_append_txn(continuation_begin(&lines), txn, &(struct audit_line_breaker){continuation_next_line, &lines});
+    write_ok(audit, is_minor);
 }
 
 /* ---- calls ---- */
@@ -205,6 +238,14 @@ void audit_call_free(struct audit_call *call)
 {
     if (call == NULL) return;
     struct audit *audit = call->audit;
+    if (call->state == CALL_BEGUN && call->action != NULL) {
+        struct buffer *line = line_begin(audit, call->who.data, call->who.size);
+        append_word(line, "action", call->action);
+        append_word(line, "outcome", "unknown");
+        append_word(line, "reason", "canceled");
+        if (spend(audit, call->budget)) audit->sink->write(audit->sink, buffer_bytes(line), true);
+    }
+
     if (audit->spare_count == SPARE_CALLS_MAX || call->who.capacity + call->subject.capacity > SPARE_BYTES_MAX) {
         call_destroy(call);
         return;
@@ -223,7 +264,7 @@ void audit_note_message(struct audit_call *call, const ProtobufCMessageDescripto
 
 void audit_note_txn(struct audit_call *call, const struct txn *txn)
 {
-    if (call != NULL && call->subject.size == 0) audit_append_txn(&call->subject, txn);
+    if (call != NULL && call->subject.size == 0) call->is_cut = !audit_append_txn(&call->subject, txn, NULL);
 }
 
 /* Logs the call with its subject. `reason` is NULL unless it was refused. */
@@ -247,6 +288,13 @@ void audit_answered(struct audit_call *call)
     if (call == NULL || call->state != CALL_BEGUN) return;
     call->state = CALL_ANSWERED;
     log_call(call, call->action != NULL ? call->action : "read", NULL);
+}
+
+void audit_answered_txn(struct audit_call *call, const struct txn *txn)
+{
+    if (call == NULL || call->state != CALL_BEGUN) return;
+    audit_answered(call);
+    if (call->is_cut && call->audit->logs_reads) write_all_keys(call->audit, buffer_bytes(&call->who), txn, true);
 }
 
 static void refuse_call(struct audit_call *call, const char *reason, bool lacks_rights)
@@ -365,7 +413,7 @@ void audit_proposed(struct audit_call *call, uint64_t request, const struct entr
         audit_append_member_change(text, entry);
     }
     size_t command_end = text->size;
-    if (command.kind == COMMAND_TXN) audit_append_txn(text, &command.txn);
+    if (command.kind == COMMAND_TXN) audit_append_txn(text, &command.txn, NULL);
     struct proposal *proposal = mem_alloc(sizeof *proposal + text->size);
     *proposal = (struct proposal){.request = request,
                                   .budget = call->budget,
@@ -420,20 +468,45 @@ static void sweep_late(struct audit *audit, const struct replog *log)
     }
 }
 
-/* Ends the line of a command that was applied. The line's first `who_end` bytes say who asked for it. */
-static void write_applied(struct audit *audit, const struct kv_applied *applied, size_t who_end)
+/* Logs all keys that the end of a lease has deleted, which are at most LEASE_REVOKED_KEYS_MAX. */
+static void write_all_changes(struct audit *audit, struct bytes who, const struct store *store)
 {
-    struct buffer *line = &audit->line;
-    if (applied->change_count > 0) {
-        const struct store *store = kv_store(audit->kv);
-        store_revision revision = store_current_revision(store);
-        enum command_kind kind = applied->command->kind;
-        recent_writers_add(&audit->writers, revision, bytes_of(line->data, who_end));
-        if (kind != COMMAND_PUT && kind != COMMAND_DELETE) audit_append_changes(line, store, revision - 1);
-        if (kind != COMMAND_PUT) audit_append_number(line, "count", applied->change_count);
-        audit_append_number(line, "revision", (uint64_t)revision);
-    }
+    struct continuation lines = {audit, who, false, 0};
+    audit_append_changes(continuation_begin(&lines), store, store_current_revision(store) - 1,
+                         &(struct audit_line_breaker){continuation_next_line, &lines});
     write_ok(audit, false);
+}
+
+/* Ends the line of a command that was applied. The line's first `who_end` bytes say who asked for it. `who` is for
+   continuation lines, and must not point into the line. */
+static void write_applied(struct audit *audit, const struct kv_applied *applied, size_t who_end, struct bytes who)
+{
+    if (applied->change_count == 0) {
+        write_ok(audit, false);
+        return;
+    }
+
+    struct buffer *line = &audit->line;
+    const struct store *store = kv_store(audit->kv);
+    store_revision revision = store_current_revision(store);
+    const struct command *command = applied->command;
+    enum command_kind kind = command->kind;
+    recent_writers_add(&audit->writers, revision, bytes_of(line->data, who_end));
+    if (kind != COMMAND_PUT) audit_append_number(line, "count", applied->change_count);
+    audit_append_number(line, "revision", (uint64_t)revision);
+    bool is_complete =
+        kind == COMMAND_PUT || kind == COMMAND_DELETE || audit_append_changes(line, store, revision - 1, NULL);
+    if (is_complete && kind == COMMAND_TXN && audit->logs_reads)
+        is_complete = audit_append_txn(line, &command->txn, NULL);
+    write_ok(audit, false);
+    if (is_complete) return;
+
+    /* A transaction may delete any number of keys, but the ranges that it names cover them all. */
+    if (kind == COMMAND_TXN) {
+        write_all_keys(audit, who, &command->txn, false);
+    } else {
+        write_all_changes(audit, who, store);
+    }
 }
 
 /* Logs an entry that this member has made without a request. */
@@ -458,7 +531,7 @@ static void log_own(struct audit *audit, const struct kv_applied *applied)
         append_word(line, "action", expires ? "lease_expire" : audit_action_of(command));
         size_t who_end = line->size;
         audit_append_command(line, command);
-        write_applied(audit, applied, who_end);
+        write_applied(audit, applied, who_end, bytes_of(NULL, 0));
     }
 }
 
@@ -477,12 +550,16 @@ static void audit_on_applied(void *user, const struct kv_applied *applied)
         return;
     }
     enum command_kind kind = applied->command != NULL ? applied->command->kind : 0;
+    struct bytes who = bytes_of(proposal->text, proposal->who_end);
     if (applied->change_count > 0 || (kind != COMMAND_TXN && kind != COMMAND_DELETE)) {
         line_begin(audit, proposal->text, proposal->command_end);
-        write_applied(audit, applied, proposal->who_end);
+        write_applied(audit, applied, who.size, who);
     } else if (audit->logs_reads) {
-        audit_append_number(line_begin(audit, proposal->text, proposal->size), "count", 0);
+        struct buffer *line = line_begin(audit, proposal->text, proposal->command_end);
+        audit_append_number(line, "count", 0);
+        bool is_complete = kind != COMMAND_TXN || audit_append_txn(line, &applied->command->txn, NULL);
         write_ok(audit, true);
+        if (!is_complete) write_all_keys(audit, who, &applied->command->txn, true);
     }
     forget(audit, proposal);
 }
@@ -524,6 +601,10 @@ void audit_free(struct audit *audit)
 static void warn_of_missing(struct audit *audit, time_ns now)
 {
     struct audit_sink_state state = audit->sink->state(audit->sink);
+    if (state.gap_count != audit->gaps_told) {
+        logger_warn(audit->logger, "the audit log lacks an unknown number of lines", "reason=%s", state.gap_reason);
+        audit->gaps_told = state.gap_count;
+    }
     if ((state.lines_missing == audit->missing_told && state.problem[0] == '\0') || now < audit->warns_at) return;
     logger_warn(audit->logger, "the audit log can't follow, and loses lines", "missing=%llu cause=\"%s\"",
                 (unsigned long long)(state.lines_missing - audit->missing_told),
@@ -532,9 +613,9 @@ static void warn_of_missing(struct audit *audit, time_ns now)
     audit->warns_at = now + WARNING_INTERVAL;
 }
 
-void audit_turn_end(struct audit *audit, const struct replog *log, time_ns now)
+bool audit_turn_end(struct audit *audit, const struct replog *log, time_ns now)
 {
-    if (now < audit->swept_at + SWEEP_INTERVAL) return;
+    if (now < audit->swept_at + SWEEP_INTERVAL) return false;
     uint64_t earned = (uint64_t)((now - audit->swept_at) / TIME_NS_PER_S) * BUDGET_BYTES_PER_SECOND;
     audit->swept_at = now;
     for (size_t i = 0; i < ARRAY_COUNT(audit->budget_used_bytes); i++) {
@@ -544,11 +625,41 @@ void audit_turn_end(struct audit *audit, const struct replog *log, time_ns now)
     if (log != NULL) sweep_late(audit, log);
     tell_left_out(audit);
     warn_of_missing(audit, now);
+    return true;
+}
+
+static enum audit_level level_of(const struct audit *audit)
+{
+    return audit->logs_reads ? AUDIT_READS : AUDIT_CHANGES;
+}
+
+void audit_note_member(struct audit *audit, const struct configuration *members, uint32_t position, uint64_t level)
+{
+    const struct configured_member *member = &members->items[position];
+    member_id *slot = NULL;
+    for (size_t i = 0; i < MEMBERS_MAX && (slot == NULL || *slot != member->id); i++) {
+        member_id id = audit->unaudited[i];
+        if (id == member->id || configuration_find(members, id) == NULL) slot = &audit->unaudited[i];
+    }
+    bool logs_less = level < (uint64_t)level_of(audit);
+    if (slot == NULL || logs_less == (*slot == member->id)) return;
+    *slot = logs_less ? member->id : 0;
+
+    const char *setting = level == AUDIT_OFF ? "audit_log" : "audit_reads";
+    struct buffer *line = line_begin(audit, NULL, 0);
+    append_word(line, "action", logs_less ? "member_unaudited" : "member_audited");
+    append_word(line, "name", member->node_id);
+    if (logs_less) append_word(line, "lacks", setting);
+    audit->sink->write(audit->sink, buffer_bytes(line), false);
+    if (!logs_less) return;
+    logger_warn(audit->logger, "requests to another member are in no audit log", "node=%s lacks=%s", member->node_id,
+                setting);
 }
 
 struct audit_status audit_status(const struct audit *audit)
 {
-    return (struct audit_status){.sink = audit->sink->state(audit->sink), .refusals_left_out = audit->left_out};
+    return (struct audit_status){
+        .sink = audit->sink->state(audit->sink), .refusals_left_out = audit->left_out, .level = level_of(audit)};
 }
 
 void audit_append_writers(const struct audit *audit, store_revision from, store_revision to, struct buffer *out)

@@ -10,6 +10,8 @@
  *     makes by itself, such as the end of a lease, are logged by that leader.
  *   - A *call* that proposes nothing gets a line when it is refused, or when its answer begins.
  *
+ * A list of keys that doesn't fit its line is followed by lines with the action "continued", which have all of it.
+ *
  * Refusals cost their sender nothing, so each sender has a budget for them. Refusals above it are only counted.
  */
 #ifndef CORACLE_API_AUDIT_AUDIT_H
@@ -29,12 +31,19 @@ struct audit;
 struct audit *audit_new(struct audit_sink *sink, struct kv *kv, bool logs_reads, struct logger *logger);
 /* Logs the proposals whose fate is still unknown. No call may be left, and the log must not be stepped any more. */
 void audit_free(struct audit *audit); /* may be NULL */
-/* Call it at the end of each turn. `log` is NULL while the node has none. */
-void audit_turn_end(struct audit *audit, const struct replog *log, time_ns now);
+/* Call it at the end of each turn. `log` is NULL while the node has none. Returns true once a second. */
+bool audit_turn_end(struct audit *audit, const struct replog *log, time_ns now);
+
+/* What a member logs. The numbers are sent in member reports. */
+enum audit_level { AUDIT_OFF = 0, AUDIT_CHANGES = 1, AUDIT_READS = 2 };
+/* Notes the level of the data member at `position` in `members`. Logs when it falls below this member's level, and when
+   it no longer is below, because requests to that member are in no log meanwhile. */
+void audit_note_member(struct audit *audit, const struct configuration *members, uint32_t position, uint64_t level);
 
 struct audit_status {
     struct audit_sink_state sink;
     uint64_t refusals_left_out;
+    enum audit_level level;
 };
 struct audit_status audit_status(const struct audit *audit);
 /* See recent_writers_append. */
@@ -57,10 +66,13 @@ void audit_begin_grpc(struct audit *audit, const struct audit_client *client, co
 void audit_unreadable(struct audit *audit, const struct audit_client *client, uint64_t origin, enum error error);
 
 /* The following functions do nothing if `call` is NULL. */
+/* Logs a call that may still take effect, such as a move of the leadership, if it has no line yet. */
 void audit_call_free(struct audit_call *call);
 /* These two note what the call is about: a request of the etcd interface, or a transaction that only reads. */
 void audit_note_message(struct audit_call *call, const ProtobufCMessageDescriptor *type, struct bytes message);
 void audit_note_txn(struct audit_call *call, const struct txn *txn);
+/* Like audit_answered, for a transaction that only reads. Logs all of its keys. */
+void audit_answered_txn(struct audit_call *call, const struct txn *txn);
 /* The call is answered, or gets a part of its answer. Only the first part counts. */
 void audit_answered(struct audit_call *call);
 /* The call ends with an error. Only the first one counts. After a part of the answer, only a lack of rights counts. */

@@ -70,6 +70,16 @@ static void append_encoded(struct buffer *out, const char *name, struct bytes en
     buffer_free(&decoded);
 }
 
+/* Returns true if a request to this path covers all keys unless it names a key or prefix. */
+static bool defaults_to_all_keys(const struct http1_request *request)
+{
+    static const char *const paths[] = {"/v1/data", "/v1/history", "/v1/usage", "/v1/watch"};
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        if (bytes_equal(request->path, bytes_of_string(paths[i]))) return request->method != HTTP1_POST;
+    }
+    return false;
+}
+
 void audit_append_http(struct buffer *method, struct buffer *subject, const struct http1_request *request)
 {
     static const char *const names[] = {[HTTP1_GET] = "GET ",
@@ -82,9 +92,10 @@ void audit_append_http(struct buffer *method, struct buffer *subject, const stru
     if (path.size >= root && memcmp(path.data, KEYS_ROOT, root) == 0) {
         append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
         path.size = root - 1;
-    } else if (request->query.size > 0) {
+    } else if (defaults_to_all_keys(request)) { /* other paths ignore the query, so it could be a decoy */
         append_encoded(subject, "key", http1_query_parameter(request->query, "key"), true);
         append_encoded(subject, "prefix", http1_query_parameter(request->query, "prefix"), true);
+        if (subject->size == 0) audit_append_text(subject, "prefix", bytes_of("", 0));
     }
     struct buffer text = {0};
     bool is_known = (size_t)request->method < ARRAY_COUNT(names) && names[request->method] != NULL;
@@ -101,8 +112,23 @@ static bool has_text_field(const ProtobufCMessageDescriptor *type, unsigned numb
            (field->type == PROTOBUF_C_TYPE_BYTES || field->type == PROTOBUF_C_TYPE_STRING);
 }
 
+static void append_lease_of(struct buffer *out, struct bytes message)
+{
+    uint64_t id = 0;
+    struct protobuf_reader reader = protobuf_reader_of(message);
+    struct protobuf_field field;
+    while (protobuf_next(&reader, &field)) {
+        if (field.tag == PROTOBUF_TAG(1, PROTOBUF_VARINT)) id = field.value;
+    }
+    append_id(out, "lease", id);
+}
+
 void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message)
 {
+    if (strcmp(type->short_name, "LeaseTimeToLiveRequest") == 0) { /* its response may list the lease's keys */
+        append_lease_of(out, message);
+        return;
+    }
     bool has_key = has_text_field(type, 1, "key");
     if (!has_key && !has_text_field(type, 1, "name") && !has_text_field(type, 1, "user") &&
         !has_text_field(type, 1, "role")) {
@@ -210,30 +236,41 @@ void audit_append_command(struct buffer *out, const struct command *command)
 
 struct key_list {
     struct buffer *out;
-    size_t begin; /* of the first item in `out` */
+    const char *name;
+    const struct audit_line_breaker *breaker; /* may be NULL */
+    bool is_empty;                            /* on this line */
     bool is_cut;
 };
 
-static struct key_list list_begin(struct buffer *out, const char *name)
+static void list_begin(struct key_list *list)
 {
-    append_name(out, name, "\":[");
-    return (struct key_list){.out = out, .begin = out->size};
+    append_name(list->out, list->name, "\":[");
+    list->is_empty = true;
 }
 
 static void list_add(struct key_list *list, const char *action, struct bytes key, struct bytes range_end)
 {
     struct buffer *out = list->out;
-    list->is_cut = out->size - list->begin >= AUDIT_LIST_BYTES_MAX;
-    if (list->is_cut) return;
-    buffer_append_string(out, out->size > list->begin ? ",{" : "{");
+    if (!list->is_empty && out->size >= AUDIT_LIST_BYTES_MAX) {
+        buffer_append_string(out, "],\"more\":true");
+        list->is_cut = list->breaker == NULL;
+        if (list->is_cut) return;
+        list->breaker->next_line(list->breaker->user);
+        list_begin(list);
+    }
+
+    buffer_append_string(out, list->is_empty ? "{" : ",{");
+    list->is_empty = false;
     audit_append_text(out, "action", bytes_of_string(action));
     audit_append_range(out, key, range_end);
     buffer_append_byte(out, '}');
 }
 
-static void list_end(const struct key_list *list)
+/* Returns true if the list is complete. */
+static bool list_end(const struct key_list *list)
 {
-    buffer_append_string(list->out, list->is_cut ? "],\"more\":true" : "]");
+    if (!list->is_cut) buffer_append_byte(list->out, ']');
+    return !list->is_cut;
 }
 
 static void list_txn(struct key_list *list, const struct txn *txn)
@@ -250,23 +287,26 @@ static void list_txn(struct key_list *list, const struct txn *txn)
     }
 }
 
-void audit_append_txn(struct buffer *out, const struct txn *txn)
+bool audit_append_txn(struct buffer *out, const struct txn *txn, const struct audit_line_breaker *breaker)
 {
-    struct key_list list = list_begin(out, "keys");
+    struct key_list list = {.out = out, .name = "keys", .breaker = breaker};
+    list_begin(&list);
     list_txn(&list, txn);
-    list_end(&list);
+    return list_end(&list);
 }
 
-void audit_append_changes(struct buffer *out, const struct store *store, store_revision after)
+bool audit_append_changes(struct buffer *out, const struct store *store, store_revision after,
+                          const struct audit_line_breaker *breaker)
 {
-    struct key_list list = list_begin(out, "changes");
+    struct key_list list = {.out = out, .name = "changes", .breaker = breaker};
+    list_begin(&list);
     const struct store_record *record;
     uint64_t position = 0;
     while (!list.is_cut && store_history_next(store, after, &position, &record, 1) == 1) {
         list_add(&list, store_record_is_tombstone(record) ? "delete" : "put", store_record_key(record),
                  bytes_of(NULL, 0));
     }
-    list_end(&list);
+    return list_end(&list);
 }
 
 void audit_append_member_change(struct buffer *out, const struct entry *entry)

@@ -12,7 +12,7 @@
 
 /* Longer keys and names are cut. */
 #define AUDIT_TEXT_BYTES_MAX 1024u
-/* A list of keys ends once it has this size. */
+/* A list of keys ends once its line has this size. */
 #define AUDIT_LIST_BYTES_MAX 6000u
 
 /* Appends "NAME", or "NAME_base64" if the text isn't UTF-8. If the text was cut, "NAME_bytes" has its whole size. */
@@ -21,19 +21,30 @@ void audit_append_text(struct buffer *out, const char *name, struct bytes text);
 void audit_append_range(struct buffer *out, struct bytes key, struct bytes range_end);
 void audit_append_number(struct buffer *out, const char *name, uint64_t number);
 
-/* Appends "method" to `method`, and the key or prefix of the URL to `subject`. */
+/* Appends "method" to `method`. For a REST request, appends the key or prefix of the URL to `subject`. */
 void audit_append_http(struct buffer *method, struct buffer *subject, const struct http1_request *request);
-/* Appends the key or name with which a request of the etcd interface begins, if it has one. */
+/* Appends the key, name or lease with which a request of the etcd interface begins, if it has one. */
 void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message);
 
 /* Returns the command's "action", or NULL if such commands are housekeeping that isn't logged. */
 const char *audit_action_of(const struct command *command);
 /* Appends what the command is about. Appends nothing for a transaction. */
 void audit_append_command(struct buffer *out, const struct command *command);
+
+/* Ends a line whose list is full, and begins the next one in the same buffer. */
+struct audit_line_breaker {
+    void (*next_line)(void *user);
+    void *user;
+};
+
+/* The following two append a list. If the line gets full, the list ends with "more", and continues on the breaker's
+   next line. If `breaker` is NULL, the rest is omitted, and they return false. */
 /* Appends "keys": the keys and ranges that the transaction names, whether it uses them or not. */
-void audit_append_txn(struct buffer *out, const struct txn *txn);
+bool audit_append_txn(struct buffer *out, const struct txn *txn, const struct audit_line_breaker *breaker);
 /* Appends "changes": the keys that were put or deleted after the revision. */
-void audit_append_changes(struct buffer *out, const struct store *store, store_revision after);
+bool audit_append_changes(struct buffer *out, const struct store *store, store_revision after,
+                          const struct audit_line_breaker *breaker);
+
 /* Appends the action and the subject of a request to change the members. */
 void audit_append_member_change(struct buffer *out, const struct entry *entry);
 

@@ -187,6 +187,7 @@ static enum api_wait answer_read_only(struct etcd_call *call, const struct txn *
     if (error == ERR_FUTURE_REVISION && !confirmed) return API_READ;
     if (error != ERR_OK) return etcd_fail(call, etcd_error_of(error));
     if (answer.too_large) return refuse_too_much(call);
+    audit_answered_txn(call->awaited_request.caller.audit, txn);
     struct etcd_header header = etcd_header_now(api);
     etcd_append_answer(call->out, &header, &answer);
     return API_DONE;

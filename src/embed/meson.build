@@ -2,8 +2,10 @@
 replog_objects = [
     base_library.extract_all_objects(recursive: false),
     replog_library.extract_all_objects(recursive: false),
+    peer_proto_library.extract_all_objects(recursive: false),
     os_library.extract_objects(os_replog_sources),
 ]
+replog_libraries = [libuv, liburing, openssl, hogweed, nettle, protobuf_c, threads]
 replog_arguments = ['-DREPLOG_VERSION="@0@"'.format(meson.project_version())]
 
 replog_shared = shared_library(
@@ -12,7 +14,7 @@ replog_shared = shared_library(
     c_args: replog_arguments,
     objects: replog_objects,
     include_directories: include_roots,
-    dependencies: [libuv, liburing, openssl, hogweed, nettle, threads],
+    dependencies: replog_libraries,
     gnu_symbol_visibility: 'hidden',
     version: meson.project_version(),
     install: true,
@@ -25,7 +27,7 @@ replog_parts = static_library(
     c_args: replog_arguments,
     objects: replog_objects,
     include_directories: include_roots,
-    dependencies: [libuv, liburing, openssl, hogweed, nettle, threads],
+    dependencies: replog_libraries,
     gnu_symbol_visibility: 'hidden',
 )
 custom_target(
@@ -43,6 +45,6 @@ import('pkgconfig').generate(
     replog_shared,
     name: 'replog',
     description: 'A replicated log: several processes apply the same commands in the same order',
-    libraries_private: [libuv, liburing, openssl, hogweed, nettle, threads],
+    libraries_private: replog_libraries,
 )
 install_man('../../docs/replog.3')

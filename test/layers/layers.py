@@ -39,7 +39,13 @@ FACE = {
         "replog/files/disk_tools.h",
         "replog/snapshot/snapshot_handler.h",
     },
-    "node": {"replog/replog.h", "replog/log/entry.h", "replog/cluster/configuration.h", "replog/files/disk_tools.h"},
+    "node": {
+        "replog/replog.h",
+        "replog/member_config.h",
+        "replog/log/entry.h",
+        "replog/cluster/configuration.h",
+        "replog/files/disk_tools.h",
+    },
 }
 
 # The files in these folders are deterministic: they make no system calls and read no clock. In replog, this applies to all files
@@ -74,12 +80,13 @@ LIBRARY_HEADERS = {
     re.compile(r"^curl/"): {"cli"},
     re.compile(r"^openssl/"): {"os"},
 }
-# Headers generated from proto/*.proto. "peer" is the protocol between members. replog/peers/peer_codec.c implements it by hand,
-# and a unit test compares both. The other headers are for the API.
+# Headers generated from proto/*.proto. "peer" is the protocol between members. The other headers are for the API.
 GENERATED_HEADERS = {
-    re.compile(r"^proto/peer\.pb-c\.h$"): set(),
+    re.compile(r"^proto/peer\.pb-c\.h$"): {"replog"},
     re.compile(r"^proto/(?!peer).*\.pb-c\.h$"): {"json", "api", "client"},
 }
+# The libraries of the generated code, with the pure folders that may link them.
+GENERATED_LIBRARIES = {"peer_proto": {"replog"}, "proto": {"json", "api"}}
 
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 
@@ -171,7 +178,7 @@ ALLOWED_SYMBOLS = re.compile(
 # The functions of third-party libraries that pure objects may call. Functions that read a clock, a file or a global seed aren't
 # among them.
 LIBRARY_SYMBOLS = [
-    (re.compile(r"^protobuf_c_\w+$"), {"json", "api", "proto"}),
+    (re.compile(r"^protobuf_c_\w+$"), {"json", "api", "proto", "replog", "peer_proto"}),
 ]
 
 # Variables in pure objects must be constants, because state must belong to an object that has an owner.
@@ -238,8 +245,8 @@ def archives_of(build_dir):
 
 def may_link(folder):
     """Returns the folders whose symbols a folder may use: those that it may include, and the code generated for it."""
-    allowed = {folder} | MAY_INCLUDE.get(folder, set())
-    return allowed | {"proto"} if folder in {"json", "api"} else allowed
+    generated = {library for library, users in GENERATED_LIBRARIES.items() if folder in users}
+    return {folder} | MAY_INCLUDE.get(folder, set()) | generated
 
 
 def impure_objects(root):
@@ -253,7 +260,7 @@ def symbol_violations(archives, impure=frozenset()):
     violations = []
     defined = {folder: defined_symbols(archive) for folder, archive in archives.items()}
     for folder, archive in archives.items():
-        if folder not in PURE and folder != "proto":
+        if folder not in PURE and folder not in GENERATED_LIBRARIES:
             continue
         usable = set().union(*(defined.get(used, set()) for used in may_link(folder)))
         for member, symbol in undefined_symbols(archive):

@@ -50,6 +50,8 @@ class Checker(unittest.TestCase):
         ("src/kv/a.c", '#include "replog/replog.h"', True),
         ("src/kv/a.c", '#include "replog/raft/raft.h"', False),
         ("src/kv/a.c", '#include "proto/peer.pb-c.h"', False),
+        ("src/replog/a.c", '#include "proto/peer.pb-c.h"', True),
+        ("src/replog/a.c", '#include "proto/etcd/rpc.pb-c.h"', False),
         ("src/kv/a.c", '#include "http/http1.h"', False),
         ("src/kv/a.c", '#include "port/net.h"', False),
         ("src/api/a.c", '#include "server/server.h"', False),

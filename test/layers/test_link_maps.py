@@ -14,7 +14,7 @@ import layers
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD_DIR = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", ROOT / "build" / "debug"))
-SHARED = layers.PURE + ["server", "proto"]
+SHARED = layers.PURE + ["server", *layers.GENERATED_LIBRARIES]
 
 # "src/libcoracle_replog.a(replog_raft_raft.c.o)", or for a thin archive "src/libcoracle_raft.a.p/raft_raft.c.o".
 MEMBER = re.compile(r"libcoracle_(\w+)\.a(?:\.p/|\()([\w.-]+\.o)\)?")

@@ -1,5 +1,5 @@
 /*
- * The report of another member. If it can be read, it can be written again, fits into a greeting, and stays the same.
+ * The report of another member. If it can be read, it can be written again, fits into a Status message, and stays the same.
  */
 #include "api/member_report.h"
 #include "base/check.h"

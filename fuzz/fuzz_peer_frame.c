@@ -6,26 +6,27 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "kv/command.h"
-#include "replog/peers/peer_codec.h"
+#include "replog/peers/handshake_codec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_greeting(const struct peer_frame *frame)
+static void check_handshake(const struct peer_frame *frame)
 {
-    struct peer_greeting greeting;
-    enum error error = peer_greeting_decode(frame, &greeting);
+    struct handshake_message message, decoded;
+    enum error error = handshake_decode(frame, &message);
     CHECK(error == ERR_OK || error == ERR_BAD_FRAME);
-    if (error != ERR_OK) return;
-    struct buffer out = {0};
-    peer_greeting_encode(&greeting, &out);
+    if (error != ERR_OK || message.kind == HANDSHAKE_UNKNOWN) return;
+
+    struct buffer first = {0}, second = {0};
+    handshake_encode(&message, &first);
     struct peer_frame again;
     size_t frame_bytes;
-    struct peer_greeting decoded;
-    CHECK(peer_frame_next(buffer_bytes(&out), &again, &frame_bytes) == ERR_OK && frame_bytes == out.size);
-    CHECK(peer_greeting_decode(&again, &decoded) == ERR_OK);
-    CHECK(strcmp(greeting.node_id, decoded.node_id) == 0 && strcmp(greeting.product, decoded.product) == 0);
-    CHECK(greeting.member == decoded.member && greeting.cluster_id == decoded.cluster_id);
-    buffer_free(&out);
+    CHECK(peer_frame_next(buffer_bytes(&first), &again, &frame_bytes) == ERR_OK && frame_bytes == first.size);
+    CHECK(handshake_decode(&again, &decoded) == ERR_OK && decoded.kind == message.kind);
+    handshake_encode(&decoded, &second);
+    CHECK(bytes_equal(buffer_bytes(&first), buffer_bytes(&second)));
+    buffer_free(&first);
+    buffer_free(&second);
 }
 
 /* Encoding a decoded command gives the same bytes again, except for the identity. */
@@ -82,6 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memcpy(copy, data + 1, frame_size);
     if (data[0] % 2 == 1 && frame_size >= PEER_FRAME_HEADER_BYTES) {
         put_u32(copy, (uint32_t)(frame_size - PEER_FRAME_HEADER_BYTES));
+        if (get_u32(copy + 12) == PEER_FRAME_HANDSHAKE) put_u32(copy + 8, get_u32(copy));
         put_u32(copy + 4, crc32c(0, copy + 8, frame_size - 8));
     }
     struct peer_frame frame;
@@ -90,8 +92,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(error == ERR_OK || error == ERR_NOT_READY || error == ERR_BAD_FRAME);
     if (error == ERR_OK) {
         CHECK(frame_bytes <= frame_size);
-        if (frame.kind == PEER_FRAME_GREETING) {
-            check_greeting(&frame);
+        if (frame.kind == PEER_FRAME_HANDSHAKE) {
+            check_handshake(&frame);
         } else {
             check_message(&frame);
         }

@@ -41,4 +41,4 @@ replog_tests = [
     'upgrades',
     'writes',
 ]
-test_support += files('disk_rig.c', 'log_bench.c', 'log_fixture.c')
+test_support += files('disk_rig.c', 'log_bench.c', 'log_fixture.c', 'peer_rig.c')

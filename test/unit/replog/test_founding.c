@@ -1,4 +1,4 @@
-/* Decides when a cluster may be founded, based on the greetings of three members. */
+/* Decides when a cluster may be founded, based on the Hello messages of three members. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -32,9 +32,13 @@ static void begin(void)
 
 static void meet(uint32_t number, uint64_t nonce, uint64_t cluster_id)
 {
-    struct peer_greeting greeting = {
-        .member = members.items[number - 1].id, .founding_nonce = nonce, .cluster_id = cluster_id};
-    founding_met(&founding, &greeting);
+    struct peer_hello hello = {.member = members.items[number - 1].id, .bootstrap = {.nonce = nonce}};
+    if (cluster_id != 0) {
+        hello.standing = PEER_IN_CLUSTER;
+        hello.cluster.nonce = nonce;
+        hello.cluster.id = cluster_id;
+    }
+    founding_met(&founding, &(struct peer_identity){.hello = hello});
 }
 
 static uint64_t id_of(uint64_t first, uint64_t second, uint64_t third)
@@ -96,15 +100,13 @@ static void test_the_oldest_release_counts(void **unused)
     static const struct {
         const char *second, *third;
         uint32_t release;
-    } cases[] = {{"coracle 0.4.0", "coracle 0.5.1", 4},
-                 {"coracle 0.4.0", "coracle 0.3.2", 3},
-                 {"coracle 0.5.0", "coracle 0.6.0", 5},
-                 {"coracle 0.5.0", "embedded", 0}};
+    } cases[] = {{"0.4.0", "0.5.1", 4}, {"0.4.0", "0.3.2", 3}, {"0.5.0", "0.6.0", 5}, {"0.5.0", "embedded", 0}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         begin();
-        struct peer_greeting second = {.member = members.items[1].id}, third = {.member = members.items[2].id};
-        snprintf(second.product, sizeof second.product, "%s", cases[i].second);
-        snprintf(third.product, sizeof third.product, "%s", cases[i].third);
+        struct peer_identity second = {.hello.member = members.items[1].id},
+                             third = {.hello.member = members.items[2].id};
+        snprintf(second.hello.version, sizeof second.hello.version, "%s", cases[i].second);
+        snprintf(third.hello.version, sizeof third.hello.version, "%s", cases[i].third);
         founding_met(&founding, &second);
         founding_met(&founding, &third);
         assert_int_equal(founding_release(&founding, &members, 5), cases[i].release);

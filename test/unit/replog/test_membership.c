@@ -45,7 +45,8 @@ static void set_member(struct configured_member *member, unsigned number, unsign
 
 static void configure(struct member_config *out, unsigned self)
 {
-    *out = (struct member_config){.members = {.count = 3}, .version = "1", .raft_state_file = STATE};
+    *out = (struct member_config){
+        .members = {.count = 3}, .version = "1", .raft_state_file = STATE, .rpc_timeout = TIME_NS_PER_S};
     snprintf(out->node_id, sizeof out->node_id, "node-%u", self);
     for (unsigned i = 0; i < 3; i++) set_member(&out->members.items[i], i + 1, i + 1);
     if (self > 3) set_member(&out->members.items[2], self, self);
@@ -63,38 +64,32 @@ static void begin(void)
     membership_begin(&membership);
 }
 
-/* Returns the greeting of a member with this durable state. */
-static struct peer_greeting greeting_with(const struct member_config *from, const struct raft_state *saved)
+/* Returns a member with these settings and this durable state, as a peer that was admitted by its key. */
+static struct peer_identity peer_with(const struct member_config *from, const struct raft_state *saved)
 {
     char text[ERROR_TEXT_BYTES] = "";
     struct state_file *file =
         state_file_new("/data/other", &rig.disk.disk, &rig.queue, &rig.logger, &state_handler, NULL);
-    struct membership other = {.config = from, .ports = &ports, .state_file = file};
     assert_int_equal(state_file_save_now(file, saved, text), ERR_OK);
     struct raft_state copy = *saved;
-    other.state = &copy;
+    struct membership other = {.config = from, .ports = &ports, .state = &copy, .state_file = file};
     membership_begin(&other);
-    static uint8_t members[4096]; /* the greeting points into it */
-    struct peer_greeting theirs = {.member = 0}, greeting = membership_greeting(&other, &theirs, NULL);
-    assert_true(greeting.members.size <= sizeof members);
-    if (greeting.members.size > 0) memcpy(members, greeting.members.data, greeting.members.size);
-    greeting.members.data = members;
-    greeting.proofs = (struct proofs){.count = 1, .items = {{.key = other.key}}};
-    greeting.reached = true;
-    membership_free(&other);
+    struct peer_identity peer = {.admitted = {.credential = ADMITTED_BY_KEY, .member = saved->member},
+                                 .key = other.key,
+                                 .hello = membership_hello(&other, NULL),
+                                 .has_history = saved->cluster_id != 0};
     state_file_free(file);
-    return greeting;
+    return peer;
 }
 
 static void end(void)
 {
-    membership_free(&membership);
     state_file_free(membership.state_file);
     rig_free(&rig);
 }
 
-/* Returns the greeting of another member with the same configuration. */
-static struct peer_greeting greeting_of(unsigned number, uint64_t cluster_id)
+/* Returns another member with the same settings. */
+static struct peer_identity peer_of(unsigned number, uint64_t cluster_id)
 {
     struct member_config other_config;
     configure(&other_config, number);
@@ -102,57 +97,79 @@ static struct peer_greeting greeting_of(unsigned number, uint64_t cluster_id)
         .member = name_hash(other_config.node_id), .founding_nonce = number, .cluster_id = cluster_id};
     other_state.key.bytes[0] = (uint8_t)number;
     snprintf(other_state.node_id, sizeof other_state.node_id, "%s", other_config.node_id);
-    return greeting_with(&other_config, &other_state);
+    return peer_with(&other_config, &other_state);
 }
 
-static void assert_admits(const struct peer_greeting *greeting, enum peers_verdict expected)
+static void assert_judges(const struct peer_identity *peer, enum handshake_state expected)
 {
-    enum error reason = ERR_OK;
-    assert_int_equal(membership_admit(&membership, greeting, NULL, &reason), expected);
-    if (expected == PEERS_REFUSED) assert_int_equal(reason, ERR_WRONG_CLUSTER);
+    struct peer_reject rejection = {0};
+    assert_int_equal(membership_judge(&membership, peer, NULL, &rejection), expected);
+    assert_int_equal(rejection.reason, expected == HANDSHAKE_CLOSED ? ERR_WRONG_CLUSTER : ERR_OK);
 }
 
-static void test_who_is_admitted(void **unused)
+static void test_initial_members_must_agree(void **unused)
 {
     (void)unused;
     begin();
-    struct peer_greeting founding = greeting_of(2, 0), founded = greeting_of(2, CLUSTER);
-    assert_admits(&founding, PEERS_MET);
-    assert_admits(&founded, PEERS_MET);
-    state.cluster_id = CLUSTER;
-    assert_admits(&founding, PEERS_MET);
-    assert_admits(&founded, PEERS_MET);
-    state.cluster_id = CLUSTER + 1;
-    assert_admits(&founding, PEERS_MET);
-    assert_admits(&founded, PEERS_REFUSED);
-
-    /* Members may change later, but the founders have to agree on the initial ones. */
-    state.cluster_id = CLUSTER;
-    set_member(&config.members.items[2], 4, 3);
-    assert_admits(&founded, PEERS_MET);
-    state.cluster_id = 0;
+    struct peer_identity empty = peer_of(2, 0);
+    assert_judges(&empty, HANDSHAKE_BOOTSTRAPPING);
     assert_false(rig_said(&rig, "a member was configured with other members, or another cluster token"));
-    assert_admits(&founding, PEERS_REFUSED);
+    config.members.items[2].witness = true;
+    assert_judges(&empty, HANDSHAKE_CLOSED);
+    set_member(&config.members.items[2], 4, 3);
+    assert_judges(&empty, HANDSHAKE_CLOSED);
     assert_true(rig_said(&rig, "a member was configured with other members, or another cluster token"));
+
+    configure(&config, 1);
+    config.secret = &(const struct private_key){"only this node has a secret"};
+    membership_begin(&membership);
+    assert_judges(&empty, HANDSHAKE_CLOSED);
+    assert_int_equal(membership.members.policy, ADMISSION_CREDENTIALS);
     end();
 }
 
-/* node-2 has an empty disk. Its token may be for a new cluster, or the one of the first founding. */
+/* The members may have changed since the bootstrap, so the settings don't have to agree. */
+static void test_a_node_without_a_log_waits_for_members_and_history(void **unused)
+{
+    (void)unused;
+    begin();
+    struct peer_identity member = peer_of(2, CLUSTER);
+    struct configuration members = config.members;
+    set_member(&config.members.items[2], 4, 3);
+    member.hello.cluster.members_index = 9;
+    assert_judges(&member, HANDSHAKE_WAITING);
+    assert_true(membership_hear(&membership, &members, NULL));
+    assert_judges(&member, HANDSHAKE_WAITING);
+    members.index = 9;
+    assert_true(membership_hear(&membership, &members, NULL));
+    assert_false(membership_hear(&membership, &members, NULL));
+    assert_judges(&member, HANDSHAKE_BOOTSTRAPPING);
+    member.has_history = false;
+    assert_judges(&member, HANDSHAKE_WAITING);
+    end();
+}
+
+/* This node has an empty disk. Its cluster token may be for a new cluster, or for the one that node-2 is in. */
 static void test_a_token_tells_clusters_apart(void **unused)
 {
     (void)unused;
     begin();
-    state.cluster_id = CLUSTER;
-    state.token = name_hash("the old one");
-    config.cluster_token = "what it says after the founding has no effect";
+    membership_hear(&membership, &config.members, NULL);
     struct member_config other;
     configure(&other, 2);
-    struct raft_state empty = {.member = name_hash("node-2"), .founding_nonce = 2, .node_id = "node-2"};
+    struct raft_state saved = {.member = name_hash("node-2"), .founding_nonce = 2, .node_id = "node-2"};
+    other.cluster_token = "the old one";
+    struct peer_identity empty = peer_with(&other, &saved);
+    other.cluster_token = "what it says after the bootstrap has no effect";
+    saved.cluster_id = CLUSTER;
+    saved.token = name_hash("the old one");
+    struct peer_identity member = peer_with(&other, &saved);
+
     static const char *const tokens[] = {"the old one", "a new one", NULL};
     for (size_t i = 0; i < ARRAY_COUNT(tokens); i++) {
-        other.cluster_token = tokens[i];
-        struct peer_greeting greeting = greeting_with(&other, &empty);
-        assert_admits(&greeting, i == 0 ? PEERS_MET : PEERS_REFUSED);
+        config.cluster_token = tokens[i];
+        assert_judges(&empty, i == 0 ? HANDSHAKE_BOOTSTRAPPING : HANDSHAKE_CLOSED);
+        assert_judges(&member, i == 0 ? HANDSHAKE_BOOTSTRAPPING : HANDSHAKE_CLOSED);
     }
     end();
 }
@@ -199,61 +216,33 @@ static void test_later_members_rule_alone(void **unused)
     end();
 }
 
-/* The list of members is from other members, so it has a key for node-2, and none for node-3. */
-static void test_who_is_believed(void **unused)
+static void test_a_restarted_member_is_stale_for_a_while(void **unused)
 {
     (void)unused;
-    static const struct private_key node_2 = {{2}}, token = {"a token"}, secret = {"the secret"}, own = {"a stranger"};
-    static const struct {
-        const struct private_key *key, *configured_secret;
-        unsigned number;
-        bool reached, named;
-        uint64_t token_ends;
-        enum peers_verdict verdict;
-    } cases[] = {
-        {&node_2, NULL, 2, false, false, 0, PEERS_MET},          {&node_2, &secret, 2, false, false, 0, PEERS_MET},
-        {&own, NULL, 2, false, false, 0, PEERS_DISMISSED},       {&own, NULL, 2, false, true, 0, PEERS_MET},
-        {&secret, &secret, 2, false, false, 0, PEERS_MET},       {&secret, NULL, 2, false, false, 0, PEERS_DISMISSED},
-        {&own, NULL, 3, false, false, 0, PEERS_CALLED_BACK},     {&own, NULL, 3, true, false, 0, PEERS_MET},
-        {&own, &secret, 3, true, false, 0, PEERS_DISMISSED},     {&node_2, NULL, 2, false, false, 1001, PEERS_MET},
-        {&node_2, NULL, 2, false, false, 1000, PEERS_DISMISSED}, {&token, NULL, 4, false, false, 0, PEERS_DISMISSED},
-    };
-    now_s = 1000;
-    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        begin();
-        config.secret = cases[i].configured_secret;
-        membership_begin(&membership); /* with the secret */
-        membership.heard = true;
-        membership.members.items[1].key = sim_keys.public_of(&node_2);
-        membership.members.items[1].token_ends = cases[i].token_ends;
-        struct peer_greeting greeting = greeting_of(cases[i].number, CLUSTER);
-        greeting.proofs.items[0].key = sim_keys.public_of(cases[i].key);
-        greeting.reached = cases[i].reached;
-        greeting.named = cases[i].named;
-        enum error reason = ERR_OK;
-        enum peers_verdict verdict = membership_admit(&membership, &greeting, NULL, &reason);
-        if (verdict != cases[i].verdict) fail_msg("case %zu: %d", i, verdict);
-        if (verdict != PEERS_MET) assert_int_equal(reason, ERR_UNPROVEN);
-        struct configuration heard;
-        greeting.members_index = 77;
-        assert_int_equal(membership_hear(&membership, &greeting, NULL, &heard), verdict == PEERS_MET);
-        end();
-    }
+    begin();
+    assert_false(membership_rules(&membership, NULL).stale);
+    membership_note_founders(&config.members, &state);
+    state.life_count = 1;
+    membership_begin(&membership);
+    now_s += 2;
+    assert_true(membership_rules(&membership, NULL).stale);
+    now_s += 1;
+    assert_false(membership_rules(&membership, NULL).stale);
+    end();
 }
 
 static void meet(unsigned number, uint64_t cluster_id)
 {
-    struct peer_greeting greeting = greeting_of(number, cluster_id);
-    struct configuration heard;
-    membership_hear(&membership, &greeting, NULL, &heard);
-    membership_connected(&membership, &greeting);
+    struct peer_identity peer = peer_of(number, cluster_id);
+    if (cluster_id != 0) membership_hear(&membership, &config.members, NULL);
+    membership_connected(&membership, &peer);
 }
 
 /* Founds a cluster if possible, and returns the state that a restart would load. */
 static struct raft_state found(void)
 {
     char text[ERROR_TEXT_BYTES] = "";
-    assert_int_equal(membership_found_or_join(&membership, 1, text), ERR_OK);
+    assert_int_equal(membership_found_or_join(&membership, text), ERR_OK);
     struct raft_state saved = {.cluster_id = 0};
     enum error error = state_file_load(membership.state_file, &saved, text);
     assert_int_equal(error, state.cluster_id == 0 ? ERR_NO_FILE : ERR_OK);
@@ -275,6 +264,11 @@ static void test_the_founding_is_durable(void **unused)
     assert_true(saved.cluster_id != 0 && saved.cluster_id == state.cluster_id);
     assert_false(saved.recovering);
     assert_int_equal(saved.members.count, 3);
+    assert_int_equal(saved.members.policy, ADMISSION_ADDRESSES);
+    for (unsigned i = 0; i < 3; i++) {
+        struct public_key key = i == 0 ? membership.key : peer_of(i + 1, 0).key;
+        assert_true(public_key_is(&saved.members.items[i].key, &key));
+    }
     end();
 }
 
@@ -305,18 +299,11 @@ static void begin_joining(struct configuration *members)
     set_member(&members->items[0], 5, 5);
 }
 
-static void hear(struct configuration *members, uint32_t refusal)
+static void hear(const struct configuration *members)
 {
-    struct buffer encoded = {0};
-    configuration_append(members, &encoded);
-    struct peer_greeting greeting = greeting_of(2, CLUSTER);
-    greeting.members = buffer_bytes(&encoded);
-    greeting.members_index = members->index;
-    greeting.refusal = refusal;
-    struct configuration heard;
-    assert_true(membership_hear(&membership, &greeting, NULL, &heard));
-    membership_connected(&membership, &greeting);
-    buffer_free(&encoded);
+    struct peer_identity peer = peer_of(2, CLUSTER);
+    assert_true(membership_hear(&membership, members, NULL));
+    membership_connected(&membership, &peer);
 }
 
 static void test_a_new_node_asks_and_waits(void **unused)
@@ -324,14 +311,13 @@ static void test_a_new_node_asks_and_waits(void **unused)
     (void)unused;
     struct configuration members;
     begin_joining(&members);
-    struct peer_greeting theirs = {.member = 0}, own = membership_greeting(&membership, &theirs, NULL);
-    assert_int_equal(own.wish, PEER_WISH_JOIN);
-    hear(&members, ERR_OK);
+    assert_int_equal(peer_with(&config, &state).hello.standing, PEER_JOINING);
+    hear(&members);
     assert_int_equal(found().cluster_id, 0);
     members.items[members.count] = members.items[0];
     members.items[members.count++].id = 4444;
     members.index++;
-    hear(&members, ERR_OK);
+    hear(&members);
     struct raft_state saved = found();
     assert_int_equal(saved.cluster_id, CLUSTER);
     assert_int_equal(saved.member, 4444);
@@ -351,26 +337,35 @@ static void test_a_new_node_finds_itself_by_its_address(void **unused)
         set_member(&members.items[0], 1, 1);
         members.items[0].id = 5555;
         if (!started) members.items[0].node_id[0] = 0;
-        hear(&members, ERR_OK);
+        hear(&members);
         assert_int_equal(found().member, started ? 0 : 5555);
         end();
     }
 }
 
-static void test_a_refused_node_says_why(void **unused)
+static void test_a_rejected_joiner_retries_and_then_says_why(void **unused)
 {
     (void)unused;
-    struct configuration members;
-    char text[ERROR_TEXT_BYTES] = "";
-    begin_joining(&members);
-    config.rpc_timeout = 1000 * TIME_NS_PER_MS;
-    hear(&members, ERR_NAME_TAKEN);
-    assert_int_equal(membership_found_or_join(&membership, 1, text), ERR_OK); /* this may be temporary */
-    time_ns later = 1 + 5 * config.rpc_timeout;
-    assert_int_equal(membership_found_or_join(&membership, later - 1, text), ERR_OK);
-    assert_int_equal(membership_found_or_join(&membership, later, text), ERR_NAME_TAKEN);
-    assert_non_null(strstr(text, "node-1 can't join the cluster: a member that runs has that name already"));
-    end();
+    static const struct {
+        enum error reason;
+        const char *text;
+    } cases[] = {{ERR_NAME_TAKEN, "give this one another name"},
+                 {ERR_JOIN_TOKEN_EXPIRED, "run `coracle member add 10.0.0.1:6666`"},
+                 {ERR_UNPROVEN, "it has neither a join token nor the cluster secret"}};
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct configuration members;
+        char text[ERROR_TEXT_BYTES] = "";
+        begin_joining(&members);
+        config.members.items[1].node_id[0] = '\0'; /* only its address is known */
+        struct peer_identity peer = peer_of(2, CLUSTER);
+        for (unsigned second = 0; second <= 5; second++, now_s++) {
+            membership_note_rejection(&membership, &peer, &(struct peer_reject){.reason = cases[i].reason}, NULL);
+            assert_int_equal(membership_found_or_join(&membership, text), second < 5 ? ERR_OK : cases[i].reason);
+        }
+        assert_non_null(strstr(text, "node-1 can't join the cluster: "));
+        assert_non_null(strstr(text, cases[i].text));
+        end();
+    }
 }
 
 /* A founder was removed, and its disk is empty. The node may only return as another member. */
@@ -384,14 +379,14 @@ static void test_no_id_is_used_again(void **unused)
         members = config.members;
         set_member(&members.items[0], 5, 5);
         members.index = 9;
-        hear(&members, ERR_OK);
+        hear(&members);
         char text[ERROR_TEXT_BYTES] = "";
-        assert_int_equal(membership_found_or_join(&membership, 1, text), ERR_OK);
+        assert_int_equal(membership_found_or_join(&membership, text), ERR_OK);
         assert_int_equal(state.cluster_id, 0);
         assert_int_equal(state.member == name_hash("node-1"), may_join == 0);
         assert_int_equal(membership.joins, may_join == 1);
         membership_report_founding(&membership, MEMBERSHIP_FOUNDING_REPORT_INTERVAL);
-        assert_int_equal(rig_said(&rig, "--join=HOST:PORT"), may_join == 0);
+        assert_int_equal(rig_said(&rig, "`coracle member add` prints"), may_join == 0);
         end();
     }
 }
@@ -415,18 +410,19 @@ static void test_whom_it_waits_for(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_who_is_admitted),
-        cmocka_unit_test(test_who_is_believed),
+        cmocka_unit_test(test_initial_members_must_agree),
+        cmocka_unit_test(test_a_node_without_a_log_waits_for_members_and_history),
         cmocka_unit_test(test_a_token_tells_clusters_apart),
         cmocka_unit_test(test_noted_members_rule),
+        cmocka_unit_test(test_later_members_rule_alone),
+        cmocka_unit_test(test_a_restarted_member_is_stale_for_a_while),
         cmocka_unit_test(test_the_founding_is_durable),
         cmocka_unit_test(test_a_wiped_member_joins),
-        cmocka_unit_test(test_whom_it_waits_for),
-        cmocka_unit_test(test_later_members_rule_alone),
         cmocka_unit_test(test_a_new_node_asks_and_waits),
         cmocka_unit_test(test_a_new_node_finds_itself_by_its_address),
-        cmocka_unit_test(test_a_refused_node_says_why),
+        cmocka_unit_test(test_a_rejected_joiner_retries_and_then_says_why),
         cmocka_unit_test(test_no_id_is_used_again),
+        cmocka_unit_test(test_whom_it_waits_for),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -21,8 +21,7 @@ static struct entry *new_command(struct bytes payload)
 }
 
 /* Decodes a copy of the bytes that ends with its allocation. */
-static enum error receive(struct bytes bytes, struct peer_message *message, struct peer_greeting *greeting,
-                          struct buffer *copy)
+static enum error receive(struct bytes bytes, struct peer_message *message, struct buffer *copy)
 {
     buffer_clear(copy);
     buffer_append(copy, bytes.data, bytes.size);
@@ -31,109 +30,7 @@ static enum error receive(struct bytes bytes, struct peer_message *message, stru
     enum error error = peer_frame_next(buffer_bytes(copy), &frame, &frame_bytes);
     if (error != ERR_OK) return error;
     assert_true(frame_bytes <= bytes.size);
-    return frame.kind == PEER_FRAME_GREETING ? peer_greeting_decode(&frame, greeting)
-                                             : peer_message_decode(&frame, message);
-}
-
-/* ---- greetings ---- */
-
-static struct peer_greeting sample_greeting(void)
-{
-    struct peer_greeting greeting = {
-        .version_min = 1,
-        .version_max = 4,
-        .cluster_id = 0xfedcba9876543210,
-        .member = UINT64_MAX,
-        .incarnation = 5,
-        .founding_nonce = 6,
-        .membership_hash = 7,
-        .term = 8,
-    };
-    memset(greeting.node_id, 'n', NODE_ID_BYTES_MAX);
-    strcpy(greeting.product, "coracle 0.1.0");
-    greeting.known = (struct life){.incarnation = 7, .term = 8, .last_term = 9, .last_index = 10};
-    greeting.compared = 11;
-    greeting.rival = UINT64_MAX;
-    static char objection[ERROR_TEXT_BYTES - 1];
-    memset(objection, 'o', sizeof objection);
-    greeting.objection = bytes_of(objection, sizeof objection);
-    greeting.place_count = MEMBERS_MAX;
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        greeting.places[i] = (struct peer_place){.member = UINT64_MAX - i, .incarnation = UINT64_MAX, .port = 65535};
-        memset(greeting.places[i].host, 'h', ADDRESS_BYTES_MAX);
-    }
-    greeting.client_urls.count = MEMBER_URLS_MAX;
-    for (uint32_t i = 0; i < MEMBER_URLS_MAX; i++) {
-        greeting.client_urls.items[i] = (struct member_url){.https = i == 1, .port = (uint16_t)(65535 - i)};
-        memset(greeting.client_urls.items[i].host, 'c', ADDRESS_BYTES_MAX);
-    }
-    return greeting;
-}
-
-static void test_greeting(void **state)
-{
-    (void)state;
-    struct peer_greeting greetings[2] = {sample_greeting(), {.version_min = 1}}; /* the second one is almost empty */
-    memset(greetings[0].product, 'p', sizeof greetings[0].product - 1);
-    for (int i = 0; i < 2; i++) {
-        struct buffer out = {0}, copy = {0};
-        peer_greeting_encode(&greetings[i], &out);
-        struct peer_greeting decoded;
-        memset(&decoded, 0xee, sizeof decoded);
-        assert_int_equal(receive(buffer_bytes(&out), NULL, &decoded, &copy), ERR_OK);
-        assert_int_equal(decoded.version_min, greetings[i].version_min);
-        assert_int_equal(decoded.version_max, greetings[i].version_max);
-        assert_int_equal(decoded.cluster_id, greetings[i].cluster_id);
-        assert_int_equal(decoded.member, greetings[i].member);
-        assert_string_equal(decoded.node_id, greetings[i].node_id);
-        assert_int_equal(decoded.incarnation, greetings[i].incarnation);
-        assert_int_equal(decoded.founding_nonce, greetings[i].founding_nonce);
-        assert_int_equal(decoded.membership_hash, greetings[i].membership_hash);
-        assert_int_equal(decoded.term, greetings[i].term);
-        assert_string_equal(decoded.product, greetings[i].product);
-        assert_memory_equal(&decoded.known, &greetings[i].known, sizeof decoded.known);
-        assert_true(decoded.compared == greetings[i].compared && decoded.rival == greetings[i].rival);
-        assert_true(bytes_equal(decoded.objection, greetings[i].objection));
-        assert_int_equal(decoded.place_count, greetings[i].place_count);
-        assert_memory_equal(decoded.places, greetings[i].places, sizeof decoded.places);
-        assert_int_equal(decoded.client_urls.count, greetings[i].client_urls.count);
-        for (uint32_t j = 0; j < decoded.client_urls.count; j++) {
-            const struct member_url *url = &decoded.client_urls.items[j], *sent = &greetings[i].client_urls.items[j];
-            assert_string_equal(url->host, sent->host);
-            assert_true(url->port == sent->port && url->https == sent->https);
-        }
-        buffer_free(&out);
-        buffer_free(&copy);
-    }
-}
-
-/* Clients get these addresses, and members connect to them. */
-static void test_addresses_that_lead_nowhere(void **state)
-{
-    (void)state;
-    static const struct {
-        const char *host;
-        uint16_t port;
-        enum error expected;
-    } cases[] = {{"h", 1, ERR_OK},          {"::1", 1, ERR_OK},        {"", 1, ERR_BAD_FRAME},
-                 {"h", 0, ERR_BAD_FRAME},   {"h h", 1, ERR_BAD_FRAME}, {"h\n", 1, ERR_BAD_FRAME},
-                 {"\xff", 1, ERR_BAD_FRAME}};
-    for (size_t i = 0; i < 2 * ARRAY_COUNT(cases); i++) {
-        bool place = i % 2 == 0;
-        struct peer_greeting greeting = {.version_min = 1}, decoded;
-        if (place) {
-            greeting.place_count = 1;
-            greeting.places[0].port = cases[i / 2].port;
-            strcpy(greeting.places[0].host, cases[i / 2].host);
-        } else {
-            greeting.client_urls = member_urls_of(cases[i / 2].host, cases[i / 2].port);
-        }
-        struct buffer out = {0}, copy = {0};
-        peer_greeting_encode(&greeting, &out);
-        assert_int_equal(receive(buffer_bytes(&out), NULL, &decoded, &copy), cases[i / 2].expected);
-        buffer_free(&out);
-        buffer_free(&copy);
-    }
+    return peer_message_decode(&frame, message);
 }
 
 /* Makes a frame with any contents and a valid checksum, as a malicious peer could. */
@@ -148,53 +45,6 @@ static struct bytes make_frame(struct buffer *out, uint32_t kind, struct bytes p
     buffer_append(out, trailer.data, trailer.size);
     put_u32(out->data + 4, crc32c(0, out->data + 8, out->size - 8));
     return buffer_bytes(out);
-}
-
-static void append_text_field(struct buffer *out, uint8_t number, size_t size)
-{
-    buffer_append_byte(out, (uint8_t)(number << 3 | 2));
-    buffer_append_byte(out, (uint8_t)(size | 0x80));
-    buffer_append_byte(out, (uint8_t)(size >> 7));
-    for (size_t i = 0; i < size; i++) buffer_append_byte(out, 'x');
-}
-
-static void test_greeting_refused(void **state)
-{
-    (void)state;
-    struct buffer protobuf = {0}, frame = {0}, copy = {0};
-    struct peer_greeting greeting;
-    static const struct {
-        uint8_t field;
-        size_t size;
-        enum error error;
-    } samples[] = {
-        {5, NODE_ID_BYTES_MAX, ERR_OK},
-        {5, NODE_ID_BYTES_MAX + 1, ERR_BAD_FRAME},
-        {9, 31, ERR_OK},
-        {9, 32, ERR_BAD_FRAME},
-        {5, 5000, ERR_BAD_FRAME},
-        {15, 100, ERR_OK}, /* a field of a later version */
-    };
-    for (size_t i = 0; i < sizeof samples / sizeof samples[0]; i++) {
-        buffer_clear(&protobuf);
-        append_text_field(&protobuf, samples[i].field, samples[i].size);
-        struct bytes bytes = make_frame(&frame, PEER_FRAME_GREETING, buffer_bytes(&protobuf), bytes_of(NULL, 0));
-        assert_int_equal(receive(bytes, NULL, &greeting, &copy), samples[i].error);
-    }
-    struct bytes bytes = make_frame(&frame, PEER_FRAME_GREETING, bytes_of_string("\xff\xff\xff"), bytes_of(NULL, 0));
-    assert_int_equal(receive(bytes, NULL, &greeting, &copy), ERR_BAD_FRAME);
-    bytes = make_frame(&frame, PEER_FRAME_GREETING, bytes_of(NULL, 0), bytes_of_string("trailer"));
-    assert_int_equal(receive(bytes, NULL, &greeting, &copy), ERR_BAD_FRAME);
-
-    /* Each decoder accepts only its own kind of frame. */
-    struct peer_frame other = {.kind = PEER_FRAME_MESSAGE};
-    assert_int_equal(peer_greeting_decode(&other, &greeting), ERR_BAD_FRAME);
-    other.kind = PEER_FRAME_GREETING;
-    struct peer_message message;
-    assert_int_equal(peer_message_decode(&other, &message), ERR_BAD_FRAME);
-    buffer_free(&protobuf);
-    buffer_free(&frame);
-    buffer_free(&copy);
 }
 
 /* ---- messages ---- */
@@ -298,7 +148,7 @@ static void test_messages(void **state)
         peer_message_encode(&message, &out);
         struct peer_message decoded;
         memset(&decoded, 0xee, sizeof decoded);
-        assert_int_equal(receive(buffer_bytes(&out), &decoded, NULL, &copy), ERR_OK);
+        assert_int_equal(receive(buffer_bytes(&out), &decoded, &copy), ERR_OK);
         assert_same(&message, &decoded);
         for (uint32_t i = 0; i < decoded.entry_count; i++) assert_int_equal(decoded.entries[i]->refs, 1);
         peer_message_release(&decoded);
@@ -383,36 +233,13 @@ static void test_schema(void **state)
         peer_message_release(&message);
         buffer_free(&out);
     }
-
-    struct peer_greeting greeting = sample_greeting();
-    struct buffer out = {0};
-    peer_greeting_encode(&greeting, &out);
-    struct peer_frame frame;
-    size_t frame_bytes;
-    assert_int_equal(peer_frame_next(buffer_bytes(&out), &frame, &frame_bytes), ERR_OK);
-    Coracle__Peer__Greeting *same = coracle__peer__greeting__unpack(NULL, frame.message.size, frame.message.data);
-    assert_non_null(same);
-    assert_int_equal(same->base.n_unknown_fields, 0);
-    assert_int_equal(same->version_min, greeting.version_min);
-    assert_int_equal(same->version_max, greeting.version_max);
-    assert_int_equal(same->cluster_id, greeting.cluster_id);
-    assert_int_equal(same->member, greeting.member);
-    assert_string_equal(same->node_id, greeting.node_id);
-    assert_int_equal(same->incarnation, greeting.incarnation);
-    assert_int_equal(same->founding_nonce, greeting.founding_nonce);
-    assert_int_equal(same->membership_hash, greeting.membership_hash);
-    assert_string_equal(same->product, greeting.product);
-    assert_int_equal(same->term, greeting.term);
-    coracle__peer__greeting__free_unpacked(same, NULL);
-    buffer_free(&out);
 }
 
 static void test_frames_in_a_row(void **state)
 {
     (void)state;
     struct buffer out = {0};
-    struct peer_greeting greeting = sample_greeting();
-    peer_greeting_encode(&greeting, &out);
+    peer_handshake_frame_append(bytes_of_string("any content"), &out);
     for (uint64_t i = 0; i < 10; i++) {
         struct peer_message message = {.type = PEER_VOTE, .term = i, .from = 1};
         peer_message_encode(&message, &out);
@@ -423,7 +250,7 @@ static void test_frames_in_a_row(void **state)
         struct peer_frame frame;
         size_t frame_bytes;
         assert_int_equal(peer_frame_next(rest, &frame, &frame_bytes), ERR_OK);
-        assert_int_equal(frame.kind, count == 0 ? PEER_FRAME_GREETING : PEER_FRAME_MESSAGE);
+        assert_int_equal(frame.kind, count == 0 ? PEER_FRAME_HANDSHAKE : PEER_FRAME_MESSAGE);
         if (count > 0) {
             struct peer_message message;
             assert_int_equal(peer_message_decode(&frame, &message), ERR_OK);
@@ -474,7 +301,7 @@ static void test_garbled(void **state)
     for (size_t bit = 0; bit < frame.size * 8; bit++) {
         frame.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
         struct peer_message message;
-        enum error error = receive(buffer_bytes(&frame), &message, NULL, &copy);
+        enum error error = receive(buffer_bytes(&frame), &message, &copy);
         /* If the size became larger, the receiver may only wait. The later bytes won't match the checksum. */
         bool waits = error == ERR_NOT_READY && bit < 32;
         if (error != ERR_BAD_FRAME && !waits) fail_msg("bit %zu: %s", bit, error_code(error));
@@ -606,7 +433,7 @@ static void test_senseless_messages(void **state)
     for (size_t i = 0; i < sizeof samples / sizeof samples[0]; i++) {
         struct bytes bytes = message_frame(&frame, samples[i].type, samples[i].entry_count, "", 0, samples[i].trailer);
         struct peer_message message;
-        enum error error = receive(bytes, &message, NULL, &copy);
+        enum error error = receive(bytes, &message, &copy);
         if (error != samples[i].error) fail_msg("sample %zu: %s", i, error_code(error));
         if (error == ERR_OK) peer_message_release(&message);
     }
@@ -626,21 +453,19 @@ static void test_senseless_messages(void **state)
         struct bytes bytes =
             message_frame(&frame, PEER_SNAPSHOT, 0, chunks[i].fields, chunks[i].size, bytes_of_string("12345"));
         struct peer_message message;
-        assert_int_equal(receive(bytes, &message, NULL, &copy), chunks[i].error);
+        assert_int_equal(receive(bytes, &message, &copy), chunks[i].error);
     }
     /* A reason that isn't an error code. Field 11 is a varint. */
     struct peer_message message;
     const char reason[2] = {0x58, ERROR_COUNT};
-    assert_int_equal(receive(message_frame(&frame, PEER_FORWARD_REPLY, 0, reason, 2, none), &message, NULL, &copy),
+    assert_int_equal(receive(message_frame(&frame, PEER_FORWARD_REPLY, 0, reason, 2, none), &message, &copy),
                      ERR_BAD_FRAME);
     const char last_reason[2] = {0x58, ERROR_COUNT - 1};
-    assert_int_equal(receive(message_frame(&frame, PEER_FORWARD_REPLY, 0, last_reason, 2, none), &message, NULL, &copy),
+    assert_int_equal(receive(message_frame(&frame, PEER_FORWARD_REPLY, 0, last_reason, 2, none), &message, &copy),
                      ERR_OK);
     /* Invalid protobuf, and fields that a later version may add. */
-    assert_int_equal(receive(message_frame(&frame, PEER_VOTE, 0, "\x20", 1, none), &message, NULL, &copy),
-                     ERR_BAD_FRAME);
-    assert_int_equal(receive(message_frame(&frame, PEER_VOTE, 0, "\xfa\x07\x02hi", 5, none), &message, NULL, &copy),
-                     ERR_OK);
+    assert_int_equal(receive(message_frame(&frame, PEER_VOTE, 0, "\x20", 1, none), &message, &copy), ERR_BAD_FRAME);
+    assert_int_equal(receive(message_frame(&frame, PEER_VOTE, 0, "\xfa\x07\x02hi", 5, none), &message, &copy), ERR_OK);
 
     entry_unref(put);
     entry_unref(empty);
@@ -669,7 +494,7 @@ static void test_random_contents(void **state)
         }
         put_u32(out.data + 4, crc32c(0, out.data + 8, out.size - 8));
         struct peer_message decoded;
-        enum error error = receive(buffer_bytes(&out), &decoded, NULL, &copy);
+        enum error error = receive(buffer_bytes(&out), &decoded, &copy);
         assert_true(error == ERR_OK || error == ERR_BAD_FRAME);
         if (error == ERR_OK) {
             taken++;
@@ -685,19 +510,11 @@ static void test_random_contents(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_greeting),
-        cmocka_unit_test(test_greeting_refused),
-        cmocka_unit_test(test_messages),
-        cmocka_unit_test(test_bytes),
-        cmocka_unit_test(test_frames_in_a_row),
-        cmocka_unit_test(test_truncated),
-        cmocka_unit_test(test_garbled),
-        cmocka_unit_test(test_other_protocols),
-        cmocka_unit_test(test_headers_refused),
-        cmocka_unit_test(test_senseless_messages),
-        cmocka_unit_test(test_random_contents),
-        cmocka_unit_test(test_schema),
-        cmocka_unit_test(test_addresses_that_lead_nowhere),
+        cmocka_unit_test(test_messages),        cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_frames_in_a_row), cmocka_unit_test(test_truncated),
+        cmocka_unit_test(test_garbled),         cmocka_unit_test(test_other_protocols),
+        cmocka_unit_test(test_headers_refused), cmocka_unit_test(test_senseless_messages),
+        cmocka_unit_test(test_random_contents), cmocka_unit_test(test_schema),
     };
     return cmocka_run_group_tests_name("peer_codec", tests, NULL, NULL);
 }

@@ -1,0 +1,361 @@
+#include "peer_rig.h"
+
+#include "base/check.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+
+const struct private_key peer_rig_own_key = {"the real node"}, peer_rig_other_key = {"the other member"},
+                         peer_rig_unknown_key = {"an unknown node"}, peer_rig_secret = {"the cluster secret"};
+
+/* ---- the real node ---- */
+
+static time_ns on_now(struct loop *loop)
+{
+    return ((struct peer_rig *)loop)->world.now;
+}
+
+static void on_entropy(struct loop *loop, void *data, size_t size)
+{
+    (void)loop;
+    memset(data, 1, size);
+}
+
+static const struct loop_operations loop_operations = {.now = on_now, .entropy = on_entropy};
+
+static void on_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
+{
+    (void)level;
+    struct peer_rig *rig = (struct peer_rig *)(void *)((char *)logger - offsetof(struct peer_rig, logger));
+    if (strncmp(event, "rejected ", strlen("rejected ")) != 0) return;
+    snprintf(rig->logged, sizeof rig->logged, "%s: %s", event, fields);
+    rig->logged_count++;
+}
+
+static struct admission_decision on_admit(void *user, const struct admission_evidence *evidence,
+                                          const struct admission_claim *claim)
+{
+    return admission_decide(&((struct peer_rig *)user)->rules, evidence, claim);
+}
+
+static void on_hello(void *user, struct peer_hello *out)
+{
+    *out = ((struct peer_rig *)user)->hello;
+}
+
+static const struct configuration *on_members(void *user)
+{
+    return &((struct peer_rig *)user)->members;
+}
+
+static void on_history(void *user, member_id receiver, struct peer_history *out)
+{
+    (void)user, (void)receiver;
+    *out = (struct peer_history){.term = 1};
+}
+
+static void on_status(void *user, struct peer_status *out)
+{
+    (void)user;
+    *out = (struct peer_status){.report = "report", .report_bytes = 6};
+}
+
+static enum handshake_state on_judge(void *user, const struct peer_identity *peer, struct peer_reject *rejection)
+{
+    struct peer_rig *rig = user;
+    CHECK(peer->admitted.credential != ADMITTED_BY_NOTHING);
+    rig->judged_count++;
+    bool is_foreign = peer->hello.standing == PEER_IN_CLUSTER && peer->hello.cluster.id != PEER_RIG_CLUSTER;
+    if (!is_foreign && rig->verdict != HANDSHAKE_CLOSED) return rig->verdict;
+    rejection->reason = ERR_WRONG_CLUSTER;
+    return HANDSHAKE_CLOSED;
+}
+
+static void on_members_heard(void *user, const struct configuration *members)
+{
+    (void)members;
+    ((struct peer_rig *)user)->heard_count++;
+}
+
+static void on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
+{
+    CHECK(peer->admitted.credential != ADMITTED_BY_NOTHING && rejection->reason != ERR_OK);
+    ((struct peer_rig *)user)->rejected_count++;
+}
+
+static void on_connected(void *user, const struct peer_identity *peer, enum handshake_state state)
+{
+    struct peer_rig *rig = user;
+    CHECK(state == HANDSHAKE_BOOTSTRAPPING || state == HANDSHAKE_ESTABLISHED);
+    rig->connected = *peer;
+    rig->connected_count++;
+}
+
+static void on_lost(void *user, member_id member, bool crashed)
+{
+    (void)member, (void)crashed;
+    struct peer_rig *rig = user;
+    CHECK(++rig->lost_count <= rig->connected_count);
+}
+
+static void on_message(void *user, const struct peer_message *message)
+{
+    struct peer_rig *rig = user;
+    CHECK(rig->connected_count > rig->lost_count && message->to == rig->hello.member);
+    rig->message_count++;
+}
+
+static const struct peers_handler handler = {.admit = on_admit,
+                                             .hello = on_hello,
+                                             .members = on_members,
+                                             .history = on_history,
+                                             .status = on_status,
+                                             .judge = on_judge,
+                                             .members_heard = on_members_heard,
+                                             .rejected = on_rejected,
+                                             .connected = on_connected,
+                                             .lost = on_lost,
+                                             .message = on_message};
+
+static void configure(struct peer_rig *rig)
+{
+    struct member_config *config = &rig->config;
+    member_config_defaults(config);
+    snprintf(config->node_id, sizeof config->node_id, "%s", rig->self);
+    config->listen = member_urls_of(rig->self, PEER_RIG_PORT);
+    config->secret = &peer_rig_secret;
+    config->members.count = 2;
+    for (unsigned host = HOST_SELF; host <= HOST_OTHER; host++) {
+        const char *name = host == HOST_SELF ? rig->self : rig->other;
+        configured_member_set_name(&config->members.items[host], name);
+        config->members.items[host].peer_urls = member_urls_of(name, PEER_RIG_PORT);
+    }
+
+    const struct keys *keys = rig->ports.keys;
+    rig->members = config->members;
+    rig->members.items[HOST_SELF].key = keys->public_of(&peer_rig_own_key);
+    rig->members.items[HOST_OTHER].key = keys->public_of(&peer_rig_other_key);
+    rig->members.policy = ADMISSION_CREDENTIALS;
+    rig->members.secret_key = keys->public_of(&peer_rig_secret);
+    rig->rules = (struct admission_rules){
+        .latest = &rig->members, .committed = &rig->members, .settings = &config->members, .has_log = true};
+    rig->hello = fake_script_of(rig->self, NULL).hello;
+}
+
+void peer_rig_init(struct peer_rig *rig, const struct keys *keys, bool dials)
+{
+    bool is_first = (name_hash("node-1") < name_hash("node-2")) == dials;
+    memset(rig, 0, sizeof *rig);
+    rig->self = is_first ? "node-1" : "node-2";
+    rig->other = is_first ? "node-2" : "node-1";
+    rig->loop.operations = &loop_operations;
+    rig->logger = (struct logger){.level = LOGGER_LEVEL_INFO, .write = on_log};
+    rig->verdict = HANDSHAKE_ESTABLISHED;
+
+    sim_world_init(&rig->world, 1);
+    sim_net_init(&rig->network, &rig->world);
+    struct net *net = sim_net_host(&rig->network, HOST_SELF, rig->self);
+    sim_net_host(&rig->network, HOST_OTHER, rig->other);
+    sim_net_host(&rig->network, HOST_THIRD, "third");
+    rig->net_operations = *net->operations;
+    net->operations = &rig->net_operations;
+    rig->ports = (struct member_ports){.net = net, .loop = &rig->loop, .keys = keys, .logger = &rig->logger};
+    configure(rig);
+}
+
+void peer_rig_start(struct peer_rig *rig)
+{
+    rig->peers = peers_new(&rig->config, &rig->ports, &handler, rig, &peer_rig_own_key);
+    peers_set_members(rig->peers, rig->hello.member, &rig->members, false);
+    CHECK(peers_start(rig->peers) == ERR_OK);
+}
+
+void peer_rig_free(struct peer_rig *rig)
+{
+    peers_free(rig->peers);
+    sim_net_free(&rig->network);
+    sim_world_free(&rig->world);
+    for (unsigned i = 0; i < rig->fake_count; i++) {
+        buffer_free(&rig->fakes[i]->received);
+        mem_free(rig->fakes[i]);
+    }
+}
+
+void peer_rig_refresh(struct peer_rig *rig)
+{
+    peers_set_members(rig->peers, rig->hello.member, &rig->members, false);
+    peers_refresh(rig->peers);
+    peer_rig_settle(rig);
+}
+
+void peer_rig_run(struct peer_rig *rig, time_ns duration)
+{
+    for (time_ns until = rig->world.now + duration; rig->world.now < until;) {
+        time_ns next = rig->world.now + PEER_RIG_STEP;
+        while (sim_world_step(&rig->world, next)) {}
+        if (rig->world.now >= peers_deadline(rig->peers)) peers_tick(rig->peers, rig->world.now);
+        peers_flush(rig->peers);
+    }
+}
+
+void peer_rig_settle(struct peer_rig *rig)
+{
+    peer_rig_run(rig, 8 * PEER_RIG_STEP);
+}
+
+/* ---- fake peers ---- */
+
+struct fake_script fake_script_of(const char *node_id, const struct private_key *key)
+{
+    struct fake_script script = {.keys = {[PROOF_OF_MEMBER_KEY] = key},
+                                 .hello = {.member = name_hash(node_id),
+                                           .incarnation = 1,
+                                           .version = "1.2.3",
+                                           .peer_url = member_urls_of(node_id, PEER_RIG_PORT).items[0],
+                                           .standing = PEER_IN_CLUSTER,
+                                           .cluster = {.nonce = 1, .id = PEER_RIG_CLUSTER}}};
+    snprintf(script.hello.node_id, sizeof script.hello.node_id, "%s", node_id);
+    return script;
+}
+
+struct handshake_message fake_authenticate(const struct fake_peer *fake, const struct fake_script *script)
+{
+    const struct keys *keys = fake->rig->ports.keys;
+    struct proof_binding binding = {.signer_is_client = fake->is_client};
+    memcpy(binding.exporter, fake->exporter, sizeof binding.exporter);
+    struct handshake_message message = {
+        .kind = HANDSHAKE_AUTHENTICATE,
+        .authenticate = {.version_min = PEER_PROTOCOL_VERSION, .version_max = PEER_PROTOCOL_VERSION}};
+    for (enum proof_purpose purpose = 0; purpose < PROOF_PURPOSE_COUNT; purpose++) {
+        if (script->keys[purpose] == NULL) continue;
+        struct key_pair pair = {.private = *script->keys[purpose], .public = keys->public_of(script->keys[purpose])};
+        message.authenticate.proofs[purpose] = proof_make(keys, &pair, purpose, &binding);
+    }
+    return message;
+}
+
+void fake_send_bytes(struct fake_peer *fake, struct bytes bytes)
+{
+    if (fake->stream != NULL) net_write(fake->net, fake->stream, &bytes, 1);
+}
+
+void fake_send(struct fake_peer *fake, const struct handshake_message *message)
+{
+    struct buffer frame = {0};
+    handshake_encode(message, &frame);
+    fake_send_bytes(fake, buffer_bytes(&frame));
+    buffer_free(&frame);
+}
+
+static void fake_on_connected(void *user)
+{
+    struct fake_peer *fake = user;
+    const struct fake_script *script = &fake->script;
+    CHECK(net_exporter(fake->net, fake->stream, fake->exporter));
+    if (script->keys[PROOF_OF_MEMBER_KEY] == NULL) return;
+    struct handshake_message message = fake_authenticate(fake, script);
+    fake_send(fake, &message);
+    if (script->hello.member != 0)
+        fake_send(fake, &(struct handshake_message){.kind = HANDSHAKE_HELLO, .hello = script->hello});
+}
+
+static void fake_on_received(void *user, struct bytes bytes)
+{
+    buffer_append(&((struct fake_peer *)user)->received, bytes.data, bytes.size);
+}
+
+static void fake_on_drained(void *user)
+{
+    (void)user;
+}
+
+static void fake_on_closed(void *user, enum net_close_reason reason)
+{
+    (void)reason;
+    ((struct fake_peer *)user)->stream = NULL;
+}
+
+static const struct net_stream_handler fake_handler = {
+    .connected = fake_on_connected, .received = fake_on_received, .drained = fake_on_drained, .closed = fake_on_closed};
+
+static struct fake_peer *add_fake(struct peer_rig *rig, unsigned host, const struct fake_script *script)
+{
+    CHECK(rig->fake_count < PEER_RIG_FAKES_MAX);
+    struct fake_peer *fake = rig->fakes[rig->fake_count++] = mem_alloc_zero(sizeof *fake);
+    fake->rig = rig;
+    fake->net = &rig->network.hosts[host].net;
+    if (script != NULL) fake->script = *script;
+    return fake;
+}
+
+struct fake_peer *fake_connect(struct peer_rig *rig, unsigned host, const struct fake_script *script)
+{
+    struct fake_peer *fake = add_fake(rig, host, script);
+    fake->is_client = true;
+    fake->stream = net_connect(fake->net, rig->self, PEER_RIG_PORT, &fake_handler, fake);
+    return fake;
+}
+
+static void fake_on_accepted(void *user, struct net_stream *stream, const char *address)
+{
+    (void)address;
+    struct peer_rig *rig = user;
+    struct fake_peer *fake = add_fake(rig, HOST_OTHER, &rig->listener_script);
+    rig->accepted_count++;
+    fake->stream = stream;
+    net_attach(fake->net, stream, &fake_handler, fake);
+    fake_on_connected(fake);
+}
+
+void fake_listen(struct peer_rig *rig, const struct fake_script *script)
+{
+    static const struct net_listener_handler accepting = {.accepted = fake_on_accepted};
+    struct net_listener *listener;
+    if (script != NULL) rig->listener_script = *script;
+    struct net *net = &rig->network.hosts[HOST_OTHER].net;
+    CHECK(net_listen(net, rig->other, PEER_RIG_PORT, &accepting, rig, &listener) == ERR_OK);
+}
+
+void fake_abort(struct fake_peer *fake)
+{
+    if (fake->stream != NULL) net_abort(fake->net, fake->stream);
+    fake->stream = NULL;
+}
+
+/* Takes the next complete frame from `left`. */
+static bool take_frame(struct bytes *left, struct peer_frame *out)
+{
+    size_t frame_bytes;
+    if (left->size == 0 || peer_frame_next(*left, out, &frame_bytes) != ERR_OK) return false;
+    *left = bytes_of(left->data + frame_bytes, left->size - frame_bytes);
+    return true;
+}
+
+unsigned fake_frame_count(const struct fake_peer *fake)
+{
+    unsigned count = 0;
+    struct peer_frame frame;
+    for (struct bytes left = buffer_bytes(&fake->received); take_frame(&left, &frame);) count++;
+    return count;
+}
+
+unsigned fake_received(const struct fake_peer *fake, enum handshake_kind kind, struct handshake_message *out)
+{
+    unsigned count = 0;
+    struct peer_frame frame;
+    struct handshake_message message;
+    for (struct bytes left = buffer_bytes(&fake->received); take_frame(&left, &frame);) {
+        if (frame.kind != PEER_FRAME_HANDSHAKE) continue;
+        CHECK(handshake_decode(&frame, &message) == ERR_OK);
+        if (message.kind != kind) continue;
+        if (out != NULL) *out = message;
+        count++;
+    }
+    return count;
+}
+
+enum error fake_rejection(const struct fake_peer *fake)
+{
+    struct handshake_message message;
+    return fake_received(fake, HANDSHAKE_REJECT, &message) > 0 ? message.reject.reason : ERR_OK;
+}

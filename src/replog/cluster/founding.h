@@ -10,7 +10,7 @@
 #define CORACLE_REPLOG_CLUSTER_FOUNDING_H
 
 #include "replog/files/raft_state.h"
-#include "replog/peers/handshake.h"
+#include "replog/peers/peer_identity.h"
 
 /* Other nodes, whether members or not. Only connected ones count. A node that isn't connected may have founded the
    cluster in the meantime, together with another node whose disk was wiped after that. */

@@ -1,6 +1,8 @@
 /*
  * handshake.c - the state machine of handshake.h.
  */
+#include "replog/peers/handshake.h"
+
 #include "base/mark.h"
 #include "base/mem.h"
 #include "replog/peers/peer_connections_internal.h"

@@ -46,31 +46,19 @@
 #ifndef CORACLE_REPLOG_PEERS_HANDSHAKE_H
 #define CORACLE_REPLOG_PEERS_HANDSHAKE_H
 
-#include "replog/cluster/admission.h"
-#include "replog/peers/handshake_codec.h"
+#include "replog/peers/peer_identity.h"
 
 /* The size limit of a frame from an unauthenticated peer, with headroom for later releases. */
 #define HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX 1024u
 
-/* In the order of progress. */
-enum handshake_state {
-    HANDSHAKE_CLOSED,
-    HANDSHAKE_CONNECTING,
-    HANDSHAKE_AUTHENTICATING,
-    HANDSHAKE_AWAITING_HELLO,
-    HANDSHAKE_WAITING,       /* the peer isn't a member yet, or this node doesn't know the members yet */
-    HANDSHAKE_BOOTSTRAPPING, /* the two belong together, but at least one has no log yet */
-    HANDSHAKE_COMPARING,     /* each is yet to record the other's incarnation */
-    HANDSHAKE_ESTABLISHED,
-};
+struct connection;
 
-/* An authenticated peer, as the rest of the member sees it: a member, or a joiner with a credential. */
-struct peer_identity {
-    struct admission_decision admitted; /* by which credential, and for which member */
-    struct public_key key;              /* its own */
-    struct peer_hello hello;            /* the last one; all 0 before the first */
-    bool has_history;                   /* one has come since that Hello */
-    struct peer_history history;
-};
+/* Call it when the TLS handshake is done. */
+void handshake_begin(struct connection *connection);
+void handshake_receive(struct connection *connection, const struct peer_frame *frame);
+/* Judges an authenticated peer again, and tells it what is new. */
+void handshake_refresh(struct connection *connection);
+/* For an identified connection. */
+void handshake_send_status(struct connection *connection);
 
 #endif

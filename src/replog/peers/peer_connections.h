@@ -22,7 +22,7 @@
 
 #include "base/duration_histogram.h"
 #include "replog/member_config.h"
-#include "replog/peers/handshake.h"
+#include "replog/peers/peer_identity.h"
 
 #define PEERS_BACKOFF_MIN (10 * TIME_NS_PER_MS)
 #define PEERS_BACKOFF_MAX (1000 * TIME_NS_PER_MS)

@@ -25,11 +25,10 @@ struct connection {
     struct peer *peer;
     enum handshake_state state; /* once it is CLOSED, the struct is freed as soon as no callback uses it */
     bool outgoing;
-    bool reported; /* peers_handler.connected was called, so `lost` must follow */
-    bool goodbye;  /* the other end closes on purpose */
-    struct member_url
-        url; /* that was dialed; of an accepted connection, only `host`, which is the other end's address as text */
-    uint64_t origin; /* of an accepted connection (address_origin) */
+    bool reported;         /* peers_handler.connected was called, so `lost` must follow */
+    bool goodbye;          /* the other end closes on purpose */
+    struct member_url url; /* that was dialed; if accepted, `host` is the other end's address as text */
+    uint64_t origin;       /* of an accepted connection (address_origin) */
     struct admission_evidence evidence;
     struct peer_identity identity;
     /* What this end has sent, so that it only sends what is new. The incarnation is 0 before the first Hello. */
@@ -159,14 +158,5 @@ void peers_log_deferred_rejection(struct peers *peers);
 /* Logs a violation of the protocol, and resets the connection. */
 void connection_drop(struct connection *connection, enum error reason, const char *detail);
 void connection_flush(struct connection *connection);
-
-/* ---- handshake.c ---- */
-/* Call it when the TLS handshake is done. */
-void handshake_begin(struct connection *connection);
-void handshake_receive(struct connection *connection, const struct peer_frame *frame);
-/* Judges an authenticated peer again, and tells it what is new. */
-void handshake_refresh(struct connection *connection);
-/* For an identified connection. */
-void handshake_send_status(struct connection *connection);
 
 #endif

@@ -3,6 +3,7 @@
  */
 #include "base/mark.h"
 #include "base/mem.h"
+#include "replog/peers/handshake.h"
 #include "replog/peers/peer_connections_internal.h"
 
 #include <stdio.h>

@@ -404,15 +404,18 @@ static void reject_certificate(struct connection *connection)
     reject_peer(connection, &rejection, rejection.detail);
 }
 
+static bool is_same_process(const struct peer_identity *first, const struct peer_identity *second)
+{
+    return public_key_is(&first->key, &second->key) && first->hello.incarnation == second->hello.incarnation;
+}
+
 /* If a process is killed, its connection ends; if its machine is lost, the connection soon times out. So while there is
    one, another key or incarnation means a second process: one on a copy of the member's files, or with the same name. */
 static bool is_second_process(const struct peer_identity *first, const struct peer_identity *second)
 {
-    if (public_key_is(&first->key, &second->key)) {
-        if (first->hello.incarnation == second->hello.incarnation) return false;
-    } else if ((first->admitted.credential == ADMITTED_BY_KEY) != (second->admitted.credential == ADMITTED_BY_KEY)) {
-        return first->admitted.credential == ADMITTED_BY_KEY;
-    }
+    if (is_same_process(first, second)) return false;
+    bool first_is_pinned = first->admitted.credential == ADMITTED_BY_KEY;
+    if (first_is_pinned != (second->admitted.credential == ADMITTED_BY_KEY)) return first_is_pinned;
     return first->hello.standing == PEER_IN_CLUSTER || second->hello.standing != PEER_IN_CLUSTER;
 }
 
@@ -467,7 +470,7 @@ static bool may_adopt(struct connection *connection, struct peer *peer)
     } else if (peer != NULL && connection_is_identified(peer->connection)) {
         if (is_second_process(&peer->connection->identity, &connection->identity)) {
             reject_second_process(connection, peer);
-        } else if (peer->connection->identity.hello.incarnation == hello->incarnation &&
+        } else if (is_same_process(&peer->connection->identity, &connection->identity) &&
                    keeps_current_connection(connection, peer)) {
             connection_close(connection);
         }

@@ -447,7 +447,10 @@ static bool keeps_current_connection(const struct connection *connection, const 
 /* Adds a node that isn't in the list of members. Returns NULL if there are too many. */
 static struct peer *add_guest(struct peers *peers, const struct peer_hello *hello)
 {
-    if (peers->count == ARRAY_COUNT(peers->peers)) return NULL;
+    uint32_t guest_count = 0;
+    for (uint32_t i = 0; i < peers->count; i++) guest_count += peers->peers[i]->guest;
+    if (guest_count >= PEERS_GUESTS_MAX || peers->count == ARRAY_COUNT(peers->peers)) return NULL;
+
     struct peer *peer = mem_alloc_zero(sizeof *peer);
     peer->id = peer->member.id = hello->member;
     peer->guest = true;

@@ -43,9 +43,9 @@ static const struct configured_member *find_by_key(const struct admission_rules 
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *entry = &both[i]->items[j];
-            /* A token that never expires looks like a pinned key, but is proven as a token. */
-            bool is_usable = is_token || entry->token_ends == 0;
-            if (is_usable && proves(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
+            /* A member gets its name and its own key at once. Before that, the key is a token's, which may never expire. */
+            bool is_pinned = entry->token_ends == 0 && entry->node_id[0] != 0;
+            if ((is_token || is_pinned) && proves(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
         }
     }
     return NULL;

@@ -179,7 +179,7 @@ struct harness {
     struct harness_request *requests; /* indexed by request number */
     uint64_t request_count, request_capacity;
     uint64_t open_reads, open_writes;
-    uint64_t owner, work; /* of the next requests; see struct replog_event */
+    uint64_t owner, work, requester; /* of the next requests; see struct replog_event */
     store_revision floor;
 
     raft_index applied; /* the highest applied index of any member */

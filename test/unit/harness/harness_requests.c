@@ -38,8 +38,12 @@ static uint64_t ask(struct harness *harness, enum harness_kind kind, member_id i
 
 static uint64_t propose(struct harness *harness, uint64_t number, struct entry *entry)
 {
-    struct replog_event event = {
-        .type = REPLOG_PROPOSE, .request = number, .owner = harness->owner, .work = harness->work, .entry = entry};
+    struct replog_event event = {.type = REPLOG_PROPOSE,
+                                 .request = number,
+                                 .owner = harness->owner,
+                                 .work = harness->work,
+                                 .requester = harness->requester,
+                                 .entry = entry};
     harness_step(harness, harness->requests[number].member, &event);
     return number;
 }

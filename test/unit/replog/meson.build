@@ -1,4 +1,5 @@
 replog_tests = [
+    'admission',
     'command_sessions',
     'configuration',
     'divergence',
@@ -6,6 +7,8 @@ replog_tests = [
     'file_scrub',
     'forwarding',
     'founding',
+    'handshake',
+    'handshake_codec',
     'leadership_transfer',
     'linearizable_reads',
     'log_copy',

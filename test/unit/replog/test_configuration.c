@@ -189,6 +189,12 @@ static struct configuration diverse_members(void)
     members.gone_count = 2;
     members.gone[0] = 8;
     members.gone[1] = 7;
+    members.items[0].key.bytes[KEY_BYTES - 1] = 1;
+    members.items[2].key.bytes[0] = 2;
+    members.items[2].token_ends = 3;
+    members.policy = ADMISSION_CREDENTIALS;
+    members.secret_key.bytes[KEY_BYTES - 1] = 4;
+    members.gone_keys[1].bytes[KEY_ID_BYTES - 1] = 5;
     return members;
 }
 
@@ -231,6 +237,81 @@ static void test_the_bytes_are_as_documented(void **state)
     buffer_free(&bytes);
 }
 
+/* Release 0.4 wrote keys, but no policy. The policy only adds a flag and a suffix to that. */
+static void test_the_bytes_with_and_without_a_policy(void **state)
+{
+    (void)state;
+    enum { FLAGS = 37, KEY = 46, POLICY = KEY + KEY_BYTES + 8, GONE_KEY = POLICY + 1 + KEY_BYTES };
+    uint8_t bytes[GONE_KEY + KEY_ID_BYTES] = {9,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              4,
+                                              0,
+                                              0,
+                                              0,
+                                              1, /* index, release, count */
+                                              5,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              0,
+                                              4,
+                                              'n',
+                                              ' ',
+                                              '\'',
+                                              '1', /* a name that 0.4 allowed */
+                                              0,
+                                              0,
+                                              [FLAGS] = 128 + 1,
+                                              6,
+                                              [KEY] = 0xaa,
+                                              [KEY + KEY_BYTES] = 77,
+                                              [POLICY] = ADMISSION_CREDENTIALS,
+                                              0xbb,
+                                              [GONE_KEY] = 0xcc};
+    for (unsigned has_policy = 0; has_policy < 2; has_policy++) {
+        if (has_policy) bytes[FLAGS] += 64;
+        struct bytes encoded = bytes_of(bytes, has_policy ? sizeof bytes : POLICY);
+        struct configuration members;
+        struct reader reader = reader_of(encoded);
+        assert_true(configuration_read(&reader, &members) && reader_left(&reader) == 0);
+        assert_true(members.items[0].key.bytes[0] == 0xaa && members.items[0].token_ends == 77);
+        assert_true(members.gone_count == 1 && members.gone[0] == 6);
+        assert_int_equal(members.policy, has_policy ? ADMISSION_CREDENTIALS : ADMISSION_UNDECIDED);
+        assert_int_equal(members.secret_key.bytes[0], has_policy ? 0xbb : 0);
+        assert_int_equal(members.gone_keys[0].bytes[0], has_policy ? 0xcc : 0);
+
+        struct buffer again = {0};
+        configuration_append(&members, &again);
+        assert_true(bytes_equal(buffer_bytes(&again), encoded));
+        buffer_free(&again);
+    }
+
+    for (unsigned policy = 0; policy <= UINT8_MAX; policy++) {
+        bytes[POLICY] = (uint8_t)policy;
+        struct configuration members;
+        struct reader reader = reader_of(bytes_of(bytes, sizeof bytes));
+        assert_int_equal(configuration_read(&reader, &members), policy == 1 || policy == 2);
+    }
+}
+
 static bool reads(struct bytes bytes)
 {
     struct configuration out;
@@ -264,9 +345,11 @@ static void test_members_that_make_no_sense_are_refused(void **state)
         if (i == 3) members.items[1].role = (enum member_role)(MEMBER_JOINING + 1);
         if (i == 4) members.items[1].peer_urls.items[0].host[0] = 0;
         configuration_append(&members, &bytes);
-        size_t gone_at = bytes.size - 2 * sizeof(uint64_t) - 1;
+        size_t keys_bytes = members.count * (KEY_BYTES + sizeof(uint64_t));
+        size_t policy_bytes = 1 + KEY_BYTES + members.gone_count * KEY_ID_BYTES;
+        size_t gone_at = bytes.size - policy_bytes - keys_bytes - members.gone_count * sizeof(uint64_t) - 1;
         if (i == 5) bytes.data[12] = MEMBERS_MAX + 1;
-        if (i == 6) bytes.data[gone_at] = MEMBERS_GONE_MAX + 1;
+        if (i == 6) bytes.data[gone_at] += (uint8_t)(MEMBERS_GONE_MAX + 1 - members.gone_count);
         if (i == 7) bytes.data[31] = 0; /* in the first member's name */
         if (i == 8) bytes.data[13 + 18 + 6] = MEMBER_URLS_MAX + 1;
         if (i == 9) bytes.data[13 + 18 + 6 + 1] = 2; /* neither http nor https */
@@ -318,6 +401,7 @@ int main(void)
         cmocka_unit_test(test_the_oldest_are_forgotten),
         cmocka_unit_test(test_every_field_comes_back),
         cmocka_unit_test(test_the_bytes_are_as_documented),
+        cmocka_unit_test(test_the_bytes_with_and_without_a_policy),
         cmocka_unit_test(test_bytes_that_are_cut_short_are_refused),
         cmocka_unit_test(test_members_that_make_no_sense_are_refused),
         cmocka_unit_test(test_any_bytes_are_refused_or_mean_something),

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "../harness/harness.h"
 #include "disk_rig.h"
 #include "replog/cluster/membership.h"
 #include "sim/ports/sim_keys.h"
@@ -407,6 +408,114 @@ static void test_whom_it_waits_for(void **unused)
     end();
 }
 
+/* ---- a member with a log ---- */
+
+static struct harness *harness;
+
+/* Returns the log of member 1 of the members 1 to 3. */
+static const struct replog *begin_with_log(void)
+{
+    begin();
+    harness = harness_new(&(struct harness_options){.count = 3, .seed = 1});
+    for (member_id id = 1; id <= 3; id++) {
+        struct configuration *founders = &harness->members[id].founders;
+        for (unsigned i = 0; i < 3; i++) {
+            set_member(&founders->items[i], i + 1, i + 1);
+            founders->items[i].id = i + 1;
+        }
+    }
+    harness_elect(harness);
+    state.member = 1;
+    state.cluster_id = CLUSTER;
+    return harness->members[1].replog;
+}
+
+static void end_with_log(void)
+{
+    harness_free(harness);
+    end();
+}
+
+static void assert_judges_with(const struct replog *log, const struct peer_identity *peer,
+                               enum handshake_state expected, enum error reason)
+{
+    struct peer_reject rejection = {0};
+    assert_int_equal(membership_judge(&membership, peer, log, &rejection), expected);
+    assert_int_equal(rejection.reason, reason);
+}
+
+static void test_a_member_judges_its_peers(void **unused)
+{
+    (void)unused;
+    const struct replog *log = begin_with_log();
+    struct peer_identity member = peer_of(2, CLUSTER), foreign = peer_of(2, CLUSTER + 1), wiped = peer_of(2, 0);
+    member.hello.member = foreign.hello.member = wiped.hello.member = 2;
+    assert_judges_with(log, &member, HANDSHAKE_COMPARING, ERR_OK);
+    assert_judges_with(log, &foreign, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
+
+    /* Only the cluster token of the bootstrap counts. */
+    config.cluster_token = "a later setting";
+    assert_judges_with(log, &wiped, HANDSHAKE_BOOTSTRAPPING, ERR_OK);
+    wiped.hello.bootstrap.cluster_token = membership_token(&config);
+    assert_judges_with(log, &wiped, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
+
+    /* An unknown member was removed, unless it has newer members. */
+    member.hello.member = 4;
+    assert_judges_with(log, &member, HANDSHAKE_CLOSED, ERR_REMOVED);
+    member.hello.cluster.members_index = 100;
+    assert_judges_with(log, &member, HANDSHAKE_COMPARING, ERR_OK);
+    end_with_log();
+}
+
+static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
+{
+    (void)unused;
+    const struct replog *log = begin_with_log();
+    struct peer_identity joiner = {.key = {{9}},
+                                   .hello = {.member = 4,
+                                             .node_id = "node-1",
+                                             .peer_url = {.host = "10.0.0.2", .port = 6666},
+                                             .standing = PEER_JOINING}};
+    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_NAME_TAKEN);
+    strcpy(joiner.hello.node_id, "node-4");
+    assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_URL_TAKEN);
+    joiner.hello.peer_url.port++;
+    assert_judges_with(log, &joiner, HANDSHAKE_WAITING, ERR_OK);
+
+    /* A key or a token belongs to an entry, so it adds no further member. */
+    for (enum admission_credential credential = ADMITTED_BY_KEY; credential <= ADMITTED_BY_ADDRESS; credential++) {
+        struct member_change change;
+        uint64_t requester;
+        joiner.admitted.credential = credential;
+        bool is_proposed = membership_newcomer(&joiner, log, &change, &requester);
+        assert_int_equal(is_proposed, credential != ADMITTED_BY_KEY && credential != ADMITTED_BY_TOKEN);
+        if (!is_proposed) continue;
+        assert_true(public_key_is(&change.member.key, &joiner.key));
+        assert_int_equal(requester, credential == ADMITTED_BY_ADDRESS ? REPLOG_NOBODY : 0);
+    }
+    end_with_log();
+}
+
+static void test_who_may_announce_a_removal(void **unused)
+{
+    (void)unused;
+    const struct replog *log = begin_with_log();
+    state.members.index = 9;
+    struct peer_identity peer = peer_of(2, CLUSTER);
+    struct peer_reject removal = {.reason = ERR_REMOVED, .removed_member = 1, .members_index = 10};
+    struct peer_reject of_another = removal, outdated = removal;
+    of_another.removed_member = 3;
+    outdated.members_index = 8;
+    assert_true(membership_note_rejection(&membership, &peer, &removal, log));
+    assert_false(membership_note_rejection(&membership, &peer, &of_another, log));
+    assert_false(membership_note_rejection(&membership, &peer, &outdated, log));
+    peer.admitted.credential = ADMITTED_BY_TOKEN;
+    assert_false(membership_note_rejection(&membership, &peer, &removal, log));
+    peer.admitted.credential = ADMITTED_BY_ADDRESS;
+    assert_false(membership_note_rejection(&membership, &peer, &removal, log));
+    end_with_log();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -423,6 +532,9 @@ int main(void)
         cmocka_unit_test(test_a_rejected_joiner_retries_and_then_says_why),
         cmocka_unit_test(test_no_id_is_used_again),
         cmocka_unit_test(test_whom_it_waits_for),
+        cmocka_unit_test(test_a_member_judges_its_peers),
+        cmocka_unit_test(test_a_joiner_is_proposed_according_to_its_credential),
+        cmocka_unit_test(test_who_may_announce_a_removal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "../harness/requests.h"
 #include "base/random.h"
 
 #define LEARNERS_MAX 1
@@ -193,6 +194,125 @@ static void test_an_update_leaves_alone_what_it_does_not_name(void **state)
     assert_string_equal(second->client_urls.items[0].host, "c");
 }
 
+/* ---- the admission policy ---- */
+
+static enum error set_policy(enum admission_policy policy, uint8_t secret)
+{
+    struct member_change sent = {.kind = MEMBERS_SET_POLICY, .policy = policy, .secret_key = {{secret}}}, received;
+    struct entry *entry = member_change_entry(&sent);
+    bool is_valid = member_change_read(entry, &received);
+    entry_unref(entry);
+    return is_valid ? member_change_apply(&received, LEARNERS_MAX, &members) : ERR_BAD_REQUEST;
+}
+
+static void test_the_policy_only_gets_stricter(void **state)
+{
+    (void)state;
+    begin(3);
+    assert_int_equal(set_policy(ADMISSION_UNDECIDED, 0), ERR_BAD_REQUEST);
+    assert_int_equal(set_policy(ADMISSION_ADDRESSES, 7), ERR_BAD_REQUEST);
+    assert_int_equal(set_policy(ADMISSION_ADDRESSES, 0), ERR_OK);
+    assert_int_equal(set_policy(ADMISSION_CREDENTIALS, 7), ERR_OK);
+    assert_int_equal(members.secret_key.bytes[0], 7);
+    assert_int_equal(set_policy(ADMISSION_CREDENTIALS, 0), ERR_OK);
+    assert_true(public_key_is_none(&members.secret_key));
+    assert_int_equal(set_policy(ADMISSION_ADDRESSES, 0), ERR_BAD_REQUEST);
+    assert_int_equal(members.policy, ADMISSION_CREDENTIALS);
+    assert_int_equal(members.count, 3);
+}
+
+static void test_no_other_request_carries_a_policy(void **state)
+{
+    (void)state;
+    struct member_change sent = {.kind = MEMBER_ADD, .member = member_at(4, 4), .policy = ADMISSION_ADDRESSES};
+    struct entry *entry = member_change_entry(&sent);
+    assert_false(member_change_read(entry, &sent));
+    entry_unref(entry);
+}
+
+/* Release 0.4 can't read a policy. */
+static void test_the_first_policy_raises_the_release(void **state)
+{
+    (void)state;
+    begin(3);
+    members.release = 4;
+    assert_int_equal(set_policy(ADMISSION_ADDRESSES, 0), ERR_OK);
+    assert_int_equal(members.release, 5);
+}
+
+/* ---- what the leader checks ---- */
+
+static struct harness *begin_cluster(enum admission_policy policy)
+{
+    struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 1, .any_commands = true});
+    for (member_id id = 1; id <= 3; id++) harness->members[id].founders.policy = policy;
+    harness_elect(harness);
+    return harness;
+}
+
+/* A follower forwards the request. */
+static void assert_leader_responds(struct harness *harness, const struct member_change *request, enum error expected)
+{
+    uint64_t number = harness_command(harness, harness_follower(harness), member_change_entry(request));
+    harness_run(harness, 3 * HARNESS_HEARTBEAT);
+    requests_assert_done(harness, number, expected);
+}
+
+/* The member that proposes the joiner may have missed a change of the policy. */
+static void test_the_leader_adds_by_address_only_if_the_policy_allows_it(void **state)
+{
+    (void)state;
+    for (enum admission_policy policy = ADMISSION_UNDECIDED; policy <= ADMISSION_CREDENTIALS; policy++) {
+        struct harness *harness = begin_cluster(policy);
+        struct member_change request = {.kind = MEMBER_ADD, .member = member_at(4, 4)};
+        request.member.role = MEMBER_LEARNER;
+        harness->requester = REPLOG_NOBODY;
+        assert_leader_responds(harness, &request, policy == ADMISSION_ADDRESSES ? ERR_OK : ERR_UNPROVEN);
+        harness->requester = 0;
+        if (policy != ADMISSION_ADDRESSES) assert_leader_responds(harness, &request, ERR_OK);
+        requests_end(harness);
+    }
+}
+
+static void test_the_leader_rejects_invalid_names_and_urls(void **state)
+{
+    (void)state;
+    struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
+    for (unsigned adds = 0; adds < 2; adds++) {
+        struct member_change valid = {.kind = adds ? MEMBER_ADD : MEMBER_UPDATE,
+                                      .member = member_at(3 + adds, 9 + adds)};
+        struct member_change name = valid, peer_url = valid, client_url = valid;
+        strcpy(name.member.node_id, "a;b");
+        peer_url.member.peer_urls = member_urls_of("h\n", 1);
+        client_url.member.client_urls = member_urls_of("h", 0);
+        assert_leader_responds(harness, &name, ERR_BAD_REQUEST);
+        assert_leader_responds(harness, &peer_url, ERR_BAD_REQUEST);
+        assert_leader_responds(harness, &client_url, ERR_BAD_REQUEST);
+        assert_leader_responds(harness, &valid, ERR_OK);
+    }
+    requests_end(harness);
+}
+
+static void test_a_policy_is_replicated_and_outlives_other_changes(void **state)
+{
+    (void)state;
+    struct harness *harness = begin_cluster(ADMISSION_ADDRESSES);
+    struct member_change strict = {.kind = MEMBERS_SET_POLICY, .policy = ADMISSION_CREDENTIALS, .secret_key = {{7}}};
+    struct member_change loose = {.kind = MEMBERS_SET_POLICY, .policy = ADMISSION_ADDRESSES, .forced = true};
+    assert_leader_responds(harness, &strict, ERR_OK);
+    assert_leader_responds(harness, &loose, ERR_BAD_REQUEST);
+    assert_leader_responds(harness, &(struct member_change){.kind = MEMBER_UPDATE, .member = member_at(3, 9)}, ERR_OK);
+    for (member_id id = 1; id <= 3; id++) {
+        harness_crash(harness, id, true);
+        harness_start(harness, id);
+        const struct configuration *recovered = replog_members(harness->members[id].replog);
+        assert_int_equal(recovered->policy, ADMISSION_CREDENTIALS);
+        assert_true(public_key_is(&recovered->secret_key, &strict.secret_key));
+    }
+    harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);
+    requests_end(harness);
+}
+
 /* ---- random changes ---- */
 
 /* Each change adds or removes at most one vote. So any majority before a change and any majority after it have a member
@@ -334,6 +454,12 @@ int main(void)
         cmocka_unit_test(test_a_successor_may_have_the_same_address),
         cmocka_unit_test(test_a_successor_can_be_replaced),
         cmocka_unit_test(test_an_update_leaves_alone_what_it_does_not_name),
+        cmocka_unit_test(test_the_policy_only_gets_stricter),
+        cmocka_unit_test(test_no_other_request_carries_a_policy),
+        cmocka_unit_test(test_the_first_policy_raises_the_release),
+        cmocka_unit_test(test_the_leader_adds_by_address_only_if_the_policy_allows_it),
+        cmocka_unit_test(test_the_leader_rejects_invalid_names_and_urls),
+        cmocka_unit_test(test_a_policy_is_replicated_and_outlives_other_changes),
         cmocka_unit_test(test_no_change_moves_more_than_one_vote),
         cmocka_unit_test(test_a_request_travels),
         cmocka_unit_test(test_the_release_only_rises),

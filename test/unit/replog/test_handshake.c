@@ -1,0 +1,580 @@
+/* The handshake's state machine, against fake peers that break its rules. Signatures are real where they matter. */
+#include "replog/peers/handshake.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "os/keys.h"
+#include "peer_rig.h"
+#include "sim/ports/sim_keys.h"
+
+static const struct private_key token = {"a join token"};
+
+static struct peer_rig rig;
+static struct fake_script member, unknown; /* both claim to be the other member */
+
+static void begin_with(const struct keys *keys, bool dials)
+{
+    peer_rig_init(&rig, keys, dials);
+    member = fake_script_of(rig.other, &peer_rig_other_key);
+    unknown = fake_script_of(rig.other, &peer_rig_unknown_key);
+}
+
+static void begin(const struct keys *keys)
+{
+    begin_with(keys, false);
+    peer_rig_start(&rig);
+}
+
+/* Begins with a cluster that has no secret, and trusts addresses. */
+static void begin_open(void)
+{
+    begin_with(&sim_keys, false);
+    rig.config.secret = NULL;
+    rig.members.policy = ADMISSION_ADDRESSES;
+    rig.members.secret_key = (struct public_key){{0}};
+    peer_rig_start(&rig);
+}
+
+static struct fake_peer *connect_and_settle(const struct fake_script *script)
+{
+    struct fake_peer *fake = fake_connect(&rig, HOST_OTHER, script);
+    peer_rig_settle(&rig);
+    return fake;
+}
+
+static void say(struct fake_peer *fake, struct handshake_message message)
+{
+    fake_send(fake, &message);
+    peer_rig_settle(&rig);
+}
+
+static void say_hello(struct fake_peer *fake, const struct peer_hello *hello)
+{
+    say(fake, (struct handshake_message){.kind = HANDSHAKE_HELLO, .hello = *hello});
+}
+
+static void say_raft(struct fake_peer *fake, member_id from, member_id to)
+{
+    struct buffer frame = {0};
+    peer_message_encode(&(struct peer_message){.type = PEER_VOTE, .from = from, .to = to, .term = 9}, &frame);
+    fake_send_bytes(fake, buffer_bytes(&frame));
+    buffer_free(&frame);
+    peer_rig_settle(&rig);
+}
+
+static void assert_nothing_reached_the_member(void)
+{
+    assert_int_equal(rig.judged_count + rig.connected_count + rig.heard_count + rig.rejected_count, 0);
+    assert_int_equal(rig.message_count, 0);
+}
+
+static void assert_dropped_silently(const struct fake_peer *fake)
+{
+    assert_null(fake->stream);
+    assert_int_equal(fake->received.size, 0);
+    assert_nothing_reached_the_member();
+}
+
+/* ---- the normal course ---- */
+
+static void test_both_ends_prove_their_keys(void **unused)
+{
+    (void)unused;
+    for (unsigned dials = 0; dials < 2; dials++) {
+        begin_with(&os_keys, dials);
+        fake_listen(&rig, &member);
+        peer_rig_start(&rig);
+        if (!dials) fake_connect(&rig, HOST_OTHER, &member);
+        peer_rig_settle(&rig);
+        assert_int_equal(rig.connected_count, 1);
+        assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_KEY);
+
+        const struct fake_peer *fake = rig.fakes[0];
+        for (enum handshake_kind kind = 0; kind < HANDSHAKE_UNKNOWN; kind++)
+            assert_int_equal(fake_received(fake, kind, NULL) > 0, kind != HANDSHAKE_REJECT);
+        struct handshake_message message;
+        fake_received(fake, HANDSHAKE_AUTHENTICATE, &message);
+        struct proof_binding binding = {.signer_is_client = dials};
+        memcpy(binding.exporter, fake->exporter, sizeof binding.exporter);
+        for (enum proof_purpose purpose = 0; purpose < PROOF_PURPOSE_COUNT; purpose++) {
+            assert_int_equal(proof_verify(&os_keys, &message.authenticate.proofs[purpose], purpose, &binding),
+                             purpose != PROOF_OF_JOIN_TOKEN);
+        }
+        peer_rig_free(&rig);
+    }
+}
+
+static void test_news_is_sent_once(void **unused)
+{
+    (void)unused;
+    begin(&sim_keys);
+    const struct fake_peer *fake = connect_and_settle(&member);
+    unsigned frame_count = fake_frame_count(fake);
+    peer_rig_refresh(&rig);
+    assert_int_equal(fake_frame_count(fake), frame_count);
+
+    rig.members.index++;
+    peer_rig_refresh(&rig);
+    assert_int_equal(fake_received(fake, HANDSHAKE_MEMBERS, NULL), 2);
+    rig.hello.incarnation++;
+    peer_rig_refresh(&rig);
+    assert_int_equal(fake_received(fake, HANDSHAKE_HELLO, NULL), 2);
+    assert_int_equal(fake_received(fake, HANDSHAKE_HISTORY, NULL), 2);
+    assert_int_equal(fake_frame_count(fake), frame_count + 3);
+    peer_rig_free(&rig);
+}
+
+/* ---- every message in every state ---- */
+
+enum { RAFT_MESSAGE = HANDSHAKE_UNKNOWN + 1, KIND_COUNT };
+
+static void say_kind(struct fake_peer *fake, unsigned kind)
+{
+    struct handshake_message message = {.kind = (enum handshake_kind)kind, .members = {.count = 0}};
+    if (kind == HANDSHAKE_AUTHENTICATE) message = fake_authenticate(fake, &member);
+    if (kind == HANDSHAKE_HELLO) message.hello = member.hello;
+    if (kind == HANDSHAKE_MEMBERS) message.members = rig.members;
+    if (kind == HANDSHAKE_REJECT) message.reject = (struct peer_reject){.reason = ERR_REMOVED};
+    if (kind == RAFT_MESSAGE) {
+        say_raft(fake, member.hello.member, rig.hello.member);
+    } else if (kind == HANDSHAKE_UNKNOWN) {
+        struct buffer frame = {0};
+        peer_handshake_frame_append(bytes_of_string("\x7a\x02hi"), &frame); /* field 15 */
+        fake_send_bytes(fake, buffer_bytes(&frame));
+        buffer_free(&frame);
+        peer_rig_settle(&rig);
+    } else {
+        say(fake, message);
+    }
+}
+
+static void test_every_message_in_every_state(void **unused)
+{
+    (void)unused;
+    /* The columns are Authenticate, Hello, Members, History, Addresses, Status, Reject, an unknown kind, and Raft.
+       The connection stays open (o), and the message reaches the member (O). Or it is closed (x), after the message has
+       reached the member (X). */
+    static const struct {
+        enum handshake_state state;
+        enum peer_standing standing;
+        const char *expected;
+    } rows[] = {
+        {HANDSHAKE_AUTHENTICATING, PEER_IN_CLUSTER, "oxxxxxxxx"},
+        {HANDSHAKE_AWAITING_HELLO, PEER_IN_CLUSTER, "xOxxxxXxx"},
+        {HANDSHAKE_WAITING, PEER_JOINING, "xOxxooXoo"},
+        {HANDSHAKE_WAITING, PEER_IN_CLUSTER, "xOOOooXoo"},
+        {HANDSHAKE_BOOTSTRAPPING, PEER_BOOTSTRAPPING, "xOxxooXoo"},
+        {HANDSHAKE_BOOTSTRAPPING, PEER_IN_CLUSTER, "xOOOooXoo"},
+        {HANDSHAKE_COMPARING, PEER_IN_CLUSTER, "xOOOooXoo"},
+        {HANDSHAKE_ESTABLISHED, PEER_IN_CLUSTER, "xOOOooXoO"},
+    };
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(rows); i++) {
+        enum handshake_state state = rows[i / 2].state;
+        char outcomes[KIND_COUNT + 1] = "";
+        for (unsigned kind = 0; kind < KIND_COUNT; kind++) {
+            bool dials = i % 2 == 1;
+            begin_with(&sim_keys, dials);
+            if (state >= HANDSHAKE_WAITING) rig.verdict = state;
+            member.hello.standing = rows[i / 2].standing;
+            fake_listen(&rig, NULL);
+            peer_rig_start(&rig);
+            if (!dials) fake_connect(&rig, HOST_OTHER, NULL);
+            peer_rig_settle(&rig);
+            struct fake_peer *fake = rig.fakes[0];
+            if (state >= HANDSHAKE_AWAITING_HELLO) say_kind(fake, HANDSHAKE_AUTHENTICATE);
+            if (state >= HANDSHAKE_WAITING) say_kind(fake, HANDSHAKE_HELLO);
+            assert_non_null(fake->stream);
+
+            rig.judged_count = 0;
+            say_kind(fake, kind);
+            bool has_reached = rig.judged_count + rig.heard_count + rig.rejected_count + rig.message_count > 0;
+            outcomes[kind] = (fake->stream != NULL ? "oO" : "xX")[has_reached];
+            peer_rig_free(&rig);
+        }
+        if (strcmp(outcomes, rows[i / 2].expected) != 0) fail_msg("row %zu, dialed %zu: %s", i / 2, i % 2, outcomes);
+    }
+}
+
+static void test_raft_messages_are_sent_only_when_established(void **unused)
+{
+    (void)unused;
+    for (enum handshake_state state = HANDSHAKE_WAITING; state <= HANDSHAKE_ESTABLISHED; state++) {
+        begin(&sim_keys);
+        rig.verdict = state;
+        const struct fake_peer *fake = connect_and_settle(&member);
+        unsigned frame_count = fake_frame_count(fake);
+        peers_send(rig.peers, &(struct peer_message){.type = PEER_VOTE, .to = member.hello.member});
+        peer_rig_settle(&rig);
+        assert_int_equal(fake_frame_count(fake) - frame_count, state == HANDSHAKE_ESTABLISHED);
+        peer_rig_free(&rig);
+    }
+}
+
+static void test_a_peer_speaks_only_for_itself(void **unused)
+{
+    (void)unused;
+    begin(&sim_keys);
+    struct fake_peer *fake = connect_and_settle(&member);
+    say_raft(fake, member.hello.member + 1, rig.hello.member);
+    assert_null(fake->stream);
+    fake = connect_and_settle(&member);
+    say_raft(fake, member.hello.member, rig.hello.member + 1);
+    assert_null(fake->stream);
+    assert_int_equal(rig.message_count, 0);
+
+    /* The secret would support any of these claims. */
+    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    struct peer_hello renamed = unknown.hello, renumbered = unknown.hello;
+    strcpy(renamed.node_id, "renamed");
+    renumbered.member++;
+    say_hello(fake = connect_and_settle(&unknown), &renamed);
+    assert_null(fake->stream);
+    say_hello(fake = connect_and_settle(&unknown), &renumbered);
+    assert_null(fake->stream);
+    unknown.hello = renamed;
+    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNKNOWN_MEMBER);
+    unknown.hello = rig.hello;
+    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNKNOWN_MEMBER);
+    peer_rig_free(&rig);
+}
+
+/* ---- unauthenticated peers ---- */
+
+static void test_an_unauthenticated_client_learns_only_a_public_key(void **unused)
+{
+    (void)unused;
+    static const struct join_credential credential = {.key = {"this node's join token"}};
+    begin_with(&os_keys, false);
+    rig.config.token = &credential;
+    peer_rig_start(&rig);
+    assert_int_equal(connect_and_settle(NULL)->received.size, 0);
+
+    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &(const struct private_key){"a guess"};
+    unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
+    const struct fake_peer *fake = connect_and_settle(&unknown);
+    assert_null(fake->stream);
+    assert_nothing_reached_the_member();
+
+    struct fake_peer server = *fake;
+    server.is_client = false;
+    struct handshake_message authenticate =
+        fake_authenticate(&server, &(struct fake_script){.keys = {&peer_rig_own_key}});
+    struct buffer expected = {0};
+    handshake_encode(&authenticate, &expected);
+    handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = {.reason = ERR_UNPROVEN}},
+                     &expected);
+    assert_true(bytes_equal(buffer_bytes(&fake->received), buffer_bytes(&expected)));
+    buffer_free(&expected);
+    peer_rig_free(&rig);
+}
+
+static void test_an_unauthenticated_server_gets_no_hello(void **unused)
+{
+    (void)unused;
+    begin_with(&sim_keys, true);
+    fake_listen(&rig, &unknown);
+    peer_rig_start(&rig);
+    peer_rig_settle(&rig);
+    assert_int_equal(fake_frame_count(rig.fakes[0]), 2);
+    assert_int_equal(fake_received(rig.fakes[0], HANDSHAKE_AUTHENTICATE, NULL), 1);
+    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_UNPROVEN);
+    assert_nothing_reached_the_member();
+    peer_rig_free(&rig);
+}
+
+static void test_a_credential_for_another_member_gets_no_configuration(void **unused)
+{
+    (void)unused;
+    begin_with(&sim_keys, false);
+    rig.members.items[rig.members.count++] = (struct configured_member){
+        .id = 3, .key = sim_keys.public_of(&token), .token_ends = 1, .peer_urls = member_urls_of("third", 1)};
+    peer_rig_start(&rig);
+    unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
+    const struct fake_peer *fake = connect_and_settle(&unknown);
+    assert_int_equal(fake_rejection(fake), ERR_UNPROVEN);
+    assert_int_equal(fake_received(fake, HANDSHAKE_MEMBERS, NULL), 0);
+    assert_nothing_reached_the_member();
+    peer_rig_free(&rig);
+}
+
+static void test_a_proof_cannot_be_replayed(void **unused)
+{
+    (void)unused;
+    begin(&os_keys);
+    struct fake_peer *overheard = connect_and_settle(NULL), *fake = connect_and_settle(NULL);
+    say(fake, fake_authenticate(overheard, &member));
+    assert_dropped_silently(fake);
+
+    /* Nor can the proof of a credential be put beside a fresh proof of an own key. */
+    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    fake = connect_and_settle(NULL);
+    struct handshake_message message = fake_authenticate(fake, &unknown);
+    message.authenticate.proofs[PROOF_OF_CLUSTER_SECRET] =
+        fake_authenticate(overheard, &unknown).authenticate.proofs[PROOF_OF_CLUSTER_SECRET];
+    say(fake, message);
+    assert_dropped_silently(fake);
+
+    say(overheard, fake_authenticate(overheard, &member));
+    assert_non_null(overheard->stream);
+    peer_rig_free(&rig);
+}
+
+/* The attacker is at a member's address, so the node sends it a proof of the secret. */
+static void test_a_proof_cannot_be_reflected_or_relayed(void **unused)
+{
+    (void)unused;
+    for (unsigned relays = 0; relays < 2; relays++) {
+        begin_with(&os_keys, true);
+        fake_listen(&rig, NULL);
+        peer_rig_start(&rig);
+        peer_rig_settle(&rig);
+        struct handshake_message stolen;
+        assert_int_equal(fake_received(rig.fakes[0], HANDSHAKE_AUTHENTICATE, &stolen), 1);
+
+        struct fake_peer *fake = relays ? connect_and_settle(NULL) : rig.fakes[0];
+        struct handshake_message message = fake_authenticate(fake, &unknown);
+        message.authenticate.proofs[PROOF_OF_CLUSTER_SECRET] = stolen.authenticate.proofs[PROOF_OF_CLUSTER_SECRET];
+        say(fake, message);
+        assert_null(fake->stream);
+        assert_int_equal(fake_frame_count(fake), !relays);
+        assert_non_null(strstr(rig.logged, "a wrong signature"));
+        assert_nothing_reached_the_member();
+        peer_rig_free(&rig);
+    }
+}
+
+static void test_an_authenticate_must_be_complete_and_correct(void **unused)
+{
+    (void)unused;
+    enum { NO_MEMBER_KEY, OTHER_PURPOSE, STOLEN_KEY, SMALL_ORDER, OWN_KEY, TOO_OLD, TOO_NEW, FAULT_COUNT };
+    begin(&os_keys);
+    unknown.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    for (unsigned fault = 0; fault < FAULT_COUNT; fault++) {
+        struct fake_peer *fake = connect_and_settle(NULL);
+        unknown.keys[PROOF_OF_MEMBER_KEY] = fault == OWN_KEY ? &peer_rig_own_key : &peer_rig_unknown_key;
+        struct handshake_message message = fake_authenticate(fake, &unknown);
+        struct peer_authenticate *authenticate = &message.authenticate;
+        struct proof *proof = &authenticate->proofs[PROOF_OF_MEMBER_KEY];
+        if (fault == NO_MEMBER_KEY) *proof = (struct proof){0};
+        if (fault == OTHER_PURPOSE) *proof = authenticate->proofs[PROOF_OF_CLUSTER_SECRET];
+        if (fault == STOLEN_KEY) proof->key = rig.members.items[HOST_OTHER].key;
+        if (fault == SMALL_ORDER) *proof = (struct proof){.key = {{1}}, .signature = {1}};
+        if (fault == TOO_OLD) authenticate->version_min = authenticate->version_max = PEER_PROTOCOL_VERSION - 1;
+        if (fault == TOO_NEW) authenticate->version_min = authenticate->version_max = PEER_PROTOCOL_VERSION + 1;
+        say(fake, message);
+        assert_dropped_silently(fake);
+    }
+    peer_rig_free(&rig);
+}
+
+static void test_no_connection_without_an_exporter(void **unused)
+{
+    (void)unused;
+    begin_with(&sim_keys, true);
+    rig.net_operations.exporter = NULL;
+    fake_listen(&rig, &member);
+    peer_rig_start(&rig);
+    peer_rig_settle(&rig);
+    assert_dropped_silently(rig.fakes[0]);
+    assert_dropped_silently(connect_and_settle(&member));
+    assert_non_null(strstr(rig.logged, "the connection isn't TLS 1.3"));
+    peer_rig_free(&rig);
+}
+
+/* The header is enough for the decision, so nothing more is buffered. */
+static void test_the_size_limit_of_a_frame_grows_with_trust(void **unused)
+{
+    (void)unused;
+    static const struct {
+        enum handshake_state state;
+        uint32_t content_bytes_max;
+    } limits[] = {{HANDSHAKE_AUTHENTICATING, HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX - PEER_FRAME_HEADER_BYTES},
+                  {HANDSHAKE_AWAITING_HELLO, PEER_PROTOBUF_BYTES_MAX},
+                  {HANDSHAKE_WAITING, PEER_PROTOBUF_BYTES_MAX},
+                  {HANDSHAKE_ESTABLISHED, PEER_FRAME_BYTES_MAX}};
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(limits); i++) {
+        enum handshake_state state = limits[i / 2].state;
+        begin(&sim_keys);
+        rig.verdict = state;
+        if (state == HANDSHAKE_AWAITING_HELLO) member.hello.member = 0;
+        struct fake_peer *fake = connect_and_settle(state == HANDSHAKE_AUTHENTICATING ? NULL : &member);
+        uint8_t header[PEER_FRAME_HEADER_BYTES] = {[12] = PEER_FRAME_MESSAGE};
+        put_u32(header, limits[i / 2].content_bytes_max + (uint32_t)(i % 2));
+        fake_send_bytes(fake, bytes_of(header, sizeof header));
+        peer_rig_settle(&rig);
+        assert_int_equal(fake->stream == NULL, i % 2);
+        peer_rig_free(&rig);
+    }
+}
+
+/* ---- admission by address ---- */
+
+static void test_a_new_key_is_admitted_once_it_is_found_at_the_address(void **unused)
+{
+    (void)unused;
+    begin_open();
+    fake_listen(&rig, &unknown);
+    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+    peer_rig_run(&rig, PEERS_CALL_BACK_INTERVAL);
+    assert_int_equal(rig.connected_count, 1);
+    assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_ADDRESS);
+    peer_rig_run(&rig, 3 * rig.config.rpc_timeout);
+    assert_int_equal(rig.logged_count, 0);
+    peer_rig_free(&rig);
+}
+
+/* Neither the address that a connection comes from counts, nor the one in its Hello. */
+static void test_another_key_at_the_address_admits_nobody_else(void **unused)
+{
+    (void)unused;
+    begin_open();
+    member.hello.member = 0; /* the member doesn't finish its handshake, so it isn't in the way */
+    fake_listen(&rig, &member);
+    for (unsigned i = 0; i < 10; i++) assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+    assert_true(rig.accepted_count > 0);
+    assert_nothing_reached_the_member();
+    peer_rig_free(&rig);
+}
+
+static void test_a_found_key_is_forgotten(void **unused)
+{
+    (void)unused;
+    begin_open();
+    fake_listen(&rig, &unknown);
+    while (rig.connected_count == 0) peer_rig_run(&rig, PEER_RIG_STEP);
+    rig.listener_script = (struct fake_script){0};
+    fake_abort(rig.fakes[0]);
+    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_OK);
+    peer_rig_run(&rig, 11 * rig.config.rpc_timeout);
+    assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+    peer_rig_free(&rig);
+}
+
+/* ---- changes of the rules ---- */
+
+static void test_a_stricter_policy_closes_connections(void **unused)
+{
+    (void)unused;
+    begin_open();
+    fake_listen(&rig, &unknown);
+    while (rig.connected_count == 0) peer_rig_run(&rig, PEER_RIG_STEP);
+    rig.rules.has_users = true;
+    peer_rig_refresh(&rig);
+    assert_int_equal(fake_rejection(rig.fakes[0]), ERR_UNPROVEN);
+    assert_int_equal(rig.lost_count, 1);
+    peer_rig_free(&rig);
+}
+
+/* A peer doesn't get around that by holding back its Hello. */
+static void test_a_new_secret_closes_connections(void **unused)
+{
+    (void)unused;
+    begin(&sim_keys);
+    struct fake_script guest = fake_script_of("guest", &peer_rig_unknown_key);
+    guest.keys[PROOF_OF_CLUSTER_SECRET] = member.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+    const struct fake_peer *pinned = connect_and_settle(&member), *identified = connect_and_settle(&guest);
+    guest.hello.member = 0;
+    const struct fake_peer *waiting = connect_and_settle(&guest);
+    assert_true(identified->stream != NULL && waiting->stream != NULL);
+
+    rig.members.secret_key.bytes[0]++;
+    rig.members.index++;
+    peer_rig_refresh(&rig);
+    assert_int_equal(fake_rejection(identified), ERR_UNPROVEN);
+    assert_int_equal(fake_received(identified, HANDSHAKE_MEMBERS, NULL), 1);
+    assert_int_equal(fake_rejection(waiting), ERR_UNPROVEN);
+    assert_non_null(pinned->stream);
+    peer_rig_free(&rig);
+}
+
+static void test_a_token_expires_on_an_open_connection(void **unused)
+{
+    (void)unused;
+    begin_with(&sim_keys, false);
+    struct configured_member *entry = &rig.members.items[HOST_OTHER];
+    entry->node_id[0] = '\0';
+    entry->key = sim_keys.public_of(&token);
+    entry->token_ends = 100;
+    peer_rig_start(&rig);
+    unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
+    const struct fake_peer *fake = connect_and_settle(&unknown);
+    assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_TOKEN);
+    rig.rules.now_s = entry->token_ends;
+    peer_rig_run(&rig, rig.config.rpc_timeout / 2);
+    assert_int_equal(fake_rejection(fake), ERR_JOIN_TOKEN_EXPIRED);
+    peer_rig_free(&rig);
+}
+
+static void test_a_removed_member_is_told(void **unused)
+{
+    (void)unused;
+    begin(&sim_keys);
+    const struct fake_peer *connected = connect_and_settle(&member);
+    configuration_remove(&rig.members, member.hello.member);
+    rig.members.index = 12;
+    peer_rig_refresh(&rig);
+    const struct fake_peer *both[] = {connected, connect_and_settle(&member)};
+    for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
+        struct handshake_message message;
+        assert_null(both[i]->stream);
+        assert_int_equal(fake_received(both[i], HANDSHAKE_REJECT, &message), 1);
+        assert_int_equal(message.reject.reason, ERR_REMOVED);
+        assert_int_equal(message.reject.removed_member, member.hello.member);
+        assert_int_equal(message.reject.members_index, 12);
+    }
+    assert_int_equal(fake_frame_count(both[1]), 2);
+    peer_rig_free(&rig);
+}
+
+static void test_a_later_hello_is_judged_again(void **unused)
+{
+    (void)unused;
+    begin(&sim_keys);
+    struct fake_peer *fake = connect_and_settle(&member);
+    say(fake, (struct handshake_message){.kind = HANDSHAKE_HISTORY});
+    assert_true(rig.connected.has_history);
+    member.hello.incarnation++;
+    say_hello(fake, &member.hello);
+    assert_int_equal(rig.connected.hello.incarnation, member.hello.incarnation);
+    assert_false(rig.connected.has_history);
+
+    member.hello.cluster.id++;
+    say_hello(fake, &member.hello);
+    assert_int_equal(fake_rejection(fake), ERR_WRONG_CLUSTER);
+    assert_int_equal(rig.lost_count, 1);
+    peer_rig_free(&rig);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_both_ends_prove_their_keys),
+        cmocka_unit_test(test_news_is_sent_once),
+        cmocka_unit_test(test_every_message_in_every_state),
+        cmocka_unit_test(test_raft_messages_are_sent_only_when_established),
+        cmocka_unit_test(test_a_peer_speaks_only_for_itself),
+        cmocka_unit_test(test_an_unauthenticated_client_learns_only_a_public_key),
+        cmocka_unit_test(test_an_unauthenticated_server_gets_no_hello),
+        cmocka_unit_test(test_a_credential_for_another_member_gets_no_configuration),
+        cmocka_unit_test(test_a_proof_cannot_be_replayed),
+        cmocka_unit_test(test_a_proof_cannot_be_reflected_or_relayed),
+        cmocka_unit_test(test_an_authenticate_must_be_complete_and_correct),
+        cmocka_unit_test(test_no_connection_without_an_exporter),
+        cmocka_unit_test(test_the_size_limit_of_a_frame_grows_with_trust),
+        cmocka_unit_test(test_a_new_key_is_admitted_once_it_is_found_at_the_address),
+        cmocka_unit_test(test_another_key_at_the_address_admits_nobody_else),
+        cmocka_unit_test(test_a_found_key_is_forgotten),
+        cmocka_unit_test(test_a_stricter_policy_closes_connections),
+        cmocka_unit_test(test_a_new_secret_closes_connections),
+        cmocka_unit_test(test_a_token_expires_on_an_open_connection),
+        cmocka_unit_test(test_a_removed_member_is_told),
+        cmocka_unit_test(test_a_later_hello_is_judged_again),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -22,7 +22,7 @@ static void check_members(struct bytes bytes)
 /* The cluster has members 1 to 3, and knows that 4 has left. */
 static void make_change(const struct member_change *change)
 {
-    struct configuration members = {.count = 3, .gone_count = 1, .gone = {4}};
+    struct configuration members = {.count = 3, .gone_count = 1, .gone = {4}, .policy = ADMISSION_CREDENTIALS};
     for (uint32_t i = 0; i < members.count; i++) {
         members.items[i].id = i + 1;
         members.items[i].peer_urls = member_urls_of("a", (uint16_t)(i + 1));
@@ -31,7 +31,7 @@ static void make_change(const struct member_change *change)
     if (member_change_apply(change, 1, &members) != ERR_OK) return;
     uint32_t next = configuration_votes(&members, UINT32_MAX);
     CHECK(next + 1 >= votes && next <= votes + 1);
-    CHECK(configuration_find(&members, 4) == NULL);
+    CHECK(configuration_find(&members, 4) == NULL && members.policy == ADMISSION_CREDENTIALS);
 }
 
 static void check_entry(struct bytes bytes)

@@ -16,6 +16,7 @@ fuzz_targets = {
     'member_report': [api_dep],
     'members': [kv_dep],
     'peer_frame': [kv_dep],
+    'peers': [sim_dep],
     'protobuf': [json_dep],
     's3_xml': [cli_dep],
     'slots': [cli_dep],
@@ -32,6 +33,7 @@ fuzz_sources = {
     'api': files('../test/unit/http/http2_frames.c'),
     'client': files('../test/unit/http/http2_frames.c'),
     'json_body': files('../test/unit/api/fixture.c'),
+    'peers': files('../test/unit/replog/peer_rig.c'),
 }
 
 foreach name, fuzz_dependencies : fuzz_targets

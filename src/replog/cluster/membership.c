@@ -674,10 +674,12 @@ enum error membership_found_or_join(struct membership *membership, char text[sta
     struct founding_decision decision =
         founding_decide(&membership->others, &membership->members, state, config->force_start);
     if (decision.cluster_id == 0) return ERR_OK;
-    if (!membership->heard)
+    /* Members that were heard stay as the others recorded them. A new key has to be pinned through the log. */
+    if (!membership->heard) {
         membership->members.release =
             founding_release(&membership->others, &membership->members, member_config_release(config));
-    if (!decision.wiped) note_keys(membership);
+        note_keys(membership);
+    }
     state->cluster_id = decision.cluster_id;
     state->token = membership_token(config);
     membership_note_founders(&membership->members, state);

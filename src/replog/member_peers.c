@@ -12,7 +12,10 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
 {
     struct member *member = user;
     struct admission_rules rules = membership_rules(&member->membership, member->log);
-    return admission_decide(&rules, evidence, claim);
+    struct admission_decision decision = admission_decide(&rules, evidence, claim);
+    if (decision.error == ERR_UNPROVEN && evidence->found_at.count > 0)
+        member->membership.distrusted_at = member_now(member);
+    return decision;
 }
 
 static void member_get_hello(void *user, struct peer_hello *out)

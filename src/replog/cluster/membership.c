@@ -732,10 +732,28 @@ static bool report_joining(const struct membership *membership)
     return true;
 }
 
+/* A node without a log can authenticate the cluster only by its own credential, which the members may not share. */
+static void report_distrust(const struct membership *membership, time_ns now)
+{
+    const struct member_config *config = membership->config;
+    bool is_recent = membership->distrusted_at != 0 && now < membership->distrusted_at + REJECTION_LIFETIME;
+    if (!is_recent || any_member(membership) != NULL || (config->secret == NULL && config->token == NULL)) return;
+
+    char advice[ERROR_TEXT_BYTES];
+    advise_on_token(membership, advice, sizeof advice);
+    logger_warn(
+        membership->ports->logger, "this node rejects the nodes at the members' addresses",
+        "cause=\"%s\" advice=\"give all nodes the same --cluster-secret-file. Or, if the cluster is running, %s\"",
+        config->token != NULL ? "their keys aren't in this node's join token"
+                              : "they have another cluster secret, or none",
+        advice);
+}
+
 void membership_report_founding(struct membership *membership, time_ns now)
 {
     if (now < membership->report_at) return;
     membership->report_at = now + MEMBERSHIP_FOUNDING_REPORT_INTERVAL;
+    report_distrust(membership, now);
     if (report_joining(membership)) return;
     bool lost = membership->state->founding_nonce == 0;
     struct buffer missing = {0};

@@ -62,8 +62,9 @@ struct membership {
     uint32_t compared_count;
     time_ns report_at; /* time of the next report on what this node waits for; set when the node begins to wait */
     time_ns leader_seen;
-    time_ns advise_at;    /* earliest time of the next advice on unknown members */
-    bool leaderless_told; /* the missing leader was reported since `leader_seen` */
+    time_ns advise_at;     /* earliest time of the next advice on unknown members */
+    bool leaderless_told;  /* the missing leader was reported since `leader_seen` */
+    time_ns distrusted_at; /* when this node last rejected the key at a listed address; 0 if it never has */
 };
 
 /* Returns the hash of the configured token, or 0 if there is none. */

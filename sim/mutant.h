@@ -58,7 +58,6 @@
     X(ROLLBACK_KEEPS_MEMBERS, "a change of the members stays when its entry is cut off")                               \
     X(READY_WITHOUT_A_VOTE, "a new member says that it is ready before it votes")                                      \
     X(REUSES_IDS, "a late request to join brings a removed member back")                                               \
-    X(HEARS_OF_ANOTHER, "a member accepts messages for the previous member at its address")                            \
     X(LEFT_OUT_STAYS_SILENT, "a member doesn't campaign although its removal isn't committed yet")                     \
     X(REJECT_BEFORE_AUTHENTICATE, "a member believes an unauthenticated peer that says that it was removed")           \
     X(PROOF_FOR_ANY_CONNECTION, "a proof isn't bound to its connection, so it can be relayed")                         \

@@ -42,13 +42,6 @@ static void note_complaint(char complaint[512], const char *event, const char *t
     snprintf(complaint, 512, "%.100s: %.400s", event, text);
 }
 
-/* Returns true if the line asks for a join token, or says that the node's credential doesn't fit the members. */
-static bool asks_for_credential(const char *fields)
-{
-    return strstr(fields, "`coracle member replace") != NULL || strstr(fields, "in this node's join token") != NULL ||
-           strstr(fields, "it has another cluster secret, or none") != NULL;
-}
-
 static void node_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
     struct sim_node *node = (struct sim_node *)logger;
@@ -67,7 +60,7 @@ static void node_log(struct logger *logger, enum logger_level level, const char 
     }
     bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "asked to be added") != NULL ||
                  strstr(event, "looking for a member") != NULL || strstr(event, "rejects this node") != NULL;
-    if (level >= LOGGER_LEVEL_WARN && asks_for_credential(fields)) node->locked_out = true;
+    if (level >= LOGGER_LEVEL_WARN && strstr(fields, "`coracle member replace") != NULL) node->locked_out = true;
     if (waits) note_complaint(node->waits_for, event, fields);
     const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";
     sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);
@@ -199,8 +192,7 @@ static void set_credentials(struct sim_node *node, struct member_config *config)
 {
     const struct sim_cluster *cluster = node->cluster;
     const struct configuration *members = sim_cluster_members(cluster);
-    uint32_t without = cluster->checker.commit > 0 ? cluster->without_secret : cluster->without_secret_at_first;
-    if (without >> node->member & 1) config->secret = NULL;
+    if (cluster->without_secret >> node->member & 1) config->secret = NULL;
     node->has_secret = config->secret != NULL;
     if (node->has_token) config->token = &node->token;
     if (config->expected_nodes != NULL && node->joins && !node->has_token) MARK(EXPECTED_NODE_JOINS);
@@ -405,11 +397,6 @@ void sim_cluster_expect_all(struct sim_cluster *cluster)
 {
     name_members(cluster, &cluster->expected_nodes, cluster->node_count, false);
     cluster->config.member.expected_nodes = &cluster->expected_nodes;
-}
-
-bool sim_cluster_all_have_secret(const struct sim_cluster *cluster)
-{
-    return cluster->config.member.secret != NULL && (cluster->without_secret_at_first | cluster->without_secret) == 0;
 }
 
 void sim_cluster_give_token(struct sim_cluster *cluster, unsigned number, const struct private_key *key)

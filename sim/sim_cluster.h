@@ -93,9 +93,8 @@ struct sim_cluster {
     struct sim_world *world;
     struct sim_net *network;
     struct sim_checker checker;
-    struct server_config config; /* shared by all nodes; each node's own fields are set when it starts */
-    /* The nodes that are started without config.member.secret, one bit each: before the first commit, and after it. */
-    uint32_t without_secret_at_first, without_secret;
+    struct server_config config;         /* shared by all nodes; each node's own fields are set when it starts */
+    uint32_t without_secret;             /* the nodes that are started without config.member.secret, one bit each */
     struct configuration expected_nodes; /* see sim_cluster_expect_all */
     unsigned node_count;
     unsigned voters; /* the smaller of the current and the future number of voters; maintained by the caller */
@@ -119,8 +118,6 @@ void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count);
 void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node);
 /* Lists all nodes, as the pods of a StatefulSet are: under ADDRESSES, each may join without a credential. */
 void sim_cluster_expect_all(struct sim_cluster *cluster);
-/* Returns true if every node has the secret at every start. */
-bool sim_cluster_all_have_secret(const struct sim_cluster *cluster);
 /* Gives the node, which must be down, a join token with this key and the keys of the committed members. */
 void sim_cluster_give_token(struct sim_cluster *cluster, unsigned node, const struct private_key *key);
 /* Returns true if the cluster was founded with a witness. */

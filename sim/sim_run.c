@@ -44,6 +44,9 @@ struct run {
     struct sim_tokens tokens;
     struct sim_attacker attacker;
     struct sim_intruder intruder;
+    /* A change of the nodes that lack the secret. */
+    time_ns secret_change_at; /* TIME_NS_NEVER if there is none to come */
+    uint32_t without_secret_afterward;
 };
 
 #define PICK(random, ...)                                                                                              \
@@ -200,8 +203,10 @@ static void draw_priorities(struct sim_cluster *cluster)
 
 /* Draws how nodes are admitted, and returns that as text. Without the secret, users change the policy to CREDENTIALS.
    Unless every node has the secret, some need an operator who makes tokens. */
-static const char *draw_admission(struct sim_cluster *cluster, bool has_operator)
+static const char *draw_admission(struct run *run, time_ns duration, bool has_operator)
 {
+    struct sim_cluster *cluster = &run->cluster;
+    run->secret_change_at = TIME_NS_NEVER;
     static const struct private_key secret = {"the simulated cluster's secret"};
     struct random random;
     sim_world_random(cluster->world, "admission", 0, &random);
@@ -214,10 +219,35 @@ static const char *draw_admission(struct sim_cluster *cluster, bool has_operator
 
     cluster->config.member.secret = &secret;
     if (percent >= 70) return "a secret";
-    cluster->without_secret = (uint32_t)random_between(&random, 1, (1u << cluster->node_count) - 1);
+    run->secret_change_at = (time_ns)random_below(&random, (uint64_t)duration / 2 + 1);
+    run->without_secret_afterward = (uint32_t)random_between(&random, 1, (1u << cluster->node_count) - 1);
     if (percent >= 60) return "a secret that some nodes lose";
-    cluster->without_secret_at_first = UINT32_MAX;
+    cluster->without_secret = UINT32_MAX;
     return "a secret that some nodes get later";
+}
+
+/* Longer than the others need to restart and to change the policy. */
+#define MISSES_THE_CHANGE_FOR (3 * TIME_NS_PER_S)
+
+/* Restarts the nodes that gain or lose the secret. One other node is down meanwhile, and comes back stale. */
+static void change_secrets(struct run *run)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    uint32_t changed = cluster->without_secret ^ run->without_secret_afterward;
+    cluster->without_secret = run->without_secret_afterward;
+    run->secret_change_at = TIME_NS_NEVER;
+    sim_world_note(&run->world, SIM_NO_PROCESS, "nodes without the secret from now on: 0x%x", cluster->without_secret);
+    if (!sim_faults_have(run->nemesis.allowed, SIM_FAULT_KILL_ONE)) return;
+
+    bool one_is_away = false;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (changed >> i & 1) {
+            sim_cluster_crash(cluster, i, false, 0);
+        } else if (!one_is_away) {
+            sim_cluster_crash(cluster, i, false, MISSES_THE_CHANGE_FOR);
+            one_is_away = true;
+        }
+    }
 }
 
 static const struct store *store_of(const struct sim_node *node)
@@ -577,6 +607,8 @@ static void run_parts(struct run *run, const struct sim_run_options *options, st
     while (world->now < end && !run->cluster.checker.violated && !run->workload.violated &&
            (options->writes_max == 0 || writes_of(run) < options->writes_max)) {
         sim_world_step(world, end);
+        /* Initial members must agree on the secret until they have bootstrapped. */
+        if (world->now >= run->secret_change_at && run->cluster.checker.commit > 0) change_secrets(run);
     }
     if (violated(run, report)) return;
 
@@ -781,9 +813,8 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
         sim_intruder_init(&run->intruder, &run->cluster, &run->users, last, endpoints, node_count);
     last -= 2;
     has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
-    const char *admission = draw_admission(&run->cluster, has_process);
-    if (has_process && !sim_cluster_all_have_secret(&run->cluster))
-        sim_tokens_init(&run->tokens, &run->nemesis.keeper, last + 1, endpoints, node_count);
+    const char *admission = draw_admission(run, options.duration, has_process);
+    if (has_process) sim_tokens_init(&run->tokens, &run->nemesis.keeper, last + 1, endpoints, node_count);
     sim_world_random(&run->world, "attacked", 0, &own);
     if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))
         sim_attacker_init(&run->attacker, &run->cluster, last);

@@ -33,11 +33,12 @@ static bool must_get_in_by_itself(const struct sim_cluster *cluster, unsigned nu
 {
     const struct sim_node *node = &cluster->nodes[number];
     const struct configured_member *entry = entry_of(cluster, number);
-    if (sim_cluster_all_have_secret(cluster)) return true;
+    if (cluster->config.member.secret != NULL && cluster->without_secret == 0) return true;
     if (node->has_token || has_missed_the_leader(cluster, number, leader)) return false;
 
     bool trusts_addresses = sim_cluster_members(cluster)->policy == ADMISSION_ADDRESSES && !node->has_secret;
-    if (entry == NULL) return trusts_addresses && cluster->config.member.expected_nodes != NULL;
+    bool is_expected = cluster->config.member.expected_nodes != NULL && node->rpc_port == SIM_RPC_PORT;
+    if (entry == NULL) return trusts_addresses && is_expected;
     if (entry->peer_urls.items[0].port != node->rpc_port) return false;
     return trusts_addresses || (public_key_is_none(&entry->key) && !node->has_secret);
 }

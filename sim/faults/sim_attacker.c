@@ -347,8 +347,24 @@ static struct peer_authenticate honest_authenticate(const struct sim_attack *att
                                       .proofs[PROOF_OF_MEMBER_KEY] = prove_own_key(attack, PROOF_OF_MEMBER_KEY)};
 }
 
-/* Responds to a member that takes the attacker for another one. Nothing follows a valid proof here, since the address
-   may have become a credential by the time it arrives. */
+/* A client that has admitted the attacker waits for its Hello, and rejects this one for another reason than missing
+   credentials. Unlike a forgery, this does no harm if the address has become a credential by the time it arrives. */
+static void send_foreign_hello(struct sim_attack *attack)
+{
+    struct handshake_message message = {.kind = HANDSHAKE_HELLO,
+                                        .hello = {.member = 1,
+                                                  .node_id = NAME,
+                                                  .incarnation = 1,
+                                                  .peer_url = own_url(),
+                                                  .standing = PEER_IN_CLUSTER,
+                                                  .cluster = {.nonce = 1, .cluster_token = 1, .id = 1}}};
+    snprintf(message.hello.version, sizeof message.hello.version, "%s", version_string());
+    struct buffer out = {0};
+    handshake_encode(&message, &out);
+    send_bytes(attack, &out);
+}
+
+/* Responds to a member that takes the attacker for another one. */
 static void exploit_proofs(struct sim_attack *attack, const struct peer_authenticate *theirs)
 {
     struct sim_attacker *attacker = attack->attacker;
@@ -360,6 +376,9 @@ static void exploit_proofs(struct sim_attack *attack, const struct peer_authenti
         send_forgeries(attack, false);
         return;
     }
+    struct replog_status victim;
+    if (sim_cluster_status(attacker->cluster, attack->victim, &victim) && victim.members->policy == ADMISSION_ADDRESSES)
+        MARK(ATTACKER_MET_STALE_MEMBER);
     struct peer_authenticate response = honest_authenticate(attack);
     attack->was_at_address = true;
     if (chance(attacker, 300)) {
@@ -373,6 +392,7 @@ static void exploit_proofs(struct sim_attack *attack, const struct peer_authenti
         call_back->was_at_address = true;
     }
     send_authenticate(attack, &response);
+    send_foreign_hello(attack);
 }
 
 static void sim_attacker_connected(void *user)
@@ -399,7 +419,9 @@ static bool receive_frame(struct sim_attack *attack, const struct peer_frame *fr
     struct sim_attacker *attacker = attack->attacker;
     struct handshake_message message;
     if (frame->kind != PEER_FRAME_HANDSHAKE || handshake_decode(frame, &message) != ERR_OK) return false;
-    if (message.kind == HANDSHAKE_REJECT) return message.reject.removed_member == 0 && message.reject.detail[0] == 0;
+    const struct peer_reject *reject = &message.reject;
+    if (message.kind == HANDSHAKE_REJECT)
+        return reject->reason == ERR_UNPROVEN && reject->removed_member == 0 && reject->detail[0] == 0;
     if (message.kind != HANDSHAKE_AUTHENTICATE) return false;
 
     const struct proof *proofs = message.authenticate.proofs;
@@ -446,15 +468,15 @@ static unsigned sim_attacker_route(void *user, unsigned from, unsigned to)
 {
     struct sim_attacker *attacker = user;
     const struct sim_cluster *cluster = attacker->cluster;
-    if (from >= cluster->node_count || to >= cluster->node_count || !must_distrust_addresses(cluster, from)) return to;
+    if (from >= cluster->node_count || to >= cluster->node_count) return to;
 
-    struct replog_status status;
-    bool is_outdated = sim_cluster_status(cluster, from, &status) && status.members->policy == ADMISSION_ADDRESSES;
-    bool is_stopped = cluster->nodes[to].state == SIM_NODE_DOWN;
-    if (!is_stopped && !attacker->intercepts_running) return to;
-    if (!chance(attacker, is_outdated ? 700 : is_stopped ? 300 : 100)) return to;
+    /* A node dials first while it starts, when its rules can't be seen yet. exploit_proofs looks at them again. */
+    const struct sim_node *victim = &cluster->nodes[from];
+    bool is_starting = victim->state == SIM_NODE_DOWN, is_stopped = cluster->nodes[to].state == SIM_NODE_DOWN;
+    if (is_starting ? !victim->started_under_credentials : !must_distrust_addresses(cluster, from)) return to;
+    if ((!is_stopped && !attacker->intercepts_running) || !chance(attacker, is_stopped || is_starting ? 300 : 100))
+        return to;
 
-    if (is_outdated) MARK(ATTACKER_MET_STALE_MEMBER);
     sim_world_note(cluster->world, from, "dials node-%u, and reaches the attacker", to + 1);
     return attacker->process;
 }

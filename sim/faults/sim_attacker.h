@@ -14,7 +14,7 @@
  * shows up in a node. All other checks hold as without it: no node exits, and the members still connect.
  *
  * Where an address is a credential, whoever holds it is admitted by design (replog/cluster/admission.h). So the attacker
- * intercepts only the connections of nodes that must not trust that address.
+ * proves a key there only to nodes that must not trust that address.
  */
 #ifndef CORACLE_SIM_FAULTS_SIM_ATTACKER_H
 #define CORACLE_SIM_FAULTS_SIM_ATTACKER_H

@@ -198,11 +198,10 @@ static bool all_have_joined(struct sim_keeper *keeper)
 static bool is_only_one(const struct sim_keeper *keeper, unsigned number)
 {
     const struct configuration *members = sim_cluster_members(keeper->cluster);
-    char name[16];
-    snprintf(name, sizeof name, "node-%u", number + 1);
+    const char *host = keeper->cluster->network->hosts[number].name; /* an entry with a token has no name yet */
     unsigned count = 0;
     for (uint32_t i = 0; members != NULL && i < members->count; i++)
-        count += strcmp(members->items[i].node_id, name) == 0;
+        count += strcmp(members->items[i].peer_urls.items[0].host, host) == 0;
     return count <= 1;
 }
 

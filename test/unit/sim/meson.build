@@ -10,6 +10,7 @@ sim_tests = [
     'keeper',
     'middle_box',
     'net',
+    'pinning',
     'sim_options',
     'trace',
     'world',

@@ -331,6 +331,31 @@ static void a_connected_member_is_not_called_back(void **state)
     peer_rig_free(&rig);
 }
 
+/* The other node is a pod that isn't a member yet. */
+static void expected_nodes_are_probed_at_a_limited_rate(void **state)
+{
+    (void)state;
+    begin(false);
+    struct configuration pods = rig.config.members;
+    rig.config.expected_nodes = rig.rules.expected_nodes = &pods;
+    rig.config.secret = NULL;
+    rig.members.policy = ADMISSION_ADDRESSES;
+    rig.members.secret_key = (struct public_key){{0}};
+    rig.members.count = 1;
+    struct fake_script unknown = fake_script_of(rig.other, &peer_rig_unknown_key), confused = member;
+    confused.hello.member = name_hash(rig.self); /* so that it is rejected, and probed again */
+    fake_listen(&rig, &confused);
+    peer_rig_start(&rig);
+    for (time_ns until = rig.world.now + 3 * rig.config.rpc_timeout; rig.world.now < until;)
+        assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
+    assert_in_range(rig.accepted_count, 2, 4);
+
+    connect_and_settle(&member);
+    assert_int_equal(rig.connected_count, 1);
+    assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_ADDRESS);
+    peer_rig_free(&rig);
+}
+
 /* ---- certificates ---- */
 
 static const char *certified_host; /* the host in the certificate of connecting members */
@@ -456,6 +481,7 @@ int main(void)
         cmocka_unit_test(dialing_backs_off_and_never_stops),
         cmocka_unit_test(call_backs_are_rate_limited),
         cmocka_unit_test(a_connected_member_is_not_called_back),
+        cmocka_unit_test(expected_nodes_are_probed_at_a_limited_rate),
         cmocka_unit_test(a_member_needs_a_certificate_for_its_address),
         cmocka_unit_test(an_address_changes_while_its_member_is_connected),
         cmocka_unit_test(an_address_of_the_settings_counts_as_well),

@@ -3,7 +3,7 @@
  */
 #include "api/member_report.h"
 #include "base/check.h"
-#include "replog/peers/peer_codec.h"
+#include "replog/peers/handshake_codec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

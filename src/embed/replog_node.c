@@ -546,7 +546,7 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
-    config->version = "replog " REPLOG_VERSION;
+    config->version = "replog-" REPLOG_VERSION; /* one word (peer_hello) that names no release */
     if (options->member_count == 0 || options->member_count > VOTERS_MAX) {
         snprintf(text, REPLOG_TEXT_BYTES, "a cluster has 1 to %d members, and not %zu", VOTERS_MAX,
                  options->member_count);
@@ -575,6 +575,10 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
             return false;
         }
         to->peer_urls = member_urls_of(from->host, from->port);
+        if (!member_url_is_valid(&to->peer_urls.items[0])) {
+            snprintf(text, REPLOG_TEXT_BYTES, "member %zu: its host is neither a host name nor an IP address", i + 1);
+            return false;
+        }
         if (strcmp(from->name, options->name) == 0) self = from;
     }
     if (self == NULL) {

@@ -162,6 +162,7 @@ class Counter(unittest.TestCase):
         self.assertIn('"x" isn\'t the name of one of the members', complaint("x", data, "1", "a=127.0.0.1:1"))
         self.assertIn("give a directory", complaint("a", "", "1", "a=127.0.0.1:1"))
         self.assertIn("two members have the name", complaint("a", data, "1", "a=127.0.0.1:1", "a=127.0.0.1:2"))
+        self.assertIn("neither a host name nor an IP address", complaint("a", data, "1", "a=no host:1"))
         file = self.directory / "file"
         file.write_text("")
         self.assertIn(str(file), complaint("a", file, "1", "a=127.0.0.1:1"))

@@ -10,7 +10,11 @@ x-node: &node
   command:
     - serve
     - --cluster-config-path=/etc/coracle/cluster.json
+    - --cluster-secret-file=/run/coracle/secret
     - --data-dir=/var/lib/coracle/data
+  depends_on:
+    secret:
+      condition: service_completed_successfully
   restart: unless-stopped
   stop_grace_period: 30s
   read_only: true
@@ -18,6 +22,15 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
 
 services:
+  # Generates the cluster secret at the first start. It runs in the image, so that the file belongs to the nodes' user.
+  secret:
+    <<: *node
+    entrypoint: [sh, -c]
+    command: ["umask 077; test -s secret || head -c 32 /dev/urandom | base64 >secret"]
+    depends_on: {}
+    restart: "no"
+    volumes:
+      - secret:/var/lib/coracle
   node-1:
     <<: *node
     environment:
@@ -25,6 +38,7 @@ services:
     ports: ["127.0.0.1:7777:7777"]
     volumes:
       - ./cluster.json:/etc/coracle/cluster.json:ro
+      - secret:/run/coracle:ro
       - data-1:/var/lib/coracle
   node-2:
     <<: *node
@@ -33,6 +47,7 @@ services:
     ports: ["127.0.0.1:7778:7777"]
     volumes:
       - ./cluster.json:/etc/coracle/cluster.json:ro
+      - secret:/run/coracle:ro
       - data-2:/var/lib/coracle
   node-3:
     <<: *node
@@ -41,9 +56,11 @@ services:
     ports: ["127.0.0.1:7779:7777"]
     volumes:
       - ./cluster.json:/etc/coracle/cluster.json:ro
+      - secret:/run/coracle:ro
       - data-3:/var/lib/coracle
 
 volumes:
+  secret:
   data-1:
   data-2:
   data-3:

@@ -49,6 +49,7 @@ spec:
             - serve
             - --join-mode=k8s
             - --cluster-config-path=/etc/podinfo
+            - --cluster-secret-file=/etc/coracle/secret
             - --data-dir=/var/lib/coracle/data
             - --api-port=7777
             - --rpc-port=6666
@@ -104,7 +105,15 @@ spec:
             - name: podinfo
               mountPath: /etc/podinfo
               readOnly: true
+            - name: secret
+              mountPath: /etc/coracle
+              readOnly: true
       volumes:
+        # kubectl create secret generic coracle --from-literal=secret="$(openssl rand -hex 32)"
+        - name: secret
+          secret:
+            secretName: coracle
+            defaultMode: 0400
         - name: podinfo
           downwardAPI:
             items:

@@ -99,6 +99,13 @@ def _claim_ports():
     raise AssertionError(f"other tests have all ports from {PORT_FIRST} to {PORT_END}")
 
 
+def write_secret(path):
+    """Writes a new cluster secret to this file, and returns its path."""
+    path.touch(0o600)
+    path.write_text(os.urandom(32).hex() + "\n")
+    return path
+
+
 def free_ports(count):
     """Returns consecutive free ports that this process hasn't returned before."""
     global _ports

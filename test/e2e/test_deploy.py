@@ -89,12 +89,20 @@ class KubernetesTest(e2e.TestCase):
         self.assertEqual(files, {"labels": "metadata.labels", "k8s-ns": "metadata.namespace"})
         self.assertEqual(set(files), set(constant("src/node/join_k8s.c", r'path_in\(path, "([^"]+)"\)')))
 
+    def test_the_secret_is_the_one_that_the_readme_creates(self):
+        file = pathlib.PurePath(self.flags["--cluster-secret-file"])
+        (mount,) = [mount for mount in self.container["volumeMounts"] if mount["mountPath"] == str(file.parent)]
+        (secret,) = [volume["secret"] for volume in self.pod["volumes"] if volume["name"] == mount["name"]]
+        self.assertEqual(secret["defaultMode"], 0o400)
+        self.assertIn(f"create secret generic {secret['secretName']} --from-literal={file.name}=", (DEPLOY / "README.md").read_text())
+
     def test_the_program_accepts_every_pod(self):
         with tempfile.TemporaryDirectory() as directory:
             place = pathlib.Path(directory)
             (place / "labels").write_text("\n".join(f'{key}="{value}"' for key, value in self.labels.items()))
             (place / "k8s-ns").write_text("default")
             here = {"--cluster-config-path": directory, "--data-dir": f"{directory}/data"}
+            here["--cluster-secret-file"] = e2e.write_secret(place / "secret")
             arguments = [f"{flag}={here.get(flag, value)}" for flag, value in self.flags.items()]
             name = self.set["metadata"]["name"]
             scaled_up = self.spec["replicas"] + 1
@@ -214,6 +222,7 @@ class ComposeTest(e2e.TestCase):
         (document,) = read_yaml(DEPLOY / "compose.yaml")
         members = {member["node_id"]: member for member in json.loads((DEPLOY / "cluster.json").read_text())}
         services = document["services"]
+        del services["secret"]
         self.assertEqual(set(services), set(members))
         self.assertEqual(len(services), 3)
         known, data, outside = flags_of_help(), set(), set()
@@ -224,6 +233,8 @@ class ComposeTest(e2e.TestCase):
             self.assertLessEqual(set(flags), known)
             mounts = dict(volume.split(":")[1::-1] for volume in service["volumes"])
             self.assertEqual(mounts[flags["--cluster-config-path"]], "./cluster.json")
+            self.assertEqual(mounts[str(pathlib.PurePath(flags["--cluster-secret-file"]).parent)], "secret")
+            self.assertEqual(service["depends_on"], {"secret": {"condition": "service_completed_successfully"}})
             data.add(mounts[str(pathlib.PurePath(flags["--data-dir"]).parent)])
             self.assertEqual(members[name]["rpc_url"], f"{name}:6666")
             self.assertEqual(members[name]["api_url"], f"{name}:7777")
@@ -232,7 +243,20 @@ class ComposeTest(e2e.TestCase):
             outside.add(port)
         self.assertEqual(len(data), 3)
         self.assertEqual(len(outside), 3)
-        self.assertEqual(set(document["volumes"]), data)
+        self.assertEqual(set(document["volumes"]), data | {"secret"})
+
+    def test_the_secret_is_generated_once(self):
+        (document,) = read_yaml(DEPLOY / "compose.yaml")
+        service = document["services"]["secret"]
+        (directory,) = constant("deploy/Dockerfile", r"WORKDIR (/var\S*)")
+        self.assertEqual(service["volumes"], [f"secret:{directory}"])
+        place, contents = self.directory(), set()
+        for _ in range(2):
+            subprocess.run([*service["entrypoint"], *service["command"]], cwd=place, check=True)
+            contents.add((place / "secret").read_text())
+        self.assertEqual((len(contents), (place / "secret").stat().st_mode & 0o777), (1, 0o600))
+        result = e2e.coracle("serve", "--id=a", "--cluster-secret-file=secret", "--check", cwd=place)
+        self.assertEqual(result.returncode, 0, result)
 
     def test_the_program_accepts_the_cluster_file(self):
         with tempfile.TemporaryDirectory() as directory:

@@ -42,7 +42,8 @@ def http2_request(fields):
 
 class Audited(test_cli.CommandLine):
     def begin(self, size, target=None, **settings):
-        self.nodes = self.cluster(size, {**self.SETTINGS, "bcrypt-cost": 4, **settings})
+        secret = e2e.write_secret(self.directory() / "secret")
+        self.nodes = self.cluster(size, {**self.SETTINGS, "bcrypt-cost": 4, "cluster-secret-file": secret, **settings})
         for node in self.nodes.nodes:
             node.audit = node.directory / "audit.log"
             node.flags.append(f"--audit-log={target or node.audit}")

@@ -385,8 +385,7 @@ class SecretTest(e2e.TestCase):
         return sorted((node.data / "snapshot").glob("*.snap"))[-1]
 
     def test_a_backup_has_no_secret(self):
-        common = self.directory() / "common"
-        common.write_text("a secret that all nodes have\n")
+        common = e2e.write_secret(self.directory() / "common")
         cluster = self.cluster(3, {**self.SETTINGS, "cluster-secret-file": common}).start()
         cluster.wait_until_writable()
         first, second, third = cluster.nodes

@@ -16,7 +16,7 @@ import time
 import unittest
 
 import cluster as e2e
-import peer_frames
+import peer
 import peer_tls
 
 # The command line that users of the original program have. D is a directory, and three such nodes share one machine.
@@ -581,15 +581,23 @@ class DamageTest(e2e.TestCase):
 
 
 class WrongPeersTest(e2e.TestCase):
+    """Peers that are faulty or misconfigured, with and without the cluster secret. test_admission.py has the attacks."""
+
     SETTINGS = {"election-timeout": 1000, "heartbeat": 100, "rpc-timeout": 700}
+    FRAME_BYTES_MAX = 16 * 1024 * 1024
+    RAFT_FRAME = 2
 
     def setUp(self):
-        self.members = self.cluster(3, self.SETTINGS).start()
+        secret = e2e.write_secret(self.directory() / "secret")
+        self.settings = {**self.SETTINGS, "cluster-secret-file": secret}
+        self.secret = peer.Key.of_secret(secret.read_text().strip())
+        self.attacker = peer.Attacker(self.directory() / "certificates")
+        self.members = self.cluster(3, self.settings).start()
         self.members.wait_until_writable()
         self.target = self.members.wait_for_leader()
-        self.greeting = self.greeting_of(self.target)
-        follower = next(node for node in self.members.nodes if node is not self.target)
-        self.others_greeting = self.greeting_of(follower)
+        self.follower = next(node for node in self.members.nodes if node is not self.target)
+        status = self.follower.cluster()
+        self.cluster_id, self.follower_id = int(status["cluster_id"], 16), int(status["member_id"], 16)
         self.term = self.target.cluster()["term"]
 
     def tearDown(self):
@@ -601,21 +609,8 @@ class WrongPeersTest(e2e.TestCase):
         self.members.wait_until_writable()
         self.members.wait_until_equal()
 
-    def greeting_of(self, node):
-        with peer_tls.connect(node) as stream:
-            return peer_frames.read_greeting(self.receive(stream, 1))
-
     def connect(self):
         return peer_tls.connect(self.target)
-
-    def receive(self, stream, count):
-        data = b""
-        while len(data) < count or len(data) < 16 + struct.unpack_from("<I", data.ljust(4, b"\xff"))[0]:
-            more = stream.recv(4096)
-            if not more:
-                break
-            data += more
-        return data
 
     def assert_closed(self, stream):
         try:
@@ -635,23 +630,49 @@ class WrongPeersTest(e2e.TestCase):
                 return
             self.assert_closed(stream)
 
-    def refusals(self):
-        return [line for line in self.target.log().splitlines() if "refused a peer" in line]
+    def send_with_secret(self, *frames):
+        """Proves the secret, sends the frames, and returns the kinds of those that the node sends until it disconnects."""
+        with self.attacker.dial(self.target) as link:
+            link.send(link.authenticate(self.attacker.key, self.secret), *frames)
+            return link.receive_until()
 
-    def other(self, **changes):
-        """Returns another member's greeting with these changes."""
-        return peer_frames.greeting(self.others_greeting | changes)
+    def refusals(self):
+        return [line for line in self.target.log().splitlines() if "rejected a peer" in line]
+
+    def assert_logged_once(self, code):
+        self.assertEqual(len(self.refusals()), 1, self.refusals())
+        self.assertIn(code, self.refusals()[0])
+
+    def hello(self, **changes):
+        """Returns the follower's Hello with these changes."""
+        own = {"member": self.follower_id, "name": self.follower.name, "port": self.follower.rpc_port, "cluster_id": self.cluster_id}
+        return peer.hello(**own | changes)
+
+    def bootstrap_hello(self, cluster_token):
+        url = peer.field(1, b"127.0.0.1") + peer.field(2, 1)
+        identity = peer.fixed(1, 12345) + peer.field(2, b"node-7") + peer.field(3, 1) + peer.field(4, b"0.5.0") + peer.field(5, url)
+        return peer.handshake("hello", identity + peer.field(7, peer.fixed(1, 1) + peer.fixed(2, cluster_token)))
+
+    def first_frame(self):
+        """Returns a well-formed Authenticate. Its proofs are for another connection."""
+        with self.attacker.dial(self.target) as link:
+            return link.authenticate(self.attacker.key, self.secret)
 
     def test_a_stranger_names_other_members(self):
-        """The lists of members are newer than the node's own, and name somebody else instead of the first member."""
-        for index in range(1, 4):
-            members = bytearray(self.others_greeting["members"])
-            struct.pack_into("<Q", members, 0, 1000 + index)  # src/replog/cluster/configuration.h
-            struct.pack_into("<Q", members, 13, 0x77)
-            forged = {"members": bytes(members), "members_index": 1000 + index}
-            self.send(self.other(**forged))
-            self.send(self.other(**forged, node_id="stranger", member=0x77))
-            self.send(self.other(**forged, node_id="stranger", member=0x77, incarnation=1 << 60))
+        """The list of members is newer than the node's own, and names somebody else instead of the first member."""
+        with self.attacker.dial(self.target) as link:
+            link.send(link.authenticate(self.attacker.key, self.secret), self.bootstrap_hello(cluster_token=0))
+            self.assertEqual(link.receive_until("members")[-1], "members")
+        members = bytearray(peer.fields(link.received[-1][1])[1])
+        struct.pack_into("<Q", members, 0, 1000)  # src/replog/cluster/configuration.h
+        struct.pack_into("<Q", members, 13, 0x77)
+        forged = peer.handshake("members", peer.field(1, bytes(members)))
+
+        for frames in [forged], [self.hello(), forged], [self.hello(member=0x77, name="stranger"), forged]:
+            self.send(b"".join(frames))
+            with self.attacker.dial(self.target) as link:
+                link.send(link.authenticate(self.attacker.key), *frames)
+                self.assertLessEqual(set(link.receive_until()), {"authenticate", "reject"})
 
     def test_random_bytes(self):
         rng = random.Random(3)
@@ -662,62 +683,60 @@ class WrongPeersTest(e2e.TestCase):
 
     def test_another_clusters_member(self):
         for _ in range(20):
-            self.send(self.other(cluster_id=self.greeting["cluster_id"] ^ 1))
-        self.assertEqual(len(self.refusals()), 1, self.refusals())
-        self.assertIn("wrong_cluster", self.refusals()[0])
+            self.assertNotIn("members", self.send_with_secret(self.hello(member=12345, cluster_id=self.cluster_id ^ 1)))
+        self.assert_logged_once("wrong_cluster")
 
-    def test_strangers(self):
+    def test_a_wrong_name_or_id(self):
+        own_id = int(self.target.cluster()["member_id"], 16)
         for _ in range(20):
-            self.send(peer_frames.greeting(self.greeting | {"node_id": "stranger", "member": 12345}))
-            self.send(self.other(node_id="node-7"))
-            self.send(peer_frames.greeting(self.greeting))  # the node's own greeting
-        self.assertEqual(len(self.refusals()), 1, self.refusals())
-        self.assertIn("unknown_member", self.refusals()[0])
+            self.send_with_secret(self.hello(name="node-7"))
+            self.send_with_secret(self.hello(member=own_id, name=self.target.name))
+        self.assert_logged_once("unknown_member")
 
-    def test_other_configurations(self):
+    def test_another_cluster_token(self):
         """The log contains the members, so a member's configuration doesn't matter. But a member without data needs the right
         token."""
         for _ in range(20):
-            self.send(self.other(cluster_id=0, token=7))
-        self.assertEqual(len(self.refusals()), 1, self.refusals())
-        self.assertIn("wrong_cluster", self.refusals()[0])
-        # These connections use a member's name, but haven't proven its key. So they don't replace its own connection.
-        for _ in range(20):
-            self.send(self.other(membership_hash=self.greeting["membership_hash"] ^ 1))
-        self.assertTrue(all(member["reachable"] for member in self.target.cluster()["members"]))
+            self.send_with_secret(self.bootstrap_hello(cluster_token=7))
+        self.assert_logged_once("wrong_cluster")
 
     def test_other_versions(self):
         for _ in range(20):
-            self.send(self.other(version_min=99, version_max=100))
-            self.send(self.other(version_min=0, version_max=0))
-        self.assertEqual(len(self.refusals()), 1, self.refusals())
-        self.assertIn("bad_protocol", self.refusals()[0])
+            for oldest, newest in (99, 100), (1, 1):
+                with self.attacker.dial(self.target) as link:
+                    good = peer.fields(link.authenticate(self.attacker.key, self.secret)[16:])[1]
+                    link.send(peer.handshake("authenticate", good + peer.field(1, oldest) + peer.field(2, newest)))
+                    self.assertNotIn("hello", link.receive_until())
+        self.assert_logged_once("bad_protocol")
 
-    def test_other_lives_of_a_connected_member(self):
-        """A second process with an older or newer incarnation must not be accepted."""
+    def test_a_second_process_of_a_connected_member(self):
+        """It has the secret, but not the member's key. So it doesn't replace the member's own connection."""
         for _ in range(20):
-            for change in (-1, 1):
-                self.send(self.other(incarnation=self.others_greeting["incarnation"] + change))
+            self.assertEqual(self.send_with_secret(self.hello())[-1], "reject")
         self.assertEqual(self.target.log().count("two processes claim to be the same member"), 1)
 
     def test_garbled_frames(self):
-        good = self.other(cluster_id=self.greeting["cluster_id"] ^ 1)
+        good = self.first_frame()
         for at in range(len(good)):
             garbled = bytearray(good)
             garbled[at] ^= 0x10
             self.send(bytes(garbled))
-        self.send(peer_frames.frame(peer_frames.MESSAGE, b"\x08\x01"))
-        self.send(peer_frames.frame(peer_frames.GREETING, b"\xff" * 100))
-        self.send(peer_frames.frame(3, b""))
-        self.send(struct.pack("<IIII", 0xFFFFFFFF, 0, 0, 1))
-        self.send(struct.pack("<IIII", 10, 0, 0xFFFFFFFF, 1))
+        for bad in (
+            peer.frame(b"\x08\x01", self.RAFT_FRAME),
+            peer.frame(b"\xff" * 100),
+            peer.frame(b"", 3),
+            struct.pack("<IIII", 0xFFFFFFFF, 0, 0, 1),
+            struct.pack("<IIII", 10, 0, 0xFFFFFFFF, 1),
+        ):
+            self.send(bad)
+            self.send_with_secret(bad)
 
     def test_truncated_frames(self):
-        good = self.other()
+        good = self.first_frame()
         for size in range(len(good)):
             with self.connect() as stream, contextlib.suppress(ConnectionError):
                 stream.sendall(good[:size])
-        # Connections that never send a complete greeting must be closed, even if they slowly continue to send.
+        # Connections that never send a complete frame must be closed.
         silent = [self.connect() for _ in range(5)]
         for i, stream in enumerate(silent):
             self.addCleanup(stream.close)
@@ -727,10 +746,10 @@ class WrongPeersTest(e2e.TestCase):
 
     def test_slow_strangers_do_not_hold_the_door(self):
         """A returning member must be accepted even if many connections send very slowly."""
+        frame = self.first_frame()
         streams = [self.connect() for _ in range(40)]
         for stream in streams:
             self.addCleanup(stream.close)
-        frame = self.other()
         ended = set()
         for at in range(len(frame) - 1):
             for stream in streams:
@@ -745,7 +764,7 @@ class WrongPeersTest(e2e.TestCase):
             time.sleep(0.1)
         self.assertEqual(len(ended), len(streams), "bytes that trickle in keep no connection open")
 
-    def test_large_frames_before_a_greeting_cost_no_memory(self):
+    def test_large_frames_before_authentication_cost_no_memory(self):
         before = self.target.resident_bytes()
         streams = []
         for _ in range(20):
@@ -753,8 +772,8 @@ class WrongPeersTest(e2e.TestCase):
             self.addCleanup(stream.close)
             streams.append(stream)
             try:
-                stream.sendall(struct.pack("<IIII", peer_frames.FRAME_BYTES_MAX, 0, 0, peer_frames.MESSAGE))
-                stream.sendall(bytes(peer_frames.FRAME_BYTES_MAX - 1))
+                stream.sendall(struct.pack("<IIII", self.FRAME_BYTES_MAX, 0, 0, self.RAFT_FRAME))
+                stream.sendall(bytes(self.FRAME_BYTES_MAX - 1))
             except OSError:
                 pass
         self.assert_memory(self.target.resident_bytes() - before, 16 * 1024 * 1024)
@@ -783,7 +802,7 @@ class WrongPeersTest(e2e.TestCase):
 
     def test_a_member_of_another_cluster_in_a_members_place(self):
         """Starts a member with the same name and the data of another cluster, in this cluster's network."""
-        foreign = self.cluster(3, self.SETTINGS).start()
+        foreign = self.cluster(3, self.settings).start()
         foreign.wait_until_writable()
         for node in foreign.nodes:
             self.assertEqual(node.stop(), 0)
@@ -797,7 +816,7 @@ class WrongPeersTest(e2e.TestCase):
         self.members.wait_until_writable(self.target)
         time.sleep(2)  # the foreign member keeps trying
         self.assertEqual(sum("wrong_cluster" in line for line in self.refusals()), 1, self.refusals())
-        refused = [line for line in intruder.log().splitlines() if "refused a peer" in line]
+        refused = [line for line in intruder.log().splitlines() if "rejected a peer" in line]
         self.assertLessEqual(len(refused), 2, "once for each member")
         intruder.process.send_signal(signal.SIGTERM)
         self.assertEqual(intruder.wait(), 0)

@@ -36,18 +36,31 @@ class DoctorTest(test_cli.CommandLine):
         self.run_failing(4, "Start a node, or name others with --endpoints.", "doctor")
         self.run_failing(2, "need --bundle", "doctor", "--log=/dev/null")
 
-    def test_a_port_for_members_that_lets_everybody_in(self):
-        secret = self.directory() / "secret"
-        secret.write_text("0123456789abcdef" * 4)
-        secret.chmod(0o600)
-        for flags, is_open in (([], True), ([f"--cluster-secret-file={secret}"], False)):
+    def test_admission_by_address(self):
+        """It needs attention only if other machines can reach the peer port."""
+        secret = f"--cluster-secret-file={e2e.write_secret(self.directory() / 'secret')}"
+        for flags, levels in (([], ["note"]), (["--listen-host=0.0.0.0"], ["warning"]), (["--listen-host=0.0.0.0", secret], [])):
             cluster = self.cluster(1)
             (node,) = cluster.nodes
-            node.flags = [*node.flags, "--listen-host=0.0.0.0", *flags]
+            node.flags = [*node.flags, *flags]
             cluster.start().wait_until_writable()
-            said = e2e.coracle("doctor", f"--endpoints={node.endpoint()}").stdout
-            self.assertIn("The only member serves.", said)
-            self.assertEqual("may join the cluster" in said, is_open, said)
+            findings = json.loads(e2e.coracle("doctor", "--json", f"--endpoints={node.endpoint()}").stdout)["findings"]
+            self.assertEqual([finding["level"] for finding in findings if "by their address" in finding["what"]], levels)
+
+    def test_a_node_with_another_secret(self):
+        cluster = self.cluster(2, {"cluster-secret-file": e2e.write_secret(self.directory() / "secret")}).start()
+        cluster.wait_until_writable()
+        first, second = cluster.nodes
+        second.stop()
+        second.flags = [flag for flag in second.flags if not flag.startswith("--cluster-secret-file")]
+        second.flags.append(f"--cluster-secret-file={e2e.write_secret(self.directory() / 'other')}")
+        second.start()
+
+        def doctor():
+            return e2e.coracle("doctor", f"--endpoints={first.endpoint()}").stdout
+
+        e2e.wait_until(lambda: f"The cluster secret of {second.name} isn't the one in effect" in doctor(), "a warning")
+        self.assertNotIn(f"secret of {first.name}", doctor())
 
     def test_a_follower_has_the_view_of_the_leader(self):
         self.begin(3)
@@ -87,7 +100,7 @@ class DoctorTest(test_cli.CommandLine):
         e2e.wait_until(lambda: not warns(), "no warning")
 
     def test_a_bug_report_has_no_secrets(self):
-        self.begin(2)
+        self.begin(2, **{"cluster-secret-file": e2e.write_secret(self.directory() / "secret")})
         node = self.nodes.nodes[0]
         secrets = {name: f"{name}-{'x' * 20}" for name in ("key", "value", "denied", "root", "alice", "token")}
         passwords = {name: self.directory() / name for name in ("root", "alice")}

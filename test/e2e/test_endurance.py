@@ -170,7 +170,7 @@ class EnduranceTest(CommandLine):
         self.finished = False  # set after the upgrade, when there are users
         print(f"seed {self.seed}, {SECONDS / 3600:.2f} hours")
 
-        self.machines = Machines(self, 4, SETTINGS)
+        self.machines = Machines(self, 4, SETTINGS, secret=True)
         self.environment = {}
         # All commands may use any machine. Each command logs in, which has no effect as long as there are no users.
         os.environ["ETCDCTL_ENDPOINTS"] = ",".join(node.endpoint() for node in self.machines.nodes)

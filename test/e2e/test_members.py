@@ -40,12 +40,15 @@ def peer_address(node):
 
 
 class Machines:
-    """Machines, each with its own address. A node can be started on any of them, as a founder or as a new member."""
+    """Machines, each with its own address. A node can be started on any of them, as a founder or as a new member. With
+    `secret`, all nodes have the cluster secret, so they need no token to join."""
 
-    def __init__(self, test, count, settings=None, network=None):
+    def __init__(self, test, count, settings=None, network=None, secret=False):
         self.directory = test.directory()
         self.network = network
         self.settings = [f"--{name}={value}" for name, value in (settings or FAST).items()]
+        if secret:
+            self.settings.append(f"--cluster-secret-file={e2e.write_secret(self.directory / 'secret')}")
         ports = iter(e2e.free_ports(2 * count))
         self.nodes = []
         for i in range(count):
@@ -129,15 +132,20 @@ def member_command(*arguments, nodes, **named):
     return e2e.coracle("member", *arguments, "--endpoints=" + ",".join(node.endpoint() for node in nodes), **named)
 
 
+def join_flags(printed):
+    """Returns the flags for a new node in what `member add` or `member replace` printed."""
+    return re.findall(r"--\S+", printed)
+
+
 def change_members(*arguments, nodes):
-    """Members count as stable after 5 s. Until then, changes are refused, and an operator tries again."""
+    """Members count as stable after 5 s. Until then, changes are refused, and an operator tries again. Returns the output."""
 
     def done():
         result = member_command(*arguments, nodes=nodes)
         assert result.returncode == 0 or "unhealthy_cluster" in result.stderr, result
-        return result.returncode == 0
+        return result if result.returncode == 0 else None
 
-    e2e.wait_until(done, f"member {arguments}")
+    return e2e.wait_until(done, f"member {arguments}").stdout
 
 
 class Clients:
@@ -186,7 +194,7 @@ class Clients:
 
 class GrowTest(e2e.TestCase):
     def test_from_one_to_five_and_back(self):
-        machines = Machines(self, 5, UNDER_FIRE)
+        machines = Machines(self, 5, UNDER_FIRE, secret=True)
         one, *others = machines.nodes
         machines.start(one, "node-1")
         e2e.wait_until_writable(one)
@@ -362,7 +370,7 @@ class ReplaceTest(e2e.TestCase):
         print(f"seed {seed}, {ROUNDS} rounds, {'cables are cut too' if network else 'no network namespaces: no cables are cut'}")
         rng = random.Random(seed)
         # Without the strict check, members count at once, and not only after they have been connected for 5 s.
-        machines = Machines(self, 7, {**UNDER_FIRE, "strict-reconfig-check": "false"}, network)
+        machines = Machines(self, 7, {**UNDER_FIRE, "strict-reconfig-check": "false"}, network, secret=True)
         replacer = Replacer(machines, machines.found(3), rng)
         with Clients(machines, seed) as clients:
             for number in range(ROUNDS):
@@ -381,7 +389,7 @@ class ReplaceTest(e2e.TestCase):
     def replace_in_a_row(self, count, rounds, replace):
         """Each machine dies as soon as the new one before it is ready. This is how orchestrators do it: they know nothing of votes,
         and wait for /readyz only."""
-        machines = Machines(self, count + rounds, {**FAST, "snapshot-log-bytes": "256KiB"})
+        machines = Machines(self, count + rounds, {**FAST, "snapshot-log-bytes": "256KiB"}, secret=True)
         there = machines.found(count)
         with Clients(machines, random.randrange(1 << 32)) as clients:
             for number in range(rounds):
@@ -409,7 +417,7 @@ class ReplaceTest(e2e.TestCase):
 
 class LearnerTest(e2e.TestCase):
     def test_a_learner_votes_once_it_is_told_to(self):
-        machines = Machines(self, 3)
+        machines = Machines(self, 3, secret=True)
         one, learner, another = machines.nodes
         machines.start(one, "node-1")
         e2e.wait_until_writable(one)
@@ -433,7 +441,7 @@ class LearnerTest(e2e.TestCase):
 
 class LostMajorityTest(e2e.TestCase):
     def test_one_of_three_is_left(self):
-        machines = Machines(self, 5)
+        machines = Machines(self, 5, secret=True)
         founders = machines.found(3)
         survivor, *lost = founders
         with Clients(machines, 1) as clients:
@@ -474,7 +482,7 @@ class LostMajorityTest(e2e.TestCase):
             node.start()
             node.told_to_end = True
             self.assertEqual(node.wait(), 2)
-            self.assertIn("--join=HOST:PORT", node.tail())
+            self.assertIn("`coracle member add`", node.tail())
         wait_for_members(there)
         clients.judge(there)
 
@@ -518,7 +526,7 @@ class AddressTest(e2e.TestCase):
         self.wait_for_addresses(nodes)
 
     def test_members_that_joined_move(self):
-        machines = Machines(self, 3)
+        machines = Machines(self, 3, secret=True)
         one, *others = machines.nodes
         machines.start(one, "node-1")
         for i, node in enumerate(others):
@@ -563,8 +571,8 @@ class OperatorTest(e2e.TestCase):
             self.assertEqual(node.request("POST", f"/v3/auth/{call}", body).status, 200)
 
     def refuses(self, node):
-        """Waits until the node says that the cluster doesn't let it in, and stops it."""
-        e2e.wait_until(lambda: "the cluster doesn't let this node in" in node.log(), f"{node.name} isn't let in")
+        """Waits until the node says that the cluster rejects it, and stops it."""
+        e2e.wait_until(lambda: "the cluster rejects this node" in node.log(), f"{node.name} is rejected")
         node.end()
         node.wipe()
 
@@ -583,7 +591,9 @@ class OperatorTest(e2e.TestCase):
 
         token = add(two, "add", peer_address(two))
         machines.join(two, "node-2", [one])  # at the right address, but without the token
-        self.refuses(two)
+        two.told_to_end = True
+        self.assertNotEqual(two.wait(), 0)
+        self.assertIn("it has neither a join token nor the cluster secret", two.tail())
         machines.join(two, "node-2", [one], token)
         two.user = one.user
         e2e.wait_until_writable(two)
@@ -595,11 +605,7 @@ class OperatorTest(e2e.TestCase):
     def test_a_wiped_founder_proves_that_it_belongs(self):
         """With the cluster's secret it comes back by itself. Without one, root says that it may."""
         for secret in (True, False):
-            machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"})
-            if secret:
-                path = machines.directory / "secret"
-                path.write_text("a secret that all nodes share\n")
-                machines.settings.append(f"--cluster-secret-file={path}")
+            machines = Machines(self, 3, {**FAST, "strict-reconfig-check": "false"}, secret=secret)
             *rest, wiped = machines.found(3)
             self.enable_authentication(rest[0])
             for node in machines.nodes:
@@ -616,18 +622,45 @@ class OperatorTest(e2e.TestCase):
             e2e.wait_until_writable(wiped)
             wait_for_members(machines.nodes)
 
+    def test_a_token_is_checked_at_the_start_and_may_stay(self):
+        machines = Machines(self, 2)
+        one, two = machines.nodes
+        machines.found(1)
+        join, token = join_flags(change_members("add", peer_address(two), "--force", nodes=[one]))
+        machines.start(two, "node-2", join, token[:-1])
+        two.told_to_end = True
+        self.assertEqual(two.wait(), 2)
+        self.assertIn("join_token: is incomplete", two.tail())
+
+        machines.start(two, "node-2", join, token + "\n")
+        wait_for_members([one, two])
+        two.kill()
+        two.start()
+        e2e.wait_until_writable(two)
+        self.assertNotIn(token[len("--join-token=") :][:32], one.log() + two.log())
+
+    def test_auth_enable_warns_if_wiped_members_will_need_a_token(self):
+        for program, secret in ((), False), (("etcdctl",), False), ((), True):
+            one, _ = Machines(self, 2, secret=secret).found(2)
+            self.assertEqual(one.cluster()["admission"], {"policy": "credentials" if secret else "addresses", "secret": secret})
+            self.assertEqual(one.request("POST", "/v3/auth/user/add", {"name": "root", "password": "secret"}).status, 200)
+            done = e2e.coracle(*program, "auth", "enable", f"--endpoints={one.endpoint()}")
+            self.assertEqual((done.returncode, "needs a join token" in done.stderr), (0, not secret), done)
+            one.user = "root:secret"
+            e2e.wait_until(lambda: one.cluster()["admission"] == {"policy": "credentials", "secret": secret}, "the policy changes")
+
     def test_founders_share_a_secret(self):
         machines = Machines(self, 3)
         path = machines.write_configuration({f"node-{i + 1}": node for i, node in enumerate(machines.nodes)})
         for i, node in enumerate(machines.nodes):
             file = machines.directory / f"secret-{i}"
-            file.write_text("the secret that all nodes share\n" if i < 2 else "another secret, by mistake\n")
+            file.write_text("s" * 32 if i < 2 else "x" * 32)
             machines.start(node, f"node-{i + 1}", f"--cluster-config-path={path}", f"--cluster-secret-file={file}")
         *rest, last = machines.nodes
         e2e.wait_until(lambda: "code=unproven" in last.log() and "missing=" in last.log(), "node-3 says what is wrong")
         self.assertIsNone(last.cluster())
         last.kill()
-        file.write_text("the secret that all nodes share\n")
+        file.write_text("s" * 32)
         last.start()
         for node in machines.nodes:
             e2e.wait_until_writable(node)
@@ -640,10 +673,13 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(one)
         self.enable_authentication(one)
         machines.join(two, "node-2", [one])
-        e2e.wait_until(lambda: f"`coracle member add {peer_address(two)}`" in two.log(), "node-2 says how it can join")
+        two.told_to_end = True
+        self.assertNotEqual(two.wait(), 0)
+        self.assertIn(f"`coracle member add {peer_address(two)}`", two.tail())
         self.assertNotIn("node-2", one.request("GET", "/v1/cluster", headers=root).body.decode())
         added = one.request("POST", "/v1/cluster/members", {"peer_urls": [peer_address(two)], "force": True}, headers=root)
         self.assertEqual(added.status, 200, added)
+        two.start()  # without a token, the address counts
 
         def writes():
             two.assert_alive()
@@ -667,20 +703,20 @@ class OperatorTest(e2e.TestCase):
         leaves.start()
         leaves.told_to_end = True
         self.assertEqual(leaves.wait(), 2)
-        self.assertIn("set its data aside and start it with --join=HOST:PORT of a member", leaves.tail())
+        self.assertIn("set its data aside and start it with the flags that `coracle member add` prints", leaves.tail())
         # A new name doesn't make it another node.
         machines.join(leaves, "node-4", rest)
         leaves.told_to_end = True
         self.assertEqual(leaves.wait(), 2)
-        self.assertIn("set its data aside and start it with --join=HOST:PORT of a member", leaves.tail())
+        self.assertIn("set its data aside and start it with the flags that `coracle member add` prints", leaves.tail())
         wait_for_members(rest)
         # The remedy in the message must work.
         leaves.wipe()
-        machines.join(leaves, "node-3", rest)
+        machines.start(leaves, "node-3", *join_flags(change_members("add", peer_address(leaves), nodes=rest)))
         wait_for_members(nodes)
 
     def test_an_interrupted_join_continues(self):
-        machines = Machines(self, 3)
+        machines = Machines(self, 3, secret=True)
         one, away, new = machines.nodes
         machines.start(one, "node-1")
         e2e.wait_until_writable(one)
@@ -703,12 +739,12 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(one)
         path = machines.write_configuration({"node-1": one, "node-2": new})
         machines.start(new, "node-2", f"--cluster-config-path={path}")
-        e2e.wait_until(lambda: "the cluster exists already, and this node is no member of it" in new.log(), "the node says why")
+        e2e.wait_until(lambda: "the cluster rejects this node" in new.log(), "the node says why")
         self.assertNotIn("lost the connection", new.log())
         # The remedy in the message must work.
         new.stop()
         new.wipe()
-        machines.join(new, "node-2", [one])
+        machines.start(new, "node-2", *join_flags(change_members("add", peer_address(new), "--force", nodes=[one])))
         wait_for_members([one, new])
 
     def test_a_member_that_was_away_hears_of_its_removal(self):
@@ -751,7 +787,7 @@ class OperatorTest(e2e.TestCase):
         self.assertIn("--join-token=", member_command(*replace, "--detach", nodes=nodes).stdout)
 
     def test_requests_that_make_no_sense(self):
-        machines = Machines(self, 4)
+        machines = Machines(self, 4, secret=True)
         nodes = machines.found(3)
         spare = machines.nodes[3]
         before = members(nodes[0])
@@ -775,7 +811,7 @@ class OperatorTest(e2e.TestCase):
         wait_for_members(nodes)
 
     def test_a_machine_with_another_name_in_a_dead_ones_place(self):
-        machines = Machines(self, 3)
+        machines = Machines(self, 3, secret=True)
         *rest, dead = machines.found(3)
         dead.kill()
         dead.wipe()
@@ -814,7 +850,7 @@ class OperatorTest(e2e.TestCase):
         e2e.wait_until_writable(one)
 
     def test_two_operators_at_once(self):
-        machines = Machines(self, 6, {**FAST, "strict-reconfig-check": "false"})
+        machines = Machines(self, 6, {**FAST, "strict-reconfig-check": "false"}, secret=True)
         nodes = machines.found(3)
         spares = machines.nodes[3:]
 
@@ -868,8 +904,9 @@ class EtcdWayTest(e2e.TestCase):
         machines = Machines(self, 4)
         nodes = machines.found(3)
         new = machines.nodes[3]
-        change_members("add", peer_address(new), nodes=nodes)
-        e2e.wait_until(lambda: len(members(nodes[0])) == 4, "node-1 has applied the change, whichever node took it")
+        add = ("etcdctl", "member", "add", "node-4", f"--peer-urls=http://{peer_address(new)}", f"--endpoints={nodes[0].endpoint()}")
+        e2e.wait_until(lambda: e2e.coracle(*add).returncode == 0, "the member is added", interval=0.2)
+        e2e.wait_until(lambda: len(members(nodes[0])) == 4, "node-1 has applied the change")
         rows = members(nodes[0])
         self.assertEqual([row["node_id"] for row in rows], ["node-1", "node-2", "node-3", ""])
         listed = member_command("list", nodes=nodes)

@@ -83,7 +83,7 @@ class LearnerTest(e2e.TestCase):
         self.cables = self.network(2) if e2e.long_cables_work() else None
         if self.cables is not None:
             self.cables.move_away(1, ROUND_TRIP_S)
-        machines = Machines(self, 2, settings, self.cables)
+        machines = Machines(self, 2, settings, self.cables, secret=True)
         (voter,) = machines.found(1)
         learner = machines.join(machines.nodes[1], "far", [voter], "--learner", *flags)
         e2e.wait_until_writable(learner)

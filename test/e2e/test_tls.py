@@ -263,7 +263,7 @@ class Test(e2e.TestCase):
         self.assertEqual(third.stop(), 0)
         third.start()
         why = "is for node-3, localhost, 127.0.0.1, ::1, and not for 127.0.0.3, where this cluster expects the member; make a certificate"
-        for node, event in (first, "refused a peer"), (second, "refused a peer"), (third, "refused by a peer"):
+        for node, event in (first, "rejected a peer"), (second, "rejected a peer"), (third, "rejected by a peer"):
             e2e.wait_until(lambda: any(event in line and why in line for line in node.log().splitlines()), f"{node.name} says why")
         self.assertFalse(reaches_third(first) or reaches_third(second))
         cluster.wait_until_writable(first)

@@ -233,10 +233,15 @@ class ClientsTest(TwoAndOne):
 
         machines = Machines(self, 1)
         stranger = machines.join(machines.nodes[0], "stranger", [self.witness])
-        e2e.wait_until(lambda: "doesn't let this node in" in stranger.log(), "the stranger isn't let in")
+        stranger.told_to_end = True
+        e2e.wait_until(lambda: "neither a join token nor the cluster secret" in stranger.log(), "the stranger is rejected")
         self.witness.kill()  # now it hasn't heard yet that the cluster is closed
+        stranger.wait()
+        stranger.start()
+        stranger.told_to_end = True
         self.witness.start()
         e2e.wait_until(lambda: is_ready(self.witness), "the witness is back")
+        self.assertNotEqual(stranger.wait(), 0)
         self.leader.user = ROOT
         self.assertEqual([row["node_id"] for row in members(self.leader)], ["node-1", "node-2", "node-3"])
         self.assertIsNone(stranger.cluster())
@@ -331,8 +336,8 @@ class ClientsTest(TwoAndOne):
 
 
 class MembersTest(e2e.TestCase):
-    def machines(self, count, **settings):
-        return Machines(self, count, FAST | {"strict-reconfig-check": "false"} | settings)
+    def machines(self, count, secret=True, **settings):
+        return Machines(self, count, FAST | {"strict-reconfig-check": "false"} | settings, secret=secret)
 
     def grow(self, machines, count):
         """Returns data members that have joined one by one, and a witness that has joined last."""
@@ -411,13 +416,12 @@ class MembersTest(e2e.TestCase):
         self.assert_serves(two)
 
     def test_it_joins_with_a_token_if_users_are_on(self):
-        machines = self.machines(3)
+        machines = self.machines(3, secret=False)
         one, two = machines.found(2)
         switch_users_on(one)
         one.user = two.user = ROOT
         witness = machines.join(machines.nodes[2], "node-3", [one], "--witness")
-        e2e.wait_until(lambda: f"`coracle member add {peer_address(witness)} --witness`" in witness.log(), "it says how it can join")
-        witness.kill()
+        self.assert_ends(witness, f"`coracle member add {peer_address(witness)} --witness`")
         printed = self.invite([one], "add", peer_address(witness), "--witness", f"--user={ROOT}")
         machines.start(witness, "node-3", *printed[1:])
         self.assert_ends(witness, "start it with --witness")
@@ -428,8 +432,7 @@ class MembersTest(e2e.TestCase):
 
     def test_it_joins_with_the_secret_and_tls(self):
         certificates = self.make_certificates()
-        (certificates / "secret").write_text("a secret that all nodes share\n")
-        machines = self.machines(3, **{"cluster-secret-file": certificates / "secret", "peer-trusted-ca-file": certificates / "ca.crt",
+        machines = self.machines(3, **{"peer-trusted-ca-file": certificates / "ca.crt",
                                        "peer-cert-file": certificates / "node-1.crt", "peer-key-file": certificates / "node-1.key"})
         one, two, _ = self.grow(machines, 2)
         one.kill()

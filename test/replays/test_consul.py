@@ -17,7 +17,7 @@ class Consul(Replay):
         self.assertEqual(get(old, "colour"), "new")
 
     def test_all_join_at_once(self):
-        machines = Machines(self, 5)
+        machines = Machines(self, 5, secret=True)
         first, *others = machines.nodes
         machines.start(first, "node-1")
         written = fill(first, "before")

@@ -176,7 +176,7 @@ class Redis(Replay):
         seed = int(os.environ.get("CORACLE_TEST_SEED", random.randrange(2**32)))
         print("seed", seed)
         rng = random.Random(seed)
-        machines = self.members = Machines(self, 5, {**HASTY, "strict-reconfig-check": "false"}, self.cables(5))
+        machines = self.members = Machines(self, 5, {**HASTY, "strict-reconfig-check": "false"}, self.cables(5), secret=True)
         nodes = self.nodes = machines.found(5)
 
         def served(some):

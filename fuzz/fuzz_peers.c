@@ -100,7 +100,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     CHECK(member == NULL || member->stream != NULL || rig.members.count == 1);
     if (!(flags & HAS_SECRET)) {
-        CHECK(rig.heard_count + rig.rejected_count + rig.message_count == 0);
+        CHECK(rig.rejected_count + rig.message_count == 0);
         CHECK(member != NULL || rig.judged_count == 0);
         for (unsigned i = 0; i < rig.fake_count; i++) {
             if (rig.fakes[i] != member) check_unauthenticated(rig.fakes[i]);

@@ -197,7 +197,6 @@ static void set_credentials(struct sim_node *node, struct member_config *config)
     if (node->has_token) config->token = &node->token;
     if (config->expected_nodes != NULL && node->joins && !node->has_token) MARK(EXPECTED_NODE_JOINS);
 
-    node->started_at = cluster->world->now;
     node->started_under_credentials = members != NULL && members->policy == ADMISSION_CREDENTIALS && !node->damaged &&
                                       cluster->checker.nodes[node->member].known;
     node->has_had_leader = false;

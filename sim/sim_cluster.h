@@ -62,7 +62,6 @@ struct sim_node {
     bool awaits_token; /* it doesn't start until the operator has made one (sim_tokens.h) */
 
     /* About its current process. */
-    time_ns started_at;
     bool started_under_credentials; /* with intact files, after the cluster had committed that policy */
     bool has_had_leader;
 };

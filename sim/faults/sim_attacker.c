@@ -51,11 +51,7 @@ static void fill(struct sim_attacker *attacker, uint8_t *bytes, size_t size)
 static bool is_stale(const struct sim_cluster *cluster, unsigned number, const struct configuration *known)
 {
     const struct sim_node *node = &cluster->nodes[number];
-    const struct member_config *config = &cluster->config.member;
-    time_ns timeout = config->election_timeout > config->rpc_timeout ? config->election_timeout : config->rpc_timeout;
-    time_ns drift = timeout / 100;
-    return known->policy == ADMISSION_ADDRESSES && node->started_under_credentials && !node->has_had_leader &&
-           cluster->world->now < node->started_at + MEMBERSHIP_STALE_TIMEOUTS * timeout - drift;
+    return known->policy == ADMISSION_ADDRESSES && node->started_under_credentials && !node->has_had_leader;
 }
 
 static bool has_keyless_entry(const struct configuration *members)

@@ -69,13 +69,15 @@ static void add_newcomer(struct member *member, const struct peer_identity *peer
     propose_change(member, &change, requester);
 }
 
-static void member_on_members_heard(void *user, const struct configuration *members)
+/* Returns true if the peer's configuration is newer than this node's. */
+static bool learn_members(struct member *member, const struct peer_identity *peer)
 {
-    struct member *member = user;
-    if (member->failed || !membership_hear(&member->membership, members, member->log) || member->log == NULL) return;
+    if (peer->members == NULL || !membership_hear(&member->membership, peer->members, member->log)) return false;
+    if (member->log == NULL) return true;
     MARK(MEMBERS_LEARNED);
-    struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = members};
+    struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = peer->members};
     member_step(member, &event);
+    return true;
 }
 
 static void be_removed(struct member *member)
@@ -96,11 +98,66 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 {
     struct member *member = user;
     if (member->failed) return;
-    if (membership_note_rejection(&member->membership, peer, rejection, member->log)) be_removed(member);
+    if (membership_note_rejection(&member->membership, peer, rejection, member->log)) {
+        vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
+        member->removal_notice.is_pending = true;
+        member->removal_notice.by = peer->admitted.member;
+    }
     if (member->log == NULL && member->membership.joins) member_try_to_found(member); /* which may give up */
 }
 
-void member_update_policy(struct member *member)
+/* Returns true if nothing that the peer says may be used yet. */
+static bool is_being_vetted(struct member *member, const struct peer_identity *peer)
+{
+    if (member->vetting.phase == VETTING_DONE || peer->hello.standing != PEER_IN_CLUSTER) return false;
+    struct peer_survey survey;
+    peers_survey(member->peers, &survey);
+    vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
+    return vetting_holds(&member->vetting, &survey, peer, member->log != NULL);
+}
+
+static void follow_vetting(struct member *member)
+{
+    struct membership *membership = &member->membership;
+    struct vetting *vetting = &member->vetting;
+    if (vetting->phase == VETTING_COLLECTING || vetting->phase == VETTING_CHECKING || membership->stale) {
+        struct peer_survey survey;
+        peers_survey(member->peers, &survey);
+        while (vetting_advance(vetting, &survey, member->log != NULL, member_now(member))) {
+            peers_refresh(member->peers);
+            peers_survey(member->peers, &survey);
+        }
+        if (membership->stale && member->log != NULL) {
+            membership->stale =
+                replog_moment(member->log)->leader == 0 &&
+                !vetting_has_asked_all(vetting, &survey, replog_members(member->log), member->state.member);
+        }
+    }
+
+    if (!member->removal_notice.is_pending || vetting->phase != VETTING_DONE) return;
+    member->removal_notice.is_pending = false;
+    if (!configuration_has_removed(replog_members(member->log), member->removal_notice.by)) be_removed(member);
+}
+
+/* Returns true, and the change in `out`, if a member was admitted with a key that isn't pinned. The member asks for this
+   change itself, but an impostor wouldn't: it would leave the token or the address open for the real node. */
+static bool find_unpinned_key(const struct member *member, struct member_change *out)
+{
+    struct peer_survey survey;
+    peers_survey(member->peers, &survey);
+    for (uint32_t i = 0; i < survey.count; i++) {
+        const struct peer_identity *peer = survey.items[i].identity;
+        if (peer == NULL || !peer->has_history || peer->admitted.credential == ADMITTED_BY_KEY) continue;
+        const struct configured_member *entry = configuration_find(replog_members(member->log), peer->hello.member);
+        if (entry == NULL || public_key_is(&entry->key, &peer->key)) continue;
+        *out = (struct member_change){.kind = MEMBER_UPDATE, .member = {.id = entry->id, .key = peer->key}};
+        memcpy(out->member.node_id, peer->hello.node_id, sizeof out->member.node_id);
+        return true;
+    }
+    return false;
+}
+
+void member_update_admission(struct member *member)
 {
     const struct replog_moment *moment = replog_moment(member->log);
     time_ns now = member_now(member);
@@ -118,7 +175,7 @@ void member_update_policy(struct member *member)
     }
     member_set known = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
     struct member_change change;
-    if (!admission_update(&rules, secret_keys, known, &change)) return;
+    if (!admission_update(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &change)) return;
     member->policy_after = now + member->config->rpc_timeout;
     propose_change(member, &change, 0);
 }
@@ -132,7 +189,7 @@ static void follow_users(struct member *member)
     member->membership.has_users = has_users;
     member->policy_after = 0;
     peers_refresh(member->peers);
-    member_update_policy(member);
+    member_update_admission(member);
 }
 
 static void log_policy_change(const struct member *member, const struct configuration *next)
@@ -154,6 +211,7 @@ void member_follow_members(struct member *member)
     struct membership *membership = &member->membership;
     struct replog_status status;
     char text[ERROR_TEXT_BYTES];
+    follow_vetting(member);
     if (member->log == NULL) {
         if (!membership->has_changed) return;
         membership->has_changed = false;
@@ -231,6 +289,10 @@ static enum handshake_state member_judge_peer(void *user, const struct peer_iden
     struct member *member = user;
     enum handshake_state state = membership_judge(&member->membership, peer, member->log, rejection);
     if (state == HANDSHAKE_CLOSED || member->failed) return state;
+    if (is_being_vetted(member, peer)) return HANDSHAKE_WAITING;
+    if (learn_members(member, peer)) state = membership_judge(&member->membership, peer, member->log, rejection);
+    if (state == HANDSHAKE_CLOSED) return state;
+
     if (peer->has_history) member_forced_start_hear(member, peer->history.known.incarnation);
     if (member->log == NULL) return state;
     if (state == HANDSHAKE_WAITING) add_newcomer(member, peer);
@@ -274,6 +336,7 @@ void member_try_to_found(struct member *member)
     if (member->state.cluster_id == 0) return;
     member_start_log(member);
     if (member->failed) return;
+    member->vetting.phase = VETTING_DONE; /* its configuration is new */
     peers_refresh(member->peers);
     member->handler->joined(member->user);
 }
@@ -293,6 +356,9 @@ static void member_on_peer_connected(void *user, const struct peer_identity *pee
                                      .term = peer->history.term,
                                      .release = release_of(peer->hello.version)};
         member_step(member, &event);
+        if (peer->admitted.credential == ADMITTED_BY_KEY) return;
+        member->policy_after = 0;
+        member_update_admission(member);
     }
 }
 
@@ -326,7 +392,6 @@ const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
                                                    .history = member_get_history,
                                                    .status = member_get_status,
                                                    .judge = member_judge_peer,
-                                                   .members_heard = member_on_members_heard,
                                                    .rejected = member_on_rejected,
                                                    .connected = member_on_peer_connected,
                                                    .lost = member_on_peer_lost,

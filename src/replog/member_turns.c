@@ -434,7 +434,7 @@ void member_tick(struct member *member)
     membership_report_recovering(&member->membership, member->log, now);
     scrub_tick(member->scrub, now);
     member_correct_own_entry(member);
-    member_update_policy(member);
+    member_update_admission(member);
     membership_report_leader(&member->membership, member->log, member->peers, now);
     struct replog_event tick = {.type = REPLOG_TICK};
     member_step(member, &tick);
@@ -442,8 +442,10 @@ void member_tick(struct member *member)
 
 time_ns member_deadline(const struct member *member)
 {
-    time_ns deadlines[7] = {peers_deadline(member->peers)};
+    time_ns deadlines[8] = {peers_deadline(member->peers)};
     size_t count = 1;
+    bool is_collecting = member->vetting.phase == VETTING_COLLECTING && !member->closing && !member->failed;
+    if (is_collecting) deadlines[count++] = member->vetting.deadline;
     if (member->log == NULL) {
         deadlines[count++] = member->membership.report_at;
     } else {

@@ -7,6 +7,7 @@ replog_sources = files(
     'cluster/learner_promotion.c',
     'cluster/membership.c',
     'cluster/membership_change.c',
+    'cluster/vetting.c',
     'command_sessions.c',
     'divergence.c',
     'files/disk_tools.c',

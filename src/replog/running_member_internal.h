@@ -10,6 +10,7 @@
 #define CORACLE_REPLOG_RUNNING_MEMBER_INTERNAL_H
 
 #include "replog/cluster/membership.h"
+#include "replog/cluster/vetting.h"
 #include "replog/recovery/damage_repair.h"
 #include "replog/recovery/file_scrub.h"
 #include "replog/recovery/startup_recovery.h"
@@ -26,6 +27,11 @@ struct member {
     struct bootstrap bootstrap;
     struct raft_state state; /* as last saved, or as being saved */
     struct membership membership;
+    struct vetting vetting;
+    struct {
+        bool is_pending; /* a peer has said that this member was removed, which counts once the vetting is done */
+        member_id by;    /* 0 if that peer wasn't admitted as a particular member */
+    } removal_notice;
     struct buffer report; /* for the Status message that is being sent */
     struct log_manager *log_files;
     struct snapshot_handler *snapshots;
@@ -59,7 +65,7 @@ struct member {
     time_ns added_at;         /* when this member last asked to add a newcomer */
     member_id newcomer;       /* the last node that asked to be added */
     time_ns correct_after;    /* when this member may ask again to correct its own entry */
-    time_ns policy_after;     /* when this member may ask again to change the admission policy */
+    time_ns policy_after;     /* when this member may ask again to change the admission policy, or to pin a key */
     bool corrected;           /* this member's entry agrees with its settings, or did so once in this life */
     bool removed;
 };
@@ -88,8 +94,8 @@ void member_forced_start_step(struct member *member);
 extern const struct peers_handler member_peers_handler;
 void member_follow_members(struct member *member);
 void member_correct_own_entry(struct member *member);
-/* On a leader, proposes the change that admission_update asks for. */
-void member_update_policy(struct member *member);
+/* On a leader, proposes the change that admission_update asks for, or pins the key of an admitted member. */
+void member_update_admission(struct member *member);
 void member_start_log(struct member *member);
 void member_try_to_found(struct member *member);
 

@@ -3,8 +3,10 @@ must stay open."""
 
 import collections
 import contextlib
+import os
 import secrets
 import socket
+import struct
 import threading
 
 import cluster as e2e
@@ -14,6 +16,8 @@ from test_members import FAST, Machines, peer_address, wait_for_members
 ROOT = "root:a long password"
 REJECTED = "the cluster rejects this node"
 STRANGE_ID = 0x1234567
+# A node that starts waits this long for the reports of members that a test has paused, and rejected peers may stay this long.
+PATIENT = {**FAST, "rpc-timeout": 5000}
 
 
 def error_number(name):
@@ -27,9 +31,23 @@ def ids_of(node):
     return int(status["cluster_id"], 16), int(status["member_id"], 16)
 
 
+def forged_members(rows):
+    """Returns a Members message far in the future, with the Addresses policy. A row has an id, a node, and a key."""
+    encoded = struct.pack("<QIB", 2**40, 5, len(rows))
+    for member, node, _ in rows:
+        encoded += struct.pack("<QBQB", member, 0, 0, len(node.name)) + node.name.encode()
+        encoded += struct.pack("<BBH", 1, 0, len(node.rpc_host)) + node.rpc_host.encode() + struct.pack("<HB", node.rpc_port, 0)
+    encoded += bytes([128 | 64]) + b"".join(key + bytes(8) for _, _, key in rows) + bytes([1]) + bytes(32)
+    return peer.handshake("members", peer.field(1, encoded))
+
+
+def sender_key(link):
+    return peer.fields(peer.fields(link.received[0][1])[3])[1]
+
+
 class AdmissionCase(e2e.TestCase):
-    def begin(self, secret=None, size=3, machines=6):
-        self.machines = Machines(self, machines, {**FAST, **({"cluster-secret-file": self.secret_file(secret)} if secret else {})})
+    def begin(self, secret=None, size=3, settings=FAST):
+        self.machines = Machines(self, 6, {**settings, **({"cluster-secret-file": self.secret_file(secret)} if secret else {})})
         self.attacker = peer.Attacker(self.directory() / "certificates")
         return self.machines.found(size)
 
@@ -61,6 +79,25 @@ class AdmissionCase(e2e.TestCase):
         """Stops the node, and listens in its place."""
         node.stop()
         return self.enterContext(socket.create_server((node.rpc_host, node.rpc_port)))
+
+    def key_of(self, node):
+        with self.attacker.dial(node) as link:
+            link.send(link.authenticate(self.attacker.key))
+            link.receive()
+            return sender_key(link)
+
+    def accept_from(self, listener, is_wanted):
+        """Returns the next connection of a node with a wanted key."""
+        while not is_wanted(sender_key(link := self.attacker.accept(listener))):
+            link.close()
+        return link
+
+    def dial_when_up(self, node):
+        def attempt():
+            with contextlib.suppress(ConnectionError):
+                return self.attacker.dial(node)
+
+        return e2e.wait_until(attempt, f"{node.name} listens", interval=0.001)
 
     def wait_for_log(self, node, text):
         e2e.wait_until(lambda: text in node.log(), f"{node.name} logs '{text}'")
@@ -183,6 +220,96 @@ class AttackTest(AdmissionCase):
             rounds_with_leader += "policy=credentials" in stale.log()
         e2e.wait_until_writable(stale)
 
+    def test_a_member_that_missed_the_change_of_policy_and_starts_alone_is_no_way_in(self):
+        first, absent, stale = self.begin()
+        cluster_id, absent_id = ids_of(absent)
+        stale.stop()
+        self.enable_authentication(first)
+        first.stop()
+        listener = self.take_address(absent)
+
+        stale.start()
+        while "restart this one with --force-start" not in stale.log():
+            with self.attacker.accept(listener) as link:
+                link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
+                self.assert_rejected(link)
+
+    def test_a_removed_key_does_not_fool_a_member_that_missed_the_removal(self):
+        *informed, removed, stale = self.begin(size=5, settings=PATIENT)
+        cluster_id, removed_id = ids_of(removed)
+        stale_row, public = (ids_of(stale)[1], stale, self.key_of(stale)), self.key_of(removed)
+        stale.stop()
+        removed.stop()
+        self.command(informed[0], "member", "remove", removed.name, "--force")
+        state = b"".join(path.read_bytes()[:4096] for path in removed.data.glob("*state*") if path.is_file())
+        key = next(key for at in range(len(state) - 32) if (key := peer.Key(state[at : at + 32])).public == public)
+
+        for node in informed:  # so that the attacker is first
+            node.pause()
+        stale.start()
+        with self.dial_when_up(stale) as link:
+            link.send(link.authenticate(key), peer.hello(removed_id, removed.name, removed.rpc_port, cluster_id))
+            notice = peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, stale_row[0]) + peer.field(4, 2**40)
+            link.send(forged_members([stale_row, (removed_id, removed, public)]), peer.handshake("reject", notice))
+            self.assertIn("hello", link.receive_until(), "the key is still in this member's files")
+        for node in informed:
+            node.resume()
+        wait_for_members([*informed, stale])
+        e2e.wait_until_writable(stale)
+
+    def test_one_false_address_does_not_fool_a_node_that_etcdctl_has_added(self):
+        *informed, absent = nodes = self.begin(settings=PATIENT)
+        self.enable_authentication(informed[0])
+        cluster_id, absent_id = ids_of(absent)
+        known_keys, new = [self.key_of(node) for node in nodes], self.machines.nodes[3]
+        added = self.command(informed[0], "etcdctl", "member", "add", "node-4", f"--peer-urls=http://{peer_address(new)}")
+        new_id = int(added.split()[1], 16)
+        listener = self.take_address(absent)
+
+        for node in informed:  # so that the attacker is first
+            node.pause()
+        self.machines.join(new, "node-4", nodes)
+        with self.accept_from(listener, lambda key: key not in known_keys) as link:
+            rows = [(absent_id, absent, self.attacker.key.public), (new_id, new, sender_key(link))]
+            link.send(link.authenticate(self.attacker.key), peer.hello(absent_id, absent.name, absent.rpc_port, cluster_id))
+            link.send(forged_members(rows), peer.handshake("history", b""))
+            link.receive_until("hello")
+            for node in informed:
+                node.resume()
+            self.assertNotIn("members", link.receive_until())
+        e2e.wait_until_writable(new)
+        self.assertEqual(len(new.cluster()["members"]), 4)
+
+    def test_a_key_that_gets_the_log_is_pinned_even_if_it_does_not_ask(self):
+        nodes = self.begin(secrets.token_hex(32))
+        new, cluster_id = self.machines.nodes[3], ids_of(nodes[0])[0]
+        added = self.command(nodes[0], "etcdctl", "member", "add", "node-4", f"--peer-urls=http://{peer_address(new)}")
+        claim = peer.hello(int(added.split()[1], 16), "node-4", new.rpc_port, cluster_id)
+        listener = self.enterContext(socket.create_server((new.rpc_host, new.rpc_port)))
+
+        def gets_entries(key):
+            with self.attacker.accept(listener) as link:
+                link.send(link.authenticate(key), claim)
+                if "hello" not in link.receive_until("hello"):
+                    return False
+                link.send(peer.handshake("history", peer.field(2, peer.fields(link.received[-1][1])[3])))
+                return "raft" in link.receive_until("raft")
+
+        e2e.wait_until(lambda: gets_entries(self.attacker.key), "the first key gets entries")
+        key_id = self.attacker.key.public[:16].hex()
+        for node in nodes:
+            e2e.wait_until(lambda: key_id in node.request("GET", "/v1/cluster/members").body.decode(), "it is pinned")
+        self.assertFalse(any(gets_entries(peer.Key()) for _ in range(4)))
+
+    def test_rejected_peers_that_never_hang_up_are_limited(self):
+        (node,) = self.begin(secrets.token_hex(32), size=1, settings=PATIENT)
+        before = len(os.listdir(f"/proc/{node.process.pid}/fd"))
+        for _ in range(400):
+            link = self.enterContext(self.attacker.dial(node))
+            link.send(link.authenticate(self.attacker.key))
+            link.receive_until("reject")
+        self.assertLess(len(os.listdir(f"/proc/{node.process.pid}/fd")) - before, 140, "PEERS_UNAUTHENTICATED_MAX is 128")
+
     def test_a_hostile_name_is_rejected_even_with_the_secret(self):
         secret = secrets.token_hex(32)
         node, *_ = nodes = self.begin(secret)
@@ -302,12 +429,32 @@ class PolicyTest(AdmissionCase):
             e2e.wait_until(lambda: self.is_admitted(node, old), "one member's secret becomes the cluster's")
 
         self.restart_with_secret(second, new)
-        self.restart_with_secret(third, new)
         self.assertEqual([self.is_admitted(node, new) for node in nodes], [False] * 3)
+        third.kill()  # a lost machine doesn't keep the old secret in effect
         self.restart_with_secret(first, new)
-        for node in nodes:
+        for node in (first, second):
             e2e.wait_until(lambda: self.is_admitted(node, new), "the new secret takes effect")
             self.assertFalse(self.is_admitted(node, old))
+
+    def test_a_wiped_majority_is_admitted_by_address_without_a_leader(self):
+        survivor, *wiped = nodes = self.begin()
+        for node in nodes:
+            node.stop()
+        survivor.start()
+        for node in wiped:
+            node.wipe()
+            node.start()
+        e2e.wait_until(lambda: (status := survivor.cluster()) and all(row["reachable"] for row in status["members"]), "both are admitted")
+
+    def test_force_start_admits_a_wiped_member_while_another_is_lost(self):
+        survivor, wiped, _ = nodes = self.begin()
+        for node in nodes:
+            node.stop()
+        wiped.wipe()
+        for node in (survivor, wiped):
+            node.flags.append("--force-start")
+            node.start()
+        e2e.wait_until_writable(wiped)
 
     def test_a_member_that_was_removed_while_it_was_away_is_told(self):
         first, _, away = self.begin()
@@ -318,7 +465,7 @@ class PolicyTest(AdmissionCase):
         self.assertIn("this member was removed from the cluster", away.log())
 
     def test_a_member_that_was_away_while_the_others_were_replaced_says_how_to_rejoin(self):
-        *old, away = self.begin(machines=6)
+        *old, away = self.begin()
         away.stop()
         new = self.machines.nodes[3:6]
         for i, node in enumerate(new):

@@ -167,16 +167,26 @@ bool admission_update(const struct admission_rules *rules, const struct public_k
                       member_set connected, struct member_change *out)
 {
     const struct configuration *members = rules->latest;
-    struct public_key other = {{0}};
-    bool may_be_in_use = false;
+    bool has_secret = !public_key_is_none(&members->secret_key), is_in_use = false, all_are_known = true;
+    struct public_key first = {{0}}, of_quorum = {{0}};
     for (uint32_t i = 0; i < members->count; i++) {
-        bool is_known = connected >> i & 1;
-        may_be_in_use |= !is_known || public_key_is(&secret_keys[i], &members->secret_key);
-        if (is_known && public_key_is_none(&other)) other = secret_keys[i];
-    }
-    bool keeps_secret = may_be_in_use && !public_key_is_none(&members->secret_key);
+        all_are_known &= connected >> i & 1;
+        if (!(connected >> i & 1) || public_key_is_none(&secret_keys[i])) continue;
+        is_in_use |= public_key_is(&secret_keys[i], &members->secret_key);
+        if (public_key_is_none(&first)) first = secret_keys[i];
 
-    *out = (struct member_change){.kind = MEMBERS_SET_POLICY, .secret_key = keeps_secret ? members->secret_key : other};
+        member_set holders = 0;
+        for (uint32_t j = 0; j < members->count; j++)
+            holders |= (member_set)public_key_is(&secret_keys[i], &secret_keys[j]) << j;
+        if (configuration_is_quorum(members, holders & connected)) of_quorum = secret_keys[i];
+    }
+
+    *out = (struct member_change){.kind = MEMBERS_SET_POLICY, .secret_key = members->secret_key};
+    if (!is_in_use && !public_key_is_none(&of_quorum)) {
+        out->secret_key = of_quorum;
+    } else if (!is_in_use && (all_are_known || !has_secret)) {
+        out->secret_key = first;
+    }
     bool needs_credentials =
         members->policy == ADMISSION_CREDENTIALS || rules->has_users || !public_key_is_none(&out->secret_key);
     out->policy = needs_credentials ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;

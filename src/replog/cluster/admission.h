@@ -15,12 +15,12 @@
  *
  * "Address" means that this node connected to the listed address itself, and found that key there.
  *
- * No decision needs a leader, so pinning can't deadlock: an admitted node proposes its own key once there is one
- * (membership_differs). The policy and the secret's public half are part of the configuration. A node's own settings
- * and its applied state can only make the policy stricter, until the leader has replicated that (admission_update).
+ * No decision needs a leader, so pinning can't deadlock: the key of an admitted node is pinned as soon as there is one.
+ * The policy and the secret's public half are part of the configuration. A node's own settings and its applied state can
+ * only make the policy stricter, until the leader has replicated that (admission_update).
  *
- * A node that has just started may have missed a change of the policy, or the use of a token. While it is `stale`, it
- * accepts neither tokens nor addresses.
+ * A node that has just started may have missed a change of the policy, or the use of a token. While it is `stale`
+ * (vetting.h), it accepts neither tokens nor addresses.
  *
  * A node without a log has no replicated configuration, and has to authenticate the cluster by its settings: by the
  * secret, or by the members' keys in its token. If it has neither, it trusts the addresses that it was given.
@@ -88,8 +88,9 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
  * if the configuration's policy or secret is out of date. `secret_keys` has the secret that each member of
  * rules->latest has proven, by position, and `connected` says which of them are known, including the leader's own.
  *
- * A cluster without a secret takes the first one that a member has. It changes or drops its secret once all members are
- * connected and none of them has it any more, so that a rolling restart rotates it exactly once.
+ * A cluster without a secret takes the first one that a member has. It replaces its secret once no connected member has it
+ * any more, and either a quorum has the same new one, or all members are connected. It drops the secret only in the second
+ * case. So a rolling restart rotates it exactly once, also if a minority is lost.
  */
 bool admission_update(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
                       member_set connected, struct member_change *out);

@@ -80,14 +80,12 @@ void membership_begin(struct membership *membership)
         return;
     }
 
-    time_ns timeout = config->election_timeout > config->rpc_timeout ? config->election_timeout : config->rpc_timeout;
-    if (state->life_count > 0)
-        membership->stale_until = loop_now(membership->ports->loop) + MEMBERSHIP_STALE_TIMEOUTS * timeout;
+    membership->stale = state->life_count > 0 && !config->force_start;
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_is(replicated, &membership->secret_key)) {
         logger_warn(membership->ports->logger, "this node's cluster secret isn't the one in effect",
-                    "advice=\"it takes effect once all members are connected, and none has the old one\"");
+                    "advice=\"it takes effect once a majority has it, and no running member has the old one\"");
     }
 
     membership->members = state->members;
@@ -194,11 +192,10 @@ struct peer_history membership_history(struct membership *membership, member_id 
 
 /* ---- judging a peer ---- */
 
-struct admission_rules membership_rules(struct membership *membership, const struct replog *replog)
+struct admission_rules membership_rules(const struct membership *membership, const struct replog *replog)
 {
     const struct member_config *config = membership->config;
     struct loop *loop = membership->ports->loop;
-    if (replog != NULL && replog_moment(replog)->leader != 0) membership->stale_until = 0;
     return (struct admission_rules){.latest = replog != NULL ? replog_members(replog) : &membership->members,
                                     .committed = membership_committed(membership, replog),
                                     .settings = &config->members,
@@ -208,7 +205,7 @@ struct admission_rules membership_rules(struct membership *membership, const str
                                     .token_member_count = config->token != NULL ? config->token->member_count : 0,
                                     .has_log = replog != NULL,
                                     .has_users = membership->has_users,
-                                    .stale = loop_now(loop) < membership->stale_until,
+                                    .stale = membership->stale,
                                     .now_s = (uint64_t)(loop_wall_clock(loop) / TIME_NS_PER_S)};
 }
 
@@ -349,8 +346,9 @@ enum handshake_state membership_judge(const struct membership *membership, const
 bool membership_hear(struct membership *membership, const struct configuration *members, const struct replog *replog)
 {
     bool is_first = replog == NULL && !membership->heard;
-    if (!is_first && members->index <= membership_committed(membership, replog)->index) return false;
-    if (replog != NULL) return true;
+    const struct configuration *known = membership_committed(membership, replog);
+    if (!is_first && members->index <= known->index) return false;
+    if (replog != NULL) return known->policy != ADMISSION_CREDENTIALS || members->policy == ADMISSION_CREDENTIALS;
 
     membership->members = *members;
     membership->heard = true;
@@ -803,7 +801,8 @@ void membership_report_recovering(struct membership *membership, const struct re
 }
 
 /* A member that was away while the others were replaced knows none of their keys. Or the others don't know this one's. */
-static void advise_on_unknown_keys(struct membership *membership, const struct peers *peers, time_ns now)
+static void advise_on_unknown_keys(struct membership *membership, const struct replog *replog,
+                                   const struct peers *peers, time_ns now)
 {
     time_ns seen_at = peers_unknown_key_seen_at(peers);
     bool rejects = seen_at != 0 && now < seen_at + REJECTION_LIFETIME;
@@ -811,6 +810,12 @@ static void advise_on_unknown_keys(struct membership *membership, const struct p
     if (now < membership->advise_at || !(rejects || is_rejected)) return;
 
     membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
+    if (rejects && membership->stale && replog_members(replog)->policy == ADMISSION_ADDRESSES) {
+        logger_warn(
+            membership->ports->logger,
+            "this member can't reach all others, so it can't know whether addresses still admit new keys",
+            "advice=\"start the members that are down; if they are lost, restart this one with --force-start\"");
+    }
     char advice[ERROR_TEXT_BYTES];
     advise_on_token(membership, advice, sizeof advice);
     logger_warn(membership->ports->logger,
@@ -831,9 +836,8 @@ void membership_report_leader(struct membership *membership, const struct replog
         membership->leaderless_told = false;
         membership->leader_seen = now;
     }
-    if (has_leader) membership->stale_until = 0;
     if (now < membership->leader_seen + MEMBERSHIP_LEADERLESS_PATIENCE) return;
-    advise_on_unknown_keys(membership, peers, now);
+    advise_on_unknown_keys(membership, replog, peers, now);
     if (membership->leaderless_told) return;
     membership->leaderless_told = true;
     struct peer_figures figures[MEMBERS_MAX];

@@ -26,11 +26,6 @@
 #include "replog/replog.h"
 
 /* Everything is borrowed. */
-/* How long a restarted member waits for a leader before it relies on the configuration in its files, in multiples of the
-   longer one of election_timeout and rpc_timeout. It can't wait forever, since the members that it needs for a quorum may
-   have new keys. */
-#define MEMBERSHIP_STALE_TIMEOUTS 3
-
 struct membership {
     const struct member_config *config;
     const struct member_ports *ports;
@@ -45,7 +40,7 @@ struct membership {
     bool joins;                   /* this node is new, and isn't added yet */
     bool has_changed;             /* `members` or `joins` changed since peers were told */
     bool has_users;               /* see member_handler; the owner keeps it up to date */
-    time_ns stale_until;          /* see admission_rules.stale; 0 once a leader is known */
+    bool stale;                   /* see admission_rules; the owner clears it (vetting.h) */
     struct {
         enum error reason; /* the last one */
         time_ns since, last_at;
@@ -84,7 +79,7 @@ void membership_begin(struct membership *membership);
 /* In the following functions, `replog` is NULL if there is none yet. */
 
 /* Returns the input of admission_decide, which is valid until the log's next event. */
-struct admission_rules membership_rules(struct membership *membership, const struct replog *replog);
+struct admission_rules membership_rules(const struct membership *membership, const struct replog *replog);
 
 /* These return what this node says in the handshake (peers_handler). All of it is durable. */
 struct peer_hello membership_hello(const struct membership *membership, const struct replog *replog);

@@ -22,7 +22,7 @@ static void reject_peer(struct connection *connection, const struct peer_reject 
 {
     connection_log_rejection(connection, "rejected a peer", rejection->reason, logged_detail);
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = *rejection}, &connection->out);
-    connection_close(connection);
+    connection_linger(connection);
 }
 
 /* ---- keys at addresses ---- */
@@ -375,12 +375,15 @@ void handshake_refresh(struct connection *connection)
 
 /* ---- the first Hello ---- */
 
-/* Returns true if the peer has a certificate for a host at which this node expects it. For a member, these are its known
-   hosts. For an unknown node, it is the host that the node names. If the result is false, ports->net->error_text says for
-   which hosts the certificate is. */
+/* Returns true if the peer has a certificate for a host at which this node expects it. For a member, and for a joiner whose
+   only credential is a member's name in its certificate, these are the member's known hosts. For another node, it is the
+   host that the node names. If the result is false, ports->net->error_text says for which hosts the certificate is. */
 static bool has_certificate_for_address(const struct connection *connection, const struct peer *peer)
 {
     struct net *net = connection->peers->ports->net;
+    const struct admission_decision *admitted = &connection->identity.admitted;
+    if (admitted->credential == ADMITTED_BY_CERTIFICATE && !connection->evidence.has_node_certificate)
+        peer = peers_find(connection->peers, admitted->member);
     if (peer == NULL || peer->guest)
         return net_covers(net, connection->stream, connection->identity.hello.peer_url.host);
     const struct member_urls *lists[] = {&peer->hints, &peer->member.peer_urls};
@@ -495,6 +498,7 @@ static void receive_first_hello(struct connection *connection, const struct peer
     if (dialed != NULL && dialed->id != hello->member) {
         connection->peer = NULL;
         dialed->connection = NULL;
+        dialed->last_dial = DIAL_FOUND_OTHER;
         peer_note_failure(peers, dialed, true);
     }
 
@@ -555,7 +559,10 @@ static void receive_reject(struct connection *connection, const struct peer_reje
     } else if (peer != NULL) {
         note_rejected_as_duplicate(peers, peer);
     }
-    peers->handler->rejected(peers->user, &connection->identity, rejection);
+    /* The configuration may have changed in this very loop iteration. */
+    const struct peer_hello *hello = connection_is_identified(connection) ? &connection->identity.hello : NULL;
+    if (decide_admission(connection, hello).error == ERR_OK)
+        peers->handler->rejected(peers->user, &connection->identity, rejection);
     bool looked_like_success = connection->reported; /* which has reset the backoff */
     connection_end(connection, false);
 
@@ -574,8 +581,10 @@ static bool receive_update(struct connection *connection, const struct handshake
         return true;
     case HANDSHAKE_MEMBERS:
         if (!is_in_cluster) return false;
-        peers->handler->members_heard(peers->user, &message->members);
-        if (!is_closed(connection)) judge_again(connection, connection->state == HANDSHAKE_BOOTSTRAPPING);
+        if (connection->members == NULL) connection->members = mem_alloc(sizeof *connection->members);
+        *connection->members = message->members;
+        connection->identity.members = connection->members;
+        judge_again(connection, connection->state == HANDSHAKE_BOOTSTRAPPING);
         return true;
     case HANDSHAKE_HISTORY:
         if (!is_in_cluster) return false;

@@ -24,6 +24,8 @@
  *     any state ──Reject, invalid or unexpected message, timeout──▶ CLOSED         History ▼     │ new incarnation
  *                                                                                        ESTABLISHED
  *
+ * An end that sends a Reject stays in CLOSING for a moment, so that the peer can read it.
+ *
  * From the first Hello on, the state is a function of what both ends have said (peers_handler.judge). It is computed
  * again, and admission is decided again, with each handshake message and each change of this node's configuration.
  *
@@ -34,6 +36,7 @@
  *     A peer at an address that this node dials also gets the proofs of secret and token, which are of no use elsewhere.
  *   - A Hello counts only if the peer's credential supports the identity in it. Nothing else is read before that, except
  *     a Reject.
+ *   - A node that has just started compares what its peers say before it uses any of it (cluster/vetting.h).
  *   - Raft's messages pass only when both ends have durably recorded each other's incarnation, and have compared their
  *     files with what the other end remembers (replog/recovery/old_disk.h).
  *

@@ -28,12 +28,10 @@
 #define PEERS_BACKOFF_MAX (1000 * TIME_NS_PER_MS)
 /* A connection that has more than this to send is reset. The limit is a few of the largest frames. */
 #define PEERS_QUEUE_BYTES_MAX (4u * PEER_FRAME_BYTES_MAX)
-/* The limit for accepted connections that aren't authenticated yet. One more closes the oldest of them, from the same
+/* The limit for accepted connections that aren't authenticated yet, or were rejected. One more closes the oldest of them, from the same
    address if there is one. A member sends its proofs right after the TLS handshake, without waiting for a round trip,
    so it spends almost no time among these. */
 #define PEERS_UNAUTHENTICATED_MAX 128u
-/* The limit for guests: authenticated nodes that aren't in the list of members. */
-#define PEERS_GUESTS_MAX 8u
 /* The time between two warnings of rejected connections from the same member, or from unknown peers. */
 #define PEERS_REJECTION_INTERVAL (10 * TIME_NS_PER_S)
 /* The time between two attempts to connect to one address that unauthenticated peers cause. */
@@ -57,8 +55,6 @@ struct peers_handler {
     /* Returns the state of the connection with this peer, from HANDSHAKE_WAITING on. Or returns HANDSHAKE_CLOSED, and
        fills in `rejection`, which is all 0. */
     enum handshake_state (*judge)(void *user, const struct peer_identity *peer, struct peer_reject *rejection);
-    /* A peer of this node's cluster, or of any if this node has none, has sent its committed configuration. */
-    void (*members_heard)(void *user, const struct configuration *members);
     /* The peer has rejected this node. Its Hello may not have come yet. */
     void (*rejected)(void *user, const struct peer_identity *peer, const struct peer_reject *rejection);
 
@@ -108,6 +104,7 @@ time_ns peers_deadline(const struct peers *peers);
 /* Returns the set of members that are connected at present. */
 member_set peers_connected(const struct peers *peers, const struct configuration *members);
 
+void peers_survey(const struct peers *peers, struct peer_survey *out);
 /* Returns the key of the cluster secret that a connected member has proven; none if it has proven none. */
 struct public_key peers_secret_key(const struct peers *peers, member_id member);
 /* Returns the time at which this node last rejected a valid key that it doesn't know, or 0 if it never has. */

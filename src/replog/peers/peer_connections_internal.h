@@ -31,6 +31,7 @@ struct connection {
     uint64_t origin;       /* of an accepted connection (address_origin) */
     struct admission_evidence evidence;
     struct peer_identity identity;
+    struct configuration *members; /* owned; for identity.members */
     /* What this end has sent, so that it only sends what is new. The incarnation is 0 before the first Hello. */
     struct {
         member_id member;
@@ -85,6 +86,7 @@ struct peer {
     uint32_t failures;                /* since it was reachable last */
     time_ns retry_at;                 /* TIME_NS_NEVER while there is a connection */
     time_ns dialed_at;
+    enum dial_result last_dial;
     time_ns duplicate_since; /* since when the member rejects this node as a second process; 0 if it doesn't */
     struct round_trip round_trip;
     uint64_t bytes_sent, bytes_received;
@@ -117,6 +119,7 @@ struct peers {
     time_ns unknown_key_seen_at;
     time_ns probe_at; /* when to look for expected nodes (member_config); TIME_NS_NEVER if there is no reason to */
     time_ns probed_at;
+    const struct net_stream_handler *stream_handler; /* of all connections */
     struct random random;
     bool stopped;
 };
@@ -151,6 +154,9 @@ void peer_note_failure(struct peers *peers, struct peer *peer, bool responded);
 void connection_end(struct connection *connection, bool crashed);
 /* Like connection_end, but sends the output first. */
 void connection_close(struct connection *connection);
+/* Like connection_close, for a peer that may never close its end. Such a stream would hold a socket and a TLS session for
+   long after net_close. So it moves to a new connection in HANDSHAKE_CLOSING, which is limited in time and number. */
+void connection_linger(struct connection *connection);
 /* Logs a rejection, within the rate limit. `event` is static. `detail` distinguishes it from others for the same reason. */
 void connection_log_rejection(const struct connection *connection, const char *event, enum error reason,
                               const char *detail);

@@ -10,10 +10,11 @@
 /* In the order of progress. */
 enum handshake_state {
     HANDSHAKE_CLOSED,
+    HANDSHAKE_CLOSING, /* the peer was rejected, and has some time to read why */
     HANDSHAKE_CONNECTING,
     HANDSHAKE_AUTHENTICATING,
     HANDSHAKE_AWAITING_HELLO,
-    HANDSHAKE_WAITING,       /* the peer isn't a member yet, or this node doesn't know the members yet */
+    HANDSHAKE_WAITING,       /* the peer isn't a member yet, or this node doesn't know or trust the members yet */
     HANDSHAKE_BOOTSTRAPPING, /* the two belong together, but at least one has no log yet */
     HANDSHAKE_COMPARING,     /* each is yet to record the other's incarnation */
     HANDSHAKE_ESTABLISHED,
@@ -26,6 +27,28 @@ struct peer_identity {
     struct peer_hello hello;            /* the last one; all 0 before the first */
     bool has_history;                   /* one has come since that Hello */
     struct peer_history history;
+    const struct configuration *members; /* the last one that it has sent; NULL if there is none */
+};
+
+/* The limit for guests: authenticated nodes that aren't in the list of members. */
+#define PEERS_GUESTS_MAX 8u
+
+/* What the last attempt to connect to a member's address found there. */
+enum dial_result {
+    DIAL_NOT_FINISHED,
+    DIAL_FOUND_NOTHING,
+    DIAL_FOUND_OTHER, /* a node that wasn't admitted, or another member */
+    DIAL_FOUND_PEER,  /* an admitted node, whose connection has ended since */
+};
+
+/* All members and guests at one moment. It is valid until the next event of a connection. */
+struct peer_survey {
+    struct surveyed_peer {
+        member_id id;
+        const struct peer_identity *identity; /* NULL unless a connection is at HANDSHAKE_WAITING or beyond */
+        enum dial_result last_dial;
+    } items[MEMBERS_MAX + PEERS_GUESTS_MAX];
+    uint32_t count;
 };
 
 #endif

@@ -43,6 +43,7 @@ void connections_release_closed(struct peers *peers)
         LIST_REMOVE(connection, in_peers);
         buffer_free(&connection->in);
         buffer_free(&connection->out);
+        mem_free(connection->members);
         mem_free(connection);
     }
 }
@@ -87,6 +88,8 @@ void connection_end(struct connection *connection, bool crashed)
     connection_bury(connection);
     if (peer == NULL || peer->connection != connection) return;
 
+    bool found_node = !public_key_is_none(&connection->evidence.key);
+    peer->last_dial = responded ? DIAL_FOUND_PEER : found_node ? DIAL_FOUND_OTHER : DIAL_FOUND_NOTHING;
     peer->connection = NULL;
     round_trip_lost(&peer->round_trip);
     peer->double_logged = false;
@@ -106,6 +109,21 @@ void connection_close(struct connection *connection)
     connection_flush(connection);
     if (connection->state == HANDSHAKE_CLOSED) return;
     net_close(connection->peers->ports->net, connection->stream);
+    connection->stream = NULL;
+    connection_end(connection, false);
+}
+
+void connection_linger(struct connection *connection)
+{
+    struct peers *peers = connection->peers;
+    connection_flush(connection);
+    if (connection->state == HANDSHAKE_CLOSED) return;
+
+    struct connection *closing = connection_add(peers, HANDSHAKE_CLOSING);
+    closing->stream = connection->stream;
+    closing->origin = connection->origin;
+    closing->since = peers_now(peers);
+    net_attach(peers->ports->net, closing->stream, peers->stream_handler, closing);
     connection->stream = NULL;
     connection_end(connection, false);
 }

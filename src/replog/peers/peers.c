@@ -8,6 +8,8 @@
 
 #include <stdio.h>
 
+static const struct net_stream_handler stream_handler;
+
 struct peers *peers_new(const struct member_config *config, const struct member_ports *ports,
                         const struct peers_handler *handler, void *user, const struct private_key *key)
 {
@@ -16,6 +18,7 @@ struct peers *peers_new(const struct member_config *config, const struct member_
     peers->ports = ports;
     peers->handler = handler;
     peers->user = user;
+    peers->stream_handler = &stream_handler;
     peers->probe_at = peers->deferred.log_at = TIME_NS_NEVER;
 
     const struct private_key *private_keys[PROOF_PURPOSE_COUNT] = {
@@ -83,6 +86,7 @@ static void peers_on_received(void *user, struct bytes bytes)
 {
     struct connection *connection = user;
     struct peers *peers = connection->peers;
+    if (connection->state == HANDSHAKE_CLOSING) return;
     connection->last_received = peers_now(peers);
     if (connection->peer != NULL) connection->peer->bytes_received += bytes.size;
     /* Whole frames are read in place. Only an incomplete frame is kept. */
@@ -146,7 +150,8 @@ static void limit_unauthenticated(struct peers *peers, uint64_t origin)
     struct connection *connection, *oldest = NULL, *oldest_from_host = NULL;
     uint32_t count = 0;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (connection->outgoing || connection->state != HANDSHAKE_AUTHENTICATING) continue;
+        bool is_accepted = connection->state == HANDSHAKE_AUTHENTICATING && !connection->outgoing;
+        if (!is_accepted && connection->state != HANDSHAKE_CLOSING) continue;
         count++;
         oldest = connection; /* new connections are added in front */
         if (connection->origin == origin) oldest_from_host = connection;
@@ -396,7 +401,7 @@ void peers_free(struct peers *peers)
    bytes slowly. */
 static time_ns timeout_of(const struct connection *connection)
 {
-    if (connection->state <= HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
+    if (connection->state == HANDSHAKE_CLOSED || connection->state == HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
     time_ns from = connection_is_identified(connection) ? connection->last_received : connection->since;
     return from + connection->peers->config->rpc_timeout;
 }
@@ -444,6 +449,19 @@ time_ns peers_deadline(const struct peers *peers)
         if (peer->connection == NULL && peer->retry_at < deadline) deadline = peer->retry_at;
     }
     return deadline;
+}
+
+void peers_survey(const struct peers *peers, struct peer_survey *out)
+{
+    out->count = 0;
+    for (uint32_t i = 0; i < peers->count; i++) {
+        const struct peer *peer = peers->peers[i];
+        const struct peer_identity *identity =
+            connection_is_identified(peer->connection) ? &peer->connection->identity : NULL;
+        if (peer->guest && identity == NULL) continue;
+        out->items[out->count++] =
+            (struct surveyed_peer){.id = peer->id, .identity = identity, .last_dial = peer->last_dial};
+    }
 }
 
 struct public_key peers_secret_key(const struct peers *peers, member_id member)

@@ -43,5 +43,6 @@ replog_tests = [
     'unreadable',
     'upgrades',
     'writes',
+    'vetting',
 ]
 test_support += files('disk_rig.c', 'log_bench.c', 'log_fixture.c', 'peer_rig.c')

@@ -71,12 +71,6 @@ static enum handshake_state on_judge(void *user, const struct peer_identity *pee
     return HANDSHAKE_CLOSED;
 }
 
-static void on_members_heard(void *user, const struct configuration *members)
-{
-    (void)members;
-    ((struct peer_rig *)user)->heard_count++;
-}
-
 static void on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
 {
     CHECK(peer->admitted.credential != ADMITTED_BY_NOTHING && rejection->reason != ERR_OK);
@@ -111,7 +105,6 @@ static const struct peers_handler handler = {.admit = on_admit,
                                              .history = on_history,
                                              .status = on_status,
                                              .judge = on_judge,
-                                             .members_heard = on_members_heard,
                                              .rejected = on_rejected,
                                              .connected = on_connected,
                                              .lost = on_lost,

@@ -54,7 +54,7 @@ struct peer_rig {
     enum handshake_state verdict; /* for any peer that isn't in another cluster */
 
     /* What the handler and the logger have seen. */
-    unsigned judged_count, connected_count, lost_count, heard_count, rejected_count, message_count;
+    unsigned judged_count, connected_count, lost_count, rejected_count, message_count;
     struct peer_identity connected; /* the last one */
     unsigned logged_count;          /* of lines about rejections */
     char logged[2048];              /* the last of them */

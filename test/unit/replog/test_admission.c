@@ -407,8 +407,9 @@ static void test_a_rolling_restart_rotates_the_secret_once(void **unused)
     assert_false(update(SECRET, SECRET, AWAY));
     assert_false(update(SECRET, SECRET, SECRET_2));
     assert_false(update(SECRET, SECRET_2, SECRET_2));
-    assert_false(update(AWAY, SECRET_2, SECRET_2));
-    assert_true(update(SECRET_2, SECRET_2, SECRET_2));
+    assert_false(update(AWAY, SECRET_2, 0));
+    assert_true(update(AWAY, SECRET_2, SECRET_2));
+    assert_false(update(SECRET_2, SECRET_2, SECRET_2));
     assert_policy(ADMISSION_CREDENTIALS, SECRET_2);
     assert_int_equal(outcome((struct proven){.secret = SECRET}, (struct admission_claim)ANYBODY), '-');
     assert_int_equal(outcome((struct proven){.secret = SECRET_2}, (struct admission_claim)ANYBODY), 'S');

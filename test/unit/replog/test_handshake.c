@@ -70,7 +70,7 @@ static void say_raft(struct fake_peer *fake, member_id from, member_id to)
 
 static void assert_nothing_reached_the_member(void)
 {
-    assert_int_equal(rig.judged_count + rig.connected_count + rig.heard_count + rig.rejected_count, 0);
+    assert_int_equal(rig.judged_count + rig.connected_count + rig.rejected_count, 0);
     assert_int_equal(rig.message_count, 0);
 }
 
@@ -193,7 +193,7 @@ static void test_every_message_in_every_state(void **unused)
 
             rig.judged_count = 0;
             say_kind(fake, kind);
-            bool has_reached = rig.judged_count + rig.heard_count + rig.rejected_count + rig.message_count > 0;
+            bool has_reached = rig.judged_count + rig.rejected_count + rig.message_count > 0;
             outcomes[kind] = (fake->stream != NULL ? "oO" : "xX")[has_reached];
             peer_rig_free(&rig);
         }
@@ -258,6 +258,7 @@ static void test_an_unauthenticated_client_learns_only_a_public_key(void **unuse
     unknown.keys[PROOF_OF_CLUSTER_SECRET] = &(const struct private_key){"a guess"};
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
+    peer_rig_run(&rig, rig.config.rpc_timeout); /* a rejected peer has this long to hang up */
     assert_null(fake->stream);
     assert_nothing_reached_the_member();
 
@@ -520,6 +521,7 @@ static void test_a_removed_member_is_told(void **unused)
     rig.members.index = 12;
     peer_rig_refresh(&rig);
     const struct fake_peer *both[] = {connected, connect_and_settle(&member)};
+    peer_rig_run(&rig, rig.config.rpc_timeout); /* a rejected peer has this long to hang up */
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         struct handshake_message message;
         assert_null(both[i]->stream);

@@ -217,7 +217,7 @@ static void test_later_members_rule_alone(void **unused)
     end();
 }
 
-static void test_a_restarted_member_is_stale_for_a_while(void **unused)
+static void test_a_restarted_member_is_stale_unless_it_is_forced(void **unused)
 {
     (void)unused;
     begin();
@@ -225,9 +225,10 @@ static void test_a_restarted_member_is_stale_for_a_while(void **unused)
     membership_note_founders(&config.members, &state);
     state.life_count = 1;
     membership_begin(&membership);
-    now_s += 2;
+    now_s += 3600;
     assert_true(membership_rules(&membership, NULL).stale);
-    now_s += 1;
+    config.force_start = true;
+    membership_begin(&membership);
     assert_false(membership_rules(&membership, NULL).stale);
     end();
 }
@@ -524,7 +525,7 @@ int main(void)
         cmocka_unit_test(test_a_token_tells_clusters_apart),
         cmocka_unit_test(test_noted_members_rule),
         cmocka_unit_test(test_later_members_rule_alone),
-        cmocka_unit_test(test_a_restarted_member_is_stale_for_a_while),
+        cmocka_unit_test(test_a_restarted_member_is_stale_unless_it_is_forced),
         cmocka_unit_test(test_the_founding_is_durable),
         cmocka_unit_test(test_a_wiped_member_joins),
         cmocka_unit_test(test_a_new_node_asks_and_waits),

@@ -136,7 +136,9 @@ static void guests_leave_capacity_for_members(void **state)
     for (guest.hello.member = 1; guest.hello.member <= MEMBERS_MAX + PEERS_GUESTS_MAX; guest.hello.member++)
         fake_connect(&rig, HOST_THIRD, &guest);
     peer_rig_settle(&rig);
-    assert_int_equal(open_count(), PEERS_GUESTS_MAX);
+    unsigned rejected_count = 0;
+    for (unsigned i = 0; i < rig.fake_count; i++) rejected_count += fake_rejection(rig.fakes[i]) == ERR_OVERLOADED;
+    assert_int_equal(rig.fake_count - rejected_count, PEERS_GUESTS_MAX);
     assert_int_equal(fake_rejection(connect_and_settle(&guest)), ERR_OVERLOADED);
 
     struct configured_member *added = &rig.members.items[rig.members.count++];
@@ -376,6 +378,30 @@ static void begin_certified(void)
     certified_host = rig.other;
 }
 
+static const char *common_name(const struct net_stream *stream)
+{
+    (void)stream;
+    return rig.other;
+}
+
+static void a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_address(void **state)
+{
+    (void)state;
+    begin_certified();
+    rig.net_operations.common_name = common_name;
+    struct fake_script joiner = holder_of_secret(rig.other);
+    joiner.keys[PROOF_OF_CLUSTER_SECRET] = NULL;
+    joiner.hello.member = 666;
+    joiner.hello.standing = PEER_JOINING;
+    joiner.hello.join_role = PEER_JOINS_AS_VOTER;
+    certified_host = strcpy(joiner.hello.peer_url.host, "elsewhere");
+    assert_int_equal(fake_rejection(connect_and_settle(&joiner)), ERR_UNTRUSTED);
+
+    certified_host = rig.other;
+    assert_int_equal(fake_rejection(connect_and_settle(&joiner)), ERR_OK);
+    peer_rig_free(&rig);
+}
+
 /* The address in the member's Hello doesn't count, because anybody can claim it. */
 static void a_member_needs_a_certificate_for_its_address(void **state)
 {
@@ -383,7 +409,7 @@ static void a_member_needs_a_certificate_for_its_address(void **state)
     begin_certified();
     certified_host = strcpy(member.hello.peer_url.host, "elsewhere");
     const struct fake_peer *fake = connect_and_settle(&member);
-    assert_null(fake->stream);
+    assert_int_equal(fake_rejection(fake), ERR_UNTRUSTED);
     assert_int_equal(rig.connected_count, 0);
     assert_int_equal(rig.logged_count, 1);
     char expected[ERROR_TEXT_BYTES];
@@ -482,6 +508,7 @@ int main(void)
         cmocka_unit_test(call_backs_are_rate_limited),
         cmocka_unit_test(a_connected_member_is_not_called_back),
         cmocka_unit_test(expected_nodes_are_probed_at_a_limited_rate),
+        cmocka_unit_test(a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_address),
         cmocka_unit_test(a_member_needs_a_certificate_for_its_address),
         cmocka_unit_test(an_address_changes_while_its_member_is_connected),
         cmocka_unit_test(an_address_of_the_settings_counts_as_well),

@@ -1,0 +1,158 @@
+/* Tests what a node that has just started believes (replog/cluster/vetting.h). */
+#include "replog/cluster/vetting.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+enum { SELF = 1, HONEST, LIAR, THIRD };
+#define DEADLINE (5 * TIME_NS_PER_S)
+
+struct scene {
+    struct vetting vetting;
+    struct peer_survey survey;
+    struct peer_identity peers[THIRD + 1];
+    struct configuration reports[THIRD + 1];
+};
+
+static struct configuration all_four(void)
+{
+    struct configuration members = {.count = 4, .policy = ADMISSION_CREDENTIALS};
+    for (uint8_t id = SELF; id <= THIRD; id++)
+        members.items[id - 1] = (struct configured_member){.id = id, .key = {{id}}};
+    return members;
+}
+
+static struct surveyed_peer *surveyed(struct scene *scene, member_id id)
+{
+    return &scene->survey.items[id - HONEST];
+}
+
+/* Nothing listens at THIRD's address. The other two haven't been reached yet. */
+static struct scene *scene_begin(void)
+{
+    static struct scene scene;
+    scene = (struct scene){.survey.count = 3};
+    for (member_id id = HONEST; id <= THIRD; id++) surveyed(&scene, id)->id = id;
+    surveyed(&scene, THIRD)->last_dial = DIAL_FOUND_NOTHING;
+    return &scene;
+}
+
+/* Connects a peer, and returns the configuration that it reports. */
+static struct configuration *report(struct scene *scene, uint8_t id, enum admission_credential credential)
+{
+    scene->reports[id] = all_four();
+    scene->peers[id] = (struct peer_identity){.admitted.credential = credential,
+                                              .key = {{id}},
+                                              .hello = {.member = id, .standing = PEER_IN_CLUSTER},
+                                              .members = &scene->reports[id]};
+    surveyed(scene, id)->identity = &scene->peers[id];
+    vetting_begin(&scene->vetting, DEADLINE);
+    return &scene->reports[id];
+}
+
+static enum vetting_phase advance(struct scene *scene, bool has_log, time_ns now)
+{
+    while (vetting_advance(&scene->vetting, &scene->survey, has_log, now)) continue;
+    return scene->vetting.phase;
+}
+
+static bool holds(const struct scene *scene, member_id id, bool has_log)
+{
+    return vetting_holds(&scene->vetting, &scene->survey, &scene->peers[id], has_log);
+}
+
+static void the_first_peer_waits_for_all_that_can_be_reached(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    report(scene, LIAR, ADMITTED_BY_KEY);
+    assert_int_equal(advance(scene, true, DEADLINE - 1), VETTING_COLLECTING);
+    assert_true(holds(scene, LIAR, true));
+
+    report(scene, HONEST, ADMITTED_BY_KEY);
+    assert_int_equal(advance(scene, true, 0), VETTING_DONE);
+    assert_false(holds(scene, LIAR, true));
+}
+
+static void a_silent_member_is_awaited_until_the_deadline(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    report(scene, HONEST, ADMITTED_BY_KEY);
+    assert_int_equal(advance(scene, true, DEADLINE), VETTING_DONE);
+}
+
+static void a_peer_that_another_reports_as_removed_is_held(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    report(scene, LIAR, ADMITTED_BY_KEY);
+    configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
+    assert_int_equal(advance(scene, true, DEADLINE), VETTING_CHECKING);
+    assert_true(holds(scene, LIAR, true));
+    assert_false(holds(scene, HONEST, true));
+
+    /* If it accuses its accuser, neither is used until one of them is gone. */
+    configuration_remove(&scene->reports[LIAR], HONEST);
+    assert_true(holds(scene, LIAR, true) && holds(scene, HONEST, true));
+    surveyed(scene, LIAR)->identity = NULL;
+    assert_int_equal(advance(scene, true, DEADLINE), VETTING_DONE);
+}
+
+static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    report(scene, LIAR, ADMITTED_BY_ADDRESS)->policy = ADMISSION_ADDRESSES;
+    scene->peers[LIAR].key.bytes[1] = 66;
+    struct configuration *honest = report(scene, HONEST, ADMITTED_BY_ADDRESS);
+    assert_int_equal(advance(scene, false, 0), VETTING_CHECKING);
+    assert_true(holds(scene, LIAR, false));
+    assert_false(holds(scene, HONEST, false));
+
+    honest->policy = ADMISSION_ADDRESSES; /* then a new key is normal */
+    assert_false(holds(scene, LIAR, false));
+}
+
+static void an_empty_node_with_a_credential_need_not_wait(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    report(scene, HONEST, ADMITTED_BY_TOKEN);
+    assert_false(holds(scene, HONEST, false));
+}
+
+static void a_voter_that_is_down_may_know_a_newer_policy(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    struct configuration members = all_four();
+    report(scene, HONEST, ADMITTED_BY_KEY);
+    surveyed(scene, LIAR)->last_dial = DIAL_FOUND_OTHER;
+    advance(scene, true, DEADLINE);
+    assert_false(vetting_has_asked_all(&scene->vetting, &scene->survey, &members, SELF));
+
+    members.items[THIRD - 1].role = MEMBER_LEARNER;
+    assert_true(vetting_has_asked_all(&scene->vetting, &scene->survey, &members, SELF));
+
+    members = all_four();
+    surveyed(scene, THIRD)->last_dial = DIAL_FOUND_OTHER;
+    assert_true(vetting_has_asked_all(&scene->vetting, &scene->survey, &members, SELF));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_first_peer_waits_for_all_that_can_be_reached),
+        cmocka_unit_test(a_silent_member_is_awaited_until_the_deadline),
+        cmocka_unit_test(a_peer_that_another_reports_as_removed_is_held),
+        cmocka_unit_test(an_empty_node_holds_a_key_that_another_member_has_not_pinned),
+        cmocka_unit_test(an_empty_node_with_a_credential_need_not_wait),
+        cmocka_unit_test(a_voter_that_is_down_may_know_a_newer_policy),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

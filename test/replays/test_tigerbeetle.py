@@ -117,9 +117,14 @@ class Servers(Replay):
         self.assert_hold(nodes, written)
 
     def test_end_of_the_log_damaged_on_a_majority(self):
+        self.recover_from_a_damaged_majority(later_writes=0)
+        self.recover_from_a_damaged_majority(later_writes=1)
+
+    def recover_from_a_damaged_majority(self, later_writes):
+        """After a later write, the damaged nodes know how far their logs reached. They elect the intact one, which can't commit."""
         good, *damaged = nodes = self.begin(3)
         fill(good, "key", 3)
-        written = fill(good, "last", 1)
+        written = fill(good, "last", 1) | fill(good, "further", later_writes)
         for node in nodes:
             get(node, "key")
             e2e.wait_until(lambda: node.metrics()["coracle_raft_durable_index"] == status(good)["last_index"], "the log is synced")
@@ -129,6 +134,8 @@ class Servers(Replay):
         self.start(nodes)
         self.assert_serve_nothing(nodes)
         self.assertEqual([status(node)["recovering"] for node in nodes], [False, True, True])
+        if later_writes:
+            e2e.wait_until(lambda: status(good)["leader"], "the intact node leads for a moment")
         self.assertIn(f"{good.name} has the newest data", e2e.coracle("recover", f"--endpoints={good.endpoint()}").stdout)
         kill(nodes)
         configure(good, {"force-new-cluster": "true"})

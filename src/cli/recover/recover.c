@@ -207,7 +207,7 @@ static enum verdict judge(struct recovery *recovery)
 {
     struct survey *survey = &recovery->survey;
     const struct configuration *members = &survey->members;
-    member_set intact = 0, gone = 0, unseen = 0, could_vote = 0, stopped = 0;
+    member_set intact = 0, gone = 0, unseen = 0, could_vote = 0, stopped = 0, recovering = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct sighting *one = survey_member(survey, i);
         bool is_seen = sighting_is_seen(one);
@@ -217,8 +217,10 @@ static enum verdict judge(struct recovery *recovery)
         if (!one->is_gone && !is_seen) unseen |= 1u << i;
         if (!one->is_gone && !one->recovering && !one->diverged) could_vote |= 1u << i;
         if (!one->is_gone && !one->answers) stopped |= 1u << i;
+        if (one->answers && one->recovering) recovering |= 1u << i;
     }
-    if (survey->has_quorum) {
+    /* Recovering members may elect a leader, again and again, but it can't commit anything with them. */
+    if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
         SAY(recovery, "The cluster has a leader and a majority, so there is nothing to recover.\n"
                       "`coracle doctor` says what else it needs.\n");
         return HAS_QUORUM;

@@ -414,9 +414,9 @@ static void test_a_rolling_restart_rotates_the_secret_once(void **unused)
     assert_int_equal(outcome((struct proven){.secret = SECRET}, (struct admission_claim)ANYBODY), '-');
     assert_int_equal(outcome((struct proven){.secret = SECRET_2}, (struct admission_claim)ANYBODY), 'S');
 
-    /* Members with old settings don't bring the old secret back. */
+    /* Old settings don't bring the old secret back, unless a quorum has them and no connected member has the new one. */
     assert_false(update(SECRET, SECRET, SECRET_2));
-    assert_false(update(SECRET, SECRET, AWAY));
+    assert_false(update(SECRET, 0, AWAY));
 
     /* Members that disagree don't make it change back and forth. */
     assert_true(update(0, SECRET_3, SECRET));

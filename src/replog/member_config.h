@@ -72,7 +72,7 @@ struct member_config {
     bool names_founders; /* `members` comes from a file that an operator wrote for all nodes */
     time_ns steady_time;
     const char *version;        /* of this program, such as "0.4.1" */
-    const char *oldest_release; /* of a cluster that this program can take part in, such as "0.3" */
+    const char *oldest_release; /* of a cluster that this program can take part in, such as "0.4" */
 };
 
 /* Returns this node's entry in config->members. */

@@ -99,7 +99,7 @@ def fields(message):
     return found
 
 
-def _crc32c(data):
+def crc32c(data):
     crc = 0xFFFFFFFF
     for byte in data:
         crc ^= byte
@@ -110,7 +110,7 @@ def _crc32c(data):
 
 def frame(message, kind=1):
     checked = struct.pack("<II", len(message), kind) + message
-    return struct.pack("<II", len(message), _crc32c(checked)) + checked
+    return struct.pack("<II", len(message), crc32c(checked)) + checked
 
 
 def handshake(kind, body):

@@ -13,11 +13,13 @@ import json
 import os
 import random
 import re
+import struct
 import subprocess
 import time
 
 import cluster as e2e
 import history
+import peer
 from workload import VALUE_BYTES, Keys, Worker, read_everything
 
 ROUNDS = int(os.environ.get("CORACLE_TEST_ROUNDS", 20 if e2e.QUICK else 50))
@@ -638,6 +640,24 @@ class OperatorTest(e2e.TestCase):
         two.start()
         e2e.wait_until_writable(two)
         self.assertNotIn(token[len("--join-token=") :][:32], one.log() + two.log())
+
+    def test_an_expired_token_is_called_expired(self):
+        machines = Machines(self, 2)
+        one, two = machines.nodes
+        # Without a secret in the cluster, the added address would be enough.
+        machines.start(one, "node-1", f"--cluster-secret-file={e2e.write_secret(machines.directory / 'secret')}")
+        e2e.wait_until_writable(one)
+        key = os.urandom(32)
+        token_key = base64.b64encode(peer.Key(key).public).decode()
+        body = {"peer_urls": [peer_address(two)], "force": True, "token_key": token_key, "token_ends": 1}
+        self.assertEqual(one.request("POST", "/v1/cluster/members", body).status, 200)
+        self.assertNotIn("key_id", members(one)[1])
+
+        content = key + bytes.fromhex(members(one)[0]["key_id"])  # src/node/join_token.h
+        machines.join(two, "node-2", [one], "--join-token=cjt1" + (content + struct.pack("<I", peer.crc32c(content))).hex())
+        two.told_to_end = True
+        self.assertNotEqual(two.wait(), 0)
+        self.assertIn("the join token has expired", two.tail())
 
     def test_auth_enable_warns_if_wiped_members_will_need_a_token(self):
         for program, secret in ((), False), (("etcdctl",), False), ((), True):

@@ -143,9 +143,10 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     const struct configured_member *entry = find_by_key(rules, &evidence->key, false, claim);
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
 
-    const struct configured_member *invited = find_by_key(rules, &evidence->token_key, true, claim);
+    const struct configured_member *invited = find_by_key(rules, &evidence->token_key, true, NULL);
     bool has_expired = invited != NULL && invited->token_ends != 0 && invited->token_ends <= rules->now_s;
-    if (invited != NULL && !has_expired && !rules->stale) return admitted(ADMITTED_BY_TOKEN, invited);
+    if (invited != NULL && !has_expired && !rules->stale && claim_fits(rules, invited, claim))
+        return admitted(ADMITTED_BY_TOKEN, invited);
     if (!rules->has_log && is_listed_in_token(rules, &evidence->key)) return admitted(ADMITTED_BY_TOKEN, NULL);
 
     if (proves(&evidence->secret_key, secret_in_effect(rules))) return admitted(ADMITTED_BY_SECRET, NULL);
@@ -156,7 +157,7 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     member_id removed = rules->has_log ? find_removed(rules->committed, &evidence->key) : 0;
     if (removed != 0) return (struct admission_decision){.member = removed, .error = ERR_REMOVED};
 
-    if (!rules->stale) {
+    if (!rules->stale && !has_expired) {
         struct admission_decision decision = decide_by_address(rules, evidence, claim);
         if (decision.credential != ADMITTED_BY_NOTHING) return decision;
     }

@@ -176,7 +176,7 @@ static const struct row with_log[] = {
     {"-------", {.secret = TOKEN}, ANYBODY},
     {"xxxxxxx", {.token = TOKEN_EXPIRED}, ANYBODY},
     {"xxxxxxx", {.token = TOKEN_EXPIRED}, MEMBER(LATE, "new")},
-    {"Axxxxxx", {.token = TOKEN_EXPIRED, .at = "late"}, EMPTY(UNKNOWN, "new")},
+    {"xxxxxxx", {.token = TOKEN_EXPIRED, .at = "late"}, EMPTY(UNKNOWN, "new")},
 
     /* The secret is for any node. */
     {"----S-S", {.secret = SECRET}, ANYBODY},

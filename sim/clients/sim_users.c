@@ -66,6 +66,7 @@ static void new_password(struct sim_users *users)
     }
     char password[24];
     write_password(users, password);
+    users->has_old_token = false; /* a request in flight may be retried with the new password */
     client_set_user(users->visitor.client, "visitor", password);
 }
 

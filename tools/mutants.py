@@ -63,15 +63,21 @@ def simulate(simulator, mutant, *options):
     return Run(process.returncode, json.loads(process.stdout))
 
 
-def catch(simulator, mutant, first, count, broken):
+def settings_of(line):
+    """Returns the fields of a recorded line that steer seeds toward its mutant, such as "faults=old-disk"."""
+    return [field for field in line.split("#")[0].split() if field.split("=")[0] not in ("mutant", "seed", "commit")]
+
+
+def catch(simulator, mutant, first, count, broken, settings):
     """Returns the first seed that fails only with the mutant, or None. Adds seeds that fail without it to `broken`."""
     end = first + count
+    flags = ["--defaults" if field == "defaults=yes" else f"--{field}" for field in settings]
     while first < end:
-        run = simulate(simulator, mutant, f"--first={first}", f"--seeds={end - first}")
+        run = simulate(simulator, mutant, f"--first={first}", f"--seeds={end - first}", *flags)
         if not run.caught:
             return None
         if run.seed not in broken:
-            if not simulate(simulator, None, f"--seed={run.seed}").caught:
+            if not simulate(simulator, None, f"--seed={run.seed}", *flags).caught:
                 return run
             broken.add(run.seed)
         first = run.seed + 1
@@ -123,12 +129,13 @@ def main():
         limit = options.seeds
         if old is not None and old.caught and options.bounded is not None:
             limit = options.bounded
-        fresh = catch(simulator, name, first, limit, broken)
+        settings = settings_of(kept[name]) if old is not None and not old.caught else []
+        fresh = catch(simulator, name, first, limit, broken, settings)
         found = fresh or (old if old is not None and old.caught else None)
         if found is None:
             missed.append(name)
         if fresh and (old is None or not old.caught):
-            kept[name] = f"mutant={name} seed={fresh.seed} commit={fresh.report['commit']}"
+            kept[name] = " ".join([f"mutant={name}", f"seed={fresh.seed}", *settings, f"commit={fresh.report['commit']}"])
         print(
             f"{name:<34} {'-' if old is None else 'yes' if old.caught else 'no':>9} "
             f"{fresh.seed - first + 1 if fresh else f'>{limit}':>6} "

@@ -694,6 +694,11 @@ static void check_members(struct sim_checker *checker, unsigned node, const stru
                              number(status->raft.commit));
     }
     if (known) return;
+    for (uint32_t i = 0; i < members->gone_count; i++) {
+        if (configuration_find(members, members->gone[i]) == NULL) continue;
+        sim_checker_violated(checker, "node-%u has a removed member back at index %llu", node + 1,
+                             number(members->index));
+    }
     if (at == checker->members_count) checker->newest_members = *members;
     checker->members =
         reach(checker->members, &checker->members_capacity, checker->members_count, sizeof *checker->members);

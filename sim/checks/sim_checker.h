@@ -27,7 +27,7 @@
  *
  * A quorum is computed from the members in the leader's log, not from the numbers of the nodes. A leader changes the
  * members only after an entry of its own term and the previous change are committed. Nodes that have committed the same
- * entries name the same members.
+ * entries name the same members. A removed member never comes back.
  *
  * A witness has no state, so its apply hash isn't compared. These rules apply instead:
  *

@@ -58,6 +58,8 @@ static void add_newcomer(struct member *member, const struct peer_identity *peer
     struct member_change change;
     uint64_t requester;
     time_ns now = member_now(member);
+    /* Without a leader, the request would wait in a queue while the joiner's credential may turn out to be revoked. */
+    if (replog_moment(member->log)->leader == 0) return;
     if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
     if (!membership_newcomer(peer, member->log, &change, &requester)) return;
     member->added_at = now;
@@ -101,7 +103,7 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
     if (membership_note_rejection(&member->membership, peer, rejection, member->log)) {
         vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
         member->removal_notice.is_pending = true;
-        member->removal_notice.by = peer->admitted.member;
+        member->removal_notice.sender = *peer->evidence;
     }
     if (member->log == NULL && member->membership.joins) member_try_to_found(member); /* which may give up */
 }
@@ -109,11 +111,12 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 /* Returns true if nothing that the peer says may be used yet. */
 static bool is_being_vetted(struct member *member, const struct peer_identity *peer)
 {
-    if (member->vetting.phase == VETTING_DONE || peer->hello.standing != PEER_IN_CLUSTER) return false;
+    if (!vetting_applies(&member->vetting, peer, member->log != NULL)) return false;
+    struct admission_rules rules = membership_rules(&member->membership, member->log);
     struct peer_survey survey;
     peers_survey(member->peers, &survey);
     vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
-    return vetting_holds(&member->vetting, &survey, peer, member->log != NULL);
+    return vetting_holds(&member->vetting, &survey, peer, &rules);
 }
 
 static void follow_vetting(struct member *member)
@@ -122,10 +125,11 @@ static void follow_vetting(struct member *member)
     struct vetting *vetting = &member->vetting;
     if (vetting->phase == VETTING_COLLECTING || vetting->phase == VETTING_CHECKING || membership->stale) {
         struct peer_survey survey;
-        peers_survey(member->peers, &survey);
-        while (vetting_advance(vetting, &survey, member->log != NULL, member_now(member))) {
-            peers_refresh(member->peers);
+        for (;;) {
+            struct admission_rules rules = membership_rules(membership, member->log);
             peers_survey(member->peers, &survey);
+            if (!vetting_advance(vetting, &survey, &rules, member_now(member))) break;
+            peers_refresh(member->peers);
         }
         if (membership->stale && member->log != NULL) {
             membership->stale =
@@ -136,7 +140,8 @@ static void follow_vetting(struct member *member)
 
     if (!member->removal_notice.is_pending || vetting->phase != VETTING_DONE) return;
     member->removal_notice.is_pending = false;
-    if (!configuration_has_removed(replog_members(member->log), member->removal_notice.by)) be_removed(member);
+    struct admission_decision sender = member_admit_peer(member, &member->removal_notice.sender, NULL);
+    if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) be_removed(member);
 }
 
 /* Returns true, and the change in `out`, if a member was admitted with a key that isn't pinned. The member asks for this

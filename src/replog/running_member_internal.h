@@ -30,7 +30,7 @@ struct member {
     struct vetting vetting;
     struct {
         bool is_pending; /* a peer has said that this member was removed, which counts once the vetting is done */
-        member_id by;    /* 0 if that peer wasn't admitted as a particular member */
+        struct admission_evidence sender;
     } removal_notice;
     struct buffer report; /* for the Status message that is being sent */
     struct log_manager *log_files;

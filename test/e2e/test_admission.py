@@ -257,6 +257,42 @@ class AttackTest(AdmissionCase):
         wait_for_members([*informed, stale])
         e2e.wait_until_writable(stale)
 
+    def test_an_old_secret_does_not_fool_a_member_that_missed_the_rotation(self):
+        old = secrets.token_hex(32)
+        *informed, stale = nodes = self.begin(old, settings=PATIENT)
+        (cluster_id, stale_id), stale_key = ids_of(stale), self.key_of(stale)
+        stale.stop()
+        new = f"--cluster-secret-file={self.secret_file(secrets.token_hex(32))}"
+        for node in informed:
+            node.stop()
+        for node in nodes:
+            node.flags = [flag for flag in node.flags if "secret" not in flag] + [new]
+        for node in informed:
+            node.start()
+        for node in informed:
+            self.wait_for_log(node, "secret=new")
+
+        for node in informed:  # so that the attacker is first
+            node.pause()
+        stale.start()
+        notice = peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, stale_id) + peer.field(4, 2**40)
+        rows = [(stale_id, stale, stale_key), (STRANGE_ID, informed[0], self.attacker.key.public)]
+        in_cluster, joining = peer.hello(STRANGE_ID, "mallory", 1, cluster_id), peer.hello(STRANGE_ID, "mallory", 1)
+        for frames in ([peer.handshake("reject", notice)], [in_cluster, forged_members(rows), joining]):
+            with self.dial_when_up(stale) as link:
+                link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(old)))
+                self.assertIn("hello", link.receive_until("hello"), "the old secret is still in this member's files")
+                link.send(*frames)
+                link.receive_until()
+        with self.attacker.dial(stale) as link:
+            link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(old)), joining)
+            link.receive_until("members")
+            for node in informed:
+                node.resume()
+            self.assertEqual(link.receive_until()[-1], "reject")
+        e2e.wait_until_writable(stale)
+        wait_for_members(nodes)
+
     def test_one_false_address_does_not_fool_a_node_that_etcdctl_has_added(self):
         *informed, absent = nodes = self.begin(settings=PATIENT)
         self.enable_authentication(informed[0])
@@ -455,6 +491,19 @@ class PolicyTest(AdmissionCase):
             node.flags.append("--force-start")
             node.start()
         e2e.wait_until_writable(wiped)
+
+    def test_a_majority_of_restored_members_forms_the_cluster(self):
+        nodes = self.begin()
+        backup = self.directory() / "backup"
+        self.command(nodes[0], "backup", str(backup))
+        for node in nodes:
+            node.stop()
+        for node in nodes[:2]:
+            node.wipe()
+            members = next(flag for flag in node.flags if flag.startswith("--cluster-config-path"))
+            e2e.run(e2e.BINARY, "restore", backup, f"--id={node.name}", f"--data-dir={node.data_dir}", members)
+            node.start()
+        e2e.wait_until_writable(nodes[0])
 
     def test_a_member_that_was_removed_while_it_was_away_is_told(self):
         first, _, away = self.begin()

@@ -66,6 +66,15 @@ static void take_addresses(const struct member_config *config, member_id self, s
     }
 }
 
+/* Returns true for the members that a restore writes. Nothing has happened to these yet that a node could have missed. */
+static bool is_as_restored(const struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        if (!public_key_is_none(&members->items[i].key)) return false;
+    }
+    return members->policy == ADMISSION_UNDECIDED;
+}
+
 void membership_begin(struct membership *membership)
 {
     const struct member_config *config = membership->config;
@@ -80,7 +89,7 @@ void membership_begin(struct membership *membership)
         return;
     }
 
-    membership->stale = state->life_count > 0 && !config->force_start;
+    membership->stale = state->life_count > 0 && !is_as_restored(&state->members) && !config->force_start;
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_is(replicated, &membership->secret_key)) {
@@ -386,14 +395,18 @@ static bool is_rejected_for(const struct membership *membership, time_ns duratio
            membership->rejected.last_at >= membership->rejected.since + duration;
 }
 
+bool membership_may_announce_removal(enum admission_credential credential)
+{
+    return credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_SECRET || credential == ADMITTED_BY_CERTIFICATE;
+}
+
 bool membership_note_rejection(struct membership *membership, const struct peer_identity *peer,
                                const struct peer_reject *rejection, const struct replog *replog)
 {
-    /* A removal is final, so an address or a token isn't enough to announce it. A peer with an older configuration than
-       this member's is on a fork of the log, such as a copy that was forced to run alone. */
-    enum admission_credential credential = peer->admitted.credential;
+    /* A peer with an older configuration than this member's is on a fork of the log, such as a copy that was forced to run
+       alone. */
     if (replog != NULL && rejection->reason == ERR_REMOVED) {
-        return credential != ADMITTED_BY_ADDRESS && credential != ADMITTED_BY_TOKEN &&
+        return membership_may_announce_removal(peer->admitted.credential) &&
                rejection->removed_member == membership->state->member &&
                rejection->members_index >= membership->state->members.index;
     }
@@ -810,7 +823,7 @@ static void advise_on_unknown_keys(struct membership *membership, const struct r
     if (now < membership->advise_at || !(rejects || is_rejected)) return;
 
     membership->advise_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
-    if (rejects && membership->stale && replog_members(replog)->policy == ADMISSION_ADDRESSES) {
+    if (rejects && membership->stale && replog_members(replog)->policy != ADMISSION_CREDENTIALS) {
         logger_warn(
             membership->ports->logger,
             "this member can't reach all others, so it can't know whether addresses still admit new keys",

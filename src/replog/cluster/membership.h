@@ -94,6 +94,8 @@ enum handshake_state membership_judge(const struct membership *membership, const
    is a log, the caller has to pass it on. */
 bool membership_hear(struct membership *membership, const struct configuration *members, const struct replog *replog);
 
+/* A removal is final, so an address or a token isn't enough to announce it. */
+bool membership_may_announce_removal(enum admission_credential credential);
 /* Takes note of a peer's rejection of this node. Returns true if it proves that this member was removed. */
 bool membership_note_rejection(struct membership *membership, const struct peer_identity *peer,
                                const struct peer_reject *rejection, const struct replog *replog);

@@ -5,31 +5,53 @@ void vetting_begin(struct vetting *vetting, time_ns deadline)
     if (vetting->phase == VETTING_IDLE) *vetting = (struct vetting){.phase = VETTING_COLLECTING, .deadline = deadline};
 }
 
-/* A node with a log admits by address only once it isn't stale, so for it only removals matter. */
-static bool disowns(const struct configuration *reported, const struct peer_identity *peer, bool has_log)
+bool vetting_applies(const struct vetting *vetting, const struct peer_identity *peer, bool has_log)
 {
-    if (configuration_has_removed(reported, peer->hello.member)) return true;
-    if (has_log || reported->policy != ADMISSION_CREDENTIALS) return false;
-    const struct configured_member *entry = configuration_find(reported, peer->hello.member);
-    return entry == NULL || !(public_key_is_none(&entry->key) || public_key_is(&entry->key, &peer->key));
+    if (vetting->phase == VETTING_DONE) return false;
+    return has_log || (peer->hello.standing == PEER_IN_CLUSTER && peer->admitted.credential == ADMITTED_BY_ADDRESS);
 }
 
-static bool is_disowned(const struct peer_survey *survey, const struct peer_identity *peer, bool has_log)
+/* Returns true if a member with this configuration would reject the peer. */
+static bool disowns(const struct configuration *reported, const struct peer_identity *peer,
+                    const struct admission_rules *own)
+{
+    if (own->has_log && reported->index <= own->committed->index) return false;
+    struct admission_rules rules = *own;
+    rules.latest = rules.committed = reported;
+    rules.has_log = true;
+    rules.stale = false;
+    struct admission_claim claim = peer_claim_of(&peer->hello);
+    return configuration_has_removed(reported, claim.member) ||
+           admission_decide(&rules, peer->evidence, &claim).error != ERR_OK;
+}
+
+static bool is_disowned(const struct peer_survey *survey, const struct peer_identity *peer,
+                        const struct admission_rules *rules)
 {
     for (uint32_t i = 0; i < survey->count; i++) {
         const struct peer_identity *other = survey->items[i].identity;
-        if (other != NULL && other != peer && other->members != NULL && disowns(other->members, peer, has_log))
+        if (other != NULL && other != peer && other->members != NULL && disowns(other->members, peer, rules))
             return true;
     }
     return false;
 }
 
-bool vetting_holds(const struct vetting *vetting, const struct peer_survey *survey, const struct peer_identity *peer,
-                   bool has_log)
+static bool is_mostly_rejected(const struct peer_survey *survey)
 {
-    if (vetting->phase == VETTING_DONE || peer->hello.standing != PEER_IN_CLUSTER) return false;
-    if (!has_log && peer->admitted.credential != ADMITTED_BY_ADDRESS) return false;
-    return vetting->phase != VETTING_CHECKING || is_disowned(survey, peer, has_log);
+    uint32_t accepting = 0, rejecting = 0;
+    for (uint32_t i = 0; i < survey->count; i++) {
+        const struct surveyed_peer *peer = &survey->items[i];
+        accepting += peer->identity != NULL && peer->identity->members != NULL;
+        rejecting += peer->identity == NULL && peer->last_dial == DIAL_WAS_REJECTED;
+    }
+    return rejecting > 0 && rejecting >= accepting;
+}
+
+bool vetting_holds(const struct vetting *vetting, const struct peer_survey *survey, const struct peer_identity *peer,
+                   const struct admission_rules *rules)
+{
+    return vetting->phase != VETTING_CHECKING || is_disowned(survey, peer, rules) ||
+           (!rules->has_log && is_mostly_rejected(survey));
 }
 
 /* Returns true if the peer is connected, and has sent its configuration or has none. */
@@ -42,20 +64,21 @@ static bool has_reported(const struct surveyed_peer *peer)
 static bool is_awaited(const struct surveyed_peer *peer)
 {
     if (peer->identity != NULL) return !has_reported(peer);
-    return peer->last_dial == DIAL_NOT_FINISHED || peer->last_dial == DIAL_FOUND_PEER;
+    return peer->last_dial != DIAL_FOUND_NOTHING && peer->last_dial != DIAL_FOUND_OTHER;
 }
 
-bool vetting_advance(struct vetting *vetting, const struct peer_survey *survey, bool has_log, time_ns now)
+bool vetting_advance(struct vetting *vetting, const struct peer_survey *survey, const struct admission_rules *rules,
+                     time_ns now)
 {
     bool awaits_any = false, has_dispute = false;
     for (uint32_t i = 0; i < survey->count; i++) {
         const struct surveyed_peer *peer = &survey->items[i];
         awaits_any |= is_awaited(peer);
-        has_dispute |= peer->identity != NULL && is_disowned(survey, peer->identity, has_log);
+        has_dispute |= peer->identity != NULL && is_disowned(survey, peer->identity, rules);
     }
     if (vetting->phase == VETTING_COLLECTING && (!awaits_any || now >= vetting->deadline)) {
         vetting->phase = VETTING_CHECKING;
-    } else if (vetting->phase == VETTING_CHECKING && has_log && !has_dispute) {
+    } else if (vetting->phase == VETTING_CHECKING && rules->has_log && !has_dispute) {
         vetting->phase = VETTING_DONE;
     } else {
         return false;

@@ -2,16 +2,19 @@
  * vetting.h - keeps a node that has just started from believing the first peer that it meets. Pure.
  *
  * Raft doesn't tolerate a member that lies: whoever fools one member can take over the cluster. A node that was down
- * can be fooled, since admission.h can only go by the configuration in its files. That may still have the key of a removed
- * member, or the Addresses policy. An empty node without credentials has nothing but addresses. So such a node first
+ * can be fooled, since admission.h can only go by the configuration in its files. That may still have a revoked key,
+ * an old secret, or the Addresses policy. An empty node without credentials has nothing but addresses. So such a node first
  * asks everybody, and compares:
  *
- *     IDLE ──a member says something──▶ COLLECTING ──all have reported, or a timeout──▶ CHECKING ──no dispute──▶ DONE
+ *     IDLE ──a peer says something────▶ COLLECTING ──all have reported, or a timeout──▶ CHECKING ──no dispute──▶ DONE
  *
- *   - COLLECTING: no member's configuration, removal notice or Raft message is used yet. The node waits for the
+ *   - COLLECTING: no configuration, removal notice, request to join or Raft message is used yet. The node waits for the
  *     configuration of each member that it can reach. That takes a few round trips, and at most the timeout.
- *   - CHECKING: a peer is used unless another peer's configuration disowns it. If two disown each other, the node can't
- *     tell which one lies, and uses neither while both are connected.
+ *   - CHECKING: a peer is used only if admission_decide would also admit it under each newer configuration that another
+ *     peer has reported. That covers whatever was revoked meanwhile: a key, a secret, a token or an address. If two peers
+ *     disown each other in this way, the node can't tell which one lies, and uses neither while both are connected.
+ *     Members that reject an empty node report nothing to it. So it trusts addresses only if more of them accept it than
+ *     reject it.
  *
  * Independently, a restarted member is `stale` (admission_rules) until it knows a leader, or until every voter has either
  * reported or turned out to have an unknown key. In the second case nobody is left who could know a newer policy. There is
@@ -30,14 +33,18 @@ struct vetting {
     time_ns deadline; /* of COLLECTING */
 };
 
-/* Enters COLLECTING if the phase is IDLE. Call it when a peer that is in a cluster says something. */
+/* Returns true if this peer is subject to vetting. A node without a log needn't vet peers that have none either, nor
+   those that it has authenticated by a credential. */
+bool vetting_applies(const struct vetting *vetting, const struct peer_identity *peer, bool has_log);
+/* Enters COLLECTING if the phase is IDLE. */
 void vetting_begin(struct vetting *vetting, time_ns deadline);
-/* Returns true if nothing that this peer says may be used yet. `has_log` is about this node. */
+/* Returns true if nothing may be used yet that this peer says, to which vetting applies. `rules` are this node's. */
 bool vetting_holds(const struct vetting *vetting, const struct peer_survey *survey, const struct peer_identity *peer,
-                   bool has_log);
+                   const struct admission_rules *rules);
 /* Returns true if it has entered the next phase. Then the peers have to be judged again. A node without a log never
    gets beyond CHECKING. */
-bool vetting_advance(struct vetting *vetting, const struct peer_survey *survey, bool has_log, time_ns now);
+bool vetting_advance(struct vetting *vetting, const struct peer_survey *survey, const struct admission_rules *rules,
+                     time_ns now);
 /* Returns true if no voter but `self` is left that could tell this member of a newer configuration. */
 bool vetting_has_asked_all(const struct vetting *vetting, const struct peer_survey *survey,
                            const struct configuration *members, member_id self);

@@ -236,8 +236,7 @@ static struct admission_decision decide_admission(const struct connection *conne
 {
     struct peers *peers = connection->peers;
     if (hello == NULL) return peers->handler->admit(peers->user, &connection->evidence, NULL);
-    struct admission_claim claim = {
-        .member = hello->member, .node_id = hello->node_id, .is_in_cluster = hello->standing == PEER_IN_CLUSTER};
+    struct admission_claim claim = peer_claim_of(hello);
     return peers->handler->admit(peers->user, &connection->evidence, &claim);
 }
 
@@ -278,6 +277,7 @@ static void receive_authenticate(struct connection *connection, const struct pee
     if (is_closed(connection) || !enforce_admission(connection, decision)) return;
 
     connection->identity.key = connection->evidence.key;
+    connection->identity.evidence = &connection->evidence;
     connection->state = HANDSHAKE_AWAITING_HELLO;
     if (!connection->outgoing) send_news(connection);
 }
@@ -527,7 +527,10 @@ static void receive_first_hello(struct connection *connection, const struct peer
 static void receive_later_hello(struct connection *connection, const struct peer_hello *hello)
 {
     struct peer_identity *identity = &connection->identity;
-    if (hello->member != identity->hello.member || strcmp(hello->node_id, identity->hello.node_id) != 0) {
+    uint64_t cluster_id = peer_hello_cluster_id(&identity->hello);
+    bool leaves_cluster = cluster_id != 0 && peer_hello_cluster_id(hello) != cluster_id;
+    if (leaves_cluster || hello->member != identity->hello.member ||
+        strcmp(hello->node_id, identity->hello.node_id) != 0) {
         connection_drop(connection, ERR_BAD_PROTOCOL, "it changed its identity");
         return;
     }
@@ -565,6 +568,7 @@ static void receive_reject(struct connection *connection, const struct peer_reje
         peers->handler->rejected(peers->user, &connection->identity, rejection);
     bool looked_like_success = connection->reported; /* which has reset the backoff */
     connection_end(connection, false);
+    if (peer != NULL && rejection->reason == ERR_UNPROVEN) peer->last_dial = DIAL_WAS_REJECTED;
 
     time_ns earliest = peers_now(peers) + PEERS_BACKOFF_MAX / 2;
     if (peer != NULL && looked_like_success && peer->retry_at < earliest) peer->retry_at = earliest;

@@ -27,8 +27,15 @@ struct peer_identity {
     struct peer_hello hello;            /* the last one; all 0 before the first */
     bool has_history;                   /* one has come since that Hello */
     struct peer_history history;
-    const struct configuration *members; /* the last one that it has sent; NULL if there is none */
+    const struct configuration *members;       /* the last one that it has sent; NULL if there is none */
+    const struct admission_evidence *evidence; /* for deciding again under other rules (cluster/vetting.h) */
 };
+
+static inline struct admission_claim peer_claim_of(const struct peer_hello *hello)
+{
+    return (struct admission_claim){
+        .member = hello->member, .node_id = hello->node_id, .is_in_cluster = hello->standing == PEER_IN_CLUSTER};
+}
 
 /* The limit for guests: authenticated nodes that aren't in the list of members. */
 #define PEERS_GUESTS_MAX 8u
@@ -37,8 +44,9 @@ struct peer_identity {
 enum dial_result {
     DIAL_NOT_FINISHED,
     DIAL_FOUND_NOTHING,
-    DIAL_FOUND_OTHER, /* a node that wasn't admitted, or another member */
-    DIAL_FOUND_PEER,  /* an admitted node, whose connection has ended since */
+    DIAL_FOUND_OTHER,  /* a node that wasn't admitted, or another member */
+    DIAL_WAS_REJECTED, /* an admitted node that doesn't know this node's key */
+    DIAL_FOUND_PEER,   /* an admitted node, whose connection has ended since */
 };
 
 /* All members and guests at one moment. It is valid until the next event of a connection. */

@@ -546,10 +546,16 @@ static void test_a_later_hello_is_judged_again(void **unused)
     assert_int_equal(rig.connected.hello.incarnation, member.hello.incarnation);
     assert_false(rig.connected.has_history);
 
-    member.hello.cluster.id++;
-    say_hello(fake, &member.hello);
-    assert_int_equal(fake_rejection(fake), ERR_WRONG_CLUSTER);
-    assert_int_equal(rig.lost_count, 1);
+    /* A peer never leaves its cluster. What it has said as a member would count without being vetted. */
+    struct peer_hello others[] = {member.hello, member.hello};
+    others[0].cluster.id++;
+    others[1].standing = PEER_BOOTSTRAPPING;
+    for (unsigned i = 0; i < ARRAY_COUNT(others); i++) {
+        say_hello(fake, &others[i]);
+        assert_null(fake->stream);
+        assert_int_equal(rig.lost_count, i + 1);
+        fake = connect_and_settle(&member);
+    }
     peer_rig_free(&rig);
 }
 

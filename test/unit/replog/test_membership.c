@@ -225,6 +225,9 @@ static void test_a_restarted_member_is_stale_unless_it_is_forced(void **unused)
     membership_note_founders(&config.members, &state);
     state.life_count = 1;
     membership_begin(&membership);
+    assert_false(membership_rules(&membership, NULL).stale); /* as a restore leaves it: no keys and no policy */
+    state.members.policy = ADMISSION_ADDRESSES;
+    membership_begin(&membership);
     now_s += 3600;
     assert_true(membership_rules(&membership, NULL).stale);
     config.force_start = true;

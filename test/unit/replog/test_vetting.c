@@ -15,14 +15,17 @@ struct scene {
     struct vetting vetting;
     struct peer_survey survey;
     struct peer_identity peers[THIRD + 1];
+    struct admission_evidence evidence[THIRD + 1];
     struct configuration reports[THIRD + 1];
+    struct configuration own, settings;
 };
 
 static struct configuration all_four(void)
 {
     struct configuration members = {.count = 4, .policy = ADMISSION_CREDENTIALS};
     for (uint8_t id = SELF; id <= THIRD; id++)
-        members.items[id - 1] = (struct configured_member){.id = id, .key = {{id}}};
+        members.items[id - 1] = (struct configured_member){
+            .id = id, .node_id = {(char)('a' + id)}, .key = {{id}}, .peer_urls = member_urls_of("host", id)};
     return members;
 }
 
@@ -35,7 +38,7 @@ static struct surveyed_peer *surveyed(struct scene *scene, member_id id)
 static struct scene *scene_begin(void)
 {
     static struct scene scene;
-    scene = (struct scene){.survey.count = 3};
+    scene = (struct scene){.survey.count = 3, .own = all_four()};
     for (member_id id = HONEST; id <= THIRD; id++) surveyed(&scene, id)->id = id;
     surveyed(&scene, THIRD)->last_dial = DIAL_FOUND_NOTHING;
     return &scene;
@@ -45,24 +48,36 @@ static struct scene *scene_begin(void)
 static struct configuration *report(struct scene *scene, uint8_t id, enum admission_credential credential)
 {
     scene->reports[id] = all_four();
+    scene->reports[id].index = 9;
+    scene->evidence[id] = (struct admission_evidence){.key = {{id}}, .found_at = member_urls_of("host", id)};
     scene->peers[id] = (struct peer_identity){.admitted.credential = credential,
                                               .key = {{id}},
                                               .hello = {.member = id, .standing = PEER_IN_CLUSTER},
-                                              .members = &scene->reports[id]};
+                                              .members = &scene->reports[id],
+                                              .evidence = &scene->evidence[id]};
     surveyed(scene, id)->identity = &scene->peers[id];
     vetting_begin(&scene->vetting, DEADLINE);
     return &scene->reports[id];
 }
 
+static struct admission_rules rules_of(const struct scene *scene, bool has_log)
+{
+    return (struct admission_rules){
+        .latest = &scene->own, .committed = &scene->own, .settings = &scene->settings, .has_log = has_log};
+}
+
 static enum vetting_phase advance(struct scene *scene, bool has_log, time_ns now)
 {
-    while (vetting_advance(&scene->vetting, &scene->survey, has_log, now)) continue;
+    struct admission_rules rules = rules_of(scene, has_log);
+    while (vetting_advance(&scene->vetting, &scene->survey, &rules, now)) continue;
     return scene->vetting.phase;
 }
 
 static bool holds(const struct scene *scene, member_id id, bool has_log)
 {
-    return vetting_holds(&scene->vetting, &scene->survey, &scene->peers[id], has_log);
+    struct admission_rules rules = rules_of(scene, has_log);
+    return vetting_applies(&scene->vetting, &scene->peers[id], has_log) &&
+           vetting_holds(&scene->vetting, &scene->survey, &scene->peers[id], &rules);
 }
 
 static void the_first_peer_waits_for_all_that_can_be_reached(void **state)
@@ -108,13 +123,53 @@ static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **
     (void)state;
     struct scene *scene = scene_begin();
     report(scene, LIAR, ADMITTED_BY_ADDRESS)->policy = ADMISSION_ADDRESSES;
-    scene->peers[LIAR].key.bytes[1] = 66;
+    scene->evidence[LIAR].key.bytes[1] = 66;
     struct configuration *honest = report(scene, HONEST, ADMITTED_BY_ADDRESS);
     assert_int_equal(advance(scene, false, 0), VETTING_CHECKING);
     assert_true(holds(scene, LIAR, false));
     assert_false(holds(scene, HONEST, false));
 
     honest->policy = ADMISSION_ADDRESSES; /* then a new key is normal */
+    assert_false(holds(scene, LIAR, false));
+
+    /* A member without a key vouches only for its own address. */
+    honest->policy = ADMISSION_CREDENTIALS;
+    honest->items[THIRD - 1].key = (struct public_key){{0}};
+    scene->peers[LIAR].hello.member = THIRD;
+    assert_true(holds(scene, LIAR, false));
+}
+
+static void whatever_was_revoked_is_held_in_any_standing(void **state)
+{
+    (void)state;
+    for (enum peer_standing standing = PEER_BOOTSTRAPPING; standing <= PEER_IN_CLUSTER; standing++) {
+        struct scene *scene = scene_begin();
+        report(scene, LIAR, ADMITTED_BY_KEY);
+        scene->peers[LIAR].hello.standing = standing;
+        struct configuration *honest = report(scene, HONEST, ADMITTED_BY_KEY);
+        honest->items[LIAR - 1].key.bytes[1] = 7; /* another key was pinned */
+        assert_int_equal(advance(scene, true, 0), VETTING_CHECKING);
+        assert_true(holds(scene, LIAR, true));
+
+        scene->own.secret_key = honest->secret_key = scene->evidence[LIAR].secret_key = (struct public_key){{50}};
+        assert_false(holds(scene, LIAR, true));
+        honest->secret_key.bytes[0]++; /* the secret was rotated */
+        assert_true(holds(scene, LIAR, true));
+
+        scene->own.index = honest->index; /* an old configuration disowns nobody */
+        assert_false(holds(scene, LIAR, true));
+    }
+}
+
+static void an_empty_node_does_not_follow_one_address_while_another_rejects_it(void **state)
+{
+    (void)state;
+    struct scene *scene = scene_begin();
+    report(scene, LIAR, ADMITTED_BY_ADDRESS);
+    surveyed(scene, HONEST)->last_dial = DIAL_WAS_REJECTED;
+    assert_int_equal(advance(scene, false, DEADLINE), VETTING_CHECKING);
+    assert_true(holds(scene, LIAR, false));
+    report(scene, THIRD, ADMITTED_BY_ADDRESS);
     assert_false(holds(scene, LIAR, false));
 }
 
@@ -151,6 +206,8 @@ int main(void)
         cmocka_unit_test(a_silent_member_is_awaited_until_the_deadline),
         cmocka_unit_test(a_peer_that_another_reports_as_removed_is_held),
         cmocka_unit_test(an_empty_node_holds_a_key_that_another_member_has_not_pinned),
+        cmocka_unit_test(whatever_was_revoked_is_held_in_any_standing),
+        cmocka_unit_test(an_empty_node_does_not_follow_one_address_while_another_rejects_it),
         cmocka_unit_test(an_empty_node_with_a_credential_need_not_wait),
         cmocka_unit_test(a_voter_that_is_down_may_know_a_newer_policy),
     };

@@ -47,11 +47,27 @@ static void fill(struct sim_attacker *attacker, uint8_t *bytes, size_t size)
 
 /* ---- what is open by design ---- */
 
-/* Returns true if the node missed the change to CREDENTIALS while it was down, and is still waiting for a leader. */
-static bool is_stale(const struct sim_cluster *cluster, unsigned number, const struct configuration *known)
+/* Returns true if a voter that the victim knows could tell it of the new policy, at an address that the attacker has
+   left alone. Otherwise the victim may have asked everybody in vain (replog/cluster/vetting.h). */
+static bool has_informed_voter(const struct sim_attacker *attacker, unsigned victim, const struct configuration *known)
 {
-    const struct sim_node *node = &cluster->nodes[number];
-    return known->policy == ADMISSION_ADDRESSES && node->started_under_credentials && !node->has_had_leader;
+    for (unsigned i = 0; i < attacker->cluster->node_count; i++) {
+        struct replog_status other;
+        if (i == victim || (attacker->intercepted[victim] >> i & 1) || attacker->cluster->nodes[i].damaged) continue;
+        if (!sim_cluster_status(attacker->cluster, i, &other) || !configuration_is_voter(known, other.self)) continue;
+        const struct configured_member *own = configuration_find(other.members, other.self);
+        bool has_same_key = own != NULL && public_key_is(&own->key, &configuration_find(known, other.self)->key);
+        if (has_same_key && other.members->policy == ADMISSION_CREDENTIALS) return true;
+    }
+    return false;
+}
+
+/* Returns true if the node missed the change to CREDENTIALS while it was down, and must still wait for news. */
+static bool is_stale(const struct sim_attacker *attacker, unsigned number, const struct configuration *known)
+{
+    const struct sim_node *node = &attacker->cluster->nodes[number];
+    return known->policy == ADMISSION_ADDRESSES && node->started_under_credentials && !node->has_had_leader &&
+           has_informed_voter(attacker, number, known);
 }
 
 static bool has_keyless_entry(const struct configuration *members)
@@ -63,14 +79,15 @@ static bool has_keyless_entry(const struct configuration *members)
 }
 
 /* Returns true if the node must reject an unknown key, at whichever address it finds it. */
-static bool must_distrust_addresses(const struct sim_cluster *cluster, unsigned number)
+static bool must_distrust_addresses(const struct sim_attacker *attacker, unsigned number)
 {
+    const struct sim_cluster *cluster = attacker->cluster;
     const struct sim_node *node = &cluster->nodes[number];
     struct replog_status status;
     if (node->state != SIM_NODE_UP) return false;
     if (!sim_cluster_status(cluster, number, &status)) return node->has_secret || node->has_token;
     if (has_keyless_entry(replog_members(server_replog(node->server)))) return false;
-    return status.members->policy == ADMISSION_CREDENTIALS || is_stale(cluster, number, status.members);
+    return status.members->policy == ADMISSION_CREDENTIALS || is_stale(attacker, number, status.members);
 }
 
 /* ---- forged messages ---- */
@@ -368,7 +385,7 @@ static void exploit_proofs(struct sim_attack *attack, const struct peer_authenti
     relay->relays = true;
     relay->relayed = *theirs;
 
-    if (!must_distrust_addresses(attacker->cluster, attack->victim) || chance(attacker, 200)) {
+    if (!must_distrust_addresses(attacker, attack->victim) || chance(attacker, 200)) {
         send_forgeries(attack, false);
         return;
     }
@@ -397,7 +414,7 @@ static void sim_attacker_connected(void *user)
     if (attack->is_silent) return;
     if (attack->was_at_address) {
         struct peer_authenticate own = honest_authenticate(attack);
-        if (must_distrust_addresses(attack->attacker->cluster, attack->victim)) send_authenticate(attack, &own);
+        if (must_distrust_addresses(attack->attacker, attack->victim)) send_authenticate(attack, &own);
         return;
     }
     if (attack->relays) {
@@ -436,7 +453,7 @@ static void sim_attacker_received(void *user, struct bytes bytes)
     buffer_append(&attack->in, bytes.data, bytes.size);
     while (peer_frame_next(buffer_bytes(&attack->in), &frame, &size) == ERR_OK) {
         if (!receive_frame(attack, &frame)) {
-            if (!attack->was_at_address || must_distrust_addresses(cluster, attack->victim)) {
+            if (!attack->was_at_address || must_distrust_addresses(attack->attacker, attack->victim)) {
                 sim_checker_violated(&cluster->checker, "node-%u admitted the attacker, which %s", attack->victim + 1,
                                      attack->relays           ? "relayed a member's proofs"
                                      : attack->was_at_address ? "was at a member's address"
@@ -469,10 +486,13 @@ static unsigned sim_attacker_route(void *user, unsigned from, unsigned to)
     /* A node dials first while it starts, when its rules can't be seen yet. exploit_proofs looks at them again. */
     const struct sim_node *victim = &cluster->nodes[from];
     bool is_starting = victim->state == SIM_NODE_DOWN, is_stopped = cluster->nodes[to].state == SIM_NODE_DOWN;
-    if (is_starting ? !victim->started_under_credentials : !must_distrust_addresses(cluster, from)) return to;
+    if (attacker->starts[from] != victim->starts) attacker->intercepted[from] = 0;
+    attacker->starts[from] = victim->starts;
+    if (is_starting ? !victim->started_under_credentials : !must_distrust_addresses(attacker, from)) return to;
     if ((!is_stopped && !attacker->intercepts_running) || !chance(attacker, is_stopped || is_starting ? 300 : 100))
         return to;
 
+    attacker->intercepted[from] |= 1u << to;
     sim_world_note(cluster->world, from, "dials node-%u, and reaches the attacker", to + 1);
     return attacker->process;
 }

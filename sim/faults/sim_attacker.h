@@ -38,6 +38,9 @@ struct sim_attacker {
     struct peer_authenticate recorded[SIM_ATTACKER_RECORDED_MAX]; /* a ring buffer */
     uint64_t recorded_count;
     uint64_t connections;
+    /* For each node: the addresses at which it has reached the attacker, one bit each, and in which of its starts. */
+    uint32_t intercepted[SIM_NODES_MAX];
+    uint64_t starts[SIM_NODES_MAX];
 };
 
 /* Starts the attacks. The struct must not move until it is freed. No other process may have the number `process`. */

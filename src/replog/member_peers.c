@@ -15,7 +15,11 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     if (decision.error == ERR_UNPROVEN && evidence->found_at.count > 0)
         member->membership.distrusted_at = member_now(member);
-    return decision;
+    if (decision.error != ERR_OK || member->log == NULL || member->vetting.phase == VETTING_DONE) return decision;
+
+    vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
+    rules.only_pinned_keys = true;
+    return admission_decide(&rules, evidence, claim);
 }
 
 static void member_get_hello(void *user, struct peer_hello *out)
@@ -101,12 +105,14 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
     struct member *member = user;
     if (member->failed) return;
     if (membership_note_rejection(&member->membership, peer, rejection, member->log)) {
-        vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
     if (member->log == NULL && member->membership.joins) member_try_to_found(member); /* which may give up */
 }
+
+/* How long a peer is held beyond the time for collecting before that is logged, in multiples of rpc_timeout. */
+#define DISPUTE_TIMEOUTS 3
 
 /* Returns true if nothing that the peer says may be used yet. */
 static bool is_being_vetted(struct member *member, const struct peer_identity *peer)
@@ -116,7 +122,16 @@ static bool is_being_vetted(struct member *member, const struct peer_identity *p
     struct peer_survey survey;
     peers_survey(member->peers, &survey);
     vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
-    return vetting_holds(&member->vetting, &survey, peer, &rules);
+    if (!vetting_holds(&member->vetting, &survey, peer, &rules)) return false;
+
+    bool is_lasting = member_now(member) >= member->vetting.deadline + DISPUTE_TIMEOUTS * member->config->rpc_timeout;
+    if (is_lasting && !member->vetting.has_logged_dispute) {
+        member->vetting.has_logged_dispute = true;
+        logger_warn(member->ports.logger, "other members contradict a peer, so this node doesn't trust it",
+                    "node=%s advice=\"check which process runs as that member, and start the members that are down\"",
+                    peer->hello.node_id);
+    }
+    return true;
 }
 
 static void follow_vetting(struct member *member)

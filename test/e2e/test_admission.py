@@ -103,7 +103,7 @@ class AdmissionCase(e2e.TestCase):
         e2e.wait_until(lambda: text in node.log(), f"{node.name} logs '{text}'")
 
     def assert_rejected(self, link):
-        self.assertLessEqual(set(link.receive_until()), {"authenticate", "reject"})
+        self.assertLessEqual(set(link.receive_until("reject")), {"authenticate", "reject"})
 
 
 class AttackTest(AdmissionCase):
@@ -250,8 +250,9 @@ class AttackTest(AdmissionCase):
         with self.dial_when_up(stale) as link:
             link.send(link.authenticate(key), peer.hello(removed_id, removed.name, removed.rpc_port, cluster_id))
             notice = peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, stale_row[0]) + peer.field(4, 2**40)
+            self.assertIn("hello", link.receive_until("hello"), "the key is still in this member's files")
             link.send(forged_members([stale_row, (removed_id, removed, public)]), peer.handshake("reject", notice))
-            self.assertIn("hello", link.receive_until(), "the key is still in this member's files")
+            link.receive_until()
         for node in informed:
             node.resume()
         wait_for_members([*informed, stale])
@@ -260,7 +261,9 @@ class AttackTest(AdmissionCase):
     def test_an_old_secret_does_not_fool_a_member_that_missed_the_rotation(self):
         old = secrets.token_hex(32)
         *informed, stale = nodes = self.begin(old, settings=PATIENT)
-        (cluster_id, stale_id), stale_key = ids_of(stale), self.key_of(stale)
+        (cluster_id, stale_id), old_key = ids_of(stale), peer.Key.of_secret(old)
+        claims = [peer.hello(ids_of(node)[1], node.name, node.rpc_port, cluster_id) for node in informed]
+        claims.append(peer.hello(STRANGE_ID, "mallory", 1))
         stale.stop()
         new = f"--cluster-secret-file={self.secret_file(secrets.token_hex(32))}"
         for node in informed:
@@ -276,20 +279,12 @@ class AttackTest(AdmissionCase):
             node.pause()
         stale.start()
         notice = peer.field(1, error_number("ERR_REMOVED")) + peer.fixed(2, stale_id) + peer.field(4, 2**40)
-        rows = [(stale_id, stale, stale_key), (STRANGE_ID, informed[0], self.attacker.key.public)]
-        in_cluster, joining = peer.hello(STRANGE_ID, "mallory", 1, cluster_id), peer.hello(STRANGE_ID, "mallory", 1)
-        for frames in ([peer.handshake("reject", notice)], [in_cluster, forged_members(rows), joining]):
+        for frames in ([peer.handshake("reject", notice)], *([claim] for claim in claims)):
             with self.dial_when_up(stale) as link:
-                link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(old)))
-                self.assertIn("hello", link.receive_until("hello"), "the old secret is still in this member's files")
-                link.send(*frames)
-                link.receive_until()
-        with self.attacker.dial(stale) as link:
-            link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(old)), joining)
-            link.receive_until("members")
-            for node in informed:
-                node.resume()
-            self.assertEqual(link.receive_until()[-1], "reject")
+                link.send(link.authenticate(self.attacker.key, old_key), *frames)
+                self.assert_rejected(link)
+        for node in informed:
+            node.resume()
         e2e.wait_until_writable(stale)
         wait_for_members(nodes)
 

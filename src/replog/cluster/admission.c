@@ -116,13 +116,13 @@ static struct admission_decision decide_by_address(const struct admission_rules 
     }
     if (!trusts_addresses) return admitted(ADMITTED_BY_NOTHING, NULL);
 
-    /* A member that this node hasn't heard of may have replaced the one at that address. A node without a log can't
-       tell which member is where. */
-    bool may_be_member = claim == NULL || claim->is_in_cluster;
-    bool is_successor =
-        is_at_listed_address && (claim == NULL || configuration_find(rules->latest, claim->member) == NULL);
+    /* A member that this node hasn't heard of may have replaced the one at that address. A node without a log may only
+       have been given the address. Nobody can claim a member that is listed elsewhere. */
+    bool may_be_unknown_member =
+        claim == NULL || (claim->is_in_cluster && configuration_find(rules->latest, claim->member) == NULL);
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;
-    bool is_listed = (may_be_member && (is_successor || is_contact)) || is_expected_node(rules, evidence, claim);
+    bool is_listed =
+        (may_be_unknown_member && (is_at_listed_address || is_contact)) || is_expected_node(rules, evidence, claim);
     return admitted(is_listed ? ADMITTED_BY_ADDRESS : ADMITTED_BY_NOTHING, NULL);
 }
 
@@ -142,12 +142,14 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
 {
     const struct configured_member *entry = find_by_key(rules, &evidence->key, false, claim);
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
+    if (rules->only_pinned_keys) return (struct admission_decision){.error = ERR_UNPROVEN};
 
     const struct configured_member *invited = find_by_key(rules, &evidence->token_key, true, NULL);
     bool has_expired = invited != NULL && invited->token_ends != 0 && invited->token_ends <= rules->now_s;
     if (invited != NULL && !has_expired && !rules->stale && claim_fits(rules, invited, claim))
         return admitted(ADMITTED_BY_TOKEN, invited);
-    if (!rules->has_log && is_listed_in_token(rules, &evidence->key)) return admitted(ADMITTED_BY_TOKEN, NULL);
+    bool is_contact = !rules->has_log && evidence->found_at.count > 0;
+    if (is_contact && is_listed_in_token(rules, &evidence->key)) return admitted(ADMITTED_BY_TOKEN, NULL);
 
     if (proves(&evidence->secret_key, secret_in_effect(rules))) return admitted(ADMITTED_BY_SECRET, NULL);
 

@@ -23,7 +23,7 @@
  * (vetting.h), it accepts neither tokens nor addresses.
  *
  * A node without a log has no replicated configuration, and has to authenticate the cluster by its settings: by the
- * secret, or by the members' keys in its token. If it has neither, it trusts the addresses that it was given.
+ * secret, or by finding one of its token's keys at an address that it was given. If it has neither, it trusts the addresses that it was given.
  */
 #ifndef CORACLE_REPLOG_CLUSTER_ADMISSION_H
 #define CORACLE_REPLOG_CLUSTER_ADMISSION_H
@@ -58,7 +58,8 @@ struct admission_rules {
     bool has_log;
     bool has_users;
     bool stale;
-    uint64_t now_s; /* since 1970 */
+    bool only_pinned_keys; /* while a restarted member asks the others what it has missed (vetting.h) */
+    uint64_t now_s;        /* since 1970 */
 };
 
 enum admission_credential {

@@ -8,7 +8,7 @@ void vetting_begin(struct vetting *vetting, time_ns deadline)
 bool vetting_applies(const struct vetting *vetting, const struct peer_identity *peer, bool has_log)
 {
     if (vetting->phase == VETTING_DONE) return false;
-    return has_log || (peer->hello.standing == PEER_IN_CLUSTER && peer->admitted.credential == ADMITTED_BY_ADDRESS);
+    return has_log || (peer->hello.standing == PEER_IN_CLUSTER && peer->admitted.credential != ADMITTED_BY_SECRET);
 }
 
 /* Returns true if a member with this configuration would reject the peer. */
@@ -19,21 +19,50 @@ static bool disowns(const struct configuration *reported, const struct peer_iden
     struct admission_rules rules = *own;
     rules.latest = rules.committed = reported;
     rules.has_log = true;
-    rules.stale = false;
+    rules.stale = rules.only_pinned_keys = false;
     struct admission_claim claim = peer_claim_of(&peer->hello);
     return configuration_has_removed(reported, claim.member) ||
            admission_decide(&rules, peer->evidence, &claim).error != ERR_OK;
 }
 
+static bool accuses(const struct peer_identity *accuser, const struct peer_identity *peer,
+                    const struct admission_rules *rules)
+{
+    return accuser != NULL && accuser != peer && accuser->members != NULL && disowns(accuser->members, peer, rules);
+}
+
+static uint32_t count_accusers(const struct peer_survey *survey, const struct peer_identity *peer,
+                               const struct admission_rules *rules)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < survey->count; i++) count += accuses(survey->items[i].identity, peer, rules);
+    return count;
+}
+
+/* An accuser doesn't count if it has more accusers itself. Without a log, one impostor could be many. */
 static bool is_disowned(const struct peer_survey *survey, const struct peer_identity *peer,
                         const struct admission_rules *rules)
 {
-    for (uint32_t i = 0; i < survey->count; i++) {
+    uint32_t accuser_count = count_accusers(survey, peer, rules);
+    for (uint32_t i = 0; i < survey->count && accuser_count > 0; i++) {
         const struct peer_identity *other = survey->items[i].identity;
-        if (other != NULL && other != peer && other->members != NULL && disowns(other->members, peer, rules))
+        if (accuses(other, peer, rules) && (!rules->has_log || count_accusers(survey, other, rules) <= accuser_count))
             return true;
     }
     return false;
+}
+
+/* Returns true if the peer has reported from an address that this node has dialed, and no earlier one shares that. */
+static bool reports_from_new_address(const struct peer_survey *survey, uint32_t position)
+{
+    const struct peer_identity *peer = survey->items[position].identity;
+    if (peer == NULL || peer->members == NULL || peer->evidence->found_at.count == 0) return false;
+    for (uint32_t i = 0; i < position; i++) {
+        const struct peer_identity *other = survey->items[i].identity;
+        if (other != NULL && member_urls_shared(&other->evidence->found_at, &peer->evidence->found_at) != NULL)
+            return false;
+    }
+    return true;
 }
 
 static bool is_mostly_rejected(const struct peer_survey *survey)
@@ -41,7 +70,7 @@ static bool is_mostly_rejected(const struct peer_survey *survey)
     uint32_t accepting = 0, rejecting = 0;
     for (uint32_t i = 0; i < survey->count; i++) {
         const struct surveyed_peer *peer = &survey->items[i];
-        accepting += peer->identity != NULL && peer->identity->members != NULL;
+        accepting += reports_from_new_address(survey, i);
         rejecting += peer->identity == NULL && peer->last_dial == DIAL_WAS_REJECTED;
     }
     return rejecting > 0 && rejecting >= accepting;

@@ -11,10 +11,12 @@
  *   - COLLECTING: no configuration, removal notice, request to join or Raft message is used yet. The node waits for the
  *     configuration of each member that it can reach. That takes a few round trips, and at most the timeout.
  *   - CHECKING: a peer is used only if admission_decide would also admit it under each newer configuration that another
- *     peer has reported. That covers whatever was revoked meanwhile: a key, a secret, a token or an address. If two peers
- *     disown each other in this way, the node can't tell which one lies, and uses neither while both are connected.
- *     Members that reject an empty node report nothing to it. So it trusts addresses only if more of them accept it than
- *     reject it.
+ *     peer has reported. That covers whatever was revoked meanwhile: a key, a secret, a token or an address. If peers
+ *     disown each other in this way, and neither side outnumbers the other, the node uses neither while both are connected.
+ *
+ * An impostor must not be able to speak for the members that would contradict it. So until DONE, a node with a log admits
+ * only pinned keys, each of which has one identity; other peers are rejected, and connect again. A node without a log has
+ * no pinned keys, and counts the addresses that it has dialed: more of them must accept it than reject it.
  *
  * Independently, a restarted member is `stale` (admission_rules) until it knows a leader, or until every voter has either
  * reported or turned out to have an unknown key. In the second case nobody is left who could know a newer policy. There is
@@ -30,11 +32,12 @@ enum vetting_phase { VETTING_IDLE, VETTING_COLLECTING, VETTING_CHECKING, VETTING
 /* All 0 at a start. */
 struct vetting {
     enum vetting_phase phase;
-    time_ns deadline; /* of COLLECTING */
+    time_ns deadline;        /* of COLLECTING */
+    bool has_logged_dispute; /* for the owner */
 };
 
 /* Returns true if this peer is subject to vetting. A node without a log needn't vet peers that have none either, nor
-   those that it has authenticated by a credential. */
+   those that have its secret. */
 bool vetting_applies(const struct vetting *vetting, const struct peer_identity *peer, bool has_log);
 /* Enters COLLECTING if the phase is IDLE. */
 void vetting_begin(struct vetting *vetting, time_ns deadline);

@@ -498,7 +498,10 @@ static void receive_first_hello(struct connection *connection, const struct peer
     if (dialed != NULL && dialed->id != hello->member) {
         connection->peer = NULL;
         dialed->connection = NULL;
-        dialed->last_dial = DIAL_FOUND_OTHER;
+        const struct peer *claimed = peers_find(peers, hello->member);
+        bool is_contested = claimed != NULL && connection_is_identified(claimed->connection) &&
+                            !public_key_is(&claimed->connection->identity.key, &connection->identity.key);
+        dialed->last_dial = is_contested ? DIAL_WAS_REJECTED : DIAL_FOUND_OTHER;
         peer_note_failure(peers, dialed, true);
     }
 

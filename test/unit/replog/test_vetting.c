@@ -114,6 +114,12 @@ static void a_peer_that_another_reports_as_removed_is_held(void **state)
     /* If it accuses its accuser, neither is used until one of them is gone. */
     configuration_remove(&scene->reports[LIAR], HONEST);
     assert_true(holds(scene, LIAR, true) && holds(scene, HONEST, true));
+
+    /* Two outnumber it, whatever it says about them. */
+    configuration_remove(report(scene, THIRD, ADMITTED_BY_KEY), LIAR);
+    configuration_remove(&scene->reports[LIAR], THIRD);
+    assert_true(holds(scene, LIAR, true));
+    assert_false(holds(scene, HONEST, true) || holds(scene, THIRD, true));
     surveyed(scene, LIAR)->identity = NULL;
     assert_int_equal(advance(scene, true, DEADLINE), VETTING_DONE);
 }
@@ -171,13 +177,17 @@ static void an_empty_node_does_not_follow_one_address_while_another_rejects_it(v
     assert_true(holds(scene, LIAR, false));
     report(scene, THIRD, ADMITTED_BY_ADDRESS);
     assert_false(holds(scene, LIAR, false));
+    scene->evidence[THIRD].found_at = scene->evidence[LIAR].found_at; /* two connections, but one address */
+    assert_true(holds(scene, LIAR, false));
 }
 
-static void an_empty_node_with_a_credential_need_not_wait(void **state)
+static void an_empty_node_with_the_secret_need_not_wait(void **state)
 {
     (void)state;
     struct scene *scene = scene_begin();
-    report(scene, HONEST, ADMITTED_BY_TOKEN);
+    report(scene, HONEST, ADMITTED_BY_TOKEN); /* its key may have been removed since the token was made */
+    assert_true(holds(scene, HONEST, false));
+    report(scene, HONEST, ADMITTED_BY_SECRET);
     assert_false(holds(scene, HONEST, false));
 }
 
@@ -208,7 +218,7 @@ int main(void)
         cmocka_unit_test(an_empty_node_holds_a_key_that_another_member_has_not_pinned),
         cmocka_unit_test(whatever_was_revoked_is_held_in_any_standing),
         cmocka_unit_test(an_empty_node_does_not_follow_one_address_while_another_rejects_it),
-        cmocka_unit_test(an_empty_node_with_a_credential_need_not_wait),
+        cmocka_unit_test(an_empty_node_with_the_secret_need_not_wait),
         cmocka_unit_test(a_voter_that_is_down_may_know_a_newer_policy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -181,7 +181,7 @@ class SameSeedSameRun(unittest.TestCase):
 
     def test_flags_that_say_what_is_drawn_change_nothing(self):
         drawn = sim("--seed=7", "--seconds=5", "--trace").out.splitlines()[-1]
-        nodes, witness, load = re.search(r"it drew: (\d) nodes?( with a witness)?, (\d+) operations/s", drawn).groups()
+        nodes, witness, load = re.search(r"it drew: (\d) nodes?( with a witness)?, [^:]*?(\d+) operations/s", drawn).groups()
         given = sim("--seed=7", "--seconds=5", "--trace", f"--nodes={nodes}", f"--witness={'yes' if witness else 'no'}", f"--load={load}").out.splitlines()[-1]
         self.assertEqual(given, drawn)
 

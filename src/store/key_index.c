@@ -738,6 +738,18 @@ void index_path_prefetch(const struct index_path *path)
     __builtin_prefetch(record + CACHE_LINE_BYTES);
 }
 
+/* Covers a small record. In a larger one, the processor's own prefetching takes over. */
+#define PREFETCH_VALUE_BYTES (6 * CACHE_LINE_BYTES)
+
+void index_path_prefetch_value(const struct index_path *path)
+{
+    unsigned ahead = path->slot + PREFETCH_SLOTS;
+    if (ahead >= path->leaf->count) return;
+    const uint8_t *record = (const uint8_t *)path->leaf->records[ahead];
+    for (size_t offset = 0; offset < PREFETCH_VALUE_BYTES; offset += CACHE_LINE_BYTES)
+        __builtin_prefetch(record + offset);
+}
+
 uint32_t index_first(const struct index *index, const struct store_record **out, uint32_t max)
 {
     uint32_t count = 0;

@@ -113,6 +113,8 @@ store_revision index_missing_revision(const struct index_leaf *leaf);
 
 /* Prefetches a record that is a few slots ahead. For walks that change each key. */
 void index_path_prefetch(const struct index_path *path);
+/* Likewise, with the beginning of its value. For scans that copy each value. */
+void index_path_prefetch_value(const struct index_path *path);
 
 /* Replaces the record at the path by one with the same key. The path stays valid. */
 void index_replace(struct index *index, const struct index_path *path, struct store_record *record);

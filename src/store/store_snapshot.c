@@ -94,6 +94,7 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
     for (; keys_left > 0 && !writer->version && out->size < limit_bytes; keys_left--) {
         struct store_record *newest = index_path_record(&store->index, &path);
         if (!newest) break;
+        index_path_prefetch_value(&path);
         index_path_next(&path);
         last = newest;
         const struct store_record *version = store_version_at(store, newest, writer->revision);

@@ -150,9 +150,9 @@ enum raft_event_type {
     RAFT_SNAPSHOT_INSTALLED, /* index, log_term, chain, members: the snapshot has replaced state and log, durably */
     RAFT_MEMBERS_LEARNED,    /* members: committed, as another member says; this log may end before them */
     RAFT_SNAPSHOT_SENT,      /* peer, index: the peer has this snapshot or, if `rejected`, sending failed */
-    RAFT_PEER_CONNECTED,     /* peer, incarnation, log_term (durable, from the handshake); messages in flight are lost */
-    RAFT_PEER_LOST,          /* peer; crashed: its connection was reset or ended without a goodbye */
-    RAFT_TRANSFER,           /* peer (0 for the best follower): hand leadership over */
+    RAFT_PEER_CONNECTED, /* peer, incarnation, log_term (durable, from the handshake); messages in flight are lost */
+    RAFT_PEER_LOST,      /* peer; crashed: its connection was reset or ended without a goodbye */
+    RAFT_TRANSFER,       /* peer (0 for the best follower): hand leadership over */
     /* The host's state differs from the other members' state. This member doesn't lead any more in this life. Its votes
        and acknowledgements still count, since its log is complete. */
     RAFT_STEP_DOWN,

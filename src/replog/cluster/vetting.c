@@ -25,28 +25,13 @@ static bool disowns(const struct configuration *reported, const struct peer_iden
            admission_decide(&rules, peer->evidence, &claim).error != ERR_OK;
 }
 
-static bool accuses(const struct peer_identity *accuser, const struct peer_identity *peer,
-                    const struct admission_rules *rules)
-{
-    return accuser != NULL && accuser != peer && accuser->members != NULL && disowns(accuser->members, peer, rules);
-}
-
-static uint32_t count_accusers(const struct peer_survey *survey, const struct peer_identity *peer,
-                               const struct admission_rules *rules)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < survey->count; i++) count += accuses(survey->items[i].identity, peer, rules);
-    return count;
-}
-
-/* An accuser doesn't count if it has more accusers itself. Without a log, one impostor could be many. */
+/* One report is enough. If reports were weighed by their number, two revoked keys would outvote an informed member. */
 static bool is_disowned(const struct peer_survey *survey, const struct peer_identity *peer,
                         const struct admission_rules *rules)
 {
-    uint32_t accuser_count = count_accusers(survey, peer, rules);
-    for (uint32_t i = 0; i < survey->count && accuser_count > 0; i++) {
+    for (uint32_t i = 0; i < survey->count; i++) {
         const struct peer_identity *other = survey->items[i].identity;
-        if (accuses(other, peer, rules) && (!rules->has_log || count_accusers(survey, other, rules) <= accuser_count))
+        if (other != NULL && other != peer && other->members != NULL && disowns(other->members, peer, rules))
             return true;
     }
     return false;

@@ -12,7 +12,7 @@
  *     configuration of each member that it can reach. That takes a few round trips, and at most the timeout.
  *   - CHECKING: a peer is used only if admission_decide would also admit it under each newer configuration that another
  *     peer has reported. That covers whatever was revoked meanwhile: a key, a secret, a token or an address. If peers
- *     disown each other in this way, and neither side outnumbers the other, the node uses neither while both are connected.
+ *     disown each other in this way, the node can't tell which of them lie, and uses none while they are connected.
  *
  * An impostor must not be able to speak for the members that would contradict it. So until DONE, a node with a log admits
  * only pinned keys, each of which has one identity; other peers are rejected, and connect again. A node without a log has

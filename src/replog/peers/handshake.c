@@ -511,6 +511,7 @@ static void receive_first_hello(struct connection *connection, const struct peer
     if (state == HANDSHAKE_CLOSED) return;
     if (peer == NULL) peer = add_guest(peers, hello);
     if (peer == NULL) {
+        if (dialed != NULL) dialed->last_dial = DIAL_WAS_REJECTED; /* an impostor may have taken all slots */
         reject_peer(connection, &(struct peer_reject){.reason = ERR_OVERLOADED}, hello->node_id);
         return;
     }

@@ -45,7 +45,7 @@ enum dial_result {
     DIAL_NOT_FINISHED,
     DIAL_FOUND_NOTHING,
     DIAL_FOUND_OTHER,  /* a node that wasn't admitted, or another member */
-    DIAL_WAS_REJECTED, /* an admitted node that doesn't know this node's key, or whose id another connection claims */
+    DIAL_WAS_REJECTED, /* an admitted node that doesn't know this node's key, or whose slot others have taken */
     DIAL_FOUND_PEER,   /* an admitted node, whose connection has ended since */
 };
 

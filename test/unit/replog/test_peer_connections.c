@@ -127,6 +127,28 @@ static void a_crowd_evicts_its_own_connections_first(void **state)
     peer_rig_free(&rig);
 }
 
+/* Otherwise an impostor could silence the members that contradict it (cluster/vetting.h). */
+static void a_dialed_node_without_a_guest_slot_counts_as_a_rejection(void **state)
+{
+    (void)state;
+    begin(true);
+    peer_rig_start(&rig);
+    struct fake_script guest = holder_of_secret("guest");
+    for (guest.hello.member = 1; guest.hello.member <= PEERS_GUESTS_MAX; guest.hello.member++)
+        fake_connect(&rig, HOST_THIRD, &guest);
+    peer_rig_settle(&rig);
+
+    fake_listen(&rig, &guest);
+    struct peer_survey survey;
+    peers_survey(rig.peers, &survey);
+    for (unsigned i = 0; i < 100 && survey.items[0].last_dial <= DIAL_FOUND_NOTHING; i++) {
+        peer_rig_run(&rig, PEER_RIG_STEP);
+        peers_survey(rig.peers, &survey);
+    }
+    assert_int_equal(survey.items[0].last_dial, DIAL_WAS_REJECTED);
+    peer_rig_free(&rig);
+}
+
 static void guests_leave_capacity_for_members(void **state)
 {
     (void)state;
@@ -495,6 +517,7 @@ int main(void)
         cmocka_unit_test(status_messages_keep_an_idle_connection_alive),
         cmocka_unit_test(a_crowd_keeps_no_member_out),
         cmocka_unit_test(a_crowd_evicts_its_own_connections_first),
+        cmocka_unit_test(a_dialed_node_without_a_guest_slot_counts_as_a_rejection),
         cmocka_unit_test(guests_leave_capacity_for_members),
         cmocka_unit_test(rejections_do_not_flood_the_log),
         cmocka_unit_test(a_second_process_stays_out),

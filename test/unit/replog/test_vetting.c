@@ -115,11 +115,11 @@ static void a_peer_that_another_reports_as_removed_is_held(void **state)
     configuration_remove(&scene->reports[LIAR], HONEST);
     assert_true(holds(scene, LIAR, true) && holds(scene, HONEST, true));
 
-    /* Two outnumber it, whatever it says about them. */
-    configuration_remove(report(scene, THIRD, ADMITTED_BY_KEY), LIAR);
-    configuration_remove(&scene->reports[LIAR], THIRD);
-    assert_true(holds(scene, LIAR, true));
-    assert_false(holds(scene, HONEST, true) || holds(scene, THIRD, true));
+    /* Nor does an accomplice help it. */
+    configuration_remove(report(scene, THIRD, ADMITTED_BY_KEY), HONEST);
+    configuration_remove(&scene->reports[HONEST], THIRD);
+    assert_true(holds(scene, LIAR, true) && holds(scene, THIRD, true));
+    surveyed(scene, THIRD)->identity = NULL;
     surveyed(scene, LIAR)->identity = NULL;
     assert_int_equal(advance(scene, true, DEADLINE), VETTING_DONE);
 }

@@ -737,7 +737,8 @@ void sim_checker_look(struct sim_checker *checker, unsigned node)
         check_monotone(checker, node, &checked->last, raft);
     }
     bool new_life = checked->new_life;
-    if (!new_life && raft->recovering && !checked->last.recovering && !checked->damaged && !checked->copied) {
+    bool has_reason = checked->damaged || checked->copied || checked->self == checked->wiped_self;
+    if (!new_life && raft->recovering && !checked->last.recovering && !has_reason) {
         sim_checker_violated(checker, "node-%u says that it has forgotten something, and nothing happened to its disk",
                              node + 1);
     }
@@ -795,8 +796,9 @@ void sim_checker_stopped(struct sim_checker *checker, unsigned node)
 
 void sim_checker_new_node(struct sim_checker *checker, unsigned node)
 {
-    mem_free(checker->nodes[node].chains);
-    checker->nodes[node] = (struct sim_checked_node){.running = false};
+    struct sim_checked_node *checked = &checker->nodes[node];
+    mem_free(checked->chains);
+    *checked = (struct sim_checked_node){.wiped_self = checked->self != 0 ? checked->self : checked->wiped_self};
 }
 
 void sim_checker_old_disk(struct sim_checker *checker, unsigned node)

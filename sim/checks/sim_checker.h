@@ -51,6 +51,9 @@ struct sim_checked_node {
     bool new_life;       /* started, but not checked since */
     bool known;          /* it has reported a status at least once */
     bool was_recovering; /* it may have crashed before it could save that it is certain */
+    /* The member that this node was before its disk was wiped. It becomes that member again if an operator added the member,
+       and it had no name yet. */
+    member_id wiped_self;
     bool damaged, state_damaged;
     raft_index first_damaged;
     raft_index had_before_damage; /* how far its log was durable before the damage, and may have been acknowledged */

@@ -904,7 +904,12 @@ static void now_ruined(struct sim_keeper *keeper)
 {
     keeper->ruined = true;
     for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
-        keeper->nodes[i].had_nothing = has_nothing(disk_of(keeper, i));
+        /* A joiner that is still waiting doesn't read its files, so it can't know that they are corrupt. */
+        const struct sim_node *node = &keeper->cluster->nodes[i];
+        struct replog_status status;
+        bool waits_to_join =
+            node->joins && node->state == SIM_NODE_UP && !sim_cluster_status(keeper->cluster, i, &status);
+        keeper->nodes[i].had_nothing = waits_to_join || has_nothing(disk_of(keeper, i));
     }
 }
 

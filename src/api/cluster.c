@@ -119,7 +119,7 @@ void api_write_members(const struct api *api, struct buffer *out)
     const struct replog_status *status = api_log(api);
     json_append_format(out, ",'admission':{'policy':%s,'secret':%hhd},'members':[",
                        status->members->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials",
-                       !public_key_is_none(&status->members->secret_key));
+                       (bool)!public_key_is_none(&status->members->secret_key));
     for (uint32_t i = 0; i < status->members->count; i++) write_member(out, api, status, &status->members->items[i]);
     buffer_append_byte(out, ']');
 }

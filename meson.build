@@ -79,7 +79,7 @@ libcurl = dependency('libcurl', version: '>=7.87')
 is_static = get_option('prefer_static') # tools/static.sh
 if is_static
     libcurl = declare_dependency(dependencies: libcurl, compile_args: '-DCORACLE_LINKS_LIBCURL')
-else # the library is only loaded if an archive is in S3: src/cli/archive/s3_client.h
+else # the library is only loaded if an archive is in S3: src/backup/storage/s3_client.h
     libcurl = libcurl.partial_dependency(compile_args: true, includes: true)
 endif
 cmocka = dependency('cmocka', required: get_option('unit_tests'))

@@ -5,8 +5,8 @@
  */
 #include <nettle/sha2.h>
 
+#include "backup/archive/keep.h"
 #include "base/check.h"
-#include "cli/archive/keep.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

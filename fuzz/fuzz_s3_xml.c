@@ -1,10 +1,10 @@
 /*
  * fuzz_s3_xml.c - reads any bytes as an answer of S3.
  */
+#include "backup/storage/s3_xml.h"
+#include "backup/storage/storage.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "cli/archive/s3_xml.h"
-#include "cli/archive/storage.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,7 +7,7 @@
  * size; the payload repeats the size.
  */
 #include "base/check.h"
-#include "cli/offline/debug_print.h"
+#include "cli/backup/debug_print.h"
 #include "kv/kv_chunks.h"
 #include "replog/snapshot/snapshot.h"
 

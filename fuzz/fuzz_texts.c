@@ -9,10 +9,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "backup/moment.h"
 #include "base/check.h"
 #include "cli/calls/txn_text.h"
 #include "cli/etcd/etcd_config_file.h"
-#include "cli/past/moment.h"
 #include "client/endpoints.h"
 #include "node/config_read.h"
 #include "node/join_k8s.h"

@@ -3,7 +3,7 @@
 # the suite `libfuzzer` uses libFuzzer, which looks for inputs that reach new code.
 fuzz_targets = {
     'api': [sim_dep, nghttp2],
-    'archive': [cli_dep],
+    'archive': [backup_dep],
     'certificate': [os_dep, json_dep],
     'client': [sim_dep, cli_dep, nghttp2],
     'credentials': [api_dep],
@@ -18,7 +18,7 @@ fuzz_targets = {
     'peer_frame': [kv_dep],
     'peers': [sim_dep],
     'protobuf': [json_dep],
-    's3_xml': [cli_dep],
+    's3_xml': [backup_dep],
     'slots': [cli_dep],
     'snapshot': [cli_dep],
     'snapshot_parts': [kv_dep],

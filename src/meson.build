@@ -17,7 +17,9 @@ folders = {
     'client': ['http', 'json', 'base'],
     'node': ['server', 'replog', 'os', 'json', 'base'],
     'sim': ['server', 'client', 'base'],
-    'cli': ['node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base'],
+    'session': ['client', 'os', 'kv', 'base'],
+    'backup': ['session', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base'],
+    'cli': ['backup', 'session', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base'],
     'simulator': ['cli', 'sim', 'os', 'json', 'base'],
 }
 
@@ -34,6 +36,8 @@ subdir('server')
 subdir('os')
 subdir('client')
 subdir('node')
+subdir('session')
+subdir('backup')
 subdir('cli')
 
 foreach folder, uses : folders

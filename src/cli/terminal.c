@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "json/utf8.h"
 
 /* A stream to a terminal. Between two writes, it may be within a character. */
 struct terminal {
@@ -88,18 +87,6 @@ void terminal_print_name(const char *name)
     buffer_append_byte(&line, '\n');
     fwrite(line.data, 1, line.size, stdout);
     buffer_free(&line);
-}
-
-void terminal_sanitize(char *text)
-{
-    for (size_t left = strlen(text), size; left > 0; text += size, left -= size) {
-        const uint8_t *at = (const uint8_t *)text;
-        size = utf8_character_bytes(bytes_of(at, left));
-        if (size == 0 || at[0] < ' ' || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0)) {
-            text[0] = '?';
-            size = 1;
-        }
-    }
 }
 
 bool terminal_is_plain_for_shell(const char *text, const char *others)

@@ -20,10 +20,6 @@ void terminal_append_name(struct buffer *out, struct bytes name);
 /* Prints such a line. */
 void terminal_print_name(const char *name);
 
-/* Replaces control characters, line ends included, and bytes that aren't UTF-8 by '?'. Doesn't write to a text that has
-   none, so protobuf-c's constant empty string may be passed. */
-void terminal_sanitize(char *text);
-
 /* Returns true if a POSIX shell takes all bytes of the text literally, apart from those in `others`. */
 bool terminal_is_plain_for_shell(const char *text, const char *others);
 /* Appends the text as one word of a command that the operator may paste into a shell, in quotes if necessary. */

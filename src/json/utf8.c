@@ -62,3 +62,15 @@ void utf8_append(uint32_t point, struct buffer *out)
     }
     buffer_append_byte(out, (uint8_t)(0x80 | (point & 63)));
 }
+
+void utf8_sanitize(char *text)
+{
+    for (size_t left = strlen(text), size; left > 0; text += size, left -= size) {
+        const uint8_t *at = (const uint8_t *)text;
+        size = utf8_character_bytes(bytes_of(at, left));
+        if (size == 0 || at[0] < ' ' || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0)) {
+            text[0] = '?';
+            size = 1;
+        }
+    }
+}

@@ -16,4 +16,8 @@ bool utf8_valid(struct bytes text);
 /* Appends the character with this code point, at most U+10FFFF. */
 void utf8_append(uint32_t point, struct buffer *out);
 
+/* Replaces control characters, line ends included, and bytes that aren't UTF-8 by '?'. Doesn't write to a text that has
+   none, so protobuf-c's constant empty string may be passed. */
+void utf8_sanitize(char *text);
+
 #endif

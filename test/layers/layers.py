@@ -22,7 +22,9 @@ MAY_INCLUDE = {
     "client": {"http", "json", "port", "base"},
     "embed": {"include", "replog", "os", "port", "base"},
     "node": {"server", "replog", "os", "json", "port", "base"},
-    "cli": {"node", "client", "os", "api", "etcd_files", "json", "kv", "replog", "store", "port", "base"},
+    "session": {"client", "os", "json", "kv", "store", "port", "base"},
+    "backup": {"session", "node", "client", "os", "api", "etcd_files", "json", "kv", "replog", "store", "port", "base"},
+    "cli": {"backup", "session", "node", "client", "os", "api", "etcd_files", "json", "kv", "replog", "store", "port", "base"},
     "simulator": {"sim", "cli", "os", "json", "base"},
     "sim": {"server", "client", "port", "base"},
 }
@@ -74,10 +76,10 @@ PURE_SYSTEM_HEADERS = {
 # Headers of third-party libraries, with the only folders that may include them.
 LIBRARY_HEADERS = {
     re.compile(r"^jansson\.h$"): set(),
-    re.compile(r"^nettle/"): {"etcd_files", "os", "server", "cli"},
+    re.compile(r"^nettle/"): {"etcd_files", "os", "server", "backup", "cli"},
     re.compile(r"^protobuf-c/"): {"json", "api"},
     re.compile(r"^uv\.h$"): {"os", "embed"},
-    re.compile(r"^curl/"): {"cli"},
+    re.compile(r"^curl/"): {"backup"},
     re.compile(r"^openssl/"): {"os"},
 }
 # Headers generated from proto/*.proto. "peer" is the protocol between members. The other headers are for the API.

@@ -68,6 +68,8 @@ class Checker(unittest.TestCase):
         ("src/client/a.c", '#include "os/os_net.h"', False),
         ("src/node/a.c", '#include "cli/main.h"', False),
         ("src/node/a.c", '#include "replog/files/slots.h"', False),
+        ("src/backup/archive/a.c", '#include "cli/cli.h"', False),
+        ("src/session/a.c", '#include "backup/moment.h"', False),
         ("src/cli/a.c", '#include "sim/cluster.h"', False),
         ("sim/program/a.c", '#include "cli/cli.h"', True),
         ("src/cli/a.c", '#include "server/server.h"', False),

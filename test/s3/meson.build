@@ -1,1 +1,1 @@
-target_tool = executable('target_tool', 'tool/target_tool.c', dependencies: cli_dep)
+target_tool = executable('target_tool', 'tool/target_tool.c', dependencies: backup_dep)

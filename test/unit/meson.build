@@ -16,6 +16,8 @@ unit_folders = [
     'os',
     'client',
     'node',
+    'session',
+    'backup',
     'cli',
     'sim',
 ]
@@ -32,6 +34,8 @@ subdir('server')
 subdir('os')
 subdir('client')
 subdir('node')
+subdir('session')
+subdir('backup')
 subdir('cli')
 subdir('sim')
 

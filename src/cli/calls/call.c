@@ -25,7 +25,7 @@ void call_refuse(struct call_run *run, enum ctl_exit code, const char *format, .
 bool call_begin(struct call_run *run, bool signals)
 {
     bool good = run->problem.size == 0;
-    if (good && run->session == NULL) run->session = session_new(&run->remote, signals);
+    if (good && run->session == NULL) run->session = remote_connect(&run->remote, signals);
     if (good && run->session != NULL) return true;
     int ctl_code = run->problem_code != 0 ? run->problem_code : CTL_BAD_ARGUMENTS;
     run->exit_code = run->as_etcdctl ? ctl_code : CLI_USAGE;
@@ -48,7 +48,7 @@ const char *call_ctl_error(const struct call_run *run)
 int call_fail(struct call_run *run)
 {
     const struct session *session = run->session;
-    if (!run->as_etcdctl) return run->exit_code = session_fail(session, NULL);
+    if (!run->as_etcdctl) return run->exit_code = remote_fail(session, NULL);
     cli_fail(CTL_FAILED, "%s", call_ctl_error(run));
     if (session_error(session) == ERR_NETWORK && !session_is_untrusted(session))
         fprintf(stderr, "%s\n", session_error_text(session));

@@ -14,7 +14,7 @@
 
 #include "base/types.h"
 #include "cli/calls/key_print.h"
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 
 /* The exit codes of etcdctl. */
 enum ctl_exit {
@@ -113,7 +113,7 @@ int call_end(struct call_run *run);
 /* Notes what is wrong with the arguments. `code` is etcdctl's exit code for it. */
 void call_refuse(struct call_run *run, enum ctl_exit code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Opens the session; call_ask does it by itself. `signals` is passed to session_new. Returns false after printing what is
+/* Opens the session; call_ask does it by itself. `signals` is passed to remote_connect. Returns false after printing what is
    wrong with the arguments. */
 bool call_begin(struct call_run *run, bool signals);
 /* Returns the answer, which is valid until the next one, or NULL if there is none; session_error says why. The session

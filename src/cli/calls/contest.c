@@ -8,22 +8,22 @@
 
 static int begin(struct contest *contest)
 {
-    contest->session = session_new(contest->remote, true);
+    contest->session = remote_connect(contest->remote, true);
     if (contest->session == NULL) return CLI_USAGE;
     contest->until = TIME_NS_NEVER;
     if (contest->wait_s > 0) {
         contest->until = session_now(contest->session) + (time_ns)contest->wait_s * TIME_NS_PER_S;
     }
     contest->keeper = lease_keeper_new(contest->session, contest->ttl_s, contest->until);
-    return contest->keeper != NULL ? CLI_OK : session_fail(contest->session, "no lease was granted");
+    return contest->keeper != NULL ? CLI_OK : remote_fail(contest->session, "no lease was granted");
 }
 
 /* Prints why the contest wasn't won, and returns the exit code. */
 static int fail_to_win(const struct contest *contest, const char *what)
 {
     if (contest->wait_s == 0 || session_error(contest->session) != ERR_TIMEOUT)
-        return session_fail(contest->session, what);
-    session_fail_with(contest->session, ERR_TIMEOUT, "another client has it");
+        return remote_fail(contest->session, what);
+    remote_fail_with(contest->session, ERR_TIMEOUT, "another client has it");
     return CLI_FAILED; /* nodes answer, so it isn't CLI_UNAVAILABLE */
 }
 
@@ -32,7 +32,7 @@ static int end(struct contest *contest, int exit_code)
 {
     if (contest->session != NULL) session_forget_signal(contest->session);
     if (!lease_keeper_free(contest->keeper)) {
-        session_fail(contest->session, "it couldn't be given back, and stays taken until its lease ends");
+        remote_fail(contest->session, "it couldn't be given back, and stays taken until its lease ends");
         if (exit_code == CLI_OK) exit_code = CLI_FAILED;
     }
     session_free(contest->session);
@@ -97,9 +97,9 @@ static int hold_key(struct contest *contest, const char *what, ProtobufCBinaryDa
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = client_binary(buffer_bytes(&contest->key));
     Etcdserverpb__RangeResponse *answer = session_ask(contest->session, ETCD_RANGE, &request.base, 0);
-    if (answer == NULL) return session_fail(contest->session, NULL);
+    if (answer == NULL) return remote_fail(contest->session, NULL);
     if (answer->n_kvs == 0)
-        return session_fail_with(contest->session, ERR_LEASE_NOT_FOUND, "it was won, but lost at once");
+        return remote_fail_with(contest->session, ERR_LEASE_NOT_FOUND, "it was won, but lost at once");
     contest->revision = answer->kvs[0]->create_revision;
     if (command == NULL) contest->print(contest->user, answer);
     return hold(contest, what, command);
@@ -132,9 +132,9 @@ int contest_elect(struct contest *contest, const char *name, const char *value, 
 
 static int observe(struct contest *contest, const char *name)
 {
-    contest->session = session_new(contest->remote, true);
+    contest->session = remote_connect(contest->remote, true);
     if (contest->session == NULL) return CLI_USAGE;
-    if (!session_can_serve(contest->session)) return session_fail(contest->session, NULL);
+    if (!session_can_serve(contest->session)) return remote_fail(contest->session, NULL);
     V3electionpb__LeaderRequest request = V3ELECTIONPB__LEADER_REQUEST__INIT;
     request.name = client_binary(bytes_of_string(name));
     int64_t last_revision = 0;
@@ -152,7 +152,7 @@ static int observe(struct contest *contest, const char *name)
             contest->print(contest->user, &answer);
         }
         if (session_stream_ended(stream) && !session_stream_broke(stream))
-            exit_code = session_fail(contest->session, NULL);
+            exit_code = remote_fail(contest->session, NULL);
         session_stream_free(stream);
     }
     return exit_code;

@@ -71,7 +71,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
     grant.ttl = (int64_t)ttl_s;
     const Etcdserverpb__LeaseGrantResponse *lease = session_ask(run->session, ETCD_LEASE_GRANT, &grant.base, 0);
     if (lease == NULL) {
-        run->exit_code = session_fail(run->session, "no lease was granted");
+        run->exit_code = remote_fail(run->session, "no lease was granted");
         return NULL;
     }
     request->lease = lease->id;
@@ -119,7 +119,7 @@ static int print_get(const struct call_run *run, const struct key_style *style,
                      const Etcdserverpb__RangeRequest *request, const Etcdserverpb__RangeResponse *answer)
 {
     if (answer->count == 0 && request->range_end.len == 0 && !request->count_only && !run->as_etcdctl) {
-        return session_fail_with(run->session, ERR_NOT_FOUND, NULL);
+        return remote_fail_with(run->session, ERR_NOT_FOUND, NULL);
     }
     struct buffer out = {0};
     if (request->count_only) {

@@ -59,32 +59,3 @@ void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, 
 {
     for (size_t i = 0; i < count; i++) key_print(style, kvs[i], out);
 }
-
-static void print_quoted(const char *before, struct bytes key, struct buffer *out)
-{
-    buffer_append_format(out, "%s\"", before);
-    for (size_t i = 0; i < key.size; i++) {
-        bool control = key.data[i] < ' ' || key.data[i] == 0x7f;
-        buffer_append_format(out, control ? "\\x%02x" : "%c", key.data[i]);
-    }
-    buffer_append_byte(out, '"');
-}
-
-void key_print_range(struct bytes key, struct bytes end, struct buffer *out)
-{
-    struct bytes zero = bytes_of("", 1);
-    struct buffer after_prefix = {0};
-    range_append_prefix_end(key, &after_prefix);
-    if (end.size == 0) {
-        print_quoted("", key, out);
-    } else if (bytes_equal(end, zero) && (key.size == 0 || bytes_equal(key, zero))) {
-        buffer_append_string(out, "all keys");
-    } else if (bytes_equal(end, buffer_bytes(&after_prefix))) {
-        print_quoted("keys that begin with ", key, out);
-    } else {
-        print_quoted("keys from ", key, out);
-        if (!bytes_equal(end, zero)) print_quoted(" up to ", end, out);
-        buffer_append_string(out, bytes_equal(end, zero) ? " on" : ", without that one");
-    }
-    buffer_free(&after_prefix);
-}

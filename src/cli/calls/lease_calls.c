@@ -100,7 +100,7 @@ static void print_ttl(struct call_run *run, const void *answer, struct buffer *o
     if (run->as_etcdctl) {
         print_ttl_as_etcdctl(lease, out);
     } else if (lease->grantedttl == 0) {
-        run->exit_code = session_fail_with(run->session, ERR_LEASE_NOT_FOUND, NULL);
+        run->exit_code = remote_fail_with(run->session, ERR_LEASE_NOT_FOUND, NULL);
     } else {
         buffer_append_format(out, "%" PRId64 " of %" PRId64 " s\n", lease->ttl, lease->grantedttl);
         for (size_t i = 0; i < lease->n_keys; i++) {
@@ -122,7 +122,7 @@ static void print_list(struct call_run *run, const void *answer, struct buffer *
 /* Called if the lease has ended. Returns the exit code. */
 static int end_keepalive(const struct call_run *run, int64_t id)
 {
-    if (!run->as_etcdctl) return session_fail_with(run->session, ERR_LEASE_NOT_FOUND, NULL);
+    if (!run->as_etcdctl) return remote_fail_with(run->session, ERR_LEASE_NOT_FOUND, NULL);
     if (once) return cli_fail(CTL_UNREACHABLE, "etcdserver: requested lease not found");
     if (run->format == CALL_SIMPLE) printf("lease %016" PRIx64 " expired or revoked.\n", id);
     return CTL_OK;

@@ -7,7 +7,7 @@
 #ifndef CORACLE_CLI_ONLINE_LEASE_KEEPER_H
 #define CORACLE_CLI_ONLINE_LEASE_KEEPER_H
 
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 
 struct lease_keeper;
 
@@ -17,7 +17,7 @@ enum lease_state {
     LEASE_LOST,   /* it has ended */
 };
 
-/* Grants a lease of `ttl_s` seconds or a little more. Returns NULL if that failed, or took until `until`; session_fail
+/* Grants a lease of `ttl_s` seconds or a little more. Returns NULL if that failed, or took until `until`; remote_fail
    says why. */
 struct lease_keeper *lease_keeper_new(struct session *session, uint64_t ttl_s, time_ns until);
 int64_t lease_keeper_id(const struct lease_keeper *keeper);

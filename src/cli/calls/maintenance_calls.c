@@ -40,7 +40,7 @@ static int ask_hash(struct call_run *run, struct node_hash *node, bool follow, b
         fprintf(stderr, "%s is a witness, which has no contents\n", node->endpoint);
         return CLI_OK;
     }
-    if (answer == NULL) return session_fail(session, NULL);
+    if (answer == NULL) return remote_fail(session, NULL);
     node->hash = answer->hash;
     node->revision = answer->hash_revision != 0 ? answer->hash_revision : answer->header->revision;
     node->compacted = answer->compact_revision;
@@ -62,7 +62,7 @@ static int hashkv(struct call_run *run)
         struct node_hash node = {0};
         client_endpoint_text(&endpoints[i], node.endpoint);
         run->remote.endpoints = node.endpoint;
-        run->session = session_new(&run->remote, false);
+        run->session = remote_connect(&run->remote, false);
         int exit_code = run->session != NULL ? ask_hash(run, &node, follow, endpoint_count > 1) : CLI_USAGE;
         session_free(run->session);
         run->session = NULL;
@@ -159,12 +159,12 @@ static int move_leader(struct call_run *run)
     if (request.targetid == 0) return CLI_NOT_FOUND;
     const void *answer = call_try(run, ETCD_MOVE_LEADER, &request.base);
     if (answer == NULL && session_error(run->session) == ERR_NO_LEADER) {
-        return session_fail_with(run->session, ERR_NO_LEADER,
-                                 "only the leader can hand leadership over, and the endpoints don't include it");
+        return remote_fail_with(run->session, ERR_NO_LEADER,
+                                "only the leader can hand leadership over, and the endpoints don't include it");
     }
     if (answer == NULL && strstr(session_error_text(run->session), "bad leader transferee") != NULL) {
-        return session_fail_with(run->session, ERR_BAD_REQUEST,
-                                 "a witness or a learner can't lead; name a member that has the data and votes");
+        return remote_fail_with(run->session, ERR_BAD_REQUEST,
+                                "a witness or a learner can't lead; name a member that has the data and votes");
     }
     if (answer == NULL) return call_fail(run);
     if (!call_print_answer(run, ETCD_MOVE_LEADER, answer)) printf("%s leads\n", wanted);

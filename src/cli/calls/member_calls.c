@@ -33,7 +33,7 @@ static const struct json_value *ask(struct call_run *run, struct arena *arena, c
     if (!call_begin(run, false)) return NULL;
     const char *text = body != NULL ? (const char *)body->data : "";
     const struct json_value *root = session_ask_json(run->session, method, path, text, "members", arena);
-    run->exit_code = root != NULL ? CLI_OK : session_fail(run->session, NULL);
+    run->exit_code = root != NULL ? CLI_OK : remote_fail(run->session, NULL);
     return root;
 }
 

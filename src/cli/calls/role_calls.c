@@ -115,8 +115,8 @@ static int auth_enable(struct call_run *run)
     }
     bool lacks_root = answer == NULL && strstr(session_error_text(run->session), "root user does not exist") != NULL;
     if (lacks_root && !run->as_etcdctl) {
-        return session_fail_with(run->session, ERR_USER_NOT_FOUND,
-                                 "there is no user root yet; add it with `coracle user add root`");
+        return remote_fail_with(run->session, ERR_USER_NOT_FOUND,
+                                "there is no user root yet; add it with `coracle user add root`");
     }
     if (answer == NULL) return call_fail(run);
     run->format = CALL_SIMPLE; /* etcdctl has no other format for this answer */

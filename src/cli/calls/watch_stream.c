@@ -89,12 +89,12 @@ static int take_end(struct watch *watch, const Etcdserverpb__WatchRequest *reque
         watch->compacted = true;
         snprintf(text, sizeof text, "the history before revision %" PRId64 " is gone: watch from that revision on",
                  response->compact_revision);
-        return session_fail_with(session, ERR_COMPACTED, text);
+        return remote_fail_with(session, ERR_COMPACTED, text);
     }
     watch->again = session_refused(session, ETCD_WATCH, &request->base, response->cancel_reason) && !watch->renewed;
     watch->renewed = true;
     watch->cancelled = !watch->again;
-    return watch->again ? CLI_OK : session_fail(session, NULL);
+    return watch->again ? CLI_OK : remote_fail(session, NULL);
 }
 
 int watch_take(struct watch *watch, const Etcdserverpb__WatchResponse *response)
@@ -125,7 +125,7 @@ int watch_follow(struct watch *watch)
             exit_code = response->canceled ? take_end(watch, &request, response) : watch_take(watch, response);
         }
         bool failed = session_stream_ended(stream) && !session_stream_broke(stream) && !watch->again;
-        if (failed && exit_code == CLI_OK) exit_code = session_fail(session, NULL);
+        if (failed && exit_code == CLI_OK) exit_code = remote_fail(session, NULL);
         session_stream_free(stream);
     }
     return exit_code;

@@ -4,7 +4,7 @@
 #ifndef CORACLE_CLI_CALLS_WATCH_STREAM_H
 #define CORACLE_CLI_CALLS_WATCH_STREAM_H
 
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 
 struct watch {
     struct session *session; /* made with `signals` */

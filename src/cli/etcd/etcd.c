@@ -11,16 +11,16 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "backup/restore/etcd_data.h"
+#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "base/options.h"
+#include "cli/backup/restore.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/etcd/etcd_cluster.h"
 #include "cli/etcd/etcd_given.h"
 #include "cli/local/serve.h"
-#include "cli/offline/etcd_data.h"
-#include "cli/offline/restore.h"
-#include "cli/offline/snapshot_file.h"
 #include "node/config_check.h"
 #include "node/config_read.h"
 #include "node/context.h"

@@ -8,9 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/backup/snapshot_save.h"
 #include "cli/cli.h"
 #include "cli/etcd/etcdctl_cells.h"
-#include "cli/online/snapshot_download.h"
 #include "client/answer_text.h"
 
 static bool learner;
@@ -165,7 +165,7 @@ static int snapshot(struct call_run *run)
     char server[SNAPSHOT_VERSION_BYTES];
     if (!call_begin(run, true)) return CTL_BAD_ARGUMENTS;
     if (!session_can_serve(run->session)) return cli_fail(CTL_INTERRUPTED, "%s", call_ctl_error(run));
-    if (snapshot_download(run->session, false, path, true, server) != CLI_OK) return CTL_INTERRUPTED;
+    if (snapshot_save(run->session, false, path, true, server) != CLI_OK) return CTL_INTERRUPTED;
     printf("Snapshot saved at %s\n", path);
     if (server[0] != '\0') printf("Server version %s\n", server);
     return CTL_OK;

@@ -162,7 +162,7 @@ static int make_mirror(struct call_run *run)
     if (given.their_prefix == NULL) given.their_prefix = given.no_prefix ? "" : given.prefix;
     there.credentials.from[CREDENTIALS_ETCDCTL].user = given.user;
     there.credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
-    mirror.destination = session_new(&there, false);
+    mirror.destination = remote_connect(&there, false);
     if (mirror.destination == NULL || !call_begin(run, false)) return CTL_BAD_ARGUMENTS;
     session_set_background_work(run->session, report, &mirror);
 

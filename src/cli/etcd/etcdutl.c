@@ -8,13 +8,13 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "backup/restore/etcd_data.h"
+#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "cli/calls/call.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/etcd/etcdctl_cells.h"
-#include "cli/offline/etcd_data.h"
-#include "cli/offline/snapshot_file.h"
 
 /* --write-out may also come before a command's name. */
 static const char *write_out;

@@ -14,7 +14,7 @@
 #include "cli/load/bench_http1.h"
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 #include "os/tls.h"
 #include "json/json.h"
 
@@ -92,13 +92,13 @@ static int take_nodes(const struct bench_options *options, struct nodes *out)
 /* Finds the members. The leader comes first, and the others after it. */
 static int find_nodes(const struct bench_options *options, struct nodes *out)
 {
-    struct session *session = session_new(&options->remote, false);
+    struct session *session = remote_connect(&options->remote, false);
     if (session == NULL) return CLI_USAGE;
     const char *answer = node_view_ask(session), *endpoint = session_endpoint(session);
     struct node_view view;
     int exit_code = CLI_OK;
     if (answer == NULL || !node_view_read(answer, &view)) {
-        exit_code = session_fail(session, NULL);
+        exit_code = remote_fail(session, NULL);
     } else {
         for (uint32_t i = 0; i < view.member_count; i++) {
             const struct member_view *member = &view.members[i];
@@ -352,7 +352,7 @@ static int clean_up(const struct bench_options *options, const struct bench_cont
 {
     struct remote_options remote = options->remote;
     remote.json = false; /* stdout is for the report */
-    struct session *session = session_new(&remote, false);
+    struct session *session = remote_connect(&remote, false);
     if (session == NULL) return CLI_USAGE;
     bool good = true;
     for (uint64_t number = 0; good && number < content->key_count;) good = delete_keys(session, content, &number);
@@ -362,7 +362,7 @@ static int clean_up(const struct bench_options *options, const struct bench_cont
         good = session_ask(session, ETCD_LEASE_REVOKE, &revoke.base, 0) != NULL ||
                session_error(session) == ERR_LEASE_NOT_FOUND;
     }
-    int exit_code = good ? CLI_OK : session_fail(session, "some of this run's keys or leases are still there");
+    int exit_code = good ? CLI_OK : remote_fail(session, "some of this run's keys or leases are still there");
     session_free(session);
     return exit_code;
 }
@@ -370,9 +370,9 @@ static int clean_up(const struct bench_options *options, const struct bench_cont
 /* All connections share one token, since each login costs the cluster a hash of the password. */
 static int take_token(const struct bench_options *options, struct buffer *out)
 {
-    struct session *session = session_new(&options->remote, false);
+    struct session *session = remote_connect(&options->remote, false);
     if (session == NULL) return CLI_USAGE;
-    int exit_code = session_can_serve(session) ? CLI_OK : session_fail(session, NULL);
+    int exit_code = session_can_serve(session) ? CLI_OK : remote_fail(session, NULL);
     struct bytes token = session_token(session);
     buffer_append(out, token.data, token.size);
     buffer_append_byte(out, '\0');

@@ -11,10 +11,10 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "backup/restore/slots_file.h"
 #include "base/mem.h"
 #include "base/node_id.h"
 #include "cli/local/local_cluster.h"
-#include "cli/offline/slots_file.h"
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
 #include "node/config.h"

@@ -1,7 +1,8 @@
 #include "cli/online/ask_nodes.h"
+#include "json/utf8.h"
 
 #include "base/mem.h"
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 #include "cli/terminal.h"
 
 struct asked {
@@ -35,7 +36,7 @@ static void ask_nodes_closed(void *user, const struct client_outcome *outcome)
     struct node_answer *answer = call->answer;
     answer->error = outcome->error;
     if (answer->text == NULL) answer->text = copy_text(outcome->text);
-    if (answer->error != ERR_OK) terminal_sanitize(answer->text);
+    if (answer->error != ERR_OK) utf8_sanitize(answer->text);
     client_endpoint_text(outcome->endpoint, answer->endpoint);
     (*call->missing)--;
     session_wake(call->session);
@@ -56,7 +57,7 @@ uint32_t ask_nodes(const struct remote_options *options, const char *path, struc
 {
     static const struct client_handler handler = {.message = ask_nodes_answered, .closed = ask_nodes_closed};
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
-    struct asked asked = {.session = session_new(options, false)};
+    struct asked asked = {.session = remote_connect(options, false)};
     if (asked.session == NULL) return 0;
     asked.count = remote_endpoints(options, endpoints);
     uint32_t missing = asked.count;

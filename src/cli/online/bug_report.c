@@ -8,7 +8,7 @@
 #include <time.h>
 
 #include "api/usage.h"
-#include "cli/offline/new_file.h"
+#include "cli/backup/new_file.h"
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
 #include "node/config_read.h"

@@ -14,9 +14,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup/key_pages.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "cli/online/key_pages.h"
 #include "cli/online/mirror.h"
 
 /* The most differences that are printed. */
@@ -53,7 +53,7 @@ static void note_difference(struct comparison *comparison, const char *kind, str
 
 static bool failed(struct comparison *comparison, const struct side *side)
 {
-    comparison->run->exit_code = session_fail(side->session, side->name);
+    comparison->run->exit_code = remote_fail(side->session, side->name);
     return false;
 }
 
@@ -482,7 +482,7 @@ static int compare(struct call_run *run)
     bool good = true;
     for (unsigned i = 0; i < 2 && good; i++) {
         comparison->sides[i].name = i == 0 ? "the first cluster" : "the second cluster";
-        comparison->sides[i].session = session_new(&remotes[i], false);
+        comparison->sides[i].session = remote_connect(&remotes[i], false);
         good = comparison->sides[i].session != NULL;
     }
     if (!good) {

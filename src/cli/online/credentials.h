@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/options.h"
+#include "session/session_options.h"
 
 enum credentials_source { CREDENTIALS_FLAGS, CREDENTIALS_CORACLE, CREDENTIALS_ETCDCTL, CREDENTIALS_SOURCE_COUNT };
 
@@ -47,10 +48,6 @@ struct credentials_choice {
 bool credentials_choose(const struct credentials_options *options, struct credentials_choice *out,
                         struct buffer *problem);
 
-struct credentials {
-    const char *user, *password; /* both NULL if there is no user */
-    const char *token;           /* NULL if there is none */
-};
 /*
  * Chooses the credentials, and reads or asks for the password. The password is kept for the next call, since a command
  * may connect several times. `out` is valid until this function is called for another user. Returns false after

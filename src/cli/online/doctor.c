@@ -95,7 +95,7 @@ static int diagnose(struct call_run *run)
     const struct json_value *answer = ask(session, &run->remote, &run->arena, endpoint);
     int exit_code;
     if (answer == NULL) {
-        exit_code = session_fail(session, NULL);
+        exit_code = remote_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
             fputs("Start a node, or name others with --endpoints. On a node's machine, `systemctl status coracle` says "
                   "whether\nit runs, and `journalctl -u coracle` why it doesn't. Without a quorum, a node accepts "

@@ -10,9 +10,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/key_pages.h"
 #include "cli/calls/call.h"
 #include "cli/cli.h"
-#include "cli/online/key_pages.h"
 #include "store/store_record.h"
 
 /* With the position, a transaction stays within the default limits of both etcd and Coracle. A larger value gets a
@@ -292,12 +292,13 @@ static int run_mirror(struct call_run *run)
     struct remote_options there = run->remote;
     there.endpoints = run->arguments[0];
     if (!call_begin(run, false)) return CLI_USAGE;
-    struct mirror mirror = {.source = run->session, .destination = session_new(&there, false), .must_copy = copy_again};
+    struct mirror mirror = {
+        .source = run->session, .destination = remote_connect(&there, false), .must_copy = copy_again};
     if (mirror.destination == NULL) return CLI_USAGE;
     int exit_code = CLI_FAILED;
     while (run_attempt(&mirror)) {
         if (mirror.failed != NULL) {
-            int code = session_fail(mirror.failed, mirror.failed == mirror.source ? "the source" : "the destination");
+            int code = remote_fail(mirror.failed, mirror.failed == mirror.source ? "the source" : "the destination");
             bool may_pass = code == CLI_UNAVAILABLE || session_error(mirror.failed) == ERR_COMPACTED;
             /* If nothing has ever answered, an address is probably wrong. */
             if (!may_pass || mirror.position.source_revision == 0) {

@@ -7,7 +7,7 @@
 #define CORACLE_CLI_ONLINE_MIRROR_H
 
 #include "base/types.h"
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 
 /* This key is neither copied nor compared. */
 #define MIRROR_KEY "coracle-mirror"

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "cli/online/response_check.h"
+#include "session/response_check.h"
 #include "json/json.h"
 #include "json/json_tree.h"
 

@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "base/types.h"
 #include "cli/online/remote.h"
-#include "cli/online/session.h"
 
 struct member_view {
     char node_id[NODE_ID_BYTES_MAX + 1];

@@ -81,22 +81,72 @@ uint32_t remote_endpoints(const struct remote_options *options, struct client_en
     return count;
 }
 
-bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out)
+static struct os_tls_settings tls_settings(const struct remote_tls *given, const char *protocol)
 {
-    const struct remote_tls *given = &options->tls;
-    const struct os_tls_settings settings = {
+    return (struct os_tls_settings){
         .certificate_file = given->certificate,
         .key_file = given->key != NULL ? given->key : given->certificate, /* one file may have both */
         .authorities_file = given->authorities,
         .skips_verification = given->skips_verification,
         .protocols = protocol,
     };
+}
+
+bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out)
+{
+    const struct os_tls_settings settings = tls_settings(&options->tls, protocol);
     char text[ERROR_TEXT_BYTES];
     *out = NULL;
     if (!remote_is_secured(options)) return true;
     *out = os_tls_new(&settings, &logger_none, text);
     if (*out == NULL) cli_fail(CLI_USAGE, "%s", text);
     return *out != NULL;
+}
+
+/* ---- sessions ---- */
+
+bool remote_resolve(const struct remote_options *options, struct session_options *out)
+{
+    if (options->write_out != NULL && strcmp(options->write_out, "json") != 0 &&
+        strcmp(options->write_out, "simple") != 0) {
+        cli_fail(CLI_USAGE, "--write-out: is neither \"json\" nor \"simple\" (\"%s\")", options->write_out);
+        return false;
+    }
+    *out = (struct session_options){
+        .uses_tls = remote_is_secured(options),
+        .tls = tls_settings(&options->tls, "h2"),
+        .timeout_ms = options->timeout_ms,
+        .context = options,
+    };
+    out->endpoint_count = remote_endpoints(options, out->endpoints);
+    return out->endpoint_count > 0 && credentials_find(&options->credentials, &out->credentials);
+}
+
+struct session *remote_connect(const struct remote_options *options, bool signals)
+{
+    struct session_options resolved;
+    char text[ERROR_TEXT_BYTES];
+    if (!remote_resolve(options, &resolved)) return NULL;
+    struct session *session = session_new(&resolved, signals, text);
+    if (session == NULL) cli_fail(CLI_USAGE, "%s", text);
+    return session;
+}
+
+int remote_fail_with(const struct session *session, enum error error, const char *text)
+{
+    const struct remote_options *options = session_options_of(session)->context;
+    const char *endpoint = session_endpoint(session);
+    /* If no node could be reached, the message names each endpoint. */
+    const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
+    return cli_print_failure(remote_format(options) != REMOTE_TEXT, error, where,
+                             text != NULL ? text : error_text(error));
+}
+
+int remote_fail(const struct session *session, const char *what)
+{
+    char message[SESSION_EXPLANATION_BYTES];
+    if (session_signal(session) != 0) return 128 + session_signal(session);
+    return remote_fail_with(session, session_error(session), session_explain_error(session, what, message));
 }
 
 /* ---- the page about the flags ---- */

@@ -7,7 +7,7 @@
 #include "base/options.h"
 #include "cli/cli.h"
 #include "cli/online/credentials.h"
-#include "client/endpoints.h"
+#include "session/session.h"
 
 struct os_tls;
 
@@ -65,8 +65,6 @@ struct remote_options {
 #define REMOTE_DEFAULT_ENDPOINTS "127.0.0.1:7777"
 #define REMOTE_TIMEOUT_MS 5000u
 
-#define REMOTE_UNREACHED_TEXT "no node could be reached"
-
 /* Returns the defaults: CORACLE_ENDPOINTS, ETCDCTL_ENDPOINTS or 127.0.0.1:7777; 5 s; and the user that variables
    name. */
 struct remote_options remote_options_default(void);
@@ -94,5 +92,17 @@ bool remote_may_ask(const struct remote_options *options, const char *address);
 /* Reads the endpoints into `out`, which has room for CLIENT_ENDPOINTS_MAX, and returns their number. Returns 0 after
    printing what is wrong with them: then the command exits with CLI_USAGE. */
 uint32_t remote_endpoints(const struct remote_options *options, struct client_endpoint *out);
+
+/* Resolves the flags, and reads or prompts for the password. `out` borrows from `options`. Returns false after printing
+   what is wrong: then the command exits with CLI_USAGE. */
+bool remote_resolve(const struct remote_options *options, struct session_options *out);
+/* Does that, and calls session_new. `options` is borrowed. Returns NULL after printing what is wrong. */
+struct session *remote_connect(const struct remote_options *options, bool signals);
+
+/* Prints why the last call of a session from remote_connect failed. If `what` isn't NULL, it comes first, and names what
+   couldn't be done. Returns the command's exit code. */
+int remote_fail(const struct session *session, const char *what);
+/* Does the same for an unexpected response. If `text` is NULL, the error's own text is printed. */
+int remote_fail_with(const struct session *session, enum error error, const char *text);
 
 #endif

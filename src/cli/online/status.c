@@ -11,7 +11,7 @@
 
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 
 /* The timeout for members that this machine may not reach. */
 #define MEMBERS_TIMEOUT_MS 1000u
@@ -147,7 +147,7 @@ static int status(struct call_run *run)
 {
     if (!call_begin(run, false)) return run->exit_code;
     const char *answer = node_view_ask(run->session);
-    if (answer == NULL) return session_fail(run->session, NULL);
+    if (answer == NULL) return remote_fail(run->session, NULL);
     return print_status(&run->remote, answer, session_endpoint(run->session));
 }
 

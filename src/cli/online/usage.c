@@ -82,7 +82,7 @@ static int show_usage(struct call_run *run)
     const struct json_value *answer =
         session_ask_json(run->session, "GET", (const char *)path.data, "", "largest", &run->arena);
     buffer_free(&path);
-    if (answer == NULL) return session_fail(run->session, NULL);
+    if (answer == NULL) return remote_fail(run->session, NULL);
     if (run->remote.json) {
         printf("%.*s\n", (int)answer->source.size, (const char *)answer->source.data);
     } else {

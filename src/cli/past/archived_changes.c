@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "cli/backup/archive_load.h"
 #include "json/json.h"
 
 static void append_change(const struct archive_change *change, struct buffer *out)
@@ -48,7 +49,7 @@ static bool begin(struct call_run *run, struct archived_changes *query)
     if (query->at != NULL && run->problem.size == 0) moment_read(query->at, time(NULL), &second, &run->problem);
     if (!call_begin(run, false)) return false;
     query->before_ms = (uint64_t)second * 1000;
-    query->archive = archive_open_to_read(query->from->place, query->from->key_file);
+    query->archive = cli_archive_open(query->from->place, query->from->key_file);
     if (query->archive == NULL) run->exit_code = CLI_FAILED;
     if (query->archive != NULL) query->number = query->archive->last_number;
     return query->archive != NULL;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "cli/backup/archive_load.h"
 #include "cli/terminal.h"
 #include "kv/retention.h"
 
@@ -65,7 +66,7 @@ struct archive_state *past_load(struct call_run *run, const struct past_archive 
         moment.has_time = true;
     }
     if (!call_begin(run, false)) return NULL;
-    struct archive_state *state = archive_state_load(archive->place, archive->key_file, moment);
+    struct archive_state *state = cli_archive_load(archive->place, archive->key_file, moment);
     if (state == NULL) run->exit_code = CLI_FAILED;
     return state;
 }

@@ -5,10 +5,10 @@
 #ifndef CORACLE_CLI_PAST_PAST_H
 #define CORACLE_CLI_PAST_PAST_H
 
-#include "cli/archive/archive.h"
-#include "cli/archive/archive_state.h"
+#include "backup/archive/archive.h"
+#include "backup/archive/archive_state.h"
+#include "backup/moment.h"
 #include "cli/calls/call.h"
-#include "cli/past/moment.h"
 #include "json/json_tree.h"
 
 /* Appends the path of the first page of changes: of a key, or below a prefix; up to the time `at` if that isn't NULL. Notes

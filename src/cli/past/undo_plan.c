@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
+#include "backup/key_pages.h"
 #include "base/mem.h"
-#include "cli/online/key_pages.h"
 
 /* Within the default limits of Coracle and etcd. A transaction that is refused as too large is halved. */
 #define TXN_STEPS_MAX 128u

@@ -8,8 +8,8 @@
 #ifndef CORACLE_CLI_PAST_UNDO_PLAN_H
 #define CORACLE_CLI_PAST_UNDO_PLAN_H
 
-#include "cli/archive/archive_state.h"
-#include "cli/online/session.h"
+#include "backup/archive/archive_state.h"
+#include "cli/online/remote.h"
 
 enum undo_action {
     UNDO_PUT_BACK,    /* the key was deleted since */

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
-#include "cli/online/session.h"
+#include "cli/online/remote.h"
 
 /* A member that is down delays the command once, by this time. */
 #define MEMBERS_TIMEOUT_MS 2000u

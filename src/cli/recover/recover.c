@@ -11,9 +11,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "backup/archive/archive.h"
+#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
-#include "cli/archive/archive.h"
-#include "cli/offline/snapshot_file.h"
 #include "cli/recover/steps.h"
 #include "node/config_read.h"
 #include "node/join_static.h"

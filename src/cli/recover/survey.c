@@ -1,17 +1,18 @@
 #include "cli/recover/survey.h"
+#include "json/utf8.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "backup/restore/node_data.h"
 #include "base/mem.h"
 #include "base/node_id.h"
-#include "cli/offline/node_data.h"
 #include "cli/online/ask_nodes.h"
 #include "cli/online/node_view.h"
-#include "cli/online/response_check.h"
 #include "cli/terminal.h"
+#include "session/response_check.h"
 #include "json/json_tree.h"
 
 #define METRICS_PATH "/metrics"
@@ -41,7 +42,7 @@ static void sanitize_members(struct configuration *members)
         struct configured_member *member = &members->items[i];
         if (member->node_id[0] != '\0' && !node_id_is_valid(bytes_of_string(member->node_id)))
             snprintf(member->node_id, sizeof member->node_id, "%016" PRIx64, member->id);
-        terminal_sanitize(member->peer_urls.items[0].host);
+        utf8_sanitize(member->peer_urls.items[0].host);
     }
 }
 

@@ -1,5 +1,5 @@
 /*
- * target_tool.c - one call of cli/archive/target.h, for test_target.py.
+ * target_tool.c - one call of backup/storage/target.h, for test_target.py.
  *
  *   target_tool TARGET KEY_FILE list PREFIX AFTER | create NAME FILE | read NAME FILE | remove NAME ""
  *
@@ -9,9 +9,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/storage/target.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "cli/archive/target.h"
 
 static enum error call(struct target *target, const char *verb, const char *first, const char *second, char *text)
 {

@@ -1,4 +1,4 @@
-#include "cli/offline/debug_print.h"
+#include "cli/backup/debug_print.h"
 #include "kv/kv_chunks.h"
 
 #include <setjmp.h>

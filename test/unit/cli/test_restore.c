@@ -18,13 +18,13 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "backup/restore/slots_file.h"
+#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
+#include "cli/backup/new_file.h"
 #include "cli/calls/call_table.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/offline/new_file.h"
-#include "cli/offline/slots_file.h"
-#include "cli/offline/snapshot_file.h"
 #include "kv/kv_chunks.h"
 #include "kv/users.h"
 #include "os/disk.h"

@@ -1,0 +1,420 @@
+#include "backup/archive/archive_state.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backup/archive/archive.h"
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/random.h"
+#include "kv/kv_chunks.h"
+#include "store/range_evaluation.h"
+#include "store/store_snapshot.h"
+
+/* For a lease that had ended before the archiver could ask for its TTL. */
+#define LEASE_TTL_S_UNKNOWN 60
+#define COMPACTION_REVISIONS 4096u
+
+struct archive_state {
+    struct snapshot_header header;
+    uint64_t cluster_id;
+    struct store *store;
+    struct store_loader *loader;
+    struct store *later_leases; /* has no keys, only the leases that changes named; their TTL is 0 if it is unknown */
+    struct buffer sessions;     /* the payload of that chunk */
+    struct buffer others;       /* chunks between the leases and the keys: u8 type, u32 size, payload */
+    bool lacks_users;
+    bool has_old_users;           /* they were changed after the copy */
+    uint64_t guessed_lease_count; /* leases with keys whose TTL is unknown */
+    uint64_t good_ms;             /* the store has all changes that were made before this time */
+    struct arena answer;          /* of the last range */
+};
+
+/* Why the changes after a copy ended. */
+enum replay_end {
+    REPLAY_REACHED,
+    REPLAY_GAP,         /* the line ends, or the changes were removed on purpose */
+    REPLAY_ARCHIVE_END, /* there is no newer file */
+    REPLAY_DAMAGE,
+};
+
+struct replay {
+    struct archive *archive;
+    struct archive_state *state;
+    uint64_t revision_max, before_ms; /* the moment; UINT64_MAX if there is no such limit */
+    uint64_t revision;
+    uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
+    enum replay_end end;
+};
+
+/* ---- the full copy ---- */
+
+static bool load_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct archive_state *state = user;
+    switch (chunk->type) {
+    case SNAPSHOT_CHUNK_HEADER:
+        state->header = *header;
+        state->loader = store_loader_new(state->store, header->position, header->floor);
+        return true;
+    case SNAPSHOT_CHUNK_SESSIONS:
+        buffer_append(&state->sessions, chunk->payload.data, chunk->payload.size);
+        return true;
+    case KV_CHUNK_LEASES:
+        return store_leases_decode(state->store, chunk->payload) == ERR_OK;
+    case KV_CHUNK_KEYS:
+        return store_loader_feed(state->loader, chunk->payload) == ERR_OK;
+    case KV_CHUNK_USERS:
+    case KV_CHUNK_CONTENT_SCRUB:
+        state->lacks_users |= chunk->type == KV_CHUNK_USERS && chunk->payload.size == 0;
+        buffer_append_u8(&state->others, chunk->type);
+        buffer_append_u32(&state->others, (uint32_t)chunk->payload.size);
+        buffer_append(&state->others, chunk->payload.data, chunk->payload.size);
+        return true;
+    case SNAPSHOT_CHUNK_END: {
+        struct store_loader *loader = state->loader;
+        state->loader = NULL;
+        return store_loader_finish(loader) == ERR_OK;
+    }
+    default: /* alarms, and the times of revisions, were true only when the copy was made */
+        return true;
+    }
+}
+
+void archive_state_free(struct archive_state *state)
+{
+    if (state == NULL) return;
+    if (state->loader != NULL) store_loader_free(state->loader);
+    store_free(state->store);
+    store_free(state->later_leases);
+    buffer_free(&state->sessions);
+    buffer_free(&state->others);
+    arena_free(&state->answer);
+    mem_free(state);
+}
+
+/* ---- the changes ---- */
+
+static void forget_history(struct store *store)
+{
+    store_compact(store, store_current_revision(store));
+    while (store_compact_step(store, SIZE_MAX)) continue;
+}
+
+static void take_leases(struct archive_state *state, struct bytes records)
+{
+    struct protobuf_reader reader = protobuf_reader_of(records);
+    for (uint64_t id, ttl_s; change_next_lease(&reader, &id, &ttl_s);) {
+        store_lease_grant(state->later_leases, id, (int64_t)ttl_s);
+        store_lease_find(state->later_leases, id)->ttl_s = (int64_t)ttl_s;
+    }
+}
+
+/* Returns false if the key's version isn't the one that the cluster had. */
+static bool apply_change(struct archive_state *state, const struct archive_change *change)
+{
+    const struct store_record *previous;
+    if (change->key.size > STORE_KEY_BYTES_MAX) return false;
+    if (change->is_deletion) return store_delete(state->store, change->key, &previous);
+    if (change->lease != 0 && store_lease_grant(state->store, change->lease, LEASE_TTL_S_UNKNOWN) == ERR_OK) {
+        store_lease_grant(state->later_leases, change->lease, 0);
+    }
+    store_put(state->store, change->key, change->value, change->lease, &previous);
+    return change->version == (previous == NULL ? 0 : (uint64_t)store_record_version(previous)) + 1;
+}
+
+/* Applies the file that was read last. Returns false if it doesn't fit the state, which is then useless. */
+static bool apply_file(struct replay *replay)
+{
+    struct store *store = replay->state->store;
+    struct protobuf_reader reader = protobuf_reader_of(replay->archive->records);
+    struct archive_change change = {0};
+    take_leases(replay->state, replay->archive->records);
+    bool fits = replay->archive->head.revision_before <= replay->revision, more = change_next(&reader, &change);
+    while (more && change.revision <= replay->revision) more = change_next(&reader, &change);
+    while (fits && more && change.revision <= replay->revision_max && change.seen_ms < replay->before_ms) {
+        replay->revision++;
+        store_begin(store);
+        for (; fits && more && change.revision == replay->revision; more = change_next(&reader, &change)) {
+            fits = apply_change(replay->state, &change);
+        }
+        store_end(store);
+        if (replay->revision % COMPACTION_REVISIONS == 0) forget_history(store);
+    }
+    const struct archive_position *position = &replay->archive->head.position;
+    uint64_t good_ms = more ? change.after_ms : position->good_ms;
+    if (good_ms > replay->state->good_ms) replay->state->good_ms = good_ms;
+    replay->next_ms = more ? change.seen_ms : 0;
+    if (more || replay->revision == replay->revision_max || position->good_ms >= replay->before_ms) {
+        replay->end = REPLAY_REACHED;
+    }
+    return fits;
+}
+
+/* A lease ends unseen, and is renewed unseen. So each lease gets its whole TTL. Leases that came after the copy are only
+   known by their keys, and end with them. */
+static void settle_leases(struct archive_state *state)
+{
+    struct buffer ended = {0};
+    for (size_t i = 0; i < store_lease_count(state->store); i++) {
+        struct lease *lease = store_lease_at(state->store, i);
+        const struct lease *later = store_lease_find(state->later_leases, lease->id);
+        lease->remaining_s = 0;
+        if (later != NULL && later->ttl_s > 0) lease->ttl_s = later->ttl_s;
+        state->guessed_lease_count += later != NULL && later->ttl_s == 0 && lease->key_count > 0;
+        if (lease->key_count == 0 && (later != NULL || lease->is_key_bound)) buffer_append_u64(&ended, lease->id);
+    }
+    for (uint64_t at = 0, deleted; at < ended.size; at += sizeof(uint64_t)) {
+        store_lease_revoke(state->store, get_u64(ended.data + at), &deleted);
+    }
+    buffer_free(&ended);
+}
+
+/* Goes from the copy towards the moment. Returns ERR_DAMAGED if the copy can't be used at all. */
+static enum error replay_from(struct replay *replay, const struct archive_copy *copy)
+{
+    struct archive *archive = replay->archive;
+    archive_state_free(replay->state);
+    struct archive_state *state = replay->state = mem_alloc_zero(sizeof *state);
+    state->store = store_new();
+    state->later_leases = store_new();
+    enum error error = archive_read_copy(archive, copy, load_chunk, state);
+    if (error != ERR_OK) return error;
+    replay->revision = (uint64_t)store_current_revision(state->store);
+    state->good_ms = copy->began_ms;
+    replay->next_ms = 0;
+    replay->end = copy->first_file < archive->newest.oldest ? REPLAY_GAP : REPLAY_ARCHIVE_END;
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
+    for (uint64_t number = copy->first_file; number <= archive->last_number && replay->end == REPLAY_ARCHIVE_END;
+         number++) {
+        error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
+        if (error != ERR_OK && error != ERR_DAMAGED) return error;
+        memcpy(previous, archive->head.checksum, sizeof previous);
+        if (number == copy->first_file) state->cluster_id = archive->head.position.cluster_id;
+        if (error == ERR_DAMAGED) {
+            replay->end = REPLAY_DAMAGE;
+        } else if (archive->head.line != copy->line) {
+            replay->end = REPLAY_GAP;
+        } else if (!apply_file(replay)) {
+            char name[TARGET_NAME_BYTES];
+            snprintf(archive->text, sizeof archive->text, "%.200s/%s: revision %" PRIu64 " doesn't fit the full copy",
+                     archive->place, archive_name(ARCHIVE_CHANGES, number, name), replay->revision);
+            return ERR_DAMAGED;
+        } else if (replay->next_ms == 0 && archive->head.position.cut_ms < replay->before_ms) {
+            state->has_old_users = copy->users != 0 && archive->head.position.users != copy->users;
+        }
+    }
+    if (replay->revision == replay->revision_max) replay->end = REPLAY_REACHED;
+    if (replay->revision > copy->revision) forget_history(state->store);
+    settle_leases(state);
+    state->header.snapshot_id = random_mix(copy->id ^ random_mix(replay->revision)) | 1;
+    return ERR_OK;
+}
+
+/* ---- the moment ---- */
+
+/* Returns true if the replay may begin with this copy. A copy counts from the moment at which it was listed, so that one
+   whose upload ends between two restores doesn't change their result. The first copy of a line has no older one to
+   stand in for it. */
+static bool may_begin_with(const struct replay *replay, uint32_t place)
+{
+    const struct archive_copy *copy = &replay->archive->newest.copies[place];
+    if (place == 0 || copy[-1].line != copy->line || copy[-1].first_file < replay->archive->newest.oldest) {
+        return copy->revision <= replay->revision_max && copy->made_ms < replay->before_ms;
+    }
+    return copy->listed_revision <= replay->revision_max && copy->listed_ms < replay->before_ms;
+}
+
+/* Returns true if the replay has the moment. Otherwise appends the reason to `problem`. */
+static bool judge(const struct replay *replay, struct buffer *problem)
+{
+    const struct archive *archive = replay->archive;
+    char good[CALENDAR_TEXT_BYTES], next[CALENDAR_TEXT_BYTES];
+    bool by_time = replay->before_ms != UINT64_MAX, by_revision = replay->revision_max != UINT64_MAX;
+    uint64_t good_ms = replay->state->good_ms,
+             unseen_ms = replay->before_ms > good_ms ? replay->before_ms - good_ms : 0;
+    archive_time(good_ms, good);
+    if (replay->end == REPLAY_DAMAGE) {
+        buffer_append_format(problem, "%s\n", archive->text);
+    } else if (replay->end == REPLAY_ARCHIVE_END &&
+               (by_revision || (by_time && archive->newest.position.cut_ms < replay->before_ms))) {
+        buffer_append_format(problem, "%s ends before that moment\n", archive->place);
+    } else if (by_time && unseen_ms > ARCHIVE_UNSEEN_MS_MAX && replay->next_ms != 0) {
+        buffer_append_format(problem,
+                             "no archiver saw the cluster from %s to %s. The archive has the changes of that time, "
+                             "but not their times; choose a revision instead\n",
+                             good, archive_time(replay->next_ms, next));
+    } else if (by_time ? unseen_ms > ARCHIVE_UNSEEN_MS_MAX : by_revision && replay->end == REPLAY_GAP) {
+        buffer_append_format(problem, "%s has a gap at that moment; `coracle archive check` lists what it has\n",
+                             archive->place);
+    } else {
+        if (by_time && unseen_ms > ARCHIVE_EXACT_MS) {
+            observer_warn(archive->observer, "no archiver saw the cluster after %s, so later changes may be missing",
+                          good);
+        } else if (!by_time && replay->end == REPLAY_GAP) {
+            observer_warn(archive->observer, "the changes after %s can't be restored, since their full copy is missing",
+                          good);
+        }
+        if (!by_time && archive->newest.cause == LINE_OTHER_CLUSTER && archive->newest.line > archive->newest.oldest) {
+            observer_warn(archive->observer,
+                          "the cluster was restored, wiped or replaced while it was archived, and this is its state "
+                          "of %s; `coracle archive check` lists the moments before and after that",
+                          good);
+        }
+        return true;
+    }
+    buffer_append_format(problem, "the newest whole moment before it is %s, which is revision %" PRIu64 "\n", good,
+                         replay->revision);
+    return false;
+}
+
+/* Tries the copies from the newest one. Returns false with the reason in `problem`. */
+static bool find_moment(struct replay *replay, struct buffer *problem)
+{
+    struct archive *archive = replay->archive;
+    const struct change_head *newest = &archive->newest;
+    struct buffer later_problems = {0};
+    uint64_t tried_line = 0;
+    bool found = false;
+    for (uint32_t i = newest->copy_count; i > 0 && !found; i--) {
+        const struct archive_copy *copy = &newest->copies[i - 1];
+        if (copy->line == tried_line || !may_begin_with(replay, i - 1)) continue;
+        enum error error = replay_from(replay, copy);
+        if (error == ERR_DAMAGED) {
+            observer_warn(archive->observer, "%s; looking for an older full copy, whose users may differ",
+                          archive->text);
+            continue;
+        }
+        if (error != ERR_OK) {
+            buffer_append_format(problem, "%s\n", archive->text);
+            break;
+        }
+        found = judge(replay, tried_line == 0 ? problem : &later_problems);
+        tried_line = copy->line;
+        /* Only a revision can be in an older line too, which is that of another cluster. */
+        if (replay->revision_max == UINT64_MAX || replay->end == REPLAY_DAMAGE) break;
+    }
+    buffer_free(&later_problems);
+    if (found || problem->size > 0) return found;
+    buffer_append_format(problem,
+                         "%s has no whole full copy from before that moment; `coracle archive check` lists "
+                         "what it has\n",
+                         archive->place);
+    return false;
+}
+
+struct archive_state *archive_state_load(struct archive *archive, struct archive_moment moment, struct buffer *problem)
+{
+    struct replay replay = {
+        .archive = archive,
+        .revision_max = moment.revision > 0 ? (uint64_t)moment.revision : UINT64_MAX,
+        .before_ms = moment.has_time ? (uint64_t)moment.time_s * 1000 : UINT64_MAX,
+    };
+    if (find_moment(&replay, problem)) return replay.state;
+    archive_state_free(replay.state);
+    return NULL;
+}
+
+uint64_t archive_state_cluster_id(const struct archive_state *state)
+{
+    return state->cluster_id;
+}
+
+store_revision archive_state_revision(const struct archive_state *state)
+{
+    return store_current_revision(state->store);
+}
+
+uint64_t archive_state_time_ms(const struct archive_state *state)
+{
+    return state->good_ms;
+}
+
+void archive_state_warn(const struct archive_state *state, const struct observer *observer)
+{
+    if (state->has_old_users) {
+        observer_warn(observer, "users or roles were changed after the full copy, and these changes are missing");
+    }
+    if (state->guessed_lease_count > 0) {
+        observer_warn(observer, "the archive lacks the TTL of %" PRIu64 " lease%s with keys, so it is set to %d s",
+                      state->guessed_lease_count, state->guessed_lease_count == 1 ? "" : "s", LEASE_TTL_S_UNKNOWN);
+    }
+}
+
+const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
+                                                       const Etcdserverpb__RangeRequest *request)
+{
+    struct range_request range = {
+        .key = client_bytes(request->key),
+        .range_end = client_bytes(request->range_end),
+        .limit = request->limit,
+        .order = (enum range_order)request->sort_order,
+        .target = (enum range_target)request->sort_target,
+        .count_only = request->count_only,
+        .mod_min = request->min_mod_revision,
+        .mod_max = request->max_mod_revision,
+        .create_min = request->min_create_revision,
+        .create_max = request->max_create_revision,
+    };
+    struct range_result result;
+    CHECK(range_collect(state->store, &range, &result) == ERR_OK);
+    arena_reset(&state->answer);
+    Etcdserverpb__RangeResponse *answer = arena_alloc(&state->answer, sizeof *answer);
+    etcdserverpb__range_response__init(answer);
+    answer->header = arena_alloc(&state->answer, sizeof *answer->header);
+    etcdserverpb__response_header__init(answer->header);
+    answer->header->revision = store_current_revision(state->store);
+    answer->count = (int64_t)result.count;
+    answer->more = result.more;
+    answer->n_kvs = result.record_count;
+    answer->kvs = arena_alloc(&state->answer, (answer->n_kvs + 1) * sizeof *answer->kvs);
+    for (size_t i = 0; i < answer->n_kvs; i++) {
+        const struct store_record *record = result.records[i];
+        Mvccpb__KeyValue *kv = answer->kvs[i] = arena_alloc(&state->answer, sizeof *kv);
+        mvccpb__key_value__init(kv);
+        kv->key = client_binary(store_record_key(record));
+        if (!request->keys_only) kv->value = client_binary(store_record_value(record));
+        kv->create_revision = store_record_create_revision(record);
+        kv->mod_revision = record->mod_revision;
+        kv->version = store_record_version(record);
+        kv->lease = (int64_t)store_record_lease(record);
+    }
+    range_result_free(&result);
+    return answer;
+}
+
+/* ---- the state as a snapshot ---- */
+
+enum error archive_state_write(struct archive_state *state, snapshot_taker *take, void *user,
+                               struct snapshot_summary *out)
+{
+    struct snapshot_header *header = &state->header;
+    header->position = store_current_revision(state->store);
+    header->floor = store_compacted_revision(state->store);
+    *out = (struct snapshot_summary){
+        .header = *header, .key_count = store_key_count(state->store), .lacks_users = state->lacks_users};
+#define GIVE(kind, content) take(user, header, &(struct snapshot_chunk){.type = (kind), .payload = (content)})
+    bool taken =
+        GIVE(SNAPSHOT_CHUNK_HEADER, bytes_of("", 0)) && GIVE(SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&state->sessions));
+    struct buffer payload = {0};
+    store_leases_encode(state->store, &payload);
+    const size_t step = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES;
+    for (size_t at = 0; taken && at < payload.size; at += step) {
+        taken = GIVE(KV_CHUNK_LEASES, bytes_of(payload.data + at, payload.size - at < step ? payload.size - at : step));
+    }
+    for (struct reader others = reader_of(buffer_bytes(&state->others)); taken && reader_left(&others) > 0;) {
+        uint8_t type = reader_u8(&others);
+        taken = GIVE(type, reader_bytes(&others, reader_u32(&others)));
+    }
+    struct store_snapshot_writer writer = {0};
+    store_snapshot_begin(state->store, &writer);
+    while (taken && !writer.done) {
+        buffer_clear(&payload);
+        store_snapshot_next(state->store, &writer, SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, &payload);
+        taken = payload.size == 0 || GIVE(KV_CHUNK_KEYS, buffer_bytes(&payload));
+    }
+    store_snapshot_end(state->store, &writer);
+    buffer_free(&payload);
+    return taken && GIVE(SNAPSHOT_CHUNK_END, bytes_of("", 0)) ? ERR_OK : ERR_IO;
+#undef GIVE
+}

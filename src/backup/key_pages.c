@@ -1,0 +1,94 @@
+#include "backup/key_pages.h"
+
+#include "store/store_request.h"
+
+/* A request can limit only the number of keys, and the server builds the whole page in memory. So the first page is
+   small, and the size of each page decides how many keys the next one has. */
+#define PAGE_KEYS_MIN 8u
+#define PAGE_KEYS_MAX 512u
+#define PAGE_GROWTH_MAX 8u
+#define PAGE_BYTES_WANTED (4u * 1024 * 1024)
+
+struct key_pages key_pages_of(struct session *session, struct bytes prefix, store_revision revision)
+{
+    struct key_pages pages = {.session = session, .revision = revision, .limit = PAGE_KEYS_MIN};
+    if (prefix.size > 0) buffer_append(&pages.next, prefix.data, prefix.size);
+    if (prefix.size == 0) buffer_append_byte(&pages.next, 0);
+    range_append_prefix_end(prefix, &pages.end);
+    return pages;
+}
+
+static const Etcdserverpb__RangeResponse *ask(struct key_pages *pages)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = client_binary(buffer_bytes(&pages->next));
+    request.range_end = client_binary(buffer_bytes(&pages->end));
+    request.revision = pages->revision;
+    request.limit = (int64_t)pages->limit;
+    return pages->archived != NULL ? archive_state_range(pages->archived, &request)
+                                   : session_ask(pages->session, ETCD_RANGE, &request.base, 0);
+}
+
+static void choose_limit(struct key_pages *pages, size_t count, size_t bytes)
+{
+    pages->suspect_count -= count < pages->suspect_count ? count : pages->suspect_count;
+    size_t limit = count * PAGE_BYTES_WANTED / (bytes + 1);
+    if (limit > count * PAGE_GROWTH_MAX) limit = count * PAGE_GROWTH_MAX;
+    if (limit > PAGE_KEYS_MAX) limit = PAGE_KEYS_MAX;
+    pages->limit = limit < PAGE_KEYS_MIN || pages->suspect_count > 0 ? PAGE_KEYS_MIN : limit;
+}
+
+static void ask_for_page(struct key_pages *pages)
+{
+    const Etcdserverpb__RangeResponse *answer = ask(pages);
+    bool timed_out = answer == NULL && pages->archived == NULL && session_error(pages->session) == ERR_TIMEOUT;
+    if (timed_out && pages->limit > PAGE_KEYS_MIN) { /* large values may follow small ones */
+        pages->suspect_count = pages->limit;
+        pages->limit = PAGE_KEYS_MIN;
+        answer = ask(pages);
+    }
+    pages->failed = answer == NULL;
+    if (pages->failed) return;
+    /* The session's answer lasts only until its next request. */
+    struct buffer packed = {0};
+    client_pack(&answer->base, &packed);
+    arena_reset(&pages->arena);
+    pages->page = (const void *)client_unpack(answer->base.descriptor, buffer_bytes(&packed), &pages->arena);
+    pages->at = 0;
+    choose_limit(pages, answer->n_kvs, packed.size);
+    buffer_free(&packed);
+    if (pages->revision == 0 && answer->header != NULL) pages->revision = answer->header->revision;
+    if (answer->n_kvs == 0) return;
+    buffer_clear(&pages->next);
+    buffer_append(&pages->next, answer->kvs[answer->n_kvs - 1]->key.data, answer->kvs[answer->n_kvs - 1]->key.len);
+    buffer_append_byte(&pages->next, 0);
+}
+
+/* Returns the next key without taking it. Returns NULL at the end, or after a failure. */
+static const Mvccpb__KeyValue *peek(struct key_pages *pages)
+{
+    const Etcdserverpb__RangeResponse *page = pages->page;
+    if (page == NULL || (pages->at == page->n_kvs && page->more)) ask_for_page(pages);
+    return !pages->failed && pages->at < pages->page->n_kvs ? pages->page->kvs[pages->at] : NULL;
+}
+
+bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,
+                         const Mvccpb__KeyValue **b)
+{
+    *a = peek(first);
+    *b = first->failed ? NULL : peek(second);
+    if (first->failed || second->failed || (*a == NULL && *b == NULL)) return false;
+    int order = *a == NULL ? 1 : *b == NULL ? -1 : bytes_compare(client_bytes((*a)->key), client_bytes((*b)->key));
+    if (order > 0) *a = NULL;
+    if (order < 0) *b = NULL;
+    first->at += *a != NULL;
+    second->at += *b != NULL;
+    return true;
+}
+
+void key_pages_free(struct key_pages *pages)
+{
+    buffer_free(&pages->next);
+    buffer_free(&pages->end);
+    arena_free(&pages->arena);
+}

@@ -1,0 +1,31 @@
+/*
+ * key_pages.h - reads the keys below a prefix at one revision, page by page, and walks through two such lists side by side.
+ */
+#ifndef CORACLE_BACKUP_KEY_PAGES_H
+#define CORACLE_BACKUP_KEY_PAGES_H
+
+#include "backup/archive/archive_state.h"
+#include "session/session.h"
+
+struct key_pages {
+    struct session *session;
+    struct archive_state *archived; /* if the caller sets it, the keys come from there; borrowed */
+    store_revision revision;        /* 0 stands for the current one, until the first page has come */
+    bool failed;                    /* session_error says why */
+    struct buffer next, end;
+    struct arena arena; /* has the page */
+    const Etcdserverpb__RangeResponse *page;
+    size_t at;
+    size_t limit;         /* the most keys in the next page */
+    size_t suspect_count; /* this many of the next keys were in a page that timed out, and are read in small ones */
+};
+
+/* The session is borrowed, and may be used for other requests in between. */
+struct key_pages key_pages_of(struct session *session, struct bytes prefix, store_revision revision);
+/* Takes the next key that is in either list. *a and *b get its versions, which are valid until the next call, or NULL if that
+   list lacks the key. Returns false at the end, or if a list has failed. */
+bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,
+                         const Mvccpb__KeyValue **b);
+void key_pages_free(struct key_pages *pages);
+
+#endif

@@ -1,0 +1,373 @@
+#include "backup/restore/damaged_snapshot.h"
+
+#include "backup/restore/slots_file.h"
+#include "base/mem.h"
+#include "kv/kv.h"
+#include "kv/kv_chunks.h"
+#include "replog/command_sessions.h"
+#include "replog/files/disk_tools.h"
+#include "store/snapshot_item.h"
+
+#define SLICE_BYTES (1024u * 1024)
+#define CHUNK_BYTES_MAX (SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
+#define WINDOW_BYTES (4 * CHUNK_BYTES_MAX)
+
+/* ---- the good chunks of a file ---- */
+
+struct chunks {
+    struct disk *disk;
+    struct disk_file *file;
+    uint8_t *slice;
+    uint64_t offset; /* the file was read up to here */
+    bool at_end;
+    struct buffer window;
+    size_t front; /* bytes at its beginning that were used already */
+    uint64_t snapshot_id;
+    uint32_t next_number;
+    bool ended; /* the snapshot's last chunk was returned */
+    bool lost;  /* something is missing between the last chunk that was returned and the one before it */
+};
+
+static enum error chunks_open(struct chunks *chunks, struct disk *disk, const char *path)
+{
+    *chunks = (struct chunks){.disk = disk};
+    enum error error = disk_open(disk, path, DISK_READ, &chunks->file);
+    if (error == ERR_OK) chunks->slice = mem_alloc_aligned(DISK_ALIGNMENT, SLICE_BYTES);
+    return error;
+}
+
+static void chunks_close(struct chunks *chunks)
+{
+    disk_close(chunks->disk, chunks->file);
+    mem_free(chunks->slice);
+    buffer_free(&chunks->window);
+}
+
+/* Makes sure that the window has at least one whole chunk, unless the file ends before. */
+static void fill_window(struct chunks *chunks)
+{
+    if (chunks->at_end || chunks->window.size - chunks->front >= CHUNK_BYTES_MAX) return;
+    buffer_consume(&chunks->window, chunks->front);
+    chunks->front = 0;
+    while (!chunks->at_end && chunks->window.size < WINDOW_BYTES) {
+        struct disk_unreadable unreadable = {0};
+        size_t got = 0;
+        enum error error =
+            disk_read_around(chunks->disk, chunks->file, chunks->offset, chunks->slice, SLICE_BYTES, &got, &unreadable);
+        chunks->at_end = error != ERR_OK || got < SLICE_BYTES;
+        if (error == ERR_OK) buffer_append(&chunks->window, chunks->slice, got);
+        chunks->offset += got;
+    }
+}
+
+/* Finds the next good chunk. `lost` says whether others were skipped. Returns false if there is none; then `lost` says
+   whether there should have been one. */
+static bool chunks_next(struct chunks *chunks, struct snapshot_chunk *out)
+{
+    chunks->lost = false;
+    while (!chunks->ended) {
+        fill_window(chunks);
+        struct bytes window = bytes_of(chunks->window.data + chunks->front, chunks->window.size - chunks->front);
+        uint32_t number;
+        size_t at;
+        if (snapshot_find_chunk(window, chunks->snapshot_id, chunks->next_number, out, &number, &at)) {
+            chunks->lost = number != chunks->next_number;
+            chunks->next_number = number + 1;
+            chunks->front += at + SNAPSHOT_CHUNK_HEADER_BYTES + out->payload.size;
+            chunks->ended = out->type == SNAPSHOT_CHUNK_END;
+            return true;
+        }
+        chunks->lost = chunks->at_end;
+        if (chunks->at_end) return false;
+        chunks->front = chunks->window.size - CHUNK_BYTES_MAX + 1;
+    }
+    return false;
+}
+
+/* Starts again at the beginning of the file. The header chunk is checked with id 0, and the others with the id that it
+   names. If the header is damaged, the search for it has gone through the whole file. */
+static void begin_after_header(struct chunks *chunks, uint64_t snapshot_id)
+{
+    chunks->offset = 0;
+    chunks->at_end = chunks->ended = false;
+    chunks->front = chunks->window.size = 0;
+    chunks->next_number = 1;
+    chunks->snapshot_id = snapshot_id;
+}
+
+/* ---- finding snapshots ---- */
+
+struct search {
+    struct disk *disk;
+    const char *directory;
+    struct snapshot_metadata metadata; /* epoch 0 if they can't be read */
+    struct found_snapshot *whole, *damaged;
+};
+
+static void read_metadata(struct search *search)
+{
+    char *path = path_join(search->directory, "metadata");
+    struct buffer file = {0};
+    uint64_t generation;
+    char damage[SLOT_DAMAGE_BYTES];
+    slots_file_read(search->disk, path, &file);
+    if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, damage) != ERR_OK)
+        search->metadata.epoch = 0;
+    buffer_free(&file);
+    mem_free(path);
+}
+
+static void note_revisions(struct bytes payload, struct snapshot_header *header)
+{
+    struct reader reader = reader_of(payload);
+    struct snapshot_item item;
+    while (snapshot_item_next(&reader, &item)) {
+        if (item.mod_revision > header->position) header->position = item.mod_revision;
+    }
+}
+
+/* Reads the whole file once. Returns false if it can't be used. The metadata describe a snapshot without its header. */
+static bool examine(const struct search *search, uint64_t epoch, struct found_snapshot *snapshot)
+{
+    struct chunks chunks;
+    struct snapshot_chunk chunk;
+    const struct snapshot_metadata *metadata = &search->metadata;
+    if (chunks_open(&chunks, search->disk, snapshot->path) != ERR_OK) return false;
+    bool has_header = chunks_next(&chunks, &chunk) && snapshot_header_decode(chunk.payload, &snapshot->header);
+    bool known = has_header || metadata->epoch == epoch;
+    if (!has_header) {
+        snapshot->header = (struct snapshot_header){
+            .snapshot_id = metadata->snapshot_id, .index = metadata->index, .term = metadata->term};
+    }
+    snapshot->whole = has_header;
+    if (known) begin_after_header(&chunks, snapshot->header.snapshot_id);
+    while (known && chunks_next(&chunks, &chunk)) {
+        snapshot->whole = snapshot->whole && !chunks.lost;
+        if (!has_header && chunk.type == KV_CHUNK_KEYS) note_revisions(chunk.payload, &snapshot->header);
+    }
+    snapshot->whole = snapshot->whole && chunks.ended;
+    chunks_close(&chunks);
+    return known;
+}
+
+static void take_if_newer(struct found_snapshot *place, struct found_snapshot *found)
+{
+    if (place->path != NULL && place->header.index >= found->header.index) return;
+    found_snapshot_free(place);
+    *place = *found;
+    found->path = NULL;
+}
+
+/* Files that a start has set aside have the same name, followed by .damaged-<n>. */
+static void visit_snapshot(void *user, const char *name)
+{
+    struct search *search = user;
+    static const char aside[] = ".damaged-";
+    char own_name[SNAPSHOT_NAME_BYTES];
+    size_t size = strlen(name);
+    uint64_t epoch;
+    if (size >= sizeof own_name && strncmp(name + sizeof own_name - 1, aside, sizeof aside - 1) != 0) return;
+    if (size >= sizeof own_name) size = sizeof own_name - 1;
+    memcpy(own_name, name, size);
+    own_name[size] = '\0';
+    if (!snapshot_name_parse(own_name, &epoch)) return;
+    struct found_snapshot found = {.path = path_join(search->directory, name)};
+    bool known = examine(search, epoch, &found);
+    /* The node ended while it was making this snapshot. The log has everything that the snapshot lacks. */
+    bool is_unfinished = !found.whole && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
+    if (known && !is_unfinished) take_if_newer(found.whole ? search->whole : search->damaged, &found);
+    found_snapshot_free(&found);
+}
+
+void snapshots_find(struct disk *disk, const char *directory, struct found_snapshot *whole,
+                    struct found_snapshot *damaged)
+{
+    struct search search = {.disk = disk, .directory = directory, .whole = whole, .damaged = damaged};
+    *whole = *damaged = (struct found_snapshot){.path = NULL};
+    read_metadata(&search);
+    disk_list(disk, directory, visit_snapshot, &search);
+    bool outdated = whole->path != NULL && whole->header.index >= damaged->header.index;
+    if (outdated) found_snapshot_free(damaged);
+}
+
+void found_snapshot_free(struct found_snapshot *snapshot)
+{
+    mem_free(snapshot->path);
+    *snapshot = (struct found_snapshot){.path = NULL};
+}
+
+/* ---- loading ---- */
+
+/*
+ * The rest of a damaged snapshot becomes a snapshot without history: it has only the newest versions of the keys, and
+ * everything before its revision is compacted. Every change of that revision itself must exist
+ * (store/store_snapshot.h). Lost changes are replaced by deletions of keys that nobody has.
+ */
+struct mending {
+    struct replog *replog;
+    struct store *leases; /* has only the leases that were found */
+    struct buffer *missing;
+    store_revision revision;
+    struct buffer kept;
+    struct buffer last_key;
+    struct buffer subs;  /* a byte for each sub revision of the last revision: 1 if it exists */
+    struct buffer users; /* encoded, as far as they were found */
+    bool has_sessions;
+    bool lost;       /* keys were lost after the last one */
+    bool users_lost; /* chunks before the first key were lost; they may have had users */
+};
+
+static void note_key(struct mending *mending, const struct snapshot_item *item)
+{
+    if (mending->lost) {
+        buffer_append_string(mending->missing,
+                             mending->last_key.size > 0 ? "snapshot: keys " : "snapshot: leases, or keys ");
+        if (mending->last_key.size > 0) {
+            buffer_append_string(mending->missing, "after ");
+            buffer_append_quoted(mending->missing, buffer_bytes(&mending->last_key));
+            buffer_append_string(mending->missing, " and ");
+        }
+        buffer_append_string(mending->missing, "before ");
+        buffer_append_quoted(mending->missing, item->key);
+        buffer_append_byte(mending->missing, '\n');
+    }
+    mending->lost = false;
+    buffer_clear(&mending->last_key);
+    buffer_append(&mending->last_key, item->key.data, item->key.size);
+}
+
+static enum error mend_keys(struct mending *mending, struct bytes payload)
+{
+    struct reader reader = reader_of(payload);
+    struct snapshot_item item;
+    buffer_clear(&mending->kept);
+    while (snapshot_item_next(&reader, &item)) {
+        if (item.key.size > 0) note_key(mending, &item);
+        if (!snapshot_item_exists(&item)) continue;
+        /* A later lease with the same id would get the key, but only on members that load a snapshot. */
+        if (store_lease_find(mending->leases, item.lease) == NULL) item.lease = 0;
+        snapshot_item_append(&mending->kept, &item);
+        if (item.mod_revision != mending->revision) continue;
+        while (mending->subs.size <= item.sub_revision) buffer_append_byte(&mending->subs, 0);
+        mending->subs.data[item.sub_revision] = 1;
+    }
+    if (reader.failed) return ERR_DAMAGED;
+    return replog_load_chunk(mending->replog, KV_CHUNK_KEYS, buffer_bytes(&mending->kept));
+}
+
+static enum error stand_in(struct mending *mending)
+{
+    buffer_clear(&mending->kept);
+    if (mending->subs.size == 0) buffer_append_byte(&mending->subs, 0);
+    for (size_t sub = 0; sub < mending->subs.size; sub++) {
+        if (mending->subs.data[sub] != 0) continue;
+        buffer_append_byte(&mending->last_key, 0); /* a key after all others */
+        struct snapshot_item stand_in = {.is_deletion = true,
+                                         .key = buffer_bytes(&mending->last_key),
+                                         .mod_revision = mending->revision,
+                                         .sub_revision = (uint32_t)sub};
+        snapshot_item_append(&mending->kept, &stand_in);
+    }
+    return replog_load_chunk(mending->replog, KV_CHUNK_KEYS, buffer_bytes(&mending->kept));
+}
+
+static enum error load_sessions_of_nobody(struct replog *replog)
+{
+    struct buffer payload = {0};
+    struct sessions none;
+    sessions_init(&none, KV_HISTORY_BYTES_BUDGET);
+    sessions_encode(&none, &payload);
+    enum error error = replog_load_chunk(replog, SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&payload));
+    sessions_free(&none);
+    buffer_free(&payload);
+    return error;
+}
+
+/* Users are loaded only if all of them were found. Otherwise the new cluster begins without users. */
+static enum error load_users(struct mending *mending)
+{
+    struct users *users = NULL;
+    bool is_whole = users_decode(buffer_bytes(&mending->users), &users) == ERR_OK;
+    users_free(users);
+    if (is_whole) return replog_load_chunk(mending->replog, KV_CHUNK_USERS, buffer_bytes(&mending->users));
+    if (mending->users_lost) {
+        buffer_append_string(mending->missing,
+                             "snapshot: users and roles, if there were any; without them, authentication is off\n");
+    }
+    return ERR_OK;
+}
+
+static enum error mend_chunk(struct mending *mending, const struct snapshot_chunk *chunk)
+{
+    if (chunk->type == KV_CHUNK_KEYS) return mend_keys(mending, chunk->payload);
+    if (chunk->type == KV_CHUNK_USERS) {
+        buffer_append(&mending->users, chunk->payload.data, chunk->payload.size);
+        return ERR_OK;
+    }
+    /* If some of the times were lost, their changes would count for an earlier second, and `undo` would keep them. */
+    if (chunk->type == KV_CHUNK_TIMES) return ERR_OK;
+    if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) mending->has_sessions = true;
+    if (chunk->type == KV_CHUNK_LEASES) {
+        enum error error = store_leases_decode(mending->leases, chunk->payload);
+        if (error != ERR_OK) return error;
+    }
+    return replog_load_chunk(mending->replog, chunk->type, chunk->payload);
+}
+
+static enum error load_damaged(struct chunks *chunks, struct mending *mending)
+{
+    struct snapshot_chunk chunk;
+    enum error error = ERR_OK;
+    while (error == ERR_OK && chunks_next(chunks, &chunk)) {
+        mending->lost |= chunks->lost;
+        mending->users_lost |= chunks->lost && mending->last_key.size == 0;
+        if (chunk.type != SNAPSHOT_CHUNK_END) error = mend_chunk(mending, &chunk);
+    }
+    if (chunks->lost || mending->lost) {
+        buffer_append_string(mending->missing, "snapshot: keys after ");
+        buffer_append_quoted(mending->missing, buffer_bytes(&mending->last_key));
+        buffer_append_byte(mending->missing, '\n');
+        mending->users_lost |= mending->last_key.size == 0;
+    }
+    if (error == ERR_OK) error = load_users(mending);
+    if (error == ERR_OK && !mending->has_sessions) error = load_sessions_of_nobody(mending->replog);
+    return error == ERR_OK ? stand_in(mending) : error;
+}
+
+static enum error load_whole(struct chunks *chunks, struct replog *replog)
+{
+    struct snapshot_chunk chunk;
+    enum error error = ERR_OK;
+    while (error == ERR_OK && chunks_next(chunks, &chunk) && chunk.type != SNAPSHOT_CHUNK_END) {
+        error = replog_load_chunk(replog, chunk.type, chunk.payload);
+    }
+    return error;
+}
+
+enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *snapshot, struct replog *replog,
+                               struct buffer *missing)
+{
+    struct chunks chunks;
+    struct snapshot_header header = snapshot->header;
+    if (!snapshot->whole) header.floor = header.position;
+    enum error error = chunks_open(&chunks, disk, snapshot->path);
+    if (error != ERR_OK) return error;
+    begin_after_header(&chunks, header.snapshot_id);
+    error = replog_load_begin(replog, &header);
+    if (error == ERR_OK && snapshot->whole) {
+        error = load_whole(&chunks, replog);
+    } else if (error == ERR_OK) {
+        struct mending mending = {
+            .replog = replog, .leases = store_new(), .missing = missing, .revision = header.position};
+        error = load_damaged(&chunks, &mending);
+        store_free(mending.leases);
+        buffer_free(&mending.kept);
+        buffer_free(&mending.last_key);
+        buffer_free(&mending.subs);
+        buffer_free(&mending.users);
+    }
+    chunks_close(&chunks);
+    if (error == ERR_OK) error = replog_load_finish(replog);
+    if (error != ERR_OK) replog_load_abandon(replog);
+    return error;
+}

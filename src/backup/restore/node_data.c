@@ -1,0 +1,401 @@
+#include "backup/restore/node_data.h"
+
+#include <sys/param.h>
+
+#include "backup/restore/damaged_snapshot.h"
+#include "backup/restore/offline_log.h"
+#include "backup/restore/slots_file.h"
+#include "base/mem.h"
+#include "base/random.h"
+#include "os/disk.h"
+#include "replog/files/disk_tools.h"
+#include "replog/files/raft_state.h"
+#include "replog/log/log_metadata.h"
+#include "replog/log/log_salvage.h"
+
+/* The key of the changes that replace lost ones. This key is deleted at the end. */
+static const char stand_in_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\xb6\x3a";
+#define STAND_IN_KEY bytes_of(stand_in_key, sizeof stand_in_key - 1)
+/* A gap with more entries than this isn't filled with changes. */
+#define STAND_INS_MAX 10000000u
+
+struct segment_file {
+    struct log_file name;
+    char *path;
+};
+
+struct reading {
+    struct disk *disk;
+    const struct config *config;
+    struct node_data_report *report;
+    struct raft_state identity;
+    uint64_t log_id; /* 0 if nothing tells it */
+    struct segment_file *segments;
+    size_t segment_count, segment_capacity;
+    struct log_salvage *salvage;
+    struct offline_log log; /* its entries have new numbers, without the lost ones */
+    uint64_t stand_in_count;
+};
+
+/* ---- identity ---- */
+
+/* Reads the node's identity from the raft state, or from its copy in the log's metadata. */
+static void read_identity(struct reading *reading)
+{
+    struct buffer file = {0};
+    struct raft_state state;
+    uint64_t generation;
+    char damage[SLOT_DAMAGE_BYTES];
+    slots_file_read(reading->disk, reading->config->raft_state_file, &file);
+    if (raft_state_decode(buffer_bytes(&file), &state, &generation, damage) == ERR_OK) {
+        reading->identity = state;
+        reading->log_id = state.log_id;
+    }
+    buffer_free(&file);
+}
+
+static bool is_witness(const struct raft_state *identity)
+{
+    return identity->base.index > 0 || configuration_is_witness(&identity->members, identity->member);
+}
+
+bool node_data_is_witness(const struct config *config)
+{
+    struct os_disk disk;
+    struct reading reading = {.disk = &disk.port, .config = config};
+    os_disk_init(&disk);
+    read_identity(&reading);
+    os_disk_destroy(&disk);
+    return is_witness(&reading.identity);
+}
+
+/* ---- the log ---- */
+
+/* A segment that was set aside has ".damaged-<n>" after its name. */
+static void visit_segment(void *user, const char *name)
+{
+    struct reading *reading = user;
+    const char *end = strstr(name, ".damaged-");
+    size_t size = end == NULL ? strlen(name) : (size_t)(end - name);
+    char own_name[LOG_SEGMENT_NAME_BYTES] = "";
+    struct log_file file;
+    if (size >= sizeof own_name) return;
+    memcpy(own_name, name, size);
+    if (!log_segment_name_parse(own_name, &file)) return;
+    MEM_GROW(reading->segments, reading->segment_count, reading->segment_capacity);
+    /* The names come in the order of their numbers. */
+    reading->segments[reading->segment_count++] =
+        (struct segment_file){.name = file, .path = path_join(reading->config->log_directory, name)};
+}
+
+/* Reports the missing segments from `first` on, before `end`. */
+static void note_gap(uint64_t first, uint64_t end, struct buffer *out)
+{
+    if (first + 1 == end) {
+        buffer_append_format(out, "log: segment %llu is missing\n", (unsigned long long)first);
+    } else if (first < end) {
+        buffer_append_format(out, "log: segments %llu to %llu are missing\n", (unsigned long long)first,
+                             (unsigned long long)end - 1);
+    }
+}
+
+/* Lists the segments, and reports those that are missing after the oldest one. Older segments may have been removed
+   after a snapshot. */
+static void find_segments(struct reading *reading)
+{
+    struct buffer file = {0}, *missing = &reading->report->missing;
+    struct log_metadata metadata;
+    uint64_t generation;
+    char damage[SLOT_DAMAGE_BYTES];
+    disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
+    slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
+    if (log_metadata_decode(buffer_bytes(&file), &metadata, &generation, damage) != ERR_OK) {
+        buffer_append_string(missing, "log: its metadata, so newer segments may be missing, too\n");
+        metadata = (struct log_metadata){.last_segment = 0};
+    } else if (reading->log_id == 0) {
+        reading->identity = metadata.identity;
+        reading->log_id = metadata.log_id;
+    }
+    buffer_free(&file);
+    uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : metadata.last_segment;
+    for (size_t i = 0; i < reading->segment_count; i++) {
+        note_gap(next, reading->segments[i].name.number, missing);
+        next = reading->segments[i].name.number + 1;
+    }
+    /* Data that were made from a backup have no segment yet. */
+    if (metadata.last_segment > 0) note_gap(next, metadata.last_segment + 1, missing);
+}
+
+static enum error read_segment(struct disk *disk, const char *path, struct buffer *out)
+{
+    struct disk_file *file;
+    struct disk_unreadable unreadable = {0};
+    uint64_t size;
+    enum error error = disk_open(disk, path, DISK_READ, &file);
+    if (error != ERR_OK) return error;
+    error = disk_size(disk, file, &size);
+    if (error == ERR_OK) {
+        size_t aligned = (size_t)(size + DISK_ALIGNMENT - 1) / DISK_ALIGNMENT * DISK_ALIGNMENT;
+        out->data = mem_alloc_aligned(DISK_ALIGNMENT, aligned + DISK_ALIGNMENT);
+        error = disk_read_around(disk, file, 0, out->data, aligned, &out->size, &unreadable);
+    }
+    disk_close(disk, file);
+    return error;
+}
+
+/* Salvages all entries after the snapshot's index. */
+static void salvage_log(struct reading *reading, raft_index base_index)
+{
+    log_salvage_free(reading->salvage);
+    reading->salvage = NULL;
+    for (size_t i = 0; i < reading->segment_count; i++) {
+        const struct segment_file *segment = &reading->segments[i];
+        struct buffer file = {0};
+        struct log_segment_header header;
+        if (read_segment(reading->disk, segment->path, &file) != ERR_OK) {
+            buffer_append_format(&reading->report->missing, "log: %s can't be read: %s\n", segment->path,
+                                 reading->disk->error_text);
+        } else if (file.size >= LOG_BLOCK_BYTES) {
+            if (reading->log_id == 0 && log_segment_header_decode(file.data, &header) == ERR_OK) {
+                reading->log_id = header.log_id;
+            }
+            if (reading->salvage == NULL) reading->salvage = log_salvage_new(reading->log_id, base_index);
+            log_salvage_segment(reading->salvage, segment->name, buffer_bytes(&file));
+        }
+        mem_free(file.data);
+    }
+    if (reading->salvage == NULL) reading->salvage = log_salvage_new(reading->log_id, base_index);
+}
+
+/* ---- the state ---- */
+
+static void open_log(struct reading *reading, struct snapshot_header *header)
+{
+    struct raft_state *identity = &reading->identity;
+    if (identity->member == 0) identity->member = header->members.count > 0 ? header->members.items[0].id : 1;
+    if (configuration_find(&header->members, identity->member) == NULL) {
+        header->members = (struct configuration){.count = 1, .items = {{.id = identity->member}}};
+        memcpy(header->members.items[0].node_id, identity->node_id, sizeof identity->node_id);
+    }
+    if (header->cluster_id == 0) header->cluster_id = identity->cluster_id != 0 ? identity->cluster_id : 1;
+    offline_log_open(&reading->log, header);
+}
+
+/* Returns false if the snapshot can't be used. Then nothing of it was loaded. */
+static bool load_snapshot(struct reading *reading, struct found_snapshot *snapshot)
+{
+    struct buffer missing = {0};
+    open_log(reading, &snapshot->header);
+    enum error error = ERR_OK;
+    if (snapshot->path != NULL) error = found_snapshot_load(reading->disk, snapshot, reading->log.replog, &missing);
+    if (error == ERR_OK) {
+        buffer_append(&reading->report->missing, missing.data, missing.size);
+        reading->report->snapshot_index = snapshot->header.index;
+        offline_log_begin(&reading->log, &snapshot->header);
+    } else {
+        buffer_append_format(&reading->report->missing, "snapshot: %s can't be used: %s\n", snapshot->path,
+                             error_text(error));
+        offline_log_close(&reading->log);
+    }
+    buffer_free(&missing);
+    return error == ERR_OK;
+}
+
+/*
+ * Loads the newest undamaged snapshot, if the log continues after it. Otherwise loads what is left of a damaged one
+ * that is newer. Without any snapshot, the log alone is used.
+ */
+static void load_state(struct reading *reading)
+{
+    struct found_snapshot whole, damaged, none = {.path = NULL};
+    snapshots_find(reading->disk, reading->config->snapshot_directory, &whole, &damaged);
+    salvage_log(reading, whole.header.index);
+    bool goes_on = log_salvage_first_index(reading->salvage) == whole.header.index + 1;
+    bool loaded = false;
+    if (damaged.path != NULL && !goes_on) {
+        loaded = load_snapshot(reading, &damaged);
+        if (loaded) salvage_log(reading, damaged.header.index);
+    }
+    if (!loaded && whole.path != NULL) loaded = load_snapshot(reading, &whole);
+    if (!loaded) load_snapshot(reading, &none);
+    found_snapshot_free(&whole);
+    found_snapshot_free(&damaged);
+}
+
+/* ---- the log's entries ---- */
+
+/* Describes an entry as far as its damaged bytes tell. Returns false if it changed no key. */
+static bool describe_remains(const struct entry *remains, struct buffer *out)
+{
+    if (entry_type_of(remains) != ENTRY_COMMAND) return false;
+    struct arena arena = {.chunks = NULL};
+    struct command command;
+    enum error error = command_decode(remains, &arena, &command);
+    arena_free(&arena);
+    if (command.kind == COMMAND_TXN) {
+        buffer_append_string(out, "; it seems to have been a transaction");
+        return true;
+    }
+    if (error != ERR_OK) return true;
+    if (command.kind == COMMAND_PUT || command.kind == COMMAND_DELETE) {
+        bool puts = command.kind == COMMAND_PUT;
+        buffer_append_string(out, puts ? "; it seems to have put " : "; it seems to have deleted ");
+        buffer_append_quoted(out, puts ? command.put.key : command.delete.key);
+        return true;
+    }
+    return command.kind == COMMAND_LEASE_REVOKE;
+}
+
+static void set_alarms(struct offline_log *log, const struct alarms *alarms, bool raised, uint64_t user)
+{
+    for (uint32_t i = 0; i < alarms->count; i++) {
+        struct command command = {COMMAND_ALARM, .user = user, .alarm_change = {alarms->items[i], raised}};
+        offline_log_apply_command(log, &command);
+    }
+}
+
+/* Applies a command that the log doesn't have, `count` times. Alarms and missing rights, which would refuse it, are only for
+   clients. */
+static void apply_own(struct offline_log *log, struct command command, uint64_t count)
+{
+    offline_log_revision(log); /* the users and the alarms are up to date only once all entries are applied */
+    struct alarms alarms = *kv_alarms(log->kv);
+    command.user = users_root(kv_users(log->kv));
+    set_alarms(log, &alarms, false, command.user);
+    for (uint64_t i = 0; i < count; i++) offline_log_apply_command(log, &command);
+    set_alarms(log, &alarms, true, command.user);
+}
+
+/* Reports entries that can't be read, and replaces their changes. `remains` is what is left of a single entry, or
+   NULL. */
+static void lose(struct reading *reading, raft_index first, raft_index last, const struct entry *remains)
+{
+    struct buffer *out = &reading->report->missing;
+    uint64_t count = last - first + 1;
+    reading->report->entries_lost += count;
+    store_revision revision = offline_log_revision(&reading->log) + 1;
+    if (count == 1) {
+        buffer_append_format(out, "log: entry %llu", (unsigned long long)first);
+    } else {
+        buffer_append_format(out, "log: entries %llu to %llu", (unsigned long long)first, (unsigned long long)last);
+    }
+    struct buffer what = {0};
+    bool changed = remains == NULL || describe_remains(remains, &what);
+    if (changed && count == 1) buffer_append_format(out, " (revision %lld)", (long long)revision);
+    if (changed && count > 1) {
+        buffer_append_format(out, " (revisions %lld to %lld at most)", (long long)revision,
+                             (long long)(revision + (store_revision)count - 1));
+    }
+    buffer_append(out, what.data, what.size);
+    buffer_append_byte(out, '\n');
+    buffer_free(&what);
+    if (!changed || count > STAND_INS_MAX) return;
+    apply_own(&reading->log, (struct command){COMMAND_PUT, .put = {.key = STAND_IN_KEY}}, count);
+    reading->stand_in_count += count;
+}
+
+static void replay(struct reading *reading)
+{
+    const struct log_salvage *salvage = reading->salvage;
+    struct node_data_report *report = reading->report;
+    report->first_index = log_salvage_first_index(salvage);
+    report->last_index = log_salvage_last_index(salvage);
+    /* If a member is alone, it acknowledges everything in its log. If there are others, only what a majority has is
+       acknowledged. */
+    report->commit_index = reading->identity.members.count > 1 ? log_salvage_commit(salvage) : report->last_index;
+    if (report->first_index > report->snapshot_index + 1 && report->first_index <= report->last_index) {
+        lose(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
+    }
+    for (raft_index index = report->first_index; index <= report->last_index; index++) {
+        const struct log_salvaged *item = log_salvage_entry(salvage, index);
+        if (item->whole) {
+            struct bytes payload = entry_payload_bytes(item->entry);
+            struct entry *copy = entry_new(entry_type_of(item->entry), payload.size);
+            if (payload.size > 0) memcpy(entry_payload(copy), payload.data, payload.size);
+            offline_log_apply(&reading->log, copy, entry_term(item->entry));
+            continue;
+        }
+        raft_index last = index;
+        while (item->entry == NULL && last < report->last_index) {
+            const struct log_salvaged *next = log_salvage_entry(salvage, last + 1);
+            if (next->whole || next->entry != NULL) break;
+            last++;
+        }
+        lose(reading, index, last, item->entry);
+        index = last;
+    }
+    if (log_salvage_lost_tail_blocks(salvage) > 0) {
+        buffer_append_format(&report->missing, "log: entries after %llu, if there were any\n",
+                             (unsigned long long)report->last_index);
+    }
+}
+
+/* Returns true if a witness has dropped entries that no snapshot covers (replog/witness_files.h), and puts the end of
+   the log into the report. Replaying the remaining entries would give a state that never existed. */
+static bool lacks_state(const struct reading *reading)
+{
+    struct node_data_report *report = reading->report;
+    const struct log_base *base = &reading->identity.base;
+    raft_index first = log_salvage_first_index(reading->salvage), last = log_salvage_last_index(reading->salvage);
+    bool is_whole = first <= report->snapshot_index + 1 && MAX(last, report->snapshot_index) >= base->index;
+    if (is_whole || !is_witness(&reading->identity)) return false;
+    const struct log_salvaged *item = last >= first ? log_salvage_entry(reading->salvage, last) : NULL;
+    report->last_index = last;
+    report->last_term = item != NULL && item->whole ? entry_term(item->entry) : base->term;
+    report->commit_index = log_salvage_commit(reading->salvage);
+    return true;
+}
+
+static enum error replay_and_write(struct reading *reading, snapshot_taker *take, void *user,
+                                   char text[static ERROR_TEXT_BYTES])
+{
+    struct node_data_report *report = reading->report;
+    replay(reading);
+    struct offline_log *log = &reading->log;
+    if (reading->stand_in_count > 0) {
+        apply_own(log, (struct command){COMMAND_DELETE, .delete = {.key = STAND_IN_KEY}}, 1);
+    }
+    store_revision revision = report->revision = offline_log_revision(log);
+    report->last_term = log->term;
+    /* The history has changes that never were. */
+    if (report->missing.size > 0 && revision > 1) {
+        apply_own(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
+    }
+    /* `coracle restore` derives the new cluster's id from this id. */
+    uint64_t id = random_mix(log->chain ^ random_mix(reading->log_id ^ log->next_index)) | 1;
+    enum error error = log->next_index > 1 ? ERR_OK : ERR_NO_FILE;
+    if (error == ERR_OK && take != NULL) error = offline_log_write(log, id, take, user);
+    if (error == ERR_NO_FILE) {
+        disk_text_format(text, "neither a snapshot in %s nor a log in %s can be read; check --data-dir",
+                         reading->config->snapshot_directory, reading->config->log_directory);
+    } else if (error != ERR_OK && error != ERR_IO) {
+        disk_text_copy(text, error_text(error));
+    }
+    return error;
+}
+
+enum error node_data_read(const struct config *config, snapshot_taker *take, void *user,
+                          struct node_data_report *report, char text[static ERROR_TEXT_BYTES])
+{
+    struct os_disk disk;
+    struct reading reading = {.disk = &disk.port, .config = config, .report = report};
+    *report = (struct node_data_report){0};
+    text[0] = '\0';
+    os_disk_init(&disk);
+    read_identity(&reading);
+    find_segments(&reading);
+    report->identity = reading.identity;
+    load_state(&reading);
+    report->lacks_state = lacks_state(&reading);
+    enum error error = report->lacks_state ? ERR_WITNESS : replay_and_write(&reading, take, user, text);
+    if (report->lacks_state) {
+        disk_text_copy(text, "these are the files of a witness that has dropped a part of its log, so they don't hold "
+                             "the data. Use the files of a data member, a backup or an archive");
+    }
+    log_salvage_free(reading.salvage);
+    offline_log_close(&reading.log);
+    for (size_t i = 0; i < reading.segment_count; i++) mem_free(reading.segments[i].path);
+    mem_free(reading.segments);
+    os_disk_destroy(&disk);
+    return error;
+}

@@ -1,0 +1,100 @@
+#include "backup/restore/offline_log.h"
+
+#include "base/mem.h"
+#include "base/random.h"
+
+/* The number of entries that are applied at once. */
+#define APPLY_COUNT 1000u
+
+void offline_log_open(struct offline_log *log, const struct snapshot_header *header)
+{
+    struct replog_config *config = mem_alloc_zero(sizeof *config);
+    config->raft = (struct raft_config){.self = header->members.items[0].id,
+                                        .members = &header->members,
+                                        .election_timeout = TIME_NS_PER_S,
+                                        .heartbeat_interval = TIME_NS_PER_S / 10,
+                                        .seed = 1};
+    config->cluster_id = header->cluster_id;
+    config->offer = KV_HISTORY_BYTES_BUDGET;
+    config->apply_work_max = KV_APPLY_LOOKS_MAX;
+    config->requests_max = REPLOG_REQUESTS_LIMIT;
+    struct kv_config kv = {.content_scrub = CONTENT_SCRUB_LIMITS_DEFAULT};
+    log->kv = kv_new(&kv, &logger_none);
+    log->replog = replog_new(config, &kv_machine, log->kv, &logger_none);
+    mem_free(config);
+}
+
+void offline_log_begin(struct offline_log *log, const struct snapshot_header *header)
+{
+    replog_boot(log->replog, &(struct raft_boot){.term = 0});
+    log->next_index = header->index + 1;
+    log->term = header->term;
+    log->chain = replog_applied_chain(log->replog);
+}
+
+static void apply_until_now(struct offline_log *log)
+{
+    replog_recover_commit(log->replog, log->next_index - 1, 0);
+}
+
+void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term term)
+{
+    if (term > log->term) log->term = term;
+    entry_seal(entry, log->next_index++, log->term, log->chain);
+    log->chain = entry_chain(entry);
+    replog_recover_entry(log->replog, entry);
+    if (log->next_index % APPLY_COUNT == 0) apply_until_now(log);
+}
+
+void offline_log_apply_command(struct offline_log *log, const struct command *command)
+{
+    struct entry *entry = command_encode(command);
+    /* The identity is that of a member that never existed, so no other entry has the same one. */
+    uint64_t self = replog_settings(log->replog)->raft.self;
+    struct entry_identity identity = {.origin = random_mix(self) | 1, .incarnation = 1, .sequence = log->next_index};
+    entry_set_identity(entry, &identity);
+    offline_log_apply(log, entry, 0);
+}
+
+store_revision offline_log_revision(struct offline_log *log)
+{
+    apply_until_now(log);
+    return store_current_revision(kv_store(log->kv));
+}
+
+enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_taker *take, void *user)
+{
+    struct snapshot_header *header = mem_alloc(sizeof *header);
+    apply_until_now(log);
+    replog_snapshot_lost(log->replog);
+    enum error error = replog_snapshot_begin(log->replog, snapshot_id, header);
+    if (error != ERR_OK) {
+        mem_free(header);
+        return error;
+    }
+    struct snapshot_writer writer = {.snapshot_id = snapshot_id};
+    struct snapshot_reader *reader = snapshot_reader_new();
+    struct snapshot_chunk chunk;
+    struct buffer out = {0};
+    snapshot_write_header(&writer, header, &out);
+    for (bool done = false, taken = true; taken && !done;) {
+        replog_snapshot_next(log->replog, &writer, &out, &done);
+        if (done) snapshot_write_end(&writer, &out);
+        snapshot_reader_feed(reader, buffer_bytes(&out));
+        while (taken && snapshot_reader_next(reader, &chunk) == ERR_OK) taken = take(user, header, &chunk);
+        buffer_clear(&out);
+        if (!taken) error = ERR_IO;
+    }
+    replog_snapshot_end(log->replog);
+    snapshot_reader_free(reader);
+    buffer_free(&out);
+    mem_free(header);
+    return error;
+}
+
+void offline_log_close(struct offline_log *log)
+{
+    if (log->replog != NULL) replog_free(log->replog);
+    if (log->kv != NULL) kv_free(log->kv);
+    *log = (struct offline_log){.kv = NULL};
+}

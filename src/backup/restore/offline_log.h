@@ -1,0 +1,40 @@
+/*
+ * offline_log.h - a log without a node, for tools that make data. The log loads a snapshot, applies commands as a
+ * member would, and writes the result as a new snapshot.
+ *
+ *     offline_log_open(&log, &header);
+ *     replog_load_begin, … _chunk, … _finish (log.replog)      unless it begins empty
+ *     offline_log_begin(&log, &header);
+ *     offline_log_apply…
+ *     offline_log_write(&log, …);
+ *     offline_log_close(&log);
+ */
+#ifndef CORACLE_BACKUP_RESTORE_OFFLINE_LOG_H
+#define CORACLE_BACKUP_RESTORE_OFFLINE_LOG_H
+
+#include "kv/kv.h"
+
+struct offline_log {
+    struct kv *kv;
+    struct replog *replog; /* the log whose state machine is `kv` */
+    raft_index next_index;
+    raft_term term;
+    uint32_t chain;
+};
+
+/* The header has the cluster's id and its members, at least one. The header is borrowed until offline_log_begin. */
+void offline_log_open(struct offline_log *log, const struct snapshot_header *header);
+/* The first entry gets the index after the header's. */
+void offline_log_begin(struct offline_log *log, const struct snapshot_header *header);
+/* Takes ownership of `entry`, and replaces its seal. Entries are applied in batches; offline_log_revision applies the
+   last ones. */
+void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term term);
+void offline_log_apply_command(struct offline_log *log, const struct command *command);
+/* Applies all entries, and returns the revision after them. */
+store_revision offline_log_revision(struct offline_log *log);
+/* Passes the state to `take` as the chunks of a snapshot. Returns ERR_IO if `take` returned false. */
+enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_taker *take, void *user);
+/* `log` may be all zero. */
+void offline_log_close(struct offline_log *log);
+
+#endif

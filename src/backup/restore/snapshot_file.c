@@ -1,0 +1,188 @@
+#include "backup/restore/snapshot_file.h"
+
+#include <nettle/sha2.h>
+#include <stdio.h>
+
+#include "backup/restore/etcd_data.h"
+#include "backup/restore/slots_file.h"
+#include "base/mem.h"
+#include "kv/kv_chunks.h"
+#include "os/disk.h"
+#include "replog/files/disk_tools.h"
+
+#define SLICE_BYTES (1024u * 1024)
+
+static bool count_keys(uint64_t *count, struct bytes payload)
+{
+    struct reader reader = reader_of(payload);
+    struct snapshot_item item;
+    while (snapshot_item_next(&reader, &item)) *count += snapshot_item_exists(&item);
+    return !reader.failed;
+}
+
+struct reading {
+    const char *path;
+    snapshot_taker *take;
+    void *user;
+    struct snapshot_reader *reader;
+    struct snapshot_summary *summary;
+    uint64_t size_bytes;   /* of the file */
+    bool ended;            /* the snapshot has ended; in a saved copy, more follows */
+    struct sha256_ctx sha; /* of a saved copy, without the SHA-256 at its end */
+    bool is_copy;          /* the file's size is that of a saved copy */
+    char *text;
+};
+
+static enum error damaged(struct reading *reading, uint64_t offset, const char *what)
+{
+    snprintf(reading->text, ERROR_TEXT_BYTES, "%.500s: offset %llu: %s", reading->path, (unsigned long long)offset,
+             what);
+    return ERR_DAMAGED;
+}
+
+static enum error take_chunks(struct reading *reading)
+{
+    struct snapshot_chunk chunk;
+    enum error error;
+    while ((error = snapshot_reader_next(reading->reader, &chunk)) == ERR_OK) {
+        const struct snapshot_header *header = snapshot_reader_header(reading->reader);
+        reading->summary->chunk_count++;
+        if (chunk.type == SNAPSHOT_CHUNK_HEADER) reading->summary->header = *header;
+        if (chunk.type == KV_CHUNK_USERS && chunk.payload.size == 0) reading->summary->lacks_users = true;
+        if (chunk.type == KV_CHUNK_KEYS && !count_keys(&reading->summary->key_count, chunk.payload)) {
+            return damaged(reading, chunk.offset, "the keys can't be read");
+        }
+        if (reading->take != NULL && !reading->take(reading->user, header, &chunk)) return ERR_IO;
+        reading->ended = chunk.type == SNAPSHOT_CHUNK_END;
+        if (reading->ended) return ERR_OK;
+    }
+    if (error == ERR_NOT_READY) return ERR_OK;
+    if (error == ERR_DAMAGED && reading->summary->chunk_count == 0) {
+        return damaged(reading, 0, "this is neither a snapshot nor a backup of an etcd, or its beginning is damaged");
+    }
+    damaged(reading, snapshot_reader_offset(reading->reader), snapshot_reader_damage(reading->reader));
+    return error;
+}
+
+/* Checks the bytes after the snapshot. There must be none or, in a saved copy, zeros and the SHA-256 of everything
+   before it. */
+static enum error check_rest(struct reading *reading, uint64_t offset, struct bytes slice)
+{
+    uint64_t end = snapshot_reader_offset(reading->reader), sha_at = reading->size_bytes - SHA256_DIGEST_SIZE;
+    if (end == reading->size_bytes) return ERR_OK;
+    uint64_t aligned = (end + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
+    if (!reading->is_copy || sha_at != aligned) return damaged(reading, end, "bytes follow the end");
+    uint8_t digest[SHA256_DIGEST_SIZE];
+    struct sha256_ctx sha = reading->sha;
+    sha256_digest(&sha, SHA256_DIGEST_SIZE, digest);
+    for (size_t i = 0; i < slice.size; i++) {
+        uint64_t at = offset + i;
+        if (at < end) continue;
+        if (slice.data[i] == (at < sha_at ? 0 : digest[at - sha_at])) continue;
+        return damaged(reading, at, at < sha_at ? "bytes follow the end" : "the SHA-256 doesn't match");
+    }
+    return ERR_OK;
+}
+
+static enum error take_slice(struct reading *reading, uint64_t offset, struct bytes slice)
+{
+    if (reading->is_copy) {
+        uint64_t left =
+            reading->size_bytes - SHA256_DIGEST_SIZE > offset ? reading->size_bytes - SHA256_DIGEST_SIZE - offset : 0;
+        sha256_update(&reading->sha, left < slice.size ? (size_t)left : slice.size, slice.data);
+    }
+    enum error error = ERR_OK;
+    if (!reading->ended) {
+        snapshot_reader_feed(reading->reader, slice);
+        error = take_chunks(reading);
+    }
+    return error == ERR_OK && reading->ended ? check_rest(reading, offset, slice) : error;
+}
+
+static enum error read_slices(struct reading *reading, struct disk *disk, struct disk_file *file)
+{
+    uint8_t *slice = mem_alloc(SLICE_BYTES);
+    uint64_t offset = 0;
+    size_t got = SLICE_BYTES;
+    enum error error = disk_size(disk, file, &reading->size_bytes);
+    if (error != ERR_OK) snprintf(reading->text, ERROR_TEXT_BYTES, "%s", disk->error_text);
+    reading->is_copy = reading->size_bytes % SNAPSHOT_COPY_ALIGNMENT == SHA256_DIGEST_SIZE;
+    sha256_init(&reading->sha);
+    while (error == ERR_OK && got == SLICE_BYTES) {
+        error = disk_read(disk, file, offset, slice, SLICE_BYTES, &got);
+        if (error != ERR_OK) {
+            snprintf(reading->text, ERROR_TEXT_BYTES, "%s", disk->error_text);
+            break;
+        }
+        error = take_slice(reading, offset, bytes_of(slice, got));
+        offset += got;
+    }
+    reading->summary->size_bytes = offset;
+    reading->summary->snapshot_bytes = snapshot_reader_offset(reading->reader);
+    if (error == ERR_OK && !reading->ended) error = damaged(reading, offset, "the file ends early");
+    mem_free(slice);
+    return error;
+}
+
+static bool take_etcd_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct reading *reading = user;
+    struct snapshot_summary *summary = reading->summary;
+    summary->header = *header;
+    summary->chunk_count++;
+    if (chunk->type == KV_CHUNK_KEYS) count_keys(&summary->key_count, chunk->payload);
+    return reading->take == NULL || reading->take(reading->user, header, chunk);
+}
+
+enum error snapshot_file_read(const char *path, snapshot_taker *take, void *user, struct snapshot_summary *out,
+                              char text[static ERROR_TEXT_BYTES])
+{
+    struct reading reading = {.path = path, .take = take, .user = user, .summary = out, .text = text};
+    *out = (struct snapshot_summary){0};
+    text[0] = '\0';
+    char *etcd = etcd_data_find(path);
+    if (etcd != NULL) {
+        out->is_etcd = true;
+        out->lacks_log = etcd_data_lacks_log(etcd);
+        enum error error = etcd_data_read(etcd, take_etcd_chunk, &reading, &out->size_bytes, text);
+        mem_free(etcd);
+        return error;
+    }
+    struct os_disk disk;
+    struct disk_file *file;
+    os_disk_init(&disk);
+    enum error error = disk_open(&disk.port, path, DISK_READ, &file);
+    if (error == ERR_OK) {
+        reading.reader = snapshot_reader_new();
+        error = read_slices(&reading, &disk.port, file);
+        snapshot_reader_free(reading.reader);
+        disk_close(&disk.port, file);
+    } else {
+        disk_text_copy(text, disk.port.error_text);
+    }
+    os_disk_destroy(&disk);
+    return error;
+}
+
+char *snapshot_file_newest(const char *directory, char text[static ERROR_TEXT_BYTES])
+{
+    struct os_disk disk;
+    struct buffer content = {0};
+    struct snapshot_metadata metadata;
+    uint64_t generation;
+    char damage[SLOT_DAMAGE_BYTES] = "", name[SNAPSHOT_NAME_BYTES], *path = path_join(directory, "metadata");
+    os_disk_init(&disk);
+    enum error error = slots_file_read(&disk.port, path, &content);
+    if (error != ERR_OK) {
+        disk_text_copy(text, disk.port.error_text);
+    } else {
+        error = snapshot_metadata_decode(buffer_bytes(&content), &metadata, &generation, damage);
+        if (error != ERR_OK) disk_text_format(text, "%s: %s", path, damage);
+    }
+    os_disk_destroy(&disk);
+    buffer_free(&content);
+    mem_free(path);
+    if (error != ERR_OK) return NULL;
+    snapshot_name(metadata.epoch, name);
+    return path_join(directory, name);
+}

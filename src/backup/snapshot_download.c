@@ -1,0 +1,72 @@
+#include "backup/snapshot_download.h"
+
+#include <nettle/sha2.h>
+#include <stdio.h>
+
+/* The longest silence of a node, which sends nothing while it writes its whole state and reads it back. */
+#define SILENCE_MAX (600 * TIME_NS_PER_S)
+
+/* The last piece is the SHA-256 of the others, and only the end of the stream tells which one is last. */
+struct digest_check {
+    struct sha256_ctx sha;
+    bool matches; /* the latest piece is the digest of those before it */
+};
+
+static void digest_check_add(struct digest_check *check, struct bytes piece)
+{
+    struct sha256_ctx before = check->sha;
+    uint8_t digest[SHA256_DIGEST_SIZE];
+    sha256_digest(&before, sizeof digest, digest);
+    check->matches = bytes_equal(piece, bytes_of(digest, sizeof digest));
+    sha256_update(&check->sha, piece.size, piece.data);
+}
+
+/* Returns NULL if the stream ended, a signal came, or nothing came for too long. */
+static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session, struct session_stream *stream)
+{
+    time_ns until = session_now(session) + SILENCE_MAX;
+    for (;;) {
+        const Etcdserverpb__SnapshotResponse *piece = session_stream_take(stream);
+        bool over = session_stream_ended(stream) || session_signal(session) != 0 || session_now(session) >= until;
+        if (piece != NULL || over) return piece;
+        session_wait(session, until);
+    }
+}
+
+enum error snapshot_download(struct session *session, struct snapshot_download *download)
+{
+    Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
+    request.own_format = !download->as_etcd;
+    struct digest_check check = {0};
+    sha256_init(&check.sha);
+    download->version[0] = download->text[0] = '\0';
+
+    struct session_stream *stream = session_stream_open(session, ETCD_SNAPSHOT, &request.base);
+    const Etcdserverpb__SnapshotResponse *response;
+    bool written = true;
+    for (uint64_t size_bytes = 0; written && (response = next_piece(session, stream)) != NULL;) {
+        struct bytes piece = client_bytes(response->blob);
+        digest_check_add(&check, piece);
+        written = download->write(download->user, piece);
+        size_bytes += piece.size;
+        if (response->version[0] != '\0') snprintf(download->version, SNAPSHOT_VERSION_BYTES, "%s", response->version);
+        observer_progress(download->observer, "downloading", PROGRESS_BYTES, size_bytes,
+                          size_bytes + response->remaining_bytes);
+    }
+    observer_progress_end(download->observer);
+    bool ended = session_stream_ended(stream);
+    session_stream_free(stream);
+
+    if (!written || (!ended && session_signal(session) != 0)) return ERR_IO;
+    if (!ended) {
+        snprintf(download->text, sizeof download->text, "the node sent nothing for ten minutes");
+        return ERR_TIMEOUT;
+    }
+    if (session_error(session) != ERR_OK) {
+        session_explain_error(session, "the snapshot is incomplete", download->text);
+        return session_error(session);
+    }
+    if (check.matches) return ERR_OK;
+    snprintf(download->text, sizeof download->text, "the snapshot was corrupted in transit: its SHA-256 doesn't match");
+    return ERR_DAMAGED;
+}

@@ -1,0 +1,28 @@
+/*
+ * snapshot_download.h - fetches a running cluster's state with etcd's Maintenance.Snapshot, and verifies its SHA-256.
+ */
+#ifndef CORACLE_BACKUP_SNAPSHOT_DOWNLOAD_H
+#define CORACLE_BACKUP_SNAPSHOT_DOWNLOAD_H
+
+#include "backup/observer.h"
+#include "session/session.h"
+
+#define SNAPSHOT_VERSION_BYTES 32u
+
+struct snapshot_download {
+    /* Set by the caller. */
+    bool as_etcd;                                  /* asks for etcd's format even if the server is a Coracle */
+    const struct observer *observer;               /* borrowed; may be NULL */
+    bool (*write)(void *user, struct bytes piece); /* returns false to abort */
+    void *user;
+
+    /* Results. */
+    char version[SNAPSHOT_VERSION_BYTES]; /* of the server; "" if it sent none */
+    char text[SESSION_EXPLANATION_BYTES]; /* why the download failed; "" if `write` or a signal aborted it */
+};
+
+/* Passes a snapshot with all acknowledged writes to `write`. Returns the session's errors, ERR_TIMEOUT, ERR_DAMAGED if
+   the checksum is wrong, or ERR_IO if the download was aborted. */
+enum error snapshot_download(struct session *session, struct snapshot_download *download);
+
+#endif

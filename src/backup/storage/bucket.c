@@ -1,0 +1,238 @@
+#include "backup/storage/bucket.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "backup/storage/s3_client.h"
+#include "backup/storage/s3_xml.h"
+#include "base/mem.h"
+#include "os/keys.h"
+
+#define BUCKET_NAME_BYTES 64u
+#define FOLDER_BYTES 512u
+#define OBJECT_KEY_BYTES (FOLDER_BYTES + TARGET_NAME_BYTES)
+#define PART_BYTES ((uint64_t)64 << 20)
+#define PARTS_MAX 10000u /* S3's limit; larger files get larger parts */
+#define LISTED_FILES_MAX 10000000u
+#define PAGES_MAX 100000u
+
+struct bucket {
+    struct storage storage;
+    struct s3_client *client;
+    char folder[FOLDER_BYTES]; /* "" or ends with '/' */
+    bool is_tested;            /* the server has conditional writes */
+};
+
+static const char *key_of(const struct bucket *bucket, const char *name, char key[static OBJECT_KEY_BYTES])
+{
+    snprintf(key, OBJECT_KEY_BYTES, "%s%.127s", bucket->folder, name);
+    return key;
+}
+
+/* libcurl 7 signs a query as it is. So callers add parameters in the order of their names. */
+static void add_parameter(struct buffer *query, const char *name, const char *value)
+{
+    if (query->size > 0) query->data[query->size - 1] = '&';
+    buffer_append_format(query, "%s=", name);
+    for (const unsigned char *at = (const unsigned char *)value; *at != '\0'; at++) {
+        buffer_append_format(query, isalnum(*at) || strchr("-_.~", *at) != NULL ? "%c" : "%%%02X", *at);
+    }
+    buffer_append_byte(query, '\0');
+}
+
+static enum error send_with_query(struct bucket *bucket, struct s3_request *request, struct buffer *query, char *text)
+{
+    request->query = (const char *)query->data;
+    enum error error = s3_client_send(bucket->client, request, text);
+    buffer_free(query);
+    return error;
+}
+
+struct paging {
+    const char *folder;
+    struct target_listing *listing;
+    char token[S3_TOKEN_BYTES];
+};
+
+static bool paging_accept(void *user, struct bytes body)
+{
+    struct paging *paging = user;
+    return s3_xml_listing(body, paging->folder, paging->listing, paging->token);
+}
+
+static enum error bucket_list(struct storage *storage, const char *prefix, const char *after,
+                              struct target_listing *out, char *text)
+{
+    struct bucket *bucket = (struct bucket *)storage;
+    struct paging paging = {.folder = bucket->folder, .listing = out};
+    for (unsigned page = 0; page < PAGES_MAX && out->count < LISTED_FILES_MAX; page++) {
+        char key[OBJECT_KEY_BYTES];
+        struct buffer query = {0};
+        if (page > 0) add_parameter(&query, "continuation-token", paging.token);
+        add_parameter(&query, "delimiter", "/");
+        add_parameter(&query, "list-type", "2");
+        add_parameter(&query, "prefix", key_of(bucket, prefix, key));
+        if (page == 0 && after[0] != '\0') add_parameter(&query, "start-after", key_of(bucket, after, key));
+        struct s3_request request = {.method = "GET", .key = "", .accept = paging_accept, .user = &paging};
+        enum error error = send_with_query(bucket, &request, &query, text);
+        if (error != ERR_OK || paging.token[0] == '\0') return error;
+    }
+    return storage_fail(text, ERR_IO, "the listing doesn't end; give the archive a prefix of its own");
+}
+
+static enum error bucket_read(struct storage *storage, const char *name, struct storage_sink *sink, char *text)
+{
+    struct bucket *bucket = (struct bucket *)storage;
+    char key[OBJECT_KEY_BYTES];
+    struct s3_request request = {.method = "GET", .key = key_of(bucket, name, key), .sink = sink};
+    return s3_client_send(bucket->client, &request, text);
+}
+
+static enum error test_conditional_writes(struct bucket *bucket, char *text)
+{
+    char key[OBJECT_KEY_BYTES];
+    struct s3_request request = {.method = "PUT", .key = key_of(bucket, ".write-test", key), .only_if_new = true};
+    enum error error = s3_client_send(bucket->client, &request, text);
+    if (error == ERR_OK) error = s3_client_send(bucket->client, &request, text);
+    if (error == ERR_OK) {
+        return storage_fail(text, ERR_CONFIG,
+                            "the server ignores If-None-Match, so archivers could overwrite each other's files; use a "
+                            "server that has conditional writes, or a directory");
+    }
+    bucket->is_tested = error == ERR_EXISTS;
+    return bucket->is_tested ? ERR_OK : error;
+}
+
+static bool accept_upload_id(void *id, struct bytes body)
+{
+    return s3_xml_text(body, "UploadId", id, S3_TOKEN_BYTES);
+}
+
+static bool accept_completion(void *unused, struct bytes body)
+{
+    (void)unused;
+    char etag[S3_HEADER_BYTES];
+    return s3_xml_text(body, "ETag", etag, sizeof etag);
+}
+
+/* `whole` is the request that would upload the file at once. */
+static enum error upload_in_parts(struct bucket *bucket, const struct s3_request *whole, char *text)
+{
+    char id[S3_TOKEN_BYTES];
+    struct s3_request request = {.method = "POST",
+                                 .key = whole->key,
+                                 .query = "uploads=",
+                                 .mark = whole->mark,
+                                 .accept = accept_upload_id,
+                                 .user = id};
+    enum error error = s3_client_send(bucket->client, &request, text);
+    if (error != ERR_OK) return error;
+
+    struct buffer query = {0}, parts = {0};
+    buffer_append_string(&parts, "<CompleteMultipartUpload xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">");
+    uint64_t part_bytes = MAX(PART_BYTES, whole->size_bytes / PARTS_MAX + 1);
+    for (uint64_t offset = 0; error == ERR_OK && offset < whole->size_bytes; offset += part_bytes) {
+        char number[16];
+        snprintf(number, sizeof number, "%u", (unsigned)(offset / part_bytes + 1));
+        add_parameter(&query, "partNumber", number);
+        add_parameter(&query, "uploadId", id);
+        request = (struct s3_request){.method = "PUT",
+                                      .key = whole->key,
+                                      .source = whole->source,
+                                      .offset = offset,
+                                      .size_bytes = MIN(part_bytes, whole->size_bytes - offset)};
+        error = send_with_query(bucket, &request, &query, text);
+        buffer_append_format(&parts, "<Part><PartNumber>%s</PartNumber><ETag>%s</ETag></Part>", number,
+                             request.answer_etag);
+    }
+    buffer_append_string(&parts, "</CompleteMultipartUpload>");
+    if (error == ERR_OK) {
+        struct storage_memory body = storage_memory_of(buffer_bytes(&parts));
+        add_parameter(&query, "uploadId", id);
+        request = (struct s3_request){.method = "POST",
+                                      .key = whole->key,
+                                      .only_if_new = true,
+                                      .source = &body.source,
+                                      .size_bytes = parts.size,
+                                      .accept = accept_completion};
+        error = send_with_query(bucket, &request, &query, text);
+    }
+    buffer_free(&parts);
+    if (error != ERR_OK) {
+        char ignored[ERROR_TEXT_BYTES];
+        add_parameter(&query, "uploadId", id);
+        send_with_query(bucket, &(struct s3_request){.method = "DELETE", .key = whole->key}, &query, ignored);
+    }
+    return error;
+}
+
+static enum error bucket_create(struct storage *storage, const char *name, struct storage_source *source, char *text)
+{
+    struct bucket *bucket = (struct bucket *)storage;
+    enum error error = bucket->is_tested ? ERR_OK : test_conditional_writes(bucket, text);
+    if (error != ERR_OK) return error;
+    char key[OBJECT_KEY_BYTES], mark[KEY_TEXT_BYTES];
+    os_key_make_text(mark);
+    struct s3_request request = {.method = "PUT",
+                                 .key = key_of(bucket, name, key),
+                                 .only_if_new = true,
+                                 .mark = mark,
+                                 .source = source,
+                                 .size_bytes = source->size_bytes};
+    error = source->size_bytes > PART_BYTES ? upload_in_parts(bucket, &request, text)
+                                            : s3_client_send(bucket->client, &request, text);
+    /* After a lost answer, the retry finds the name taken, or the upload's parts gone. */
+    if (error != ERR_EXISTS && error != ERR_IO) return error;
+    request = (struct s3_request){.method = "HEAD", .key = key};
+    enum error found = s3_client_send(bucket->client, &request, text);
+    if (found == ERR_OK) return strcmp(request.answer_mark, mark) == 0 ? ERR_OK : ERR_EXISTS;
+    return found == ERR_NO_FILE ? error : found;
+}
+
+static enum error bucket_remove(struct storage *storage, const char *name, char *text)
+{
+    struct bucket *bucket = (struct bucket *)storage;
+    char key[OBJECT_KEY_BYTES];
+    struct s3_request request = {.method = "DELETE", .key = key_of(bucket, name, key)};
+    enum error error = s3_client_send(bucket->client, &request, text);
+    return error == ERR_NO_FILE ? ERR_OK : error;
+}
+
+static void bucket_close(struct storage *storage)
+{
+    s3_client_close(((struct bucket *)storage)->client);
+    mem_free(storage);
+}
+
+/* Returns true if each part between slashes would be a file's name. Such a path needs no escapes. */
+static bool is_plain_path(const char *path)
+{
+    do {
+        char part[TARGET_NAME_BYTES + 1];
+        size_t size = strcspn(path, "/");
+        snprintf(part, sizeof part, "%.*s", (int)MIN(size, TARGET_NAME_BYTES), path);
+        if (!storage_name_matches(part, "", "")) return false;
+        path += size + (path[size] == '/');
+    } while (*path != '\0');
+    return true;
+}
+
+enum error bucket_open(const char *path, struct storage **out, char *text)
+{
+    struct bucket bucket = {.storage = {bucket_list, bucket_read, bucket_create, bucket_remove, bucket_close}};
+    char name[BUCKET_NAME_BYTES];
+    size_t name_size = strcspn(path, "/");
+    const char *prefix = path + name_size + (path[name_size] == '/');
+    size_t prefix_size = strlen(prefix);
+    if (!is_plain_path(path) || name_size >= sizeof name || prefix_size + 1 >= sizeof bucket.folder) {
+        return storage_fail(text, ERR_CONFIG,
+                            "the form is s3://BUCKET/PREFIX, with letters, digits, '-', '_' and '.' between slashes");
+    }
+    snprintf(name, sizeof name, "%.*s", (int)name_size, path);
+    memcpy(bucket.folder, prefix, prefix_size);
+    if (prefix_size > 0 && prefix[prefix_size - 1] != '/') bucket.folder[prefix_size] = '/';
+    enum error error = s3_client_open(name, &bucket.client, text);
+    if (error == ERR_OK) *out = memcpy(mem_alloc(sizeof bucket), &bucket, sizeof bucket);
+    return error;
+}

@@ -1,0 +1,21 @@
+/*
+ * bucket.h - a target in a bucket of S3: s3://BUCKET/PREFIX. The file NAME is the object PREFIX/NAME.
+ *
+ * Objects are created with "If-None-Match: *". A server that ignores this would let archivers overwrite each other. So
+ * the first creation is preceded by a test, with the empty object PREFIX/.write-test, and such a server is refused.
+ *
+ * Each object has a random mark in its metadata. If an answer was lost and the retry finds the name taken, the mark tells
+ * whether the object is the caller's own.
+ *
+ * A file above 64 MiB is uploaded in parts. If the process is killed meanwhile, the parts stay until a lifecycle rule of
+ * the bucket removes them.
+ */
+#ifndef CORACLE_BACKUP_STORAGE_BUCKET_H
+#define CORACLE_BACKUP_STORAGE_BUCKET_H
+
+#include "backup/storage/storage.h"
+
+/* `path` is what follows "s3://". */
+enum error bucket_open(const char *path, struct storage **out, char *text);
+
+#endif

@@ -1,0 +1,271 @@
+#include "backup/storage/encrypted.h"
+
+#include <errno.h>
+#include <nettle/base16.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <sys/random.h>
+
+#include "base/check.h"
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "os/aead.h"
+
+#define CHUNK_BYTES 65536u
+#define SEALED_CHUNK_BYTES (CHUNK_BYTES + AEAD_TAG_BYTES)
+#define WITNESSES_MAX 8u /* files that are asked whether the key is right */
+
+struct header {
+    uint8_t magic[ENCRYPTED_MAGIC_BYTES], salt[32], key_check[16], crc[4];
+};
+
+struct encrypted {
+    struct storage storage;
+    struct storage *inner;
+    uint8_t secret[AEAD_KEY_BYTES];
+    bool is_key_proven; /* the key has fitted a file */
+};
+
+/* The state for encrypting or decrypting one file. */
+struct cipher {
+    const char *name;
+    struct header header;
+    uint8_t key[AEAD_KEY_BYTES];
+    uint8_t chunk[SEALED_CHUNK_BYTES];
+};
+
+/* Sets the file's key, and returns the header that belongs to the salt. */
+static struct header derive(const struct encrypted *encrypted, struct cipher *cipher)
+{
+    struct header header = cipher->header;
+    uint8_t derived[AEAD_KEY_BYTES + sizeof header.key_check];
+    aead_derive(bytes_of(encrypted->secret, sizeof encrypted->secret), bytes_of(header.salt, sizeof header.salt),
+                "coracle archive 1", derived, sizeof derived);
+    memcpy(cipher->key, derived, AEAD_KEY_BYTES);
+    memcpy(header.magic, ENCRYPTED_MAGIC, sizeof header.magic);
+    memcpy(header.key_check, derived + AEAD_KEY_BYTES, sizeof header.key_check);
+    put_u32(header.crc, crc32c(0, &header, offsetof(struct header, crc)));
+    return header;
+}
+
+static void make_nonce(uint64_t number, size_t content_bytes, uint8_t nonce[static AEAD_NONCE_BYTES])
+{
+    memset(nonce, 0, AEAD_NONCE_BYTES);
+    put_u64(nonce, number);
+    nonce[AEAD_NONCE_BYTES - 1] = content_bytes < CHUNK_BYTES;
+}
+
+struct sealing {
+    struct storage_source source;
+    struct storage_source *plain;
+    uint64_t number; /* of the chunk in `cipher` */
+    struct cipher cipher;
+};
+
+static enum error sealing_read(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text)
+{
+    struct sealing *sealing = (struct sealing *)source;
+    struct cipher *cipher = &sealing->cipher;
+    for (size_t count; size > 0; offset += count, data += count, size -= count) {
+        if (offset < sizeof cipher->header) {
+            count = MIN(size, sizeof cipher->header - offset);
+            memcpy(data, (const uint8_t *)&cipher->header + offset, count);
+            continue;
+        }
+        uint64_t number = (offset - sizeof cipher->header) / SEALED_CHUNK_BYTES;
+        size_t within = (offset - sizeof cipher->header) % SEALED_CHUNK_BYTES;
+        if (number != sealing->number) {
+            uint8_t nonce[AEAD_NONCE_BYTES];
+            size_t content_bytes = MIN(CHUNK_BYTES, sealing->plain->size_bytes - number * CHUNK_BYTES);
+            sealing->number = UINT64_MAX;
+            enum error error =
+                sealing->plain->read(sealing->plain, number * CHUNK_BYTES, cipher->chunk, content_bytes, text);
+            if (error != ERR_OK) return error;
+            make_nonce(number, content_bytes, nonce);
+            aead_seal(cipher->key, nonce, bytes_of_string(cipher->name), cipher->chunk, content_bytes);
+            sealing->number = number;
+        }
+        count = MIN(size, SEALED_CHUNK_BYTES - within);
+        memcpy(data, cipher->chunk + within, count);
+    }
+    return ERR_OK;
+}
+
+static enum error encrypted_create(struct storage *storage, const char *name, struct storage_source *source, char *text)
+{
+    struct encrypted *encrypted = (struct encrypted *)storage;
+    uint64_t tag_bytes = (source->size_bytes / CHUNK_BYTES + 1) * AEAD_TAG_BYTES;
+    struct sealing sealing = {.source = {sizeof(struct header) + source->size_bytes + tag_bytes, sealing_read},
+                              .plain = source,
+                              .number = UINT64_MAX,
+                              .cipher.name = name};
+    struct header *header = &sealing.cipher.header;
+    CHECK(getrandom(header->salt, sizeof header->salt, 0) == sizeof header->salt);
+    *header = derive(encrypted, &sealing.cipher);
+    return encrypted->inner->create(encrypted->inner, name, &sealing.source, text);
+}
+
+struct opening {
+    struct storage_sink sink;
+    struct storage_sink *plain; /* NULL if only the header matters */
+    struct encrypted *encrypted;
+    size_t header_bytes, chunk_bytes; /* that have arrived */
+    uint64_t number;
+    bool is_foreign; /* the file isn't encrypted with this key */
+    struct cipher cipher;
+};
+
+static enum error fail_as_damaged(char *text)
+{
+    return storage_fail(text, ERR_DAMAGED, "the file was cut, changed or renamed after it was encrypted");
+}
+
+static enum error check_header(struct opening *opening, char *text)
+{
+    const struct header *found = &opening->cipher.header;
+    struct header right = derive(opening->encrypted, &opening->cipher);
+    if (memcmp(found, &right, sizeof right) == 0) {
+        opening->encrypted->is_key_proven = true;
+        return opening->plain != NULL ? ERR_OK : ERR_EXISTS; /* any error ends the reading */
+    }
+    bool has_magic = memcmp(found->magic, right.magic, sizeof right.magic) == 0;
+    if (has_magic ? get_u32(found->crc) != crc32c(0, found, offsetof(struct header, crc))
+                  : memcmp(found->key_check, right.key_check, sizeof right.key_check) == 0) {
+        return fail_as_damaged(text);
+    }
+    opening->is_foreign = true;
+    return storage_fail(text, ERR_CONFIG, "%s",
+                        has_magic ? "the file was encrypted with another key; give --key-file the archive's key"
+                                  : "the file isn't encrypted; leave out --key-file, or use a new target to encrypt");
+}
+
+static enum error open_chunk(struct opening *opening, char *text)
+{
+    struct cipher *cipher = &opening->cipher;
+    if (opening->chunk_bytes < AEAD_TAG_BYTES) return fail_as_damaged(text);
+    size_t content_bytes = opening->chunk_bytes - AEAD_TAG_BYTES;
+    uint8_t nonce[AEAD_NONCE_BYTES];
+    make_nonce(opening->number++, content_bytes, nonce);
+    opening->chunk_bytes = 0;
+    if (!aead_open(cipher->key, nonce, bytes_of_string(cipher->name), cipher->chunk, content_bytes)) {
+        return fail_as_damaged(text);
+    }
+    return opening->plain->write(opening->plain, bytes_of(cipher->chunk, content_bytes), text);
+}
+
+/* Moves bytes from `piece` to `place`. Returns true if that is full. */
+static bool fill(void *place, size_t size, size_t *filled, struct reader *piece)
+{
+    struct bytes part = reader_bytes(piece, MIN(reader_left(piece), size - *filled));
+    memcpy((uint8_t *)place + *filled, part.data, part.size);
+    *filled += part.size;
+    return *filled == size;
+}
+
+static enum error opening_write(struct storage_sink *sink, struct bytes piece, char *text)
+{
+    struct opening *opening = (struct opening *)sink;
+    struct cipher *cipher = &opening->cipher;
+    enum error error = ERR_OK;
+    for (struct reader rest = reader_of(piece); error == ERR_OK && reader_left(&rest) > 0;) {
+        if (opening->header_bytes < sizeof cipher->header) {
+            if (fill(&cipher->header, sizeof cipher->header, &opening->header_bytes, &rest)) {
+                error = check_header(opening, text);
+            }
+        } else if (fill(cipher->chunk, sizeof cipher->chunk, &opening->chunk_bytes, &rest)) {
+            error = open_chunk(opening, text);
+        }
+    }
+    return error;
+}
+
+/* Returns true if the key fits other files of the archive. */
+static bool prove_key(struct encrypted *encrypted)
+{
+    char ignored[ERROR_TEXT_BYTES];
+    struct target_listing listing = {0};
+    if (!encrypted->is_key_proven) encrypted->inner->list(encrypted->inner, "", "", &listing, ignored);
+    size_t count = MIN(listing.count, WITNESSES_MAX);
+    for (size_t i = 0; i < count && !encrypted->is_key_proven; i++) {
+        struct opening opening = {.sink = {opening_write}, .encrypted = encrypted};
+        encrypted->inner->read(encrypted->inner, listing.files[i * listing.count / count].name, &opening.sink, ignored);
+    }
+    mem_free(listing.files);
+    return encrypted->is_key_proven;
+}
+
+static enum error encrypted_read(struct storage *storage, const char *name, struct storage_sink *sink, char *text)
+{
+    struct encrypted *encrypted = (struct encrypted *)storage;
+    struct opening opening = {.sink = {opening_write}, .plain = sink, .encrypted = encrypted, .cipher.name = name};
+    enum error error = encrypted->inner->read(encrypted->inner, name, &opening.sink, text);
+    bool is_short = error == ERR_OK && opening.header_bytes < sizeof(struct header);
+    if (is_short && memcmp(&opening.cipher.header, ENCRYPTED_MAGIC, MIN(opening.header_bytes, ENCRYPTED_MAGIC_BYTES))) {
+        error = check_header(&opening, text);
+    }
+    if (error == ERR_OK) error = open_chunk(&opening, text);
+    if (opening.is_foreign && prove_key(encrypted)) {
+        return storage_fail(text, ERR_DAMAGED,
+                            "the file isn't encrypted with this key, as others are; it was replaced");
+    }
+    return error;
+}
+
+static enum error encrypted_list(struct storage *storage, const char *prefix, const char *after,
+                                 struct target_listing *out, char *text)
+{
+    struct storage *inner = ((struct encrypted *)storage)->inner;
+    enum error error = inner->list(inner, prefix, after, out, text);
+    for (size_t i = 0; i < out->count; i++) {
+        uint64_t *size = &out->files[i].size_bytes;
+        *size -= MIN(*size, sizeof(struct header));
+        *size -= MIN(*size, (*size / SEALED_CHUNK_BYTES + 1) * AEAD_TAG_BYTES);
+    }
+    return error;
+}
+
+static enum error encrypted_remove(struct storage *storage, const char *name, char *text)
+{
+    struct storage *inner = ((struct encrypted *)storage)->inner;
+    return inner->remove(inner, name, text);
+}
+
+static void encrypted_close(struct storage *storage)
+{
+    struct encrypted *encrypted = (struct encrypted *)storage;
+    encrypted->inner->close(encrypted->inner);
+    explicit_bzero(encrypted, sizeof *encrypted);
+    mem_free(encrypted);
+}
+
+static enum error read_secret(const char *path, uint8_t secret[static AEAD_KEY_BYTES], char *text)
+{
+    char digits[4 * AEAD_KEY_BYTES];
+    uint8_t decoded[BASE16_DECODE_LENGTH(sizeof digits)];
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return storage_fail(text, ERR_CONFIG, "the key file %.200s can't be read: %s", path, strerror(errno));
+    }
+    size_t size = fread(digits, 1, sizeof digits, file), decoded_size;
+    fclose(file);
+    struct base16_decode_ctx decoder; /* skips white space */
+    base16_decode_init(&decoder);
+    if (size == sizeof digits || !base16_decode_update(&decoder, &decoded_size, decoded, size, digits) ||
+        !base16_decode_final(&decoder) || decoded_size != AEAD_KEY_BYTES) {
+        return storage_fail(text, ERR_CONFIG,
+                            "the key file %.200s must have 64 hexadecimal digits; `openssl rand -hex 32` makes a key",
+                            path);
+    }
+    memcpy(secret, decoded, AEAD_KEY_BYTES);
+    return ERR_OK;
+}
+
+enum error encrypted_open(const char *key_file, struct storage **storage, char *text)
+{
+    struct encrypted encrypted = {
+        .storage = {encrypted_list, encrypted_read, encrypted_create, encrypted_remove, encrypted_close},
+        .inner = *storage};
+    enum error error = read_secret(key_file, encrypted.secret, text);
+    if (error == ERR_OK) *storage = memcpy(mem_alloc(sizeof encrypted), &encrypted, sizeof encrypted);
+    return error;
+}

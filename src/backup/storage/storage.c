@@ -1,0 +1,66 @@
+#include "backup/storage/storage.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+
+static enum error memory_read(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text)
+{
+    (void)text;
+    if (size > 0) memcpy(data, ((struct storage_memory *)source)->data + offset, size);
+    return ERR_OK;
+}
+
+struct storage_memory storage_memory_of(struct bytes content)
+{
+    return (struct storage_memory){.source = {content.size, memory_read}, .data = content.data};
+}
+
+bool storage_name_matches(const char *name, const char *prefix, const char *after)
+{
+    size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.");
+    return name[size] == '\0' && size < TARGET_NAME_BYTES && name[0] != '.' &&
+           strncmp(name, prefix, strlen(prefix)) == 0 && strcmp(name, after) > 0;
+}
+
+void storage_add_file(struct target_listing *listing, const char *name, uint64_t size_bytes)
+{
+    MEM_GROW(listing->files, listing->count, listing->capacity);
+    struct target_file *file = &listing->files[listing->count++];
+    snprintf(file->name, sizeof file->name, "%s", name);
+    file->size_bytes = size_bytes;
+}
+
+enum error storage_fail(char *text, enum error error, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, ERROR_TEXT_BYTES, format, arguments);
+    va_end(arguments);
+    return error;
+}
+
+enum error storage_fail_system(char *text, const char *what)
+{
+    int number = errno;
+    const char *cause = strerror(number);
+    if (number == ENOSPC || number == EDQUOT) {
+        return storage_fail(text, ERR_NO_SPACE, "%s: %s; make room on this disk", what, cause);
+    }
+    if (number == EACCES || number == EPERM || number == EROFS) {
+        return storage_fail(text, ERR_NO_PERMISSION, "%s: %s; give the user with id %u access", what, cause, geteuid());
+    }
+    return storage_fail(text, ERR_IO, "%s: %s; check the path and its disk", what, cause);
+}
+
+bool storage_write_at(int fd, uint64_t offset, struct bytes bytes)
+{
+    for (size_t done = 0; done < bytes.size;) {
+        ssize_t count = pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
+        if (count < 0 && errno != EINTR) return false;
+        if (count > 0) done += (size_t)count;
+    }
+    return true;
+}

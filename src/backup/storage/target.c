@@ -1,0 +1,186 @@
+#include "backup/storage/target.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "backup/storage/bucket.h"
+#include "backup/storage/directory.h"
+#include "backup/storage/encrypted.h"
+#include "base/check.h"
+#include "base/mem.h"
+
+struct target {
+    char *place;
+    struct storage *storage;
+    bool has_key;
+};
+
+/* Puts the target and the file in front of the cause. `name` may be NULL. */
+static enum error explain(const char *place, const char *verb, const char *name, enum error error, char *text)
+{
+    if (error == ERR_OK) return ERR_OK;
+    char cause[ERROR_TEXT_BYTES];
+    bool is_plain = name != NULL && (error == ERR_NO_FILE || error == ERR_EXISTS);
+    snprintf(cause, sizeof cause, "%s", is_plain ? error_text(error) : text);
+    if (name == NULL) return storage_fail(text, error, "can't %s the archive %.200s: %s", verb, place, cause);
+    return storage_fail(text, error, "can't %s %s in the archive %.200s: %s", verb, name, place, cause);
+}
+
+enum error target_open(const char *place, const struct target_options *options, struct target **out,
+                       char text[static ERROR_TEXT_BYTES])
+{
+    struct target *target = mem_alloc_zero(sizeof *target);
+    target->place = mem_copy_string(place);
+    enum error error = ERR_OK;
+    if (strncmp(place, "s3://", 5) == 0) {
+        error = bucket_open(place + 5, &target->storage, text);
+    } else if (place[0] == '\0' || strstr(place, "://") != NULL) {
+        error = storage_fail(text, ERR_CONFIG,
+                             "this kind of target isn't supported; name a directory or s3://BUCKET/PREFIX");
+    } else {
+        error = directory_open(place, options->writes, &target->storage, text);
+    }
+    target->has_key = options->key_file != NULL;
+    if (error == ERR_OK && target->has_key) error = encrypted_open(options->key_file, &target->storage, text);
+    if (error != ERR_OK) target_close(target);
+    *out = error == ERR_OK ? target : NULL;
+    return explain(place, "open", NULL, error, text);
+}
+
+void target_close(struct target *target)
+{
+    if (target == NULL) return;
+    if (target->storage != NULL) target->storage->close(target->storage);
+    mem_free(target->place);
+    mem_free(target);
+}
+
+static int compare_files(const void *a, const void *b)
+{
+    return strcmp(((const struct target_file *)a)->name, ((const struct target_file *)b)->name);
+}
+
+enum error target_list(struct target *target, const char *prefix, const char *after, struct target_listing *out,
+                       char text[static ERROR_TEXT_BYTES])
+{
+    *out = (struct target_listing){0};
+    enum error error = target->storage->list(target->storage, prefix, after, out, text);
+    if (error != ERR_OK) {
+        mem_free(out->files);
+        *out = (struct target_listing){0};
+    }
+    if (out->count > 0) qsort(out->files, out->count, sizeof out->files[0], compare_files);
+    size_t kept = 0;
+    for (size_t i = 0; i < out->count; i++) {
+        const char *previous = kept > 0 ? out->files[kept - 1].name : after;
+        if (storage_name_matches(out->files[i].name, prefix, previous)) out->files[kept++] = out->files[i];
+    }
+    out->count = kept;
+    return explain(target->place, "list", NULL, error, text);
+}
+
+/* Where a file's content goes: to `buffer`, or to `fd` if that is NULL. */
+struct download {
+    struct storage_sink sink;
+    struct buffer *buffer;
+    int fd;
+    uint64_t size_bytes, bytes_max;
+    bool lacks_key;
+    uint8_t start[ENCRYPTED_MAGIC_BYTES];
+};
+
+static enum error download_write(struct storage_sink *sink, struct bytes piece, char *text)
+{
+    struct download *download = (struct download *)sink;
+    for (size_t i = 0; i < piece.size && download->size_bytes + i < sizeof download->start; i++) {
+        download->start[download->size_bytes + i] = piece.data[i];
+    }
+    if (download->lacks_key && memcmp(download->start, ENCRYPTED_MAGIC, sizeof download->start) == 0) {
+        return storage_fail(text, ERR_CONFIG, "the file is encrypted; name the archive's key with --key-file");
+    }
+    if (piece.size > download->bytes_max - download->size_bytes) {
+        return storage_fail(text, ERR_DAMAGED, "the file is larger than such a file can be; it was replaced");
+    }
+    if (download->buffer != NULL) {
+        buffer_append(download->buffer, piece.data, piece.size);
+    } else if (!storage_write_at(download->fd, download->size_bytes, piece)) {
+        return storage_fail_system(text, "writing the local copy");
+    }
+    download->size_bytes += piece.size;
+    return ERR_OK;
+}
+
+static enum error read_file(struct target *target, const char *name, struct download *download, char *text)
+{
+    CHECK(storage_name_matches(name, "", ""));
+    download->lacks_key = !target->has_key;
+    return target->storage->read(target->storage, name, &download->sink, text);
+}
+
+enum error target_read(struct target *target, const char *name, size_t bytes_max, struct buffer *out,
+                       char text[static ERROR_TEXT_BYTES])
+{
+    struct download download = {.sink = {download_write}, .buffer = out, .bytes_max = bytes_max};
+    enum error error = read_file(target, name, &download, text);
+    if (error != ERR_OK) out->size -= download.size_bytes;
+    return explain(target->place, "read", name, error, text);
+}
+
+enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])
+{
+    struct download download = {.sink = {download_write}, .fd = fd, .bytes_max = UINT64_MAX};
+    enum error error = ftruncate(fd, 0) == 0 ? read_file(target, name, &download, text)
+                                             : storage_fail_system(text, "emptying the local copy");
+    return explain(target->place, "read", name, error, text);
+}
+
+/* A source that is a local file. */
+struct upload {
+    struct storage_source source;
+    int fd;
+};
+
+static enum error upload_read(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text)
+{
+    struct upload *upload = (struct upload *)source;
+    for (size_t done = 0; done < size;) {
+        ssize_t count = pread(upload->fd, data + done, size - done, (off_t)(offset + done));
+        if (count == 0) errno = ENODATA;
+        if (count <= 0 && errno != EINTR) return storage_fail_system(text, "reading the local copy");
+        if (count > 0) done += (size_t)count;
+    }
+    return ERR_OK;
+}
+
+static enum error create_file(struct target *target, const char *name, struct storage_source *source, char *text)
+{
+    CHECK(storage_name_matches(name, "", ""));
+    return target->storage->create(target->storage, name, source, text);
+}
+
+enum error target_create(struct target *target, const char *name, struct bytes content,
+                         char text[static ERROR_TEXT_BYTES])
+{
+    struct storage_memory memory = storage_memory_of(content);
+    return explain(target->place, "create", name, create_file(target, name, &memory.source, text), text);
+}
+
+enum error target_create_from_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])
+{
+    struct stat status;
+    enum error error = fstat(fd, &status) == 0 ? ERR_OK : storage_fail_system(text, "reading the local copy");
+    if (error == ERR_OK) {
+        struct upload upload = {.source = {(uint64_t)status.st_size, upload_read}, .fd = fd};
+        error = create_file(target, name, &upload.source, text);
+    }
+    return explain(target->place, "create", name, error, text);
+}
+
+enum error target_remove(struct target *target, const char *name, char text[static ERROR_TEXT_BYTES])
+{
+    CHECK(storage_name_matches(name, "", ""));
+    return explain(target->place, "remove", name, target->storage->remove(target->storage, name, text), text);
+}

@@ -1,0 +1,77 @@
+/*
+ * target.h - the place where an archive keeps its files: a directory, or s3://BUCKET/PREFIX.
+ *
+ * A target is a flat set of named files, and knows nothing of what is in them. A file is created once and never
+ * changes. With a key, files are encrypted on their way there; callers only see the plain contents.
+ *
+ * All calls block, for a bounded time. One thread at a time may use a target, and any thread may. For work in parallel,
+ * open the target twice. Several processes may use the same place.
+ *
+ * A name has at most TARGET_NAME_BYTES - 1 letters, digits, '-', '_' and '.', and doesn't begin with '.'. Files with
+ * other names aren't listed.
+ *
+ * A call that fails writes a sentence to `text`, with the target, the file, the cause and the remedy. Every call may
+ * return these errors:
+ *   ERR_NETWORK, ERR_IO, ERR_NO_SPACE   a later attempt may succeed
+ *   ERR_NO_PERMISSION, ERR_CONFIG       an operator must act: rights, credentials, the bucket, the key
+ */
+#ifndef CORACLE_BACKUP_STORAGE_TARGET_H
+#define CORACLE_BACKUP_STORAGE_TARGET_H
+
+#include "backup/storage/target_listing.h"
+#include "base/bytes.h"
+#include "base/error.h"
+
+/* A paragraph for --help. */
+#define TARGET_HELP                                                                                                    \
+    "For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and if they\n"               \
+    "are needed AWS_SESSION_TOKEN, AWS_ENDPOINT_URL (a server that isn't Amazon's) and AWS_CA_BUNDLE.\n"
+
+struct target;
+
+struct target_options {
+    const char *key_file; /* NULL if the files aren't encrypted */
+    bool writes;          /* the caller creates files: a missing directory is made */
+};
+
+/* Borrows the arguments for the call. Uses no network. The caller closes `out`. ERR_NO_FILE if the directory is missing
+   and the caller doesn't write. */
+enum error target_open(const char *place, const struct target_options *options, struct target **out,
+                       char text[static ERROR_TEXT_BYTES]);
+/* Accepts NULL. */
+void target_close(struct target *target);
+
+/* Lists the files whose names begin with `prefix` and sort after `after`, in the order of strcmp. Both may be "".
+   Overwrites `out`, which is empty after an error. */
+enum error target_list(struct target *target, const char *prefix, const char *after, struct target_listing *out,
+                       char text[static ERROR_TEXT_BYTES]);
+
+/*
+ * Appends a file's content to `out`, which is unchanged after an error.
+ *   ERR_NO_FILE   there is no such file
+ *   ERR_DAMAGED   it is larger than `bytes_max`; or, with a key, it was cut, changed, renamed or replaced
+ *   ERR_CONFIG    the key is missing or wrong, or there is a key and the archive isn't encrypted
+ */
+enum error target_read(struct target *target, const char *name, size_t bytes_max, struct buffer *out,
+                       char text[static ERROR_TEXT_BYTES]);
+/* Does the same for a file of any size. Replaces the content of the regular file `fd`, and leaves its offset alone.
+   After an error, that content means nothing. */
+enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES]);
+
+/*
+ * Creates a file if no file has this name; otherwise returns ERR_EXISTS. If callers race with different contents,
+ * at most one succeeds. Nobody ever sees a part of the file, and it is durable when the call returns ERR_OK.
+ *
+ * After another error, the file may exist all the same, or appear later. A new call then returns ERR_EXISTS, and the
+ * caller can read the file to see whose it is.
+ */
+enum error target_create(struct target *target, const char *name, struct bytes content,
+                         char text[static ERROR_TEXT_BYTES]);
+/* Does the same with the whole content of the regular file `fd`, which must not change during the call. Leaves its
+   offset alone. */
+enum error target_create_from_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES]);
+
+/* Succeeds also if there is no such file. */
+enum error target_remove(struct target *target, const char *name, char text[static ERROR_TEXT_BYTES]);
+
+#endif

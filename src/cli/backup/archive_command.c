@@ -1,0 +1,95 @@
+/*
+ * archive_command.c - the flags and the help of `coracle archive` and `coracle archive check`.
+ */
+#include "backup/archive/archive.h"
+#include "backup/archive/archiver.h"
+#include "cli/backup/archive_check.h"
+#include "cli/commands.h"
+#include "cli/online/remote.h"
+#include <unistd.h>
+
+static int check_command(int argument_count, char **arguments)
+{
+    const char *place = NULL, *key_file = NULL;
+    bool json = false;
+    const struct option_row rows[] = {ARCHIVE_KEY_ROW(&key_file),
+                                      OPT_SWITCH("json", &json, "Print JSON, for programs.")};
+    const struct option_table table = {
+        .usage = "coracle archive check TARGET [flags]",
+        .description =
+            "Reads every file of an archive, and says from when to when it can be restored. Names each gap,\n"
+            "and each file that was cut, changed or removed. Exit code 1: there is such a file, or nothing\n"
+            "can be restored.\n",
+        .examples = "  coracle archive check /backup/coracle\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+        .positional_min = 1,
+        .positional_max = 1,
+        .environment = TARGET_HELP,
+    };
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &place, NULL);
+    return outcome == OPTIONS_OK ? archive_check(place, key_file, json) : cli_exit_of_options(outcome);
+}
+
+int archive_command(int argument_count, char **arguments)
+{
+    if (argument_count > 0 && strcmp(arguments[0], "check") == 0)
+        return check_command(argument_count - 1, arguments + 1);
+    struct archiver_options options = {0};
+    struct remote_options remote = remote_options_default();
+    const char *keep = "7d,4w", *copy_every = "1d";
+    const struct option_row rows[] = {
+        OPT_TEXT("keep", &keep, "TIME,…",
+                 "Keep every moment of the first time. For each further one, keep one full copy of each unit: 4w is "
+                 "one of each of four weeks. The units are s, m, h, d and w. The newest full copy always stays."),
+        OPT_TEXT("copy-every", &copy_every, "TIME",
+                 "Make a full copy this often. A restore reads all changes since the last one."),
+        ARCHIVE_KEY_ROW(&options.key_file),
+        OPT_TEXT("metrics-file", &options.metrics_file, "PATH",
+                 "Write metrics to this file each second, for the textfile collector of Prometheus's node exporter."),
+        REMOTE_ENDPOINTS_ROW(&remote),
+        REMOTE_TIMEOUT_ROW(&remote),
+    };
+    const struct option_table table = {
+        .usage = "coracle archive TARGET [flags]",
+        .description =
+            "Keeps a backup that loses seconds: a full copy each day, and each second the changes since.\n"
+            "TARGET is a directory or s3://BUCKET/PREFIX. The cluster may also be an etcd.\n\n"
+            "Runs until it is stopped, and goes on where it was after any crash. If several archivers have\n"
+            "the same TARGET, one writes and the others stand by. With authentication, the user needs the\n"
+            "role root. A full copy passes through $TMPDIR or /var/tmp.\n\n"
+            "To encrypt a new archive, make a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
+            "give --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
+            "`coracle archive check TARGET` says what can be restored, and `coracle restore TARGET` does it.\n",
+        .examples = "  coracle archive /backup/coracle\n"
+                    "  coracle archive s3://backups/coracle --keep=2d,14d,8w --endpoints=10.0.0.1:7777,10.0.0.2:7777\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+        .positional_min = 1,
+        .positional_max = 1,
+        .environment = TARGET_HELP "\n" REMOTE_FLAGS_TEXT,
+    };
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &options.place, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    struct keep interval;
+    if (!keep_read(keep, &options.keep)) {
+        return cli_fail(CLI_USAGE, "--keep: \"%s\" isn't a list of up to four times, such as 7d,4w", keep);
+    }
+    if (!keep_read(copy_every, &interval) || interval.span_count != 1) {
+        return cli_fail(CLI_USAGE, "--copy-every: \"%s\" isn't a time such as 6h or 1d", copy_every);
+    }
+    options.copy_interval_ms = interval.spans[0].count * interval.spans[0].unit_ms;
+    struct session *session = remote_connect(&remote, true);
+    struct session *copy_session = session != NULL ? remote_connect(&remote, false) : NULL;
+    char text[ERROR_TEXT_BYTES];
+    bool must_exit = false;
+    int exit_code = CLI_USAGE;
+    if (copy_session != NULL) {
+        bool good = archiver_run(&options, session, copy_session, &must_exit, text);
+        exit_code = good ? CLI_OK : cli_fail(CLI_FAILED, "%s", text);
+    }
+    if (must_exit) _exit(exit_code);
+    session_free(copy_session);
+    session_free(session);
+    return exit_code;
+}

@@ -1,0 +1,13 @@
+/*
+ * archive_load.h - opens an archive for a command, with progress, warnings and errors on stderr.
+ */
+#ifndef CORACLE_CLI_BACKUP_ARCHIVE_LOAD_H
+#define CORACLE_CLI_BACKUP_ARCHIVE_LOAD_H
+
+#include "backup/archive/archive_state.h"
+
+/* `key_file` may be NULL. Both functions return NULL after printing the reason. */
+struct archive *cli_archive_open(const char *place, const char *key_file);
+struct archive_state *cli_archive_load(const char *place, const char *key_file, struct archive_moment moment);
+
+#endif

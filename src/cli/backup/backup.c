@@ -1,0 +1,316 @@
+/*
+ * backup.c - `coracle backup`: saves the data of a cluster, or of a node's files, to one file, and checks such files.
+ */
+#include "cli/calls/call.h"
+#include "cli/cli.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <nettle/sha2.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "backup/restore/node_data.h"
+#include "backup/restore/snapshot_file.h"
+#include "base/mem.h"
+#include "cli/backup/new_file.h"
+#include "cli/backup/snapshot_save.h"
+#include "etcd_files/etcd_db.h"
+#include "kv/backup_chunks.h"
+#include "node/config_read.h"
+#include "replog/files/disk_tools.h"
+#include "json/json.h"
+
+/* A running node may replace its snapshot after its metadata were read, and before the file is opened. */
+#define ATTEMPTS 5
+
+/* The settings of a node that say where its files are. */
+enum place { DATA_DIR, SETTINGS_FILE, LOG, LOG_METADATA, RAFT_STATE, SNAPSHOTS, PLACE_COUNT };
+static const char *const place_names[PLACE_COUNT] = {"data-dir",          "config-file",     "log-entry-path",
+                                                     "log-metadata-path", "raft-state-path", "snapshot-path"};
+
+struct backup {
+    struct call_run *run;
+    const char *path, *format;
+    const char *places[PLACE_COUNT]; /* NULL if not given */
+    bool only_check, is_damaged;
+    struct config config;   /* of the node whose files are read */
+    bool has_only_snapshot; /* later writes are missing */
+    struct node_data_report report;
+    struct new_file *file;
+    struct snapshot_writer writer;
+    struct buffer encoded;
+};
+
+/* ---- what is in a file ---- */
+
+static void print_json(const struct backup *backup, const struct snapshot_summary *summary)
+{
+    const struct snapshot_header *header = &summary->header;
+    const struct node_data_report *report = &backup->report;
+    char cluster_id[17], snapshot_id[17];
+    snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, header->cluster_id);
+    snprintf(snapshot_id, sizeof snapshot_id, "%016" PRIx64, header->snapshot_id);
+    struct buffer out = {0};
+    json_append_format(&out,
+                       "{'index': %" PRIu64 ", 'term': %" PRIu64 ", 'revision': %" PRId64 ", 'keys': %" PRIu64
+                       ", 'bytes': %" PRIu64 ", 'cluster_id': %s, 'snapshot_id': %s",
+                       header->index, header->term, header->position, summary->key_count, summary->size_bytes,
+                       cluster_id, snapshot_id);
+    if (backup->is_damaged) {
+        json_append_format(&out,
+                           ", 'entries_lost': %" PRIu64 ", 'last_index': %" PRIu64 ", 'committed_index': %" PRIu64
+                           ", 'missing': ",
+                           report->entries_lost, report->last_index, report->commit_index);
+        json_append_lines(&out, buffer_bytes(&report->missing));
+    }
+    buffer_append_string(&out, "}\n");
+    cli_print_and_free(&out);
+}
+
+static void print_losses(const struct node_data_report *report)
+{
+    uint64_t entry_count = report->last_index + 1 - report->first_index;
+    if (report->snapshot_index > 0) printf("  from a snapshot of index %" PRIu64 "\n", report->snapshot_index);
+    if (report->last_index >= report->first_index) {
+        printf("  from %" PRIu64 " of %" PRIu64 " entries of the log, up to index %" PRIu64 "\n",
+               entry_count > report->entries_lost ? entry_count - report->entries_lost : 0, entry_count,
+               report->last_index);
+    }
+    if (report->missing.size == 0) {
+        printf("nothing is known to be missing\n");
+    } else {
+        printf("missing:\n%.*s", (int)report->missing.size, (const char *)report->missing.data);
+        printf("a transaction whose conditions needed missing data may have taken the other branch\n");
+    }
+}
+
+/* Checks the whole file, and prints what is in it, or what is wrong. Returns the command's exit code. */
+static int check(const struct backup *backup)
+{
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    bool json = backup->run->remote.json;
+    enum error error = snapshot_file_read(backup->path, NULL, NULL, &summary, text);
+    if (error != ERR_OK) return cli_fail_with(json, error, "%s", text);
+    if (json) {
+        print_json(backup, &summary);
+        return CLI_OK;
+    }
+    printf("%s: good, %" PRIu64 " bytes in %" PRIu64 " chunk%s\n", backup->path, summary.size_bytes,
+           summary.chunk_count, cli_plural(summary.chunk_count));
+    printf("  keys %" PRIu64 "   revision %" PRId64 "   index %" PRIu64 "   term %" PRIu64 "\n", summary.key_count,
+           summary.header.position, summary.header.index, summary.header.term);
+    if (summary.lacks_users) puts("  without users and roles, which only a user with the role root may save");
+    if (backup->has_only_snapshot) {
+        puts("  without the writes after the node's newest snapshot; leave out --data-dir to save them, too");
+    }
+    if (backup->report.commit_index < backup->report.last_index) {
+        printf("  not certain: entries after index %" PRIu64
+               " may be writes that were never acknowledged, or that the other nodes have replaced\n",
+               backup->report.commit_index);
+    }
+    if (backup->is_damaged) print_losses(&backup->report);
+    return CLI_OK;
+}
+
+/* ---- from a node's files ---- */
+
+static bool backup_take_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct backup *backup = user;
+    buffer_clear(&backup->encoded);
+    backup_write_chunk(&backup->writer, header, chunk, true, &backup->encoded);
+    return new_file_append(backup->file, buffer_bytes(&backup->encoded));
+}
+
+static enum error read_newest_snapshot(struct backup *backup, char text[static ERROR_TEXT_BYTES])
+{
+    enum error error = ERR_NO_FILE;
+    struct snapshot_summary summary;
+    for (unsigned attempt = 0; error == ERR_NO_FILE && attempt < ATTEMPTS; attempt++) {
+        char reason[ERROR_TEXT_BYTES];
+        char *path = snapshot_file_newest(backup->config.snapshot_directory, reason);
+        if (path == NULL) {
+            disk_text_format(text, "the node has no snapshot yet (%s); leave out --data-dir to ask the running cluster",
+                             reason);
+            return ERR_NO_FILE;
+        }
+        error = snapshot_file_read(path, backup_take_chunk, backup, &summary, text);
+        mem_free(path);
+    }
+    return error;
+}
+
+/* The usual exit code for a witness says that another try may succeed. With its files, it won't. */
+static int refuse_witness(bool json, const char *text)
+{
+    cli_fail_with(json, ERR_WITNESS, "%s", text);
+    return CLI_FAILED;
+}
+
+static int write_files(void *user, struct new_file *file)
+{
+    struct backup *backup = user;
+    const struct buffer *missing = &backup->report.missing;
+    char text[ERROR_TEXT_BYTES];
+    backup->file = file;
+    enum error error = backup->has_only_snapshot
+                           ? read_newest_snapshot(backup, text)
+                           : node_data_read(&backup->config, backup_take_chunk, backup, &backup->report, text);
+    if (error == ERR_WITNESS) return refuse_witness(file->json, text);
+    if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
+    if (missing->size == 0 || backup->is_damaged) return CLI_OK;
+    return cli_fail_with(file->json, ERR_DAMAGED, "not all data can be read (%.*s); add --damaged to save the rest",
+                         (int)strcspn((const char *)missing->data, "\n"), (const char *)missing->data);
+}
+
+/* Makes an etcd's backup of the file that is there now. */
+static int write_as_etcd(void *user, struct new_file *file)
+{
+    const struct backup *backup = user;
+    struct etcd_db_writer *writer = etcd_db_writer_new(backup->path, true);
+    struct buffer out = {0};
+    struct sha256_ctx sha;
+    uint8_t digest[SHA256_DIGEST_SIZE];
+    char text[ERROR_TEXT_BYTES];
+    enum error error = ERR_OK;
+    bool written = true;
+    sha256_init(&sha);
+    while (error == ERR_OK && written && !etcd_db_writer_done(writer)) {
+        error = etcd_db_writer_step(writer, file->disk, &out, text);
+        sha256_update(&sha, out.size, out.data);
+        written = new_file_append(file, buffer_bytes(&out));
+        buffer_clear(&out);
+    }
+    sha256_digest(&sha, sizeof digest, digest);
+    etcd_db_writer_free(writer);
+    buffer_free(&out);
+    if (error != ERR_OK) return cli_fail_with(file->json, error, "%s", text);
+    return written && new_file_append(file, bytes_of(digest, sizeof digest)) ? CLI_OK : CLI_FAILED;
+}
+
+/* Finds the node's files by the rules of the settings. The node's other settings aren't needed. */
+static bool find_files(struct backup *backup)
+{
+    char *arguments[PLACE_COUNT + 1], *no_environment[] = {NULL};
+    int argument_count = 0;
+    for (unsigned i = 0; i < PLACE_COUNT; i++) {
+        struct buffer argument = {0};
+        if (backup->places[i] == NULL) continue;
+        buffer_append_format(&argument, "--%s=%s", place_names[i], backup->places[i]);
+        buffer_append_byte(&argument, '\0');
+        arguments[argument_count++] = (char *)argument.data;
+    }
+    if (backup->places[SETTINGS_FILE] == NULL) arguments[argument_count++] = mem_copy_string("--id=any");
+    struct buffer problems = {0};
+    bool good = config_load(&backup->config, argument_count, arguments, no_environment, &problems);
+    cli_print_error(buffer_bytes(&problems));
+    buffer_free(&problems);
+    for (int i = 0; i < argument_count; i++) mem_free(arguments[i]);
+    return good;
+}
+
+static int save_files(struct backup *backup, bool as_etcd)
+{
+    bool json = backup->run->remote.json;
+    /* Keeps the node from starting meanwhile. If no node has run here, there is no such file. */
+    int lock = open(backup->config.lock_file, O_RDONLY | O_CLOEXEC);
+    bool runs = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0;
+    bool knows_log =
+        backup->places[DATA_DIR] != NULL || backup->places[SETTINGS_FILE] != NULL || backup->places[LOG] != NULL;
+    int exit_code;
+    backup->has_only_snapshot = runs || !knows_log;
+    if (runs && backup->is_damaged) {
+        exit_code = cli_fail_with(json, ERR_LOCKED, "a node runs on these data (%s is locked); stop it first",
+                                  backup->config.lock_file);
+    } else if (backup->has_only_snapshot && node_data_is_witness(&backup->config)) {
+        exit_code =
+            refuse_witness(json, "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
+                                 "--data-dir: then its log is saved, too");
+    } else {
+        exit_code = new_file_make(backup->path, json, write_files, backup);
+    }
+    if (exit_code == CLI_OK && as_etcd) exit_code = new_file_make(backup->path, json, write_as_etcd, backup);
+    if (lock >= 0) close(lock);
+    return exit_code;
+}
+
+/* ---- the command ---- */
+
+static int save_cluster(struct backup *backup, bool as_etcd)
+{
+    struct call_run *run = backup->run;
+    char version[SNAPSHOT_VERSION_BYTES];
+    if (!call_begin(run, true)) return run->exit_code;
+    if (!session_can_serve(run->session)) return remote_fail(run->session, "nothing was saved");
+    return snapshot_save(run->session, run->remote.json, backup->path, as_etcd, version);
+}
+
+static int save(struct backup *backup)
+{
+    bool to_stdout = new_file_is_stdout(backup->path), as_etcd = strcmp(backup->format, "etcd") == 0;
+    bool from_files = false;
+    for (unsigned i = 0; i < PLACE_COUNT; i++) from_files |= backup->places[i] != NULL;
+    if (to_stdout) backup->run->remote.json = false; /* failures go to stderr */
+    if (!as_etcd && strcmp(backup->format, "coracle") != 0)
+        return cli_fail(CLI_USAGE, "--format: \"%s\" is neither coracle nor etcd", backup->format);
+    if (backup->is_damaged && !from_files) return cli_fail(CLI_USAGE, "say where the node's files are: --data-dir=DIR");
+    if (to_stdout && (backup->only_check || backup->is_damaged || (from_files && as_etcd)))
+        return cli_fail(CLI_USAGE, "give the name of a file");
+    if (backup->only_check) return check(backup);
+    if (from_files && !find_files(backup)) return CLI_USAGE;
+    int exit_code = from_files ? save_files(backup, as_etcd) : save_cluster(backup, as_etcd);
+    return exit_code == CLI_OK && !to_stdout ? check(backup) : exit_code;
+}
+
+static struct backup given = {.format = "coracle"};
+
+static int backup(struct call_run *run)
+{
+    struct backup backup = given;
+    backup.run = run;
+    backup.path = run->arguments[0];
+    int exit_code = save(&backup);
+    buffer_free(&backup.encoded);
+    buffer_free(&backup.report.missing);
+    config_free(&backup.config);
+    return exit_code;
+}
+
+static const struct option_row backup_flags[] = {
+    OPT_TEXT("data-dir", &given.places[DATA_DIR], "DIR",
+             "Save the files of a node on this machine, also if the cluster doesn't answer. If the node is "
+             "stopped, FILE gets everything. If it runs, FILE gets its newest snapshot, without later writes."),
+    OPT_TEXT("config-file", &given.places[SETTINGS_FILE], "PATH",
+             "The node's settings, which say where its files are, in place of --data-dir."),
+    OPT_TEXT("log-entry-path", &given.places[LOG], "DIR", NULL),
+    OPT_TEXT("log-metadata-path", &given.places[LOG_METADATA], "PATH", NULL),
+    OPT_TEXT("raft-state-path", &given.places[RAFT_STATE], "PATH", NULL),
+    OPT_TEXT("snapshot-path", &given.places[SNAPSHOTS], "DIR", NULL),
+    OPT_SWITCH("damaged", &given.is_damaged,
+               "Save what can still be read of damaged files, and list what is missing. The node must be stopped. In "
+               "a cluster, a node repairs itself from the others."),
+    OPT_TEXT("format", &given.format, "coracle|etcd",
+             "etcd: FILE becomes an etcd's backup, which `etcdutl snapshot restore` takes."),
+    OPT_SWITCH("check", &given.only_check, "Save nothing. Check FILE, also one from an etcd, and print what is in it."),
+};
+
+const struct call backup_calls[] = {
+    {.usage = "backup FILE",
+     .summary = "save all data to a file, also from a node's files; check such a file",
+     .description =
+         "Saves the data of a running cluster to FILE, with every acknowledged write: keys and their older\n"
+         "versions, leases, users and roles. `coracle restore` makes new nodes from FILE. If FILE is -, the\n"
+         "backup goes to stdout. It is complete if the exit code is 0.\n",
+     .examples = "  coracle backup monday.snap --endpoints=10.0.0.1:7777\n"
+                 "  coracle backup - | gzip > monday.snap.gz\n"
+                 "  coracle backup monday.snap --check\n"
+                 "  coracle backup saved.snap --data-dir=/var/lib/coracle --damaged\n",
+     .flags = CALL_FLAGS(backup_flags),
+     .own_json = true,
+     .run = backup},
+    {0},
+};

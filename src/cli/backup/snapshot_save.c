@@ -1,0 +1,37 @@
+#include "cli/backup/snapshot_save.h"
+
+#include "cli/backup/new_file.h"
+#include "cli/online/remote.h"
+#include "cli/progress.h"
+
+struct save {
+    struct session *session;
+    struct snapshot_download download;
+};
+
+static bool append_piece(void *user, struct bytes piece)
+{
+    return new_file_append(user, piece);
+}
+
+static int download_into(void *user, struct new_file *file)
+{
+    struct save *save = user;
+    save->download.user = file;
+    enum error error = snapshot_download(save->session, &save->download);
+    if (error == ERR_OK) return CLI_OK;
+    if (save->download.text[0] != '\0') return remote_fail_with(save->session, error, save->download.text);
+    return session_signal(save->session) != 0 ? remote_fail(save->session, NULL) : CLI_FAILED;
+}
+
+int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
+                  char version[static SNAPSHOT_VERSION_BYTES])
+{
+    struct save save = {
+        .session = session,
+        .download = {.as_etcd = as_etcd, .observer = json ? NULL : cli_observer(), .write = append_piece},
+    };
+    int exit_code = new_file_make(path, json, download_into, &save);
+    memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);
+    return exit_code;
+}

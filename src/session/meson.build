@@ -1,0 +1,5 @@
+session_sources = files(
+    'refusal.c',
+    'response_check.c',
+    'session.c',
+)

@@ -1,0 +1,189 @@
+#include "session/refusal.h"
+
+#include "store/store_request.h"
+
+static void print_quoted(const char *before, struct bytes key, struct buffer *out)
+{
+    buffer_append_format(out, "%s\"", before);
+    for (size_t i = 0; i < key.size; i++) {
+        bool control = key.data[i] < ' ' || key.data[i] == 0x7f;
+        buffer_append_format(out, control ? "\\x%02x" : "%c", key.data[i]);
+    }
+    buffer_append_byte(out, '"');
+}
+
+void refusal_append_range(struct bytes key, struct bytes end, struct buffer *out)
+{
+    struct bytes zero = bytes_of("", 1);
+    struct buffer after_prefix = {0};
+    range_append_prefix_end(key, &after_prefix);
+    if (end.size == 0) {
+        print_quoted("", key, out);
+    } else if (bytes_equal(end, zero) && (key.size == 0 || bytes_equal(key, zero))) {
+        buffer_append_string(out, "all keys");
+    } else if (bytes_equal(end, buffer_bytes(&after_prefix))) {
+        print_quoted("keys that begin with ", key, out);
+    } else {
+        print_quoted("keys from ", key, out);
+        if (!bytes_equal(end, zero)) print_quoted(" up to ", end, out);
+        buffer_append_string(out, bytes_equal(end, zero) ? " on" : ", without that one");
+    }
+    buffer_free(&after_prefix);
+}
+
+/* ---- the request ---- */
+
+/* Each client that wants the lock or the leadership has a key, which begins with the name and a slash. */
+static void append_queue(ProtobufCBinaryData name, struct buffer *out)
+{
+    struct buffer key = {0}, end = {0};
+    buffer_append(&key, name.data, name.len);
+    buffer_append_byte(&key, '/');
+    range_append_prefix_end(buffer_bytes(&key), &end);
+    buffer_append_string(out, "read and write ");
+    refusal_append_range(buffer_bytes(&key), buffer_bytes(&end), out);
+    buffer_free(&key);
+    buffer_free(&end);
+}
+
+/* Appends what the request would have done. Returns false if it isn't about keys. */
+static bool append_deed(enum client_method method, const ProtobufCMessage *request, struct buffer *out)
+{
+    const void *message = request;
+    if (method == ETCD_SNAPSHOT || method == ETCD_HASH_KV) {
+        buffer_append_string(out, "read all keys (an etcd wants the role root for this request)");
+        return true;
+    }
+    if (message == NULL) return false;
+    switch (method) {
+    case ETCD_RANGE:
+    case ETCD_RANGE_SERIALIZABLE: {
+        const Etcdserverpb__RangeRequest *range = message;
+        buffer_append_string(out, "read ");
+        refusal_append_range(client_bytes(range->key), client_bytes(range->range_end), out);
+        return true;
+    }
+    case ETCD_PUT: {
+        const Etcdserverpb__PutRequest *put = message;
+        buffer_append_string(out, put->prev_kv ? "read and write " : "write ");
+        refusal_append_range(client_bytes(put->key), bytes_of("", 0), out);
+        return true;
+    }
+    case ETCD_DELETE: {
+        const Etcdserverpb__DeleteRangeRequest *range = message;
+        buffer_append_string(out, range->prev_kv ? "read and delete " : "delete ");
+        refusal_append_range(client_bytes(range->key), client_bytes(range->range_end), out);
+        return true;
+    }
+    case ETCD_WATCH: {
+        const Etcdserverpb__WatchRequest *watch = message;
+        buffer_append_string(out, "watch ");
+        refusal_append_range(client_bytes(watch->create_request->key), client_bytes(watch->create_request->range_end),
+                             out);
+        return true;
+    }
+    case ETCD_TXN:
+        buffer_append_string(out, "do all that this transaction might do");
+        return true;
+    case ETCD_LEASE_REVOKE:
+        buffer_append_string(out, "write all keys of this lease, which end with it");
+        return true;
+    case ETCD_LEASE_TIME_TO_LIVE:
+        buffer_append_string(out, "read all keys of this lease");
+        return true;
+    case ETCD_LOCK:
+        append_queue(((const V3lockpb__LockRequest *)message)->name, out);
+        return true;
+    case ETCD_CAMPAIGN:
+        append_queue(((const V3electionpb__CampaignRequest *)message)->name, out);
+        return true;
+    default:
+        return false;
+    }
+}
+
+static void append_denial(const struct credentials *who, enum client_method method, const ProtobufCMessage *request,
+                          struct buffer *out)
+{
+    if (who->user != NULL) {
+        buffer_append_format(out, "user \"%s\" may not ", who->user);
+    } else {
+        buffer_append_string(out, who->token != NULL ? "the user of this token may not " : "this client may not ");
+    }
+    if (!append_deed(method, request, out)) {
+        buffer_append_string(out, "do this; only users with the role root may");
+    } else if (who->user != NULL) {
+        buffer_append_format(out, "; `coracle user get %s --detail` shows what it may do", who->user);
+    }
+}
+
+/* ---- users and roles ---- */
+
+/* Returns the text in the request's field `name` or, if there is no such field, in `other`. */
+static const char *text_in(const ProtobufCMessage *request, const char *name, const char *other)
+{
+    if (request == NULL) return "";
+    const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(request->descriptor, name);
+    if (field == NULL) field = protobuf_c_message_descriptor_get_field_by_name(request->descriptor, other);
+    if (field == NULL || field->type != PROTOBUF_C_TYPE_STRING) return "";
+    return *(char *const *)((const char *)request + field->offset);
+}
+
+bool refusal_explain(enum error error, const struct credentials *who, enum client_method method,
+                     const ProtobufCMessage *request, struct buffer *out)
+{
+    const char *user = text_in(request, "user", "name"), *role = text_in(request, "role", "name");
+    switch (error) {
+    case ERR_DENIED:
+        append_denial(who, method, request, out);
+        return true;
+    case ERR_ANONYMOUS:
+        buffer_append_string(out, "authentication is on, and no user was given; add --user=NAME, or set CORACLE_USER");
+        return true;
+    case ERR_BAD_PASSWORD:
+        buffer_append_format(out, "the password of \"%s\" is wrong, or there is no such user",
+                             who->user != NULL ? who->user : "");
+        return true;
+    case ERR_BAD_TOKEN:
+        buffer_append_string(out, "the token is wrong, or it has expired; get another one");
+        return true;
+    case ERR_OLD_TOKEN:
+        buffer_append_string(out, "users or roles have changed since the token was made; get another one");
+        return true;
+    case ERR_USER_NOT_FOUND:
+        buffer_append_format(out, "there is no user \"%s\"; `coracle user list` shows them", user);
+        return true;
+    case ERR_ROLE_NOT_FOUND:
+        buffer_append_format(out, "there is no role \"%s\"; `coracle role list` shows them", role);
+        return true;
+    case ERR_USER_EXISTS:
+        buffer_append_format(out, "there is a user \"%s\" already; `coracle user passwd` changes the password", user);
+        return true;
+    case ERR_ROLE_EXISTS:
+        buffer_append_format(out, "there is a role \"%s\" already", role);
+        return true;
+    case ERR_ROLE_NOT_GRANTED:
+        buffer_append_format(out, "user \"%s\" doesn't have the role \"%s\"; `coracle user get` shows which it has",
+                             user, role);
+        return true;
+    case ERR_PERMISSION_NOT_GRANTED:
+        buffer_append_format(
+            out, "role \"%s\" has no permission for exactly these keys; `coracle role get` shows what it has", role);
+        return true;
+    case ERR_BAD_RIGHTS:
+        if (method == ETCD_ROLE_GRANT_PERMISSION) {
+            buffer_append_string(out, "there are no keys in this range; its end has to come after its first key");
+            return true;
+        }
+        buffer_append_string(out, "the user root and its role are needed while authentication is on; "
+                                  "`coracle auth disable` turns it off");
+        return true;
+    case ERR_UNHEALTHY:
+        buffer_append_string(out,
+                             "too few members have been connected for 5 s; if they have just started, try again in "
+                             "a few seconds, otherwise start those that are down");
+        return true;
+    default:
+        return false;
+    }
+}

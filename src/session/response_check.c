@@ -1,0 +1,143 @@
+#include "session/response_check.h"
+
+#include "kv/lessor.h"
+#include "store/store_request.h"
+#include "json/utf8.h"
+
+#define BAD_HEADER "its header is missing, or has an impossible revision"
+#define BAD_KEY "it has a key that wasn't requested"
+#define BAD_TTL "it has an impossible TTL"
+
+static bool is_revision(int64_t revision)
+{
+    return revision >= 0 && revision < INT64_MAX;
+}
+
+static bool is_header(const Etcdserverpb__ResponseHeader *header)
+{
+    return header != NULL && is_revision(header->revision);
+}
+
+static bool is_in_range(ProtobufCBinaryData returned, ProtobufCBinaryData key, ProtobufCBinaryData range_end)
+{
+    struct bytes one = client_bytes(returned), end = client_bytes(range_end);
+    struct bytes first = key.len > 0 ? client_bytes(key) : bytes_of("", 1);
+    if (end.size == 0) return bytes_equal(one, first);
+    return bytes_compare(one, first) >= 0 && (range_is_endless(end) || bytes_compare(one, end) < 0);
+}
+
+static const char *check_range(const Etcdserverpb__RangeRequest *request, const Etcdserverpb__RangeResponse *response)
+{
+    if (!is_header(response->header)) return BAD_HEADER;
+    if (response->more && response->n_kvs == 0 && !request->count_only) return "it announces more keys, but has none";
+
+    bool ascends = request->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY &&
+                   request->sort_order != ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND;
+    for (size_t i = 0; i < response->n_kvs; i++) {
+        ProtobufCBinaryData key = response->kvs[i]->key;
+        if (!is_in_range(key, request->key, request->range_end)) return BAD_KEY;
+        if (ascends && i > 0 && bytes_compare(client_bytes(response->kvs[i - 1]->key), client_bytes(key)) >= 0)
+            return "its keys are out of order";
+    }
+    return NULL;
+}
+
+static const char *check_watch(const Etcdserverpb__WatchCreateRequest *request, Etcdserverpb__WatchResponse *response)
+{
+    if (!response->canceled && !is_header(response->header)) return BAD_HEADER;
+
+    utf8_sanitize(response->cancel_reason);
+    for (size_t i = 0; i < response->n_events; i++) {
+        const Mvccpb__Event *event = response->events[i];
+        if (event->kv == NULL) return "an event has no key";
+        if (!is_in_range(event->kv->key, request->key, request->range_end)) return BAD_KEY;
+        if (event->kv->mod_revision == 0 || !is_revision(event->kv->mod_revision))
+            return "an event has an impossible revision";
+        if (event->type != MVCCPB__EVENT__EVENT_TYPE__PUT && event->type != MVCCPB__EVENT__EVENT_TYPE__DELETE)
+            return "an event has an unknown type";
+    }
+    return NULL;
+}
+
+static void sanitize_all(char **texts, size_t count)
+{
+    for (size_t i = 0; i < count; i++) utf8_sanitize(texts[i]);
+}
+
+static void sanitize_members(Etcdserverpb__Member **members, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        utf8_sanitize(members[i]->name);
+        sanitize_all(members[i]->peerurls, members[i]->n_peerurls);
+        sanitize_all(members[i]->clienturls, members[i]->n_clienturls);
+    }
+}
+
+static const char *check_status(Etcdserverpb__StatusResponse *response)
+{
+    utf8_sanitize(response->version);
+    utf8_sanitize(response->storageversion);
+    sanitize_all(response->errors, response->n_errors);
+    if (response->downgradeinfo != NULL) utf8_sanitize(response->downgradeinfo->targetversion);
+
+    /* `endpoint status` prints it as a percentage. */
+    return response->dbsizeinuse >= 0 && response->dbsizeinuse <= INT64_MAX / 100 ? NULL : "it has an impossible size";
+}
+
+const char *response_check(const ProtobufCMessage *request, ProtobufCMessage *response)
+{
+    const ProtobufCMessageDescriptor *type = response->descriptor;
+    if (type == &etcdserverpb__range_response__descriptor) {
+        return check_range((const Etcdserverpb__RangeRequest *)request, (Etcdserverpb__RangeResponse *)response);
+    } else if (type == &etcdserverpb__watch_response__descriptor) {
+        const Etcdserverpb__WatchRequest *watch = (const Etcdserverpb__WatchRequest *)request;
+        return check_watch(watch->create_request, (Etcdserverpb__WatchResponse *)response);
+    } else if (type == &etcdserverpb__txn_response__descriptor) {
+        return is_header(((Etcdserverpb__TxnResponse *)response)->header) ? NULL : BAD_HEADER;
+    } else if (type == &etcdserverpb__hash_kvresponse__descriptor) {
+        return is_header(((Etcdserverpb__HashKVResponse *)response)->header) ? NULL : BAD_HEADER;
+    } else if (type == &etcdserverpb__lease_grant_response__descriptor) {
+        int64_t ttl_s = ((Etcdserverpb__LeaseGrantResponse *)response)->ttl;
+        return ttl_s > 0 && ttl_s <= LESSOR_TTL_MAX_S ? NULL : BAD_TTL;
+    } else if (type == &etcdserverpb__lease_keep_alive_response__descriptor) {
+        return ((Etcdserverpb__LeaseKeepAliveResponse *)response)->ttl <= LESSOR_TTL_MAX_S ? NULL : BAD_TTL;
+    } else if (type == &v3lockpb__lock_response__descriptor) {
+        return ((V3lockpb__LockResponse *)response)->key.len > 0 ? NULL : "the lock has no key";
+    } else if (type == &v3electionpb__campaign_response__descriptor) {
+        const V3electionpb__LeaderKey *leader = ((V3electionpb__CampaignResponse *)response)->leader;
+        return leader != NULL && leader->key.len > 0 ? NULL : "the leader has no key";
+    } else if (type == &etcdserverpb__status_response__descriptor) {
+        return check_status((Etcdserverpb__StatusResponse *)response);
+    } else if (type == &etcdserverpb__member_list_response__descriptor) {
+        Etcdserverpb__MemberListResponse *list = (Etcdserverpb__MemberListResponse *)response;
+        sanitize_members(list->members, list->n_members);
+    } else if (type == &etcdserverpb__member_add_response__descriptor) {
+        Etcdserverpb__MemberAddResponse *added = (Etcdserverpb__MemberAddResponse *)response;
+        if (added->member == NULL) return "it lacks the new member";
+        sanitize_members(added->members, added->n_members);
+    } else if (type == &etcdserverpb__downgrade_response__descriptor) {
+        utf8_sanitize(((Etcdserverpb__DowngradeResponse *)response)->version);
+    } else if (type == &etcdserverpb__snapshot_response__descriptor) {
+        utf8_sanitize(((Etcdserverpb__SnapshotResponse *)response)->version);
+    }
+    return NULL;
+}
+
+/* The JSON reader limits the depth of this recursion. */
+static void sanitize_tree(struct json_value *value)
+{
+    bool is_data = value->name != NULL && (strcmp(value->name, "k") == 0 || strcmp(value->name, "v") == 0);
+    if (!is_data) utf8_sanitize((char *)value->text); /* it is a copy in the arena */
+    for (struct json_value *inside = value->inside; inside != NULL; inside = inside->next) sanitize_tree(inside);
+}
+
+const struct json_value *response_parse_json(const char *body, struct arena *arena)
+{
+    size_t size = strlen(body);
+    const char *copy = memcpy(arena_alloc(arena, size + 1), body, size + 1);
+    struct json_value *root = json_parse(bytes_of(copy, size), arena, NULL);
+    if (root == NULL || root->kind != JSON_TOKEN_OBJECT) return NULL;
+
+    sanitize_tree(root);
+    return root;
+}

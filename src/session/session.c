@@ -1,0 +1,570 @@
+#include "session/session.h"
+
+#include <signal.h>
+#include <stdio.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "client/answer_error.h"
+#include "os/net.h"
+#include "os/tls.h"
+#include "session/refusal.h"
+#include "session/response_check.h"
+#include "json/utf8.h"
+
+struct session {
+    struct session_options options; /* owns copies of the credentials */
+    struct os_loop *loop;
+    struct os_net *net;
+    struct os_tls *tls;   /* NULL without TLS */
+    struct net *net_port; /* of `net`, with TLS if there is one */
+    struct client *client;
+    session_background_work *beside;
+    void *beside_user;
+
+    time_ns until; /* when the waiting ends */
+    bool woken;
+    int signal_number;
+
+    struct buffer answer; /* of the last call */
+    struct arena arena;
+
+    enum error abandoned; /* why the waiting call has to end; ERR_OK if it doesn't */
+    enum error error;
+    enum grpc_status status;
+    char said[1024]; /* the server's text */
+    char text[1024]; /* the text for people */
+    bool explained;  /* the text says more than the error's own */
+    char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
+};
+
+/* ---- the loop's turns ---- */
+
+static bool is_over(struct session *session)
+{
+    return session->woken || session->signal_number != 0 || session_now(session) >= session->until;
+}
+
+static void session_timer(void *user)
+{
+    (void)user; /* turn_end does everything */
+}
+
+static void session_turn_end(void *user)
+{
+    struct session *session = user;
+    struct loop *loop = os_loop_port(session->loop);
+    time_ns deadline = session->until;
+    if (session->beside != NULL) {
+        time_ns own = session->beside(session->beside_user);
+        if (own < deadline) deadline = own;
+    }
+    time_ns own = client_turn(session->client);
+    if (own < deadline) deadline = own;
+    loop_set_timer(loop, deadline);
+    if (is_over(session)) loop_stop(loop);
+}
+
+static const struct loop_handler loop_handler = {.timer = session_timer, .turn_end = session_turn_end};
+
+static void signalled(void *user, int signal_number)
+{
+    struct session *session = user;
+    if (session->signal_number == 0) session->signal_number = signal_number;
+}
+
+struct client *session_connect(struct session *session, const struct client_endpoint *endpoints,
+                               uint32_t endpoint_count)
+{
+    const struct credentials *credentials = &session->options.credentials;
+    struct client *client = client_new(session->net_port, os_loop_port(session->loop), endpoints, endpoint_count, 0);
+    if (credentials->token != NULL) client_set_token(client, credentials->token);
+    if (credentials->user != NULL) client_set_user(client, credentials->user, credentials->password);
+    return client;
+}
+
+struct session *session_new(const struct session_options *options, bool signals, char text[static ERROR_TEXT_BYTES])
+{
+    struct os_tls *tls = options->uses_tls ? os_tls_new(&options->tls, &logger_none, text) : NULL;
+    if (options->uses_tls && tls == NULL) return NULL;
+
+    struct session *session = mem_alloc_zero(sizeof *session);
+    session->options = *options;
+    if (options->credentials.user != NULL) {
+        session->options.credentials.user = mem_copy_string(options->credentials.user);
+        session->options.credentials.password = mem_copy_string(options->credentials.password);
+    }
+    session->tls = tls;
+    session->loop = os_loop_new(signals ? signalled : NULL, session);
+    session->net = os_net_new(session->loop, &logger_none);
+    session->net_port =
+        tls != NULL ? os_net_secured_port(session->net, os_tls_security(tls)) : os_net_port(session->net);
+    session->client = session_connect(session, options->endpoints, options->endpoint_count);
+    loop_attach(os_loop_port(session->loop), &loop_handler, session);
+    return session;
+}
+
+const struct session_options *session_options_of(const struct session *session)
+{
+    return &session->options;
+}
+
+void session_free(struct session *session)
+{
+    if (session == NULL) return;
+    client_free(session->client);
+    os_net_free(session->net);
+    os_tls_free(session->tls);
+    os_loop_free(session->loop);
+    buffer_free(&session->answer);
+    arena_free(&session->arena);
+    mem_free((char *)session->options.credentials.user);
+    mem_free((char *)session->options.credentials.password);
+    mem_free(session);
+}
+
+struct os_loop *session_loop(struct session *session)
+{
+    return session->loop;
+}
+
+void session_set_background_work(struct session *session, session_background_work *beside, void *user)
+{
+    session->beside = beside;
+    session->beside_user = user;
+}
+
+time_ns session_now(struct session *session)
+{
+    return loop_now(os_loop_port(session->loop));
+}
+
+void session_wake(struct session *session)
+{
+    session->woken = true;
+}
+
+void session_wait(struct session *session, time_ns until)
+{
+    session->until = until;
+    if (!is_over(session)) os_loop_run(session->loop);
+    session->woken = false;
+}
+
+int session_signal(const struct session *session)
+{
+    return session->signal_number;
+}
+
+void session_forget_signal(struct session *session)
+{
+    session->signal_number = 0;
+}
+
+/* ---- failures ---- */
+
+static void copy_text(struct bytes text, char out[1024])
+{
+    snprintf(out, 1024, "%.*s", (int)(text.size < 1000 ? text.size : 1000), (const char *)text.data);
+    utf8_sanitize(out);
+}
+
+static void note_text(struct session *session, struct bytes text)
+{
+    session->explained = false;
+    static const char prefix[] = "etcdserver: ";
+    if (text.size >= sizeof prefix - 1 && memcmp(text.data, prefix, sizeof prefix - 1) == 0) {
+        text = bytes_of(text.data + sizeof prefix - 1, text.size - (sizeof prefix - 1));
+    }
+    copy_text(text, session->text);
+}
+
+static void note_outcome(struct session *session, const struct client_outcome *outcome)
+{
+    session->error = outcome->error;
+    session->status = outcome->status;
+    copy_text(outcome->text, session->said);
+    note_text(session, outcome->text);
+    client_endpoint_text(outcome->endpoint, session->endpoint);
+}
+
+static void note_invalid_response(struct session *session, const char *problem)
+{
+    session->error = ERR_INTERNAL;
+    snprintf(session->said, sizeof session->said,
+             "invalid response from the server: %s; check the endpoint, and any proxy in between", problem);
+    note_text(session, bytes_of_string(session->said));
+}
+
+/* Returns NULL if the response is invalid, after noting why. */
+static void *unpack_response(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                             struct bytes message, struct arena *arena)
+{
+    arena_reset(arena);
+    ProtobufCMessage *response = client_unpack(client_method_row(method)->answer, message, arena);
+    const char *problem = response != NULL ? response_check(request, response) : "it can't be read";
+    if (problem == NULL) return response;
+
+    note_invalid_response(session, problem);
+    return NULL;
+}
+
+/* Replaces the server's text by a better sentence, if there is one. */
+static void explain_refusal(struct session *session, enum client_method method, const ProtobufCMessage *request)
+{
+    struct buffer sentence = {0};
+    if (refusal_explain(session->error, &session->options.credentials, method, request, &sentence)) {
+        note_text(session, buffer_bytes(&sentence));
+        session->explained = true;
+    }
+    buffer_free(&sentence);
+}
+
+struct bytes session_token(const struct session *session)
+{
+    return client_token(session->client);
+}
+
+bool session_refused(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                     const char *cancel_reason)
+{
+    struct bytes text = client_cancel_reason(cancel_reason);
+    session->error = client_call_error(GRPC_INVALID_ARGUMENT, text);
+    copy_text(text, session->said);
+    note_text(session, text);
+    explain_refusal(session, method, request);
+    if (session->options.credentials.user == NULL || !client_wants_token(text)) return false;
+    client_renew_token(session->client);
+    return true;
+}
+
+const char *session_endpoint(const struct session *session)
+{
+    return session->endpoint;
+}
+
+enum error session_error(const struct session *session)
+{
+    return session->error;
+}
+
+const char *session_error_text(const struct session *session)
+{
+    return session->said;
+}
+
+bool session_is_untrusted(const struct session *session)
+{
+    return session->error == ERR_NETWORK && session->status == GRPC_UNAUTHENTICATED;
+}
+
+/* Returns the error's own text if it says everything that the server's text says; otherwise the server's text. */
+static const char *explanation(const struct session *session)
+{
+    if (session->explained) return session->text;
+    switch (session->error) {
+    case ERR_BAD_REQUEST:
+    case ERR_INTERNAL:
+    case ERR_UNSUPPORTED:
+    case ERR_NOT_FOUND:
+    case ERR_NO_PERMISSION:
+        return session->text[0] != '\0' ? session->text : error_text(session->error);
+    default:
+        return error_text(session->error);
+    }
+}
+
+const char *session_explain_error(const struct session *session, const char *what,
+                                  char out[static SESSION_EXPLANATION_BYTES])
+{
+    bool unreached = session->error == ERR_NETWORK;
+    snprintf(out, SESSION_EXPLANATION_BYTES, "%s%s%s%s%s", what != NULL ? what : "", what != NULL ? ": " : "",
+             unreached ? SESSION_UNREACHED_TEXT : "", unreached && session->text[0] != '\0' ? ": " : "",
+             unreached ? session->text : explanation(session));
+    return out;
+}
+
+/* ---- calls ---- */
+
+struct call {
+    struct session *session;
+    bool has_message, closed;
+};
+
+static void session_call_message(void *user, struct bytes message)
+{
+    struct call *call = user;
+    call->has_message = true;
+    buffer_clear(&call->session->answer);
+    buffer_append(&call->session->answer, message.data, message.size);
+}
+
+static void session_call_closed(void *user, const struct client_outcome *outcome)
+{
+    struct call *call = user;
+    call->closed = true;
+    note_outcome(call->session, outcome);
+    session_wake(call->session);
+}
+
+static struct client_request request_of(enum client_method method, time_ns timeout)
+{
+    const struct client_method_row *row = client_method_row(method);
+    return (struct client_request){
+        .path = row->path,
+        .timeout = timeout,
+        .idempotent = (row->traits & CALL_IDEMPOTENT) != 0,
+        .has_leader = (row->traits & CALL_NEEDS_LEADER) != 0,
+    };
+}
+
+time_ns session_timeout(const struct session *session)
+{
+    return (time_ns)session->options.timeout_ms * TIME_NS_PER_MS;
+}
+
+/* Sends a request and waits until session->answer is complete. Returns false if the request failed, or if a signal
+   came. */
+static bool wait_for_answer(struct session *session, struct client_request *request, struct bytes message)
+{
+    static const struct client_handler handler = {.message = session_call_message, .closed = session_call_closed};
+    struct call call = {.session = session};
+    request->handler = &handler;
+    request->user = &call;
+    buffer_clear(&session->answer);
+    struct client_call *grpc = client_open(session->client, request);
+    client_send(grpc, message);
+    client_end(grpc);
+    session->abandoned = ERR_OK;
+    while (!call.closed && session->signal_number == 0 && session->abandoned == ERR_OK) {
+        session_wait(session, TIME_NS_NEVER);
+    }
+    if (call.closed && session->error == ERR_OK && !call.has_message)
+        note_invalid_response(session, "it has no message");
+    if (call.closed) return session->error == ERR_OK;
+    client_cancel(grpc);
+    session->error = session->abandoned;
+    note_text(session, bytes_of("", 0));
+    return false;
+}
+
+void *session_ask(struct session *session, enum client_method method, const ProtobufCMessage *request, time_ns timeout)
+{
+    struct buffer packed = {0};
+    client_pack(request, &packed);
+    if (timeout == 0) timeout = session_timeout(session) + (time_ns)packed.size * TIME_NS_PER_S / SESSION_BYTES_PER_S;
+    struct client_request call = request_of(method, timeout);
+    bool good = wait_for_answer(session, &call, buffer_bytes(&packed));
+    buffer_free(&packed);
+    if (!good) {
+        explain_refusal(session, method, request);
+        return NULL;
+    }
+    return unpack_response(session, method, request, buffer_bytes(&session->answer), &session->arena);
+}
+
+const char *session_ask_rest(struct session *session, const char *method, const char *path, const char *body)
+{
+    struct client_request request = {
+        .method = method,
+        .path = path,
+        .timeout = session_timeout(session),
+        .once = true,
+        .idempotent = strcmp(method, "POST") != 0,
+    };
+    if (wait_for_answer(session, &request, bytes_of_string(body))) {
+        buffer_append_byte(&session->answer, '\0');
+        return (const char *)session->answer.data;
+    }
+    session->explained = session->error != ERR_TIMEOUT; /* a node's own text says more than the error's */
+    explain_refusal(session, ETCD_METHOD_COUNT, NULL);
+    return NULL;
+}
+
+const struct json_value *session_ask_json(struct session *session, const char *method, const char *path,
+                                          const char *body, const char *required, struct arena *arena)
+{
+    const char *text = session_ask_rest(session, method, path, body);
+    if (text == NULL) return NULL;
+
+    const struct json_value *root = response_parse_json(text, arena);
+    if (json_get(root, required) != NULL) return root;
+    note_invalid_response(session, "it can't be read");
+    return NULL;
+}
+
+bool session_can_serve(struct session *session)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = client_binary(bytes_of_string("any"));
+    request.count_only = true;
+    /* A user who may read only other keys got an answer, too. */
+    return session_ask(session, ETCD_RANGE, &request.base, 0) != NULL || session->error == ERR_DENIED;
+}
+
+void session_abandon(struct session *session, enum error error)
+{
+    session->abandoned = error;
+    session_wake(session);
+}
+
+void session_use_next_node(struct session *session)
+{
+    client_next_endpoint(session->client);
+}
+
+/* ---- streams ---- */
+
+struct session_stream {
+    struct session *session;
+    enum client_method method;
+    const ProtobufCMessage *request; /* a copy of the first one, in `request_arena` */
+    struct arena request_arena;
+    struct client_call *grpc; /* NULL if it ended, with `error` */
+    enum error error;
+    struct buffer waiting; /* messages, each one after its size */
+    size_t waiting_at;
+    bool held;
+    struct buffer taken;
+    struct arena arena;
+};
+
+static void session_stream_message(void *user, struct bytes message)
+{
+    struct session_stream *stream = user;
+    CHECK(message.size <= UINT32_MAX);
+    buffer_append_u32(&stream->waiting, (uint32_t)message.size);
+    buffer_append(&stream->waiting, message.data, message.size);
+    if (stream->waiting.size - stream->waiting_at > SESSION_STREAM_BYTES_MAX && !stream->held) {
+        stream->held = true;
+        client_hold(stream->session->client, true);
+    }
+    session_wake(stream->session);
+}
+
+static void session_stream_closed(void *user, const struct client_outcome *outcome)
+{
+    struct session_stream *stream = user;
+    stream->grpc = NULL;
+    stream->error = outcome->error;
+    note_outcome(stream->session, outcome);
+    if (outcome->error != ERR_OK) explain_refusal(stream->session, stream->method, NULL);
+    session_wake(stream->session);
+}
+
+struct session_stream *session_stream_open(struct session *session, enum client_method method,
+                                           const ProtobufCMessage *request)
+{
+    static const struct client_handler handler = {.message = session_stream_message, .closed = session_stream_closed};
+    struct session_stream *stream = mem_alloc_zero(sizeof *stream);
+    stream->session = session;
+    stream->method = method;
+
+    struct buffer packed = {0};
+    client_pack(request, &packed);
+    stream->request = client_unpack(request->descriptor, buffer_bytes(&packed), &stream->request_arena);
+    CHECK(stream->request != NULL);
+    buffer_free(&packed);
+
+    struct client_request call = request_of(method, TIME_NS_NEVER);
+    call.handler = &handler;
+    call.user = stream;
+    stream->grpc = client_open(session->client, &call);
+    session_stream_send(stream, request);
+    if ((client_method_row(method)->traits & CALL_STREAM) == 0) client_end(stream->grpc);
+    return stream;
+}
+
+void session_stream_send(struct session_stream *stream, const ProtobufCMessage *request)
+{
+    if (stream->grpc == NULL) return;
+    struct buffer packed = {0};
+    client_pack(request, &packed);
+    client_send(stream->grpc, buffer_bytes(&packed));
+    buffer_free(&packed);
+}
+
+static void release(struct session_stream *stream)
+{
+    buffer_free(&stream->waiting);
+    stream->waiting_at = 0;
+    if (stream->held) client_hold(stream->session->client, false);
+    stream->held = false;
+}
+
+/* Ends the stream with the session's error, and drops the messages that wait. */
+static void abort_stream(struct session_stream *stream)
+{
+    if (stream->grpc != NULL) client_cancel(stream->grpc);
+    stream->grpc = NULL;
+    stream->error = stream->session->error;
+    release(stream);
+}
+
+void *session_stream_take(struct session_stream *stream)
+{
+    struct reader reader = reader_of(buffer_bytes(&stream->waiting));
+    reader_bytes(&reader, stream->waiting_at);
+    if (reader_left(&reader) == 0) return NULL;
+    uint32_t size = reader_u32(&reader);
+    struct bytes message = reader_bytes(&reader, size);
+    CHECK(!reader.failed);
+    buffer_clear(&stream->taken);
+    buffer_append(&stream->taken, message.data, message.size);
+    stream->waiting_at += 4 + size;
+    if (reader_left(&reader) == 0) release(stream);
+
+    /* To skip an invalid message would lose changes without notice. */
+    void *response =
+        unpack_response(stream->session, stream->method, stream->request, buffer_bytes(&stream->taken), &stream->arena);
+    if (response == NULL) abort_stream(stream);
+    return response;
+}
+
+static void *next_message(struct session_stream *stream, time_ns until)
+{
+    struct session *session = stream->session;
+    for (;;) {
+        void *message = session_stream_take(stream);
+        if (message != NULL || stream->grpc == NULL || session->signal_number != 0) return message;
+        if (session_now(session) >= until) {
+            session->error = ERR_TIMEOUT;
+            abort_stream(stream);
+            return NULL;
+        }
+        session_wait(session, until);
+    }
+}
+
+void *session_stream_next(struct session_stream *stream)
+{
+    return next_message(stream, TIME_NS_NEVER);
+}
+
+void *session_stream_next_in_time(struct session_stream *stream)
+{
+    return next_message(stream, session_now(stream->session) + session_timeout(stream->session));
+}
+
+bool session_stream_ended(const struct session_stream *stream)
+{
+    return stream->grpc == NULL && stream->waiting_at == stream->waiting.size;
+}
+
+bool session_stream_broke(const struct session_stream *stream)
+{
+    if (stream->error == ERR_WITNESS && stream->session->options.endpoint_count == 1) return false;
+    bool broke = error_may_retry(stream->error) || stream->error == ERR_TIMEOUT || stream->error == ERR_LEADER_CHANGED;
+    return session_stream_ended(stream) && broke && !session_is_untrusted(stream->session);
+}
+
+void session_stream_free(struct session_stream *stream)
+{
+    if (stream == NULL) return;
+    if (stream->grpc != NULL) client_cancel(stream->grpc);
+    release(stream);
+    buffer_free(&stream->taken);
+    arena_free(&stream->arena);
+    arena_free(&stream->request_arena);
+    mem_free(stream);
+}

@@ -1,0 +1,25 @@
+/*
+ * session_options.h - where a session connects, and as whom. All pointers are borrowed.
+ */
+#ifndef CORACLE_SESSION_SESSION_OPTIONS_H
+#define CORACLE_SESSION_SESSION_OPTIONS_H
+
+#include "client/endpoints.h"
+#include "os/tls_settings.h"
+
+struct credentials {
+    const char *user, *password; /* both NULL if there is no user */
+    const char *token;           /* NULL if there is none */
+};
+
+struct session_options {
+    struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
+    uint32_t endpoint_count; /* at least 1 */
+    struct credentials credentials;
+    bool uses_tls;
+    struct os_tls_settings tls;
+    uint64_t timeout_ms;
+    const void *context; /* the caller's own; see session_options_of */
+};
+
+#endif

@@ -1,0 +1,6 @@
+backup_tests = [
+    'etcd_data',
+    'keep',
+    'moment',
+    'target',
+]

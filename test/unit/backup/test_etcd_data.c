@@ -1,0 +1,198 @@
+/* The files of a stopped etcd: a database without data, and a log with one write. The write must never be lost
+   unnoticed. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "backup/restore/snapshot_file.h"
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "base/protobuf.h"
+#include "etcd_files/bolt.h"
+
+static char directory[512];
+
+static void write_file(const char *path, const struct buffer *content)
+{
+    int file = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
+    assert_true(file >= 0 && write(file, content->data, content->size) == (ssize_t)content->size);
+    close(file);
+}
+
+/* If `put` is true, the database has a key, but doesn't say which entry wrote it. */
+static void write_database(const char *path, bool put)
+{
+    static const char revision[] = "\0\0\0\0\0\0\0\x02_\0\0\0\0\0\0\0\0", value[] = "\x0a\x01k\x10\x02\x18\x02\x20\x01";
+    struct bolt_writer writer = {.out = NULL};
+    struct buffer out = {.data = NULL};
+    for (unsigned pass = 0; pass < 2; pass++) {
+        if (pass == 1) bolt_writer_begin_writing(&writer, &out);
+        uint8_t *at = put ? bolt_writer_put(&writer, bytes_of(revision, 17), sizeof value - 1) : NULL;
+        if (at != NULL) memcpy(at, value, sizeof value - 1);
+        bolt_writer_end_bucket(&writer, "key");
+        bolt_writer_end(&writer);
+    }
+    write_file(path, &out);
+    bolt_writer_free(&writer);
+    buffer_free(&out);
+}
+
+/* Writes a log with one record. */
+static void write_log(const char *path, uint64_t type, struct bytes message)
+{
+    struct buffer record = {.data = NULL};
+    buffer_append_u64(&record, 0);
+    protobuf_append_number(&record, 1, type);
+    protobuf_append_number(&record, 2, crc32c(0, message.data, message.size));
+    protobuf_append_bytes(&record, 3, message);
+    put_u64(record.data, record.size - 8);
+    write_file(path, &record);
+    buffer_free(&record);
+}
+
+/* Writes a log with one entry that follows an empty database: a request, as a field of
+   etcdserverpb.InternalRaftRequest. */
+static void write_log_of(const char *path, uint32_t field, struct bytes request)
+{
+    struct buffer requests = {.data = NULL}, entry = {.data = NULL};
+    protobuf_append_bytes(&requests, field, request);
+    protobuf_append_number(&entry, 3, 2);
+    protobuf_append_bytes(&entry, 4, buffer_bytes(&requests));
+    write_log(path, 2, buffer_bytes(&entry));
+    buffer_free(&requests);
+    buffer_free(&entry);
+}
+
+static void write_log_of_put(const char *path)
+{
+    write_log_of(path, 4, bytes_of_string("\x0a\x03key"));
+}
+
+static int begin(void **state)
+{
+    (void)state;
+    const char *base = getenv("TMPDIR");
+    snprintf(directory, sizeof directory, "%s/coracle-etcd-data-XXXXXX", base != NULL ? base : P_tmpdir);
+    if (mkdtemp(directory) == NULL || chdir(directory) != 0) return -1;
+    if (system("mkdir -p old.etcd/member/snap old.etcd/member/wal elsewhere") != 0) return -1;
+    write_database("old.etcd/member/snap/db", false);
+    write_log_of_put("old.etcd/member/wal/0000000000000000-0000000000000000.wal");
+    return 0;
+}
+
+static int end(void **state)
+{
+    (void)state;
+    char command[600];
+    snprintf(command, sizeof command, "rm -rf %s", directory);
+    return chdir("/") == 0 ? system(command) : -1;
+}
+
+static enum error read_data(const char *path, struct snapshot_summary *out, char text[static ERROR_TEXT_BYTES])
+{
+    return snapshot_file_read(path, NULL, NULL, out, text);
+}
+
+static void the_log_is_found_however_the_path_is_written(void **state)
+{
+    (void)state;
+    static const char *const paths[][2] = {
+        {".", "old.etcd"},     {".", "old.etcd/member"}, {"old.etcd/member", "snap/db"}, {"old.etcd/member/snap", "db"},
+        {"elsewhere", "link"},
+    };
+    assert_int_equal(symlink("../old.etcd/member/snap/db", "elsewhere/link"), 0);
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        struct snapshot_summary summary;
+        char text[ERROR_TEXT_BYTES];
+        assert_int_equal(chdir(paths[i][0]), 0);
+        if (read_data(paths[i][1], &summary, text) != ERR_OK) fail_msg("%s: %s", paths[i][1], text);
+        assert_int_equal(summary.key_count, 1);
+        assert_false(summary.lacks_log);
+        assert_int_equal(chdir(directory), 0);
+    }
+}
+
+static void a_lost_log_is_noticed(void **state)
+{
+    (void)state;
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    assert_int_equal(rename("old.etcd/member/wal", "wal"), 0);
+    assert_int_equal(read_data("old.etcd", &summary, text), ERR_NO_FILE);
+    assert_non_null(strstr(text, "old.etcd/member/wal: No such file"));
+    assert_int_equal(symlink("../../wal", "old.etcd/member/wal"), 0); /* the error message suggests this link */
+    assert_int_equal(read_data("old.etcd", &summary, text), ERR_OK);
+    assert_int_equal(summary.key_count, 1);
+
+    assert_int_equal(link("old.etcd/member/snap/db", "elsewhere/db"), 0);
+    assert_int_equal(read_data("elsewhere/db", &summary, text), ERR_OK);
+    assert_int_equal(summary.key_count, 0);
+    assert_true(summary.lacks_log);
+}
+
+/* Otherwise the whole log would be applied to the database again. */
+static void a_database_says_what_it_has(void **state)
+{
+    (void)state;
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    assert_int_equal(system("mkdir -p bad.etcd/member/snap bad.etcd/member/wal"), 0);
+    write_database("bad.etcd/member/snap/db", true);
+    write_log_of_put("bad.etcd/member/wal/0000000000000000-0000000000000000.wal");
+    assert_int_equal(read_data("bad.etcd", &summary, text), ERR_DAMAGED);
+    assert_non_null(strstr(text, "bad.etcd/member/snap/db: it doesn't say which entries"));
+}
+
+/* The log names a snapshot from the leader, but the member was stopped before it had installed the snapshot. */
+static void a_database_behind_its_snapshot_is_refused(void **state)
+{
+    (void)state;
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    assert_int_equal(system("mkdir -p behind.etcd/member/snap behind.etcd/member/wal"), 0);
+    write_database("behind.etcd/member/snap/db", false);
+    write_log("behind.etcd/member/wal/0.wal", 5, bytes_of("\x08\x46", 2));
+    assert_int_equal(read_data("behind.etcd", &summary, text), ERR_DAMAGED);
+    assert_non_null(strstr(text, "all entries up to 70"));
+}
+
+/* The log of etcd 3.4 contains the password itself. */
+static void a_password_without_a_hash_is_refused(void **state)
+{
+    (void)state;
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    assert_int_equal(system("mkdir -p v34.etcd/member/snap v34.etcd/member/wal"), 0);
+    write_database("v34.etcd/member/snap/db", false);
+    write_log_of("v34.etcd/member/wal/0.wal", 1100,
+                 bytes_of_string("\x0a\x03"
+                                 "ann\x12\x06secret"));
+    assert_int_equal(read_data("v34.etcd", &summary, text), ERR_BAD_VERSION);
+    assert_non_null(strstr(text, "the newest password of the user \"ann\""));
+    assert_null(strstr(text, "secret"));
+    /* A hash in base64 is accepted, as in the database. */
+    write_log_of("v34.etcd/member/wal/0.wal", 1100,
+                 bytes_of_string("\x0a\x03"
+                                 "ann\x22\x08JDJhJA=="));
+    if (read_data("v34.etcd", &summary, text) != ERR_OK) fail_msg("%s", text);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_log_is_found_however_the_path_is_written),
+        cmocka_unit_test(a_lost_log_is_noticed),
+        cmocka_unit_test(a_database_says_what_it_has),
+        cmocka_unit_test(a_password_without_a_hash_is_refused),
+        cmocka_unit_test(a_database_behind_its_snapshot_is_refused),
+    };
+    return cmocka_run_group_tests(tests, begin, end);
+}

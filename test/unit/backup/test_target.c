@@ -1,0 +1,309 @@
+/*
+ * test_target.c - an archive's target in a directory, with and without a key; and the listings of S3. test/s3 has the
+ * tests with a server.
+ */
+#define _GNU_SOURCE 1
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <ftw.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+#include "backup/storage/s3_xml.h"
+#include "backup/storage/target.h"
+#include "base/mem.h"
+#include "base/types.h"
+
+#define KEY "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f\n"
+#define OTHER_KEY "ff0102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
+#define HEADER_BYTES 60u
+#define CHUNK_BYTES 65536u
+#define SEALED_BYTES (CHUNK_BYTES + 16u)
+
+static char home[64], text[ERROR_TEXT_BYTES];
+static uint8_t content[3 * CHUNK_BYTES];
+
+static int enter_directory(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof content; i++) content[i] = (uint8_t)(i * 7 + i / 251);
+    return chdir(mkdtemp(strcpy(home, "/tmp/coracle-target-XXXXXX")));
+}
+
+static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *walk)
+{
+    (void)status, (void)kind, (void)walk;
+    return remove(path);
+}
+
+static int leave_directory(void **state)
+{
+    (void)state;
+    return chdir("/") || nftw(home, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
+}
+
+static void write_file(const char *path, struct bytes bytes)
+{
+    FILE *file = fopen(path, "w");
+    assert_int_equal(fwrite(bytes.data, 1, bytes.size, file), bytes.size);
+    fclose(file);
+}
+
+static size_t read_file(const char *path, uint8_t *data, size_t size)
+{
+    FILE *file = fopen(path, "r");
+    size = fread(data, 1, size, file);
+    fclose(file);
+    return size;
+}
+
+static struct target *open_with(const char *key)
+{
+    struct target *target;
+    if (key != NULL) write_file("key", bytes_of_string(key));
+    struct target_options options = {.key_file = key != NULL ? "key" : NULL, .writes = true};
+    assert_int_equal(target_open("a/b", &options, &target, text), ERR_OK);
+    return target;
+}
+
+static void create(struct target *target, const char *name, size_t size)
+{
+    assert_int_equal(target_create(target, name, bytes_of(content, size), text), ERR_OK);
+}
+
+/* Reads with a new target, which knows nothing of earlier files. */
+static enum error try_read(const char *key, const char *name)
+{
+    struct buffer out = {0};
+    struct target *target = open_with(key);
+    enum error error = target_read(target, name, sizeof content, &out, text);
+    assert_true(error == ERR_OK || out.size == 0);
+    target_close(target);
+    buffer_free(&out);
+    return error;
+}
+
+static void assert_listing(struct target *target, const char *prefix, const char *after, const char *expected)
+{
+    struct target_listing listing;
+    struct buffer names = {0};
+    assert_int_equal(target_list(target, prefix, after, &listing, text), ERR_OK);
+    for (size_t i = 0; i < listing.count; i++) {
+        buffer_append_format(&names, "%s:%d ", listing.files[i].name, (int)listing.files[i].size_bytes);
+    }
+    buffer_append_byte(&names, '\0');
+    assert_string_equal((const char *)names.data, expected);
+    buffer_free(&names);
+    mem_free(listing.files);
+}
+
+static void files_of_all_sizes_come_back(void **state)
+{
+    (void)state;
+    const size_t sizes[] = {0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, CHUNK_BYTES + 1, sizeof content};
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(sizes); i++) {
+        size_t size = sizes[i / 2];
+        struct target *target = open_with(i % 2 ? KEY : NULL);
+        FILE *local = tmpfile();
+        struct buffer out = {0};
+        create(target, "one", size);
+        assert_int_equal(target_read_to_fd(target, "one", fileno(local), text), ERR_OK);
+        assert_int_equal(target_create_from_fd(target, "two", fileno(local), text), ERR_OK);
+        if (size > 0) assert_int_equal(target_read(target, "two", size - 1, &out, text), ERR_DAMAGED);
+        assert_int_equal(target_read(target, "two", size, &out, text), ERR_OK);
+        assert_true(bytes_equal(buffer_bytes(&out), bytes_of(content, size)));
+        char expected[32];
+        snprintf(expected, sizeof expected, "two:%zu ", size);
+        assert_listing(target, "t", "", expected);
+        assert_int_equal(target_remove(target, "one", text), ERR_OK);
+        assert_int_equal(target_remove(target, "two", text), ERR_OK);
+        assert_int_equal(target_remove(target, "two", text), ERR_OK);
+        assert_int_equal(target_read(target, "two", size, &out, text), ERR_NO_FILE);
+        assert_string_equal(text, "can't read two in the archive a/b: there is no such file");
+        buffer_free(&out);
+        fclose(local);
+        target_close(target);
+    }
+}
+
+static void listings_are_sorted_and_leftovers_go(void **state)
+{
+    (void)state;
+    struct target *target = open_with(NULL);
+    create(target, "b-2", 2);
+    create(target, "a-1", 1);
+    create(target, "b-1", 3);
+    write_file("a/b/.unfinished-old", bytes_of_string("x"));
+    write_file("a/b/.unfinished-new", bytes_of_string("x"));
+    assert_int_equal(utimes("a/b/.unfinished-old", (struct timeval[2]){{1, 0}, {1, 0}}), 0);
+    assert_listing(target, "", "", "a-1:1 b-1:3 b-2:2 ");
+    assert_listing(target, "b-", "", "b-1:3 b-2:2 ");
+    assert_listing(target, "", "b-1", "b-2:2 ");
+    target_close(target);
+    target_close(open_with(NULL));
+    assert_int_equal(access("a/b/.unfinished-old", F_OK), -1);
+    assert_int_equal(access("a/b/.unfinished-new", F_OK), 0);
+}
+
+#define RACES 20
+struct racer {
+    pthread_t thread;
+    struct target *target;
+    size_t size;
+    enum error outcomes[RACES];
+};
+
+static void *race(void *user)
+{
+    struct racer *racer = user;
+    for (int i = 0; i < RACES; i++) {
+        char own_text[ERROR_TEXT_BYTES], name[] = {(char)('a' + i), '\0'};
+        racer->outcomes[i] = target_create(racer->target, name, bytes_of(content, racer->size), own_text);
+    }
+    return NULL;
+}
+
+static void one_of_several_writers_wins(void **state)
+{
+    (void)state;
+    struct racer racers[4];
+    for (size_t r = 0; r < ARRAY_COUNT(racers); r++)
+        racers[r] = (struct racer){.target = open_with(NULL), .size = r + 1};
+    for (size_t r = 0; r < ARRAY_COUNT(racers); r++) pthread_create(&racers[r].thread, NULL, race, &racers[r]);
+    for (size_t r = 0; r < ARRAY_COUNT(racers); r++) pthread_join(racers[r].thread, NULL);
+    struct target_listing listing;
+    assert_int_equal(target_list(racers[0].target, "", "", &listing, text), ERR_OK);
+    assert_int_equal(listing.count, RACES);
+    for (size_t r = 0; r < ARRAY_COUNT(racers); r++) {
+        for (int i = 0; i < RACES; i++) {
+            assert_int_equal(racers[r].outcomes[i],
+                             listing.files[i].size_bytes == racers[r].size ? ERR_OK : ERR_EXISTS);
+        }
+        target_close(racers[r].target);
+    }
+    mem_free(listing.files);
+}
+
+static void every_change_of_an_encrypted_file_is_damage(void **state)
+{
+    (void)state;
+    static uint8_t stored[3 * SEALED_BYTES], swapped[sizeof stored];
+    struct target *target = open_with(KEY);
+    create(target, "file", 2 * CHUNK_BYTES + 5);
+    target_close(target);
+    size_t size = read_file("a/b/file", stored, sizeof stored);
+    assert_null(memmem(stored, size, content, 16));
+    for (size_t at = 0; at < size; at++) {
+        bool is_near_an_edge = at < HEADER_BYTES || (at - HEADER_BYTES + 20) % SEALED_BYTES < 42;
+        if (!is_near_an_edge) continue;
+        write_file("a/b/file", bytes_of(stored, at));
+        assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+        stored[at] ^= 1;
+        write_file("a/b/file", bytes_of(stored, size));
+        assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+        stored[at] ^= 1;
+    }
+    write_file("a/b/file", bytes_of(stored, size + 1));
+    assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+    memcpy(swapped, stored, size);
+    memcpy(swapped + HEADER_BYTES, stored + HEADER_BYTES + SEALED_BYTES, SEALED_BYTES);
+    memcpy(swapped + HEADER_BYTES + SEALED_BYTES, stored + HEADER_BYTES, SEALED_BYTES);
+    write_file("a/b/file", bytes_of(swapped, size));
+    assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+    write_file("a/b/renamed", bytes_of(stored, size));
+    assert_int_equal(try_read(KEY, "renamed"), ERR_DAMAGED);
+    write_file("a/b/file", bytes_of(stored, size));
+    assert_int_equal(try_read(KEY, "file"), ERR_OK);
+}
+
+/* Python's `cryptography` made this file, by the description in encrypted.h. */
+static void the_encrypted_format_stays(void **state)
+{
+    (void)state;
+    static const char stored[] = "CORAENC1thirty-two bytes that are a salt"
+                                 "\xd8\x35\x13\xc5\x77\x2f\x75\xe8\x5e\xca\x06\x4d\x7e\x9e\x20\x0f\x77\x80\xdc\x21"
+                                 "\xcb\xcf\x69\x78\x1a\x85\x97\x19\xf9\x6b\x4a\x68\x01\x81\x02\x61\x7d\x16\x09\x0c";
+    struct target *target = open_with(KEY);
+    struct buffer out = {0};
+    write_file("a/b/file", bytes_of(stored, sizeof stored - 1));
+    assert_int_equal(target_read(target, "file", 4, &out, text), ERR_OK);
+    assert_true(bytes_equal(buffer_bytes(&out), bytes_of_string("boat")));
+    buffer_free(&out);
+    target_close(target);
+}
+
+static void a_wrong_key_is_no_damage(void **state)
+{
+    (void)state;
+    struct target *plain = open_with(NULL), *encrypted = open_with(KEY);
+    create(plain, "plain", 100);
+    create(plain, "short", 3);
+    assert_int_equal(try_read(KEY, "short"), ERR_CONFIG);
+    assert_int_equal(try_read(KEY, "plain"), ERR_CONFIG);
+    assert_non_null(strstr(text, "isn't encrypted; leave out --key-file"));
+    create(encrypted, "secret", 100);
+    assert_int_equal(try_read(NULL, "secret"), ERR_CONFIG);
+    assert_non_null(strstr(text, "is encrypted; name the archive's key"));
+    assert_int_equal(try_read(OTHER_KEY, "secret"), ERR_CONFIG);
+    assert_non_null(strstr(text, "another key"));
+    assert_int_equal(try_read(KEY, "plain"), ERR_DAMAGED); /* now that the key fits another file */
+    target_close(plain);
+    target_close(encrypted);
+}
+
+static void bad_places_and_keys_are_refused(void **state)
+{
+    (void)state;
+    struct target *target;
+    struct target_options options = {0};
+    write_file("key", bytes_of_string("a password\n"));
+    assert_int_equal(target_open("missing", &options, &target, text), ERR_NO_FILE);
+    const char *places[] = {"", "key", "gs://bucket", "s3://", "s3:///a", "s3://b/../c", "s3://b/a?b", "s3://b/a//b"};
+    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
+        assert_int_equal(target_open(places[i], &options, &target, text), ERR_CONFIG);
+        assert_non_null(strstr(text, "s3://BUCKET/PREFIX"));
+    }
+    options.key_file = "key";
+    assert_int_equal(target_open(".", &options, &target, text), ERR_CONFIG);
+    assert_non_null(strstr(text, "openssl rand -hex 32"));
+}
+
+static void a_page_of_s3_counts_only_if_it_is_whole(void **state)
+{
+    (void)state;
+    struct bytes page = bytes_of_string(
+        "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>a&amp;b</NextContinuationToken>"
+        "<Contents><Key>p/one</Key><Size>12</Size></Contents><Contents><Key>p/../x</Key><Size>1</Size></Contents>"
+        "<Contents><Key>q/two</Key><Size>1</Size></Contents></ListBucketResult>");
+    struct target_listing listing = {0};
+    char next[S3_TOKEN_BYTES];
+    for (size_t size = 0; size < page.size; size++) {
+        assert_false(s3_xml_listing(bytes_of(page.data, size), "p/", &listing, next));
+    }
+    assert_true(s3_xml_listing(page, "p/", &listing, next));
+    assert_string_equal(next, "a&b");
+    assert_int_equal(listing.count, 1);
+    assert_string_equal(listing.files[0].name, "one");
+    assert_int_equal(listing.files[0].size_bytes, 12);
+    mem_free(listing.files);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, enter_directory, leave_directory)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(files_of_all_sizes_come_back),    TEST(listings_are_sorted_and_leftovers_go),
+        TEST(one_of_several_writers_wins),     TEST(every_change_of_an_encrypted_file_is_damage),
+        TEST(the_encrypted_format_stays),      TEST(a_wrong_key_is_no_damage),
+        TEST(bad_places_and_keys_are_refused), TEST(a_page_of_s3_counts_only_if_it_is_whole),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

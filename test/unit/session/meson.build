@@ -1,0 +1,3 @@
+session_tests = [
+    'refusal',
+]

@@ -1,0 +1,104 @@
+/*
+ * Messages for refused requests: the missing permission, and the way to get it.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/types.h"
+
+#include "session/refusal.h"
+
+static void ranges_are_named_as_people_mean_them(void **state)
+{
+    (void)state;
+    static const struct {
+        struct bytes key, end;
+        const char *text;
+    } cases[] = {
+        {{(const uint8_t *)"motto", 5}, {NULL, 0}, "\"motto\""},
+        {{(const uint8_t *)"a\nb", 3}, {NULL, 0}, "\"a\\x0ab\""},
+        {{(const uint8_t *)"config/", 7}, {(const uint8_t *)"config0", 7}, "keys that begin with \"config/\""},
+        {{(const uint8_t *)"a", 1}, {(const uint8_t *)"c", 1}, "keys from \"a\" up to \"c\", without that one"},
+        {{(const uint8_t *)"a", 1}, {(const uint8_t *)"", 1}, "keys from \"a\" on"},
+        {{(const uint8_t *)"", 1}, {(const uint8_t *)"", 1}, "all keys"},
+        {{NULL, 0}, {(const uint8_t *)"", 1}, "all keys"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct buffer text = {0};
+        refusal_append_range(cases[i].key, cases[i].end, &text);
+        buffer_append_byte(&text, '\0');
+        assert_string_equal((const char *)text.data, cases[i].text);
+        buffer_free(&text);
+    }
+}
+
+/* `expected` is NULL if no sentence is better than the server's. */
+static void expect(const struct credentials *who, enum client_method method, const ProtobufCMessage *request,
+                   enum error error, const char *expected)
+{
+    struct buffer said = {0};
+    bool known = refusal_explain(error, who, method, request, &said);
+    buffer_append_byte(&said, '\0');
+    assert_int_equal(known, expected != NULL);
+    assert_string_equal((const char *)said.data, expected != NULL ? expected : "");
+    buffer_free(&said);
+}
+
+static void a_denial_names_who_and_what(void **state)
+{
+    (void)state;
+    struct credentials alice = {.user = "alice", .password = ""}, token = {.token = "T"}, nobody = {0};
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    range.key = client_binary(bytes_of_string("a"));
+    expect(&alice, ETCD_RANGE, &range.base, ERR_DENIED,
+           "user \"alice\" may not read \"a\"; `coracle user get alice --detail` shows what it may do");
+    expect(&token, ETCD_RANGE, &range.base, ERR_DENIED, "the user of this token may not read \"a\"");
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = range.key;
+    put.prev_kv = true;
+    expect(&nobody, ETCD_PUT, &put.base, ERR_DENIED, "this client may not read and write \"a\"");
+    V3lockpb__LockRequest lock = V3LOCKPB__LOCK_REQUEST__INIT;
+    lock.name = range.key;
+    expect(&token, ETCD_LOCK, &lock.base, ERR_DENIED,
+           "the user of this token may not read and write keys that begin with \"a/\"");
+    /* All other requests need the role root. */
+    expect(&alice, ETCD_SNAPSHOT, NULL, ERR_DENIED,
+           "user \"alice\" may not read all keys (an etcd wants the role root for this request); `coracle user get "
+           "alice --detail` shows what it may do");
+    expect(&alice, ETCD_MEMBER_ADD, NULL, ERR_DENIED,
+           "user \"alice\" may not do this; only users with the role root may");
+}
+
+static void users_and_roles_are_named(void **state)
+{
+    (void)state;
+    struct credentials root = {.user = "root", .password = ""};
+    Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    grant.user = (char *)"alice";
+    grant.role = (char *)"reader";
+    expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_USER_NOT_FOUND,
+           "there is no user \"alice\"; `coracle user list` shows them");
+    expect(&root, ETCD_USER_GRANT_ROLE, &grant.base, ERR_ROLE_NOT_FOUND,
+           "there is no role \"reader\"; `coracle role list` shows them");
+    /* For a request about a single object, the message contains its name. */
+    Etcdserverpb__AuthRoleAddRequest add = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
+    add.name = (char *)"reader";
+    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_ROLE_EXISTS, "there is a role \"reader\" already");
+    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_BAD_PASSWORD,
+           "the password of \"root\" is wrong, or there is no such user");
+    expect(&root, ETCD_ROLE_ADD, &add.base, ERR_TOO_LARGE, NULL);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(ranges_are_named_as_people_mean_them),
+        cmocka_unit_test(a_denial_names_who_and_what),
+        cmocka_unit_test(users_and_roles_are_named),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

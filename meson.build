@@ -75,6 +75,7 @@ yaml = dependency('yaml-0.1')
 openssl = dependency('openssl', version: '>=3.0')
 protobuf_c = dependency('libprotobuf-c')
 libcrypt = dependency('libcrypt')
+zstd = dependency('libzstd')
 libcurl = dependency('libcurl', version: '>=7.87')
 is_static = get_option('prefer_static') # tools/static.sh
 if is_static

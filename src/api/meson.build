@@ -3,6 +3,7 @@ api_sources = files(
     'audit/audit.c',
     'audit/audit_fields.c',
     'audit/recent_writers.c',
+    'backup_report.c',
     'cluster.c',
     'cluster_health.c',
     'console.c',

@@ -23,5 +23,6 @@ backup_sources = files(
     'storage/s3_xml.c',
     'storage/storage.c',
     'storage/target.c',
+    'target_name.c',
 )
-backup_dependencies = [nettle, libcurl]
+backup_dependencies = [nettle, libcurl, zstd]

@@ -315,6 +315,12 @@ struct archive_state *archive_state_load(struct archive *archive, struct archive
     return NULL;
 }
 
+uint64_t archive_state_input_bytes(const struct archive *archive)
+{
+    const struct change_head *newest = &archive->newest;
+    return newest->copy_count > 0 ? newest->copies[newest->copy_count - 1].size_bytes : 0;
+}
+
 uint64_t archive_state_cluster_id(const struct archive_state *state)
 {
     return state->cluster_id;

@@ -23,6 +23,9 @@ struct archive_state;
 /* Returns NULL after appending lines to `problem` that say why the archive doesn't have this point, and which one it
    has. Progress and warnings go to the archive's observer. The state doesn't borrow the archive. */
 struct archive_state *archive_state_load(struct archive *archive, struct archive_moment moment, struct buffer *problem);
+/* Returns the uncompressed size of the full copy that the newest state would be built from, and of the changes after
+   it, as far as that is known without reading them. */
+uint64_t archive_state_input_bytes(const struct archive *archive);
 /* Accepts NULL. */
 void archive_state_free(struct archive_state *state);
 

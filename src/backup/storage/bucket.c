@@ -220,7 +220,11 @@ static bool is_plain_path(const char *path)
 
 enum error bucket_open(const char *path, struct storage **out, char *text)
 {
-    struct bucket bucket = {.storage = {bucket_list, bucket_read, bucket_create, bucket_remove, bucket_close}};
+    struct bucket bucket = {.storage = {.list = bucket_list,
+                                        .read = bucket_read,
+                                        .create = bucket_create,
+                                        .remove = bucket_remove,
+                                        .close = bucket_close}};
     char name[BUCKET_NAME_BYTES];
     size_t name_size = strcspn(path, "/");
     const char *prefix = path + name_size + (path[name_size] == '/');

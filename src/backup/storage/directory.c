@@ -150,8 +150,11 @@ static enum error prepare_for_writes(struct directory *directory, char *text)
 
 enum error directory_open(const char *path, bool writes, struct storage **out, char *text)
 {
-    struct directory directory = {
-        .storage = {directory_list, directory_read, directory_create, directory_remove, directory_close}};
+    struct directory directory = {.storage = {.list = directory_list,
+                                              .read = directory_read,
+                                              .create = directory_create,
+                                              .remove = directory_remove,
+                                              .close = directory_close}};
     if (strlen(path) >= sizeof directory.path) return storage_fail(text, ERR_CONFIG, "the path is too long");
     strcpy(directory.path, path);
     struct stat status;

@@ -262,9 +262,12 @@ static enum error read_secret(const char *path, uint8_t secret[static AEAD_KEY_B
 
 enum error encrypted_open(const char *key_file, struct storage **storage, char *text)
 {
-    struct encrypted encrypted = {
-        .storage = {encrypted_list, encrypted_read, encrypted_create, encrypted_remove, encrypted_close},
-        .inner = *storage};
+    struct encrypted encrypted = {.storage = {.list = encrypted_list,
+                                              .read = encrypted_read,
+                                              .create = encrypted_create,
+                                              .remove = encrypted_remove,
+                                              .close = encrypted_close},
+                                  .inner = *storage};
     enum error error = read_secret(key_file, encrypted.secret, text);
     if (error == ERR_OK) *storage = memcpy(mem_alloc(sizeof encrypted), &encrypted, sizeof encrypted);
     return error;

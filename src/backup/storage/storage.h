@@ -39,6 +39,9 @@ struct storage {
     enum error (*create)(struct storage *storage, const char *name, struct storage_source *source, char *text);
     enum error (*remove)(struct storage *storage, const char *name, char *text);
     void (*close)(struct storage *storage);
+    /* Both are NULL if the storage can't be swapped. */
+    enum error (*pin)(struct storage *storage, char *text);
+    void (*unpin)(struct storage *storage);
 };
 
 /* Returns true if this is a valid name, begins with `prefix` and sorts after `after`. */

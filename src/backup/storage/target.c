@@ -50,6 +50,24 @@ enum error target_open(const char *place, const struct target_options *options, 
     return explain(place, "open", NULL, error, text);
 }
 
+struct target *target_of_storage(const char *place, struct storage *storage)
+{
+    struct target *target = mem_alloc(sizeof *target);
+    *target = (struct target){.place = mem_copy_string(place), .storage = storage};
+    return target;
+}
+
+enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES])
+{
+    if (target->storage->pin == NULL) return ERR_OK;
+    return explain(target->place, "open", NULL, target->storage->pin(target->storage, text), text);
+}
+
+void target_unpin(struct target *target)
+{
+    if (target->storage->unpin != NULL) target->storage->unpin(target->storage);
+}
+
 void target_close(struct target *target)
 {
     if (target == NULL) return;
@@ -127,6 +145,13 @@ enum error target_read(struct target *target, const char *name, size_t bytes_max
     enum error error = read_file(target, name, &download, text);
     if (error != ERR_OK) out->size -= download.size_bytes;
     return explain(target->place, "read", name, error, text);
+}
+
+void target_read_all(struct target *target, struct target_read *reads, size_t count)
+{
+    for (struct target_read *read = reads; read < reads + count; read++) {
+        read->error = target_read(target, read->name, read->bytes_max, &read->content, read->text);
+    }
 }
 
 enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])

@@ -27,6 +27,7 @@
     "For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and if they\n"               \
     "are needed AWS_SESSION_TOKEN, AWS_ENDPOINT_URL (a server that isn't Amazon's) and AWS_CA_BUNDLE.\n"
 
+struct storage;
 struct target;
 
 struct target_options {
@@ -38,8 +39,16 @@ struct target_options {
    and the caller doesn't write. */
 enum error target_open(const char *place, const struct target_options *options, struct target **out,
                        char text[static ERROR_TEXT_BYTES]);
+/* Makes a target of another kind of storage, which it then owns. The simulator uses this. */
+struct target *target_of_storage(const char *place, struct storage *storage);
 /* Accepts NULL. */
 void target_close(struct target *target);
+
+/* Usually each call resolves a directory's path again, and so sees a new mount. Between these two calls, all calls use
+   the directory that the path led to at first. So a caller can check whose archive it is, and then change it. Pins
+   don't nest; target_unpin is harmless without a pin. */
+enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES]);
+void target_unpin(struct target *target);
 
 /* Lists the files whose names begin with `prefix` and sort after `after`, in the order of strcmp. Both may be "".
    Overwrites `out`, which is empty after an error. */
@@ -57,6 +66,17 @@ enum error target_read(struct target *target, const char *name, size_t bytes_max
 /* Does the same for a file of any size. Replaces the content of the regular file `fd`, and leaves its offset alone.
    After an error, that content means nothing. */
 enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES]);
+
+/* One file of target_read_all. The caller sets the first two fields, and frees `content`. */
+struct target_read {
+    char name[TARGET_NAME_BYTES];
+    size_t bytes_max;
+    struct buffer content;
+    enum error error;
+    char text[ERROR_TEXT_BYTES];
+};
+/* Does a target_read for each of the files, concurrently where that helps. */
+void target_read_all(struct target *target, struct target_read *reads, size_t count);
 
 /*
  * Creates a file if no file has this name; otherwise returns ERR_EXISTS. If callers race with different contents,

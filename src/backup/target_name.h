@@ -1,0 +1,13 @@
+/*
+ * target_name.h - the name under which a cluster remembers an archive target.
+ */
+#ifndef CORACLE_BACKUP_TARGET_NAME_H
+#define CORACLE_BACKUP_TARGET_NAME_H
+
+#include "api/backup_report.h"
+
+/* Writes "s3://BUCKET/PREFIX", or "HOST:/absolute/path" for a directory: the same path on two machines may be two
+   disks. Symbolic links aren't resolved, so the name doesn't depend on what is mounted. Returns `out`. */
+const char *backup_target_name(const char *place, char out[static BACKUP_TARGET_BYTES]);
+
+#endif

@@ -13,6 +13,7 @@ backup_sources = files(
     'restore/etcd_data.c',
     'restore/node_data.c',
     'restore/offline_log.c',
+    'restore/restore.c',
     'restore/slots_file.c',
     'restore/snapshot_file.c',
     'snapshot_download.c',

@@ -6,7 +6,7 @@ cli_sources = files(
     'backup/debug.c',
     'backup/debug_print.c',
     'backup/new_file.c',
-    'backup/restore.c',
+    'backup/restore_command.c',
     'backup/snapshot_save.c',
     'calls/call.c',
     'calls/call_arguments.c',

@@ -15,7 +15,7 @@
 #include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "base/options.h"
-#include "cli/backup/restore.h"
+#include "cli/backup/restore_command.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/etcd/etcd_cluster.h"

@@ -1,0 +1,374 @@
+/*
+ * restore.c - rewrites a backup as the first snapshot of a new cluster.
+ *
+ * All members that are restored from one file form one new cluster. So everything that they must agree on follows from
+ * the file, the members' names and the cluster's token alone: the new cluster's id, and the bytes of the snapshot,
+ * which contains that id. The log is empty and begins after the snapshot.
+ *
+ * Clients remember revisions of the old cluster that the backup doesn't have. If the new cluster continued with the
+ * next revision after the backup's, it would use those revisions again, for other changes. A client that continues a
+ * watch at such a revision would miss changes and never know. A comparison with such a revision could succeed by
+ * accident. The next holder of a lock would have a smaller fencing token than the last one. So the new cluster begins
+ * REVISIONS_LEAPT later, and everything before that is compacted: clients that ask for it get an error. Keys keep the
+ * revisions of their last changes. (etcdutl does this with --bump-revision and --mark-compacted.)
+ *
+ * If nothing was written after the backup, as when data move from an etcd, clients can go on where they were. Then the
+ * new cluster has all that the backup has, and continues with the next revision (RESTORE_HISTORY).
+ */
+#include "backup/restore/restore.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "backup/restore/slots_file.h"
+#include "backup/restore/snapshot_file.h"
+#include "base/mem.h"
+#include "base/random.h"
+#include "base/release.h"
+#include "base/version.h"
+#include "kv/kv_chunks.h"
+#include "node/places.h"
+#include "os/disk.h"
+#include "replog/files/disk_tools.h"
+#include "replog/files/raft_state.h"
+#include "replog/log/log_format.h"
+#include "replog/log/log_metadata.h"
+
+#define EPOCH 1u
+
+/* More revisions than any cluster makes after its last backup: at 100,000 changes a second this takes 116 days. With a
+   power of ten, people can still recognize the old revision. 9,000 restores of restores stay below 2^53, up to which
+   every reader of JSON is exact. */
+#define REVISIONS_LEAPT 1000000000000
+
+struct restore {
+    const struct restore_request *request;
+    struct configuration cluster; /* the request's, with the release that its data need */
+    struct disk *disk;
+    struct disk_file *file; /* the new snapshot */
+    uint64_t size_bytes;
+    uint64_t cluster_id;
+    uint64_t snapshot_id;
+    store_revision revision; /* at which the new cluster begins */
+    bool has_leapt;          /* write_leap was called */
+    uint32_t leap_key;       /* the number of the key that write_leap deletes */
+    struct snapshot_writer writer;
+    struct buffer encoded;
+};
+
+/* ---- rewriting the snapshot ---- */
+
+/* Derives all ids from the backup, the members and the cluster's token, and from nothing else. */
+static void derive_ids(struct restore *restore, uint64_t backup_id)
+{
+    const char *token = config_text(restore->request->config, SETTING_CLUSTER_TOKEN);
+    uint64_t members = restore->cluster.count;
+    for (uint32_t i = 0; i < restore->cluster.count; i++) {
+        members += random_mix(restore->cluster.items[i].id); /* a sum, so that their order doesn't matter */
+    }
+    if (token != NULL && token[0] != '\0') members += random_mix(name_hash(token));
+    members += restore->request->what; /* members with other contents must not join this cluster */
+    restore->cluster_id = random_mix(backup_id ^ random_mix(members)) | 1;
+    restore->snapshot_id = random_mix(restore->cluster_id) | 1;
+}
+
+static int by_id(const void *a, const void *b)
+{
+    const struct configured_member *left = a;
+    const struct configured_member *right = b;
+    return left->id < right->id ? -1 : left->id > right->id;
+}
+
+static void write_header(struct restore *restore, const struct snapshot_header *from)
+{
+    struct snapshot_header *header = mem_alloc(sizeof *header);
+    *header = *from;
+    derive_ids(restore, from->snapshot_id);
+    header->cluster_id = restore->cluster_id;
+    header->snapshot_id = restore->snapshot_id;
+    /* An older program than the one that wrote the backup can't read everything in it, and refuses to start. */
+    uint32_t own = release_of(version_string()), written = from->members.release;
+    restore->cluster.release = written > own ? written : own;
+    if ((restore->request->what & RESTORE_HISTORY) == 0)
+        header->position = header->floor = from->position + REVISIONS_LEAPT;
+    restore->revision = header->position;
+    header->members = restore->cluster;
+    qsort(header->members.items, header->members.count, sizeof header->members.items[0], by_id);
+    restore->writer = (struct snapshot_writer){.snapshot_id = restore->snapshot_id};
+    snapshot_write_header(&restore->writer, header, &restore->encoded);
+    mem_free(header);
+}
+
+/* Each revision from the compacted one on needs a change (store/store_snapshot.h). So the first change is the deletion
+   of a key that doesn't exist. */
+static void write_leap(struct restore *restore)
+{
+    struct buffer payload = {0};
+    snapshot_append_absent_key(&payload, restore->leap_key, restore->revision, 0);
+    snapshot_write_chunk(&restore->writer, KV_CHUNK_KEYS, buffer_bytes(&payload), &restore->encoded);
+    restore->has_leapt = true;
+    buffer_free(&payload);
+}
+
+static void write_kept(struct restore *restore, struct buffer *kept)
+{
+    if (kept->size == 0) return;
+    snapshot_write_chunk(&restore->writer, KV_CHUNK_KEYS, buffer_bytes(kept), &restore->encoded);
+    buffer_clear(kept);
+}
+
+/* Writes only what exists at the backup's revision, since the rest is compacted. */
+static void write_keys(struct restore *restore, struct bytes payload)
+{
+    struct buffer kept = {0};
+    struct reader reader = reader_of(payload);
+    struct snapshot_item item;
+    while (snapshot_item_next(&reader, &item)) {
+        if (!snapshot_item_exists(&item)) continue;
+        if (!restore->has_leapt && snapshot_absent_key_is_next(&restore->leap_key, item.key)) {
+            write_kept(restore, &kept);
+            write_leap(restore);
+        }
+        buffer_append(&kept, item.bytes.data, item.bytes.size);
+    }
+    write_kept(restore, &kept);
+    buffer_free(&kept);
+}
+
+/* The window of repeats (replog/command_sessions.h) belongs to the old cluster's members, whose commands are over. Only the
+   replicated limit in it is kept. Returns false, with the disk's text, if the format isn't known. */
+static bool write_sessions(struct restore *restore, struct bytes payload)
+{
+    struct buffer kept = {0};
+    struct reader reader = reader_of(payload);
+    uint32_t version = reader_u32(&reader);
+    reader_u32(&reader); /* the number of sessions */
+    uint64_t history_bytes_budget = reader_u64(&reader);
+    if (reader.failed || version != 1) {
+        disk_text_copy(restore->disk->error_text, "the backup has sessions in a format that this version doesn't know");
+        return false;
+    }
+    buffer_append_u32(&kept, version);
+    buffer_append_u32(&kept, 0);
+    buffer_append_u64(&kept, history_bytes_budget);
+    snapshot_write_chunk(&restore->writer, SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&kept), &restore->encoded);
+    buffer_free(&kept);
+    return true;
+}
+
+/* Returns false, with the disk's text, if the chunk can't be written. */
+static bool rewrite_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct restore *restore = user;
+    buffer_clear(&restore->encoded);
+    if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
+        write_header(restore, header);
+    } else if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) {
+        if (!write_sessions(restore, chunk->payload)) return false;
+    } else if (chunk->type == KV_CHUNK_KEYS && (restore->request->what & RESTORE_HISTORY) == 0) {
+        write_keys(restore, chunk->payload);
+    } else if (chunk->type == SNAPSHOT_CHUNK_END) {
+        if (!restore->has_leapt && (restore->request->what & RESTORE_HISTORY) == 0) write_leap(restore);
+        snapshot_write_end(&restore->writer, &restore->encoded);
+    } else if (chunk->type == KV_CHUNK_USERS && (restore->request->what & RESTORE_WITHOUT_USERS) != 0) {
+        return true;
+    } else if (chunk->type == KV_CHUNK_TIMES && (restore->request->what & RESTORE_HISTORY) == 0) {
+        return true;
+    } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) { /* the one in a member's own file belongs to the old cluster */
+        snapshot_write_chunk(&restore->writer, chunk->type, chunk->payload, &restore->encoded);
+    }
+    enum error error =
+        disk_write(restore->disk, restore->file, restore->size_bytes, restore->encoded.data, restore->encoded.size);
+    restore->size_bytes += restore->encoded.size;
+    return error == ERR_OK;
+}
+
+/* Rewrites `backup` as the new cluster's snapshot at `path`, durably. */
+static enum error write_snapshot(struct restore *restore, const char *path, struct snapshot_summary *summary,
+                                 char text[static ERROR_TEXT_BYTES])
+{
+    const struct restore_request *request = restore->request;
+    struct disk *disk = restore->disk;
+    enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &restore->file);
+    if (error == ERR_OK) {
+        error = request->archived != NULL ? archive_state_write(request->archived, rewrite_chunk, restore, summary)
+                                          : snapshot_file_read(request->source, rewrite_chunk, restore, summary, text);
+        if (error == ERR_OK) error = disk_sync(disk, restore->file);
+        disk_close(disk, restore->file);
+    }
+    if (error == ERR_OK) error = disk_sync_directory(disk, request->config->snapshot_directory);
+    buffer_free(&restore->encoded);
+    return error;
+}
+
+/* ---- the small files ---- */
+
+static uint64_t random_number(void)
+{
+    uint64_t number = 0;
+    while (number == 0) {
+        if (getrandom(&number, sizeof number, 0) != sizeof number) number = (uint64_t)time(NULL);
+    }
+    return number;
+}
+
+/* Writes the raft state last, since the node exists as soon as it is there. */
+static enum error write_small_files(struct restore *restore, const struct snapshot_header *header)
+{
+    const struct config *config = restore->request->config;
+    uint8_t *slot = mem_alloc(SLOT_BYTES);
+    struct snapshot_metadata snapshot = {
+        .epoch = EPOCH,
+        .index = header->index,
+        .term = header->term,
+        .size_bytes = restore->size_bytes,
+        .snapshot_id = restore->snapshot_id,
+    };
+    struct log_metadata log = {.log_id = random_number(), .first_segment = 1};
+    struct raft_state state = {
+        .cluster_id = restore->cluster_id,
+        .member = name_hash(config_text(config, SETTING_NODE_ID)),
+        .founding_nonce = random_number(),
+        .log_id = log.log_id,
+        .term = header->term,
+        /* Higher than any incarnation of this member that the new cluster knows already (raft_state.h), if the member
+           is restored again. */
+        .incarnation = life_after(0, (uint64_t)time(NULL), random_number()),
+    };
+    snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));
+
+    state.members = restore->cluster; /* the founders of the new cluster, whatever the node is told at its start */
+    log.identity = state;
+    char *path = path_join(config->snapshot_directory, "metadata");
+    snapshot_metadata_encode(&snapshot, 1, slot);
+    enum error error = slots_file_create(restore->disk, path, slot);
+    if (error == ERR_OK) {
+        log_metadata_encode(&log, 1, slot);
+        error = slots_file_create(restore->disk, config->log_metadata_file, slot);
+    }
+    if (error == ERR_OK) {
+        raft_state_encode(&state, 1, slot);
+        error = slots_file_create(restore->disk, config->raft_state_file, slot);
+    }
+    mem_free(path);
+    mem_free(slot);
+    return error;
+}
+
+/* Removes the files that were made before something failed, so that the same command can run again. The raft state goes
+   first, since no node starts without it. */
+static void remove_files(const struct config *config, struct disk *disk, const char *snapshot)
+{
+    char *metadata = path_join(config->snapshot_directory, "metadata");
+    const char *const paths[] = {config->raft_state_file, config->log_metadata_file, metadata, snapshot};
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) disk_remove(disk, paths[i]);
+    mem_free(metadata);
+}
+
+/* ---- the directories ---- */
+
+static void note_file(void *user, const char *name)
+{
+    uint64_t number;
+    struct log_file file;
+    bool *used = user;
+    if (log_segment_name_parse(name, &file) || snapshot_name_parse(name, &number)) *used = true;
+}
+
+static bool has_unfinished_restore(const struct config *config)
+{
+    char *marker = places_unfinished_marker(config);
+    bool found = marker != NULL;
+    mem_free(marker);
+    return found;
+}
+
+enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES])
+{
+    if (has_unfinished_restore(config)) return ERR_OK;
+
+    struct os_disk disk;
+    os_disk_init(&disk);
+    bool used = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
+    disk_list(&disk.port, config->log_directory, note_file, &used);
+    disk_list(&disk.port, config->snapshot_directory, note_file, &used);
+    os_disk_destroy(&disk);
+    if (!used) return ERR_OK;
+
+    disk_text_format(text, "there are data of a node already (%s, %s, %s); move them away, or give another --data-dir",
+                     config->raft_state_file, config->log_directory, config->snapshot_directory);
+    return ERR_EXISTS;
+}
+
+/* ---- the restore ---- */
+
+/* The caller holds the node's lock. */
+static enum error write_node_files(struct restore *restore, struct snapshot_summary *summary,
+                                   char text[static ERROR_TEXT_BYTES])
+{
+    const struct config *config = restore->request->config;
+    struct disk *disk = restore->disk;
+    char name[SNAPSHOT_NAME_BYTES];
+    snapshot_name(EPOCH, name);
+    char *path = path_join(config->snapshot_directory, name);
+    if (has_unfinished_restore(config)) remove_files(config, disk, path);
+
+    enum error error = places_mark_unfinished(config, disk);
+    bool has_begun = error == ERR_OK;
+    if (error == ERR_OK) error = write_snapshot(restore, path, summary, text);
+    if (error == ERR_OK) error = write_small_files(restore, &summary->header);
+    if (error == ERR_OK) error = places_mark_finished(config, disk);
+
+    if (error != ERR_OK && text[0] == '\0') disk_text_copy(text, disk->error_text);
+    if (error != ERR_OK && has_begun) remove_files(config, disk, path);
+    mem_free(path);
+    return error;
+}
+
+static void warn_of_missing_data(const struct restore_request *request, const struct snapshot_summary *summary)
+{
+    if (summary->lacks_users) {
+        observer_warn(request->observer,
+                      "%s has no users and roles, since a user without the role root saved it. Create them, and run "
+                      "`coracle auth enable`; until then, authentication is off",
+                      request->source);
+    }
+    if (summary->lacks_log) {
+        observer_warn(request->observer,
+                      "%s isn't a backup, but a member's own file without its log, so the newest writes may be "
+                      "missing. If you still have that member's data directory, restore from that directory",
+                      request->source);
+    }
+}
+
+enum error restore_run(const struct restore_request *request, struct restore_result *out,
+                       char text[static ERROR_TEXT_BYTES])
+{
+    text[0] = '\0';
+    enum error error = restore_check_destination(request->config, text);
+    if (error != ERR_OK) return error;
+
+    struct os_disk disk;
+    os_disk_init(&disk);
+    struct restore restore = {.request = request, .cluster = *request->cluster, .disk = &disk.port};
+    struct snapshot_summary summary;
+    struct disk_lock *lock = NULL; /* keeps nodes from starting here meanwhile, and other restores from continuing */
+    error = places_make(request->config, &disk.port);
+    if (error == ERR_OK) error = disk_lock(&disk.port, request->config->lock_file, &lock);
+    if (error == ERR_OK) {
+        error = write_node_files(&restore, &summary, text);
+        disk_unlock(&disk.port, lock);
+    } else {
+        disk_text_copy(text, disk.port.error_text);
+    }
+    os_disk_destroy(&disk);
+    if (error != ERR_OK) return error;
+
+    warn_of_missing_data(request, &summary);
+    *out = (struct restore_result){
+        .cluster_id = restore.cluster_id, .revision = restore.revision, .key_count = summary.key_count};
+    return ERR_OK;
+}

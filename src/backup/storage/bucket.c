@@ -224,7 +224,8 @@ enum error bucket_open(const char *path, struct storage **out, char *text)
                                         .read = bucket_read,
                                         .create = bucket_create,
                                         .remove = bucket_remove,
-                                        .close = bucket_close}};
+                                        .close = bucket_close,
+                                        .allows_concurrent_reads = true}};
     char name[BUCKET_NAME_BYTES];
     size_t name_size = strcspn(path, "/");
     const char *prefix = path + name_size + (path[name_size] == '/');

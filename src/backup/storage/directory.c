@@ -12,30 +12,56 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "os/disk.h"
+#include "os/keys.h"
 
 #define TEMPORARY_PREFIX ".unfinished-"
 #define ABANDONED_AFTER_S 3600
 
-/* Each call goes by the path, so that a disk that was mounted anew is found. */
 struct directory {
     struct storage storage;
     char path[PATH_MAX - TARGET_NAME_BYTES];
+    int pinned_fd; /* -1 without a pin */
 };
 
-static const char *path_of(struct storage *storage, const char *name, char path[static PATH_MAX])
+/* Opens the pinned directory, or else resolves the path again, so that a new mount is found. The caller closes `fd`. */
+static enum error open_directory(struct storage *storage, int *fd, char *text)
 {
-    snprintf(path, PATH_MAX, "%s/%.127s", ((struct directory *)storage)->path, name);
-    return path;
+    const struct directory *directory = (struct directory *)storage;
+    int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
+    *fd = directory->pinned_fd >= 0 ? openat(directory->pinned_fd, ".", flags) : open(directory->path, flags);
+    return *fd >= 0 ? ERR_OK : storage_fail_system(text, "opendir");
+}
+
+static enum error directory_pin(struct storage *storage, char *text)
+{
+    struct directory *directory = (struct directory *)storage;
+    CHECK(directory->pinned_fd < 0);
+    return open_directory(storage, &directory->pinned_fd, text);
+}
+
+static void directory_unpin(struct storage *storage)
+{
+    struct directory *directory = (struct directory *)storage;
+    if (directory->pinned_fd >= 0) close(directory->pinned_fd);
+    directory->pinned_fd = -1;
 }
 
 static enum error directory_list(struct storage *storage, const char *prefix, const char *after,
                                  struct target_listing *out, char *text)
 {
-    DIR *entries = opendir(((struct directory *)storage)->path);
-    if (entries == NULL) return storage_fail_system(text, "opendir");
-    enum error error = ERR_OK;
+    int directory_fd;
+    enum error error = open_directory(storage, &directory_fd, text);
+    if (error != ERR_OK) return error;
+    DIR *entries = fdopendir(directory_fd);
+    if (entries == NULL) {
+        error = storage_fail_system(text, "opendir");
+        close(directory_fd);
+        return error;
+    }
+
     while (error == ERR_OK) {
         errno = 0;
         struct dirent *entry = readdir(entries);
@@ -57,12 +83,17 @@ static enum error directory_list(struct storage *storage, const char *prefix, co
 
 static enum error directory_read(struct storage *storage, const char *name, struct storage_sink *sink, char *text)
 {
-    char path[PATH_MAX];
-    int fd = open(path_of(storage, name, path), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) return errno == ENOENT ? ERR_NO_FILE : storage_fail_system(text, "open");
+    int directory_fd;
+    enum error error = open_directory(storage, &directory_fd, text);
+    if (error != ERR_OK) return error;
+    int fd = openat(directory_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) error = errno == ENOENT ? ERR_NO_FILE : storage_fail_system(text, "open");
+    close(directory_fd);
+    if (error != ERR_OK) return error;
+
     uint8_t piece[STORAGE_PIECE_BYTES];
     struct stat status; /* a device may never end, and isn't listed either */
-    enum error error = fstat(fd, &status) == 0 && !S_ISREG(status.st_mode) ? ERR_NO_FILE : ERR_OK;
+    if (fstat(fd, &status) == 0 && !S_ISREG(status.st_mode)) error = ERR_NO_FILE;
     for (ssize_t count; error == ERR_OK && (count = read(fd, piece, sizeof piece)) != 0;) {
         if (count > 0) error = sink->write(sink, bytes_of(piece, (size_t)count), text);
         if (count < 0 && errno != EINTR) error = storage_fail_system(text, "read");
@@ -83,57 +114,67 @@ static enum error write_content(int fd, struct storage_source *source, char *tex
     return fsync(fd) == 0 ? ERR_OK : storage_fail_system(text, "fsync");
 }
 
-static enum error give_name(const char *temporary, const char *path, char *text)
+static enum error rename_unless_taken(int directory_fd, const char *temporary, const char *name, char *text)
 {
     /* NFS can't rename on a condition, and some other file systems have no links. */
-    if (renameat2(AT_FDCWD, temporary, AT_FDCWD, path, RENAME_NOREPLACE) == 0) return ERR_OK;
-    if (errno != EEXIST && link(temporary, path) == 0) {
-        unlink(temporary);
+    if (renameat2(directory_fd, temporary, directory_fd, name, RENAME_NOREPLACE) == 0) return ERR_OK;
+    if (errno != EEXIST && linkat(directory_fd, temporary, directory_fd, name, 0) == 0) {
+        unlinkat(directory_fd, temporary, 0);
         return ERR_OK;
     }
     return errno == EEXIST ? ERR_EXISTS : storage_fail_system(text, "link");
 }
 
-static enum error sync_entries(struct storage *storage, char *text)
+static enum error create_in(int directory_fd, const char *name, struct storage_source *source, char *text)
 {
-    int fd = open(((struct directory *)storage)->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum error error = fd >= 0 && fsync(fd) == 0 ? ERR_OK : storage_fail_system(text, "fsync of the directory");
-    if (fd >= 0) close(fd);
-    return error;
+    char temporary[sizeof TEMPORARY_PREFIX + KEY_TEXT_BYTES] = TEMPORARY_PREFIX;
+    os_key_make_text(temporary + strlen(TEMPORARY_PREFIX));
+    int fd = openat(directory_fd, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) return storage_fail_system(text, "open");
+    enum error error = write_content(fd, source, text);
+    close(fd);
+
+    if (error == ERR_OK) error = rename_unless_taken(directory_fd, temporary, name, text);
+    if (error != ERR_OK) {
+        unlinkat(directory_fd, temporary, 0);
+        return error;
+    }
+    return fsync(directory_fd) == 0 ? ERR_OK : storage_fail_system(text, "fsync of the directory");
 }
 
 static enum error directory_create(struct storage *storage, const char *name, struct storage_source *source, char *text)
 {
-    char temporary[PATH_MAX], path[PATH_MAX];
-    path_of(storage, TEMPORARY_PREFIX "XXXXXX", temporary);
-    int fd = mkostemp(temporary, O_CLOEXEC);
-    if (fd < 0) return storage_fail_system(text, "open");
-    enum error error = write_content(fd, source, text);
-    close(fd);
-    if (error == ERR_OK) error = give_name(temporary, path_of(storage, name, path), text);
-    if (error != ERR_OK) unlink(temporary);
-    return error == ERR_OK ? sync_entries(storage, text) : error;
+    int directory_fd;
+    enum error error = open_directory(storage, &directory_fd, text);
+    if (error != ERR_OK) return error;
+    error = create_in(directory_fd, name, source, text);
+    close(directory_fd);
+    return error;
 }
 
 static enum error directory_remove(struct storage *storage, const char *name, char *text)
 {
-    char path[PATH_MAX];
-    return unlink(path_of(storage, name, path)) == 0 || errno == ENOENT ? ERR_OK : storage_fail_system(text, "unlink");
+    int directory_fd;
+    enum error error = open_directory(storage, &directory_fd, text);
+    if (error != ERR_OK) return error;
+    if (unlinkat(directory_fd, name, 0) != 0 && errno != ENOENT) error = storage_fail_system(text, "unlink");
+    close(directory_fd);
+    return error;
 }
 
 static void directory_close(struct storage *storage)
 {
+    directory_unpin(storage);
     mem_free(storage);
 }
 
-static void remove_if_abandoned(void *storage, const char *name)
+static void remove_if_abandoned(void *directory, const char *name)
 {
     char path[PATH_MAX];
     struct stat status;
     if (strncmp(name, TEMPORARY_PREFIX, strlen(TEMPORARY_PREFIX)) != 0) return;
-    if (lstat(path_of(storage, name, path), &status) == 0 && status.st_mtime < time(NULL) - ABANDONED_AFTER_S) {
-        unlink(path);
-    }
+    snprintf(path, sizeof path, "%s/%.127s", ((struct directory *)directory)->path, name);
+    if (lstat(path, &status) == 0 && status.st_mtime < time(NULL) - ABANDONED_AFTER_S) unlink(path);
 }
 
 static enum error prepare_for_writes(struct directory *directory, char *text)
@@ -154,7 +195,11 @@ enum error directory_open(const char *path, bool writes, struct storage **out, c
                                               .read = directory_read,
                                               .create = directory_create,
                                               .remove = directory_remove,
-                                              .close = directory_close}};
+                                              .close = directory_close,
+                                              .pin = directory_pin,
+                                              .unpin = directory_unpin,
+                                              .allows_concurrent_reads = true},
+                                  .pinned_fd = -1};
     if (strlen(path) >= sizeof directory.path) return storage_fail(text, ERR_CONFIG, "the path is too long");
     strcpy(directory.path, path);
     struct stat status;

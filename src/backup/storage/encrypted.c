@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <nettle/base16.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <sys/random.h>
@@ -23,7 +24,7 @@ struct encrypted {
     struct storage storage;
     struct storage *inner;
     uint8_t secret[AEAD_KEY_BYTES];
-    bool is_key_proven; /* the key has fitted a file */
+    atomic_bool is_key_proven; /* the key has fitted a file */
 };
 
 /* The state for encrypting or decrypting one file. */
@@ -179,19 +180,22 @@ static enum error opening_write(struct storage_sink *sink, struct bytes piece, c
     return error;
 }
 
-/* Returns true if the key fits other files of the archive. */
-static bool prove_key(struct encrypted *encrypted)
+/* Tries the key on other files of the archive. An error means that it remains unknown whether the key is right. */
+static enum error prove_key(struct encrypted *encrypted, char *text)
 {
-    char ignored[ERROR_TEXT_BYTES];
+    if (encrypted->is_key_proven) return ERR_OK;
+    struct storage *inner = encrypted->inner;
     struct target_listing listing = {0};
-    if (!encrypted->is_key_proven) encrypted->inner->list(encrypted->inner, "", "", &listing, ignored);
+    char cause[ERROR_TEXT_BYTES];
+    enum error error = inner->list(inner, "", "", &listing, cause);
     size_t count = MIN(listing.count, WITNESSES_MAX);
-    for (size_t i = 0; i < count && !encrypted->is_key_proven; i++) {
+    for (size_t i = 0; i < count && error == ERR_OK && !encrypted->is_key_proven; i++) {
         struct opening opening = {.sink = {opening_write}, .encrypted = encrypted};
-        encrypted->inner->read(encrypted->inner, listing.files[i * listing.count / count].name, &opening.sink, ignored);
+        error = inner->read(inner, listing.files[i * listing.count / count].name, &opening.sink, cause);
+        if (error != ERR_NETWORK && error != ERR_IO) error = ERR_OK;
     }
     mem_free(listing.files);
-    return encrypted->is_key_proven;
+    return error == ERR_OK ? ERR_OK : storage_fail(text, error, "%s", cause);
 }
 
 static enum error encrypted_read(struct storage *storage, const char *name, struct storage_sink *sink, char *text)
@@ -204,11 +208,12 @@ static enum error encrypted_read(struct storage *storage, const char *name, stru
         error = check_header(&opening, text);
     }
     if (error == ERR_OK) error = open_chunk(&opening, text);
-    if (opening.is_foreign && prove_key(encrypted)) {
-        return storage_fail(text, ERR_DAMAGED,
-                            "the file isn't encrypted with this key, as others are; it was replaced");
-    }
-    return error;
+    if (!opening.is_foreign) return error;
+
+    enum error proof_error = prove_key(encrypted, text);
+    if (proof_error != ERR_OK) return proof_error;
+    if (!encrypted->is_key_proven) return error;
+    return storage_fail(text, ERR_DAMAGED, "the file isn't encrypted with this key, as others are; it was replaced");
 }
 
 static enum error encrypted_list(struct storage *storage, const char *prefix, const char *after,
@@ -228,6 +233,18 @@ static enum error encrypted_remove(struct storage *storage, const char *name, ch
 {
     struct storage *inner = ((struct encrypted *)storage)->inner;
     return inner->remove(inner, name, text);
+}
+
+static enum error encrypted_pin(struct storage *storage, char *text)
+{
+    struct storage *inner = ((struct encrypted *)storage)->inner;
+    return inner->pin == NULL ? ERR_OK : inner->pin(inner, text);
+}
+
+static void encrypted_unpin(struct storage *storage)
+{
+    struct storage *inner = ((struct encrypted *)storage)->inner;
+    if (inner->unpin != NULL) inner->unpin(inner);
 }
 
 static void encrypted_close(struct storage *storage)
@@ -266,7 +283,10 @@ enum error encrypted_open(const char *key_file, struct storage **storage, char *
                                               .read = encrypted_read,
                                               .create = encrypted_create,
                                               .remove = encrypted_remove,
-                                              .close = encrypted_close},
+                                              .close = encrypted_close,
+                                              .pin = encrypted_pin,
+                                              .unpin = encrypted_unpin,
+                                              .allows_concurrent_reads = (*storage)->allows_concurrent_reads},
                                   .inner = *storage};
     enum error error = read_secret(key_file, encrypted.secret, text);
     if (error == ERR_OK) *storage = memcpy(mem_alloc(sizeof encrypted), &encrypted, sizeof encrypted);

@@ -67,7 +67,9 @@ static void load_libcurl(void)
 }
 
 struct s3_client {
-    CURL *curl; /* keeps the connection */
+    pthread_mutex_t lock; /* for the pool */
+    CURL **idle;          /* each handle keeps its connection */
+    size_t idle_count, idle_capacity;
     char url[512], region[64];
     const char *key_id, *secret, *token, *ca_bundle; /* in the environment; the last two may be NULL */
 };
@@ -126,21 +128,23 @@ enum error s3_client_open(const char *bucket, struct s3_client **out, char *text
         return storage_fail(text, ERR_CONFIG, "S3 needs libcurl 7.87 or later (%s); install the package libcurl4",
                             libcurl.problem);
     }
-    client.curl = libcurl.easy_init();
-    CHECK(client.curl != NULL);
     *out = memcpy(mem_alloc(sizeof client), &client, sizeof client);
+    pthread_mutex_init(&(*out)->lock, NULL);
     return ERR_OK;
 }
 
 void s3_client_close(struct s3_client *client)
 {
-    libcurl.easy_cleanup(client->curl);
+    for (size_t i = 0; i < client->idle_count; i++) libcurl.easy_cleanup(client->idle[i]);
+    pthread_mutex_destroy(&client->lock);
+    mem_free(client->idle);
     mem_free(client);
 }
 
 /* A request, over all its attempts. */
 struct exchange {
     struct s3_client *client;
+    CURL *curl;
     struct s3_request *request;
     char *text;
     char body_hash[2 * SHA256_DIGEST_SIZE + 1];
@@ -173,7 +177,7 @@ static enum error hash_body(struct exchange *exchange)
 static long answer_status(const struct exchange *exchange)
 {
     long status = 0;
-    libcurl.easy_getinfo(exchange->client->curl, CURLINFO_RESPONSE_CODE, &status);
+    libcurl.easy_getinfo(exchange->curl, CURLINFO_RESPONSE_CODE, &status);
     return status;
 }
 
@@ -181,7 +185,7 @@ static long answer_status(const struct exchange *exchange)
 static const char *answer_header(const struct exchange *exchange, const char *name)
 {
     struct curl_header *header;
-    bool found = libcurl.easy_header(exchange->client->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK;
+    bool found = libcurl.easy_header(exchange->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK;
     return found && strlen(header->value) < S3_HEADER_BYTES ? header->value : "";
 }
 
@@ -259,8 +263,8 @@ static CURLcode perform(struct exchange *exchange)
     add_header(&headers, MARK_HEADER, request->mark);
     add_header(&headers, "If-None-Match", request->only_if_new ? "*" : NULL);
 
-#define SET(option, value) libcurl.easy_setopt(client->curl, CURLOPT_##option, value)
-    libcurl.easy_reset(client->curl);
+#define SET(option, value) libcurl.easy_setopt(exchange->curl, CURLOPT_##option, value)
+    libcurl.easy_reset(exchange->curl);
     SET(URL, url.data);
     SET(CUSTOMREQUEST, request->method);
     SET(NOBODY, (long)(strcmp(request->method, "HEAD") == 0));
@@ -287,7 +291,7 @@ static CURLcode perform(struct exchange *exchange)
     SET(SEEKDATA, exchange);
     SET(WRITEFUNCTION, exchange_on_receive);
     SET(WRITEDATA, exchange);
-    CURLcode code = libcurl.easy_perform(client->curl);
+    CURLcode code = libcurl.easy_perform(exchange->curl);
     SET(ERRORBUFFER, NULL);
     libcurl.slist_free_all(headers);
     buffer_free(&url);
@@ -378,6 +382,10 @@ enum error s3_client_send(struct s3_client *client, struct s3_request *request, 
     struct exchange exchange = {.client = client, .request = request, .text = text};
     enum error error = hash_body(&exchange);
     if (error != ERR_OK) return error;
+    pthread_mutex_lock(&client->lock);
+    exchange.curl = client->idle_count > 0 ? client->idle[--client->idle_count] : libcurl.easy_init();
+    pthread_mutex_unlock(&client->lock);
+    CHECK(exchange.curl != NULL);
     for (unsigned failures = 0;; failures++) {
         uint64_t delivered_before = exchange.delivered_bytes;
         error = attempt(&exchange);
@@ -385,6 +393,10 @@ enum error s3_client_send(struct s3_client *client, struct s3_request *request, 
         if (error != ERR_NETWORK || failures + 1 == ATTEMPTS_MAX) break;
         usleep(1000u * FIRST_PAUSE_MS << failures);
     }
+    pthread_mutex_lock(&client->lock);
+    MEM_GROW(client->idle, client->idle_count, client->idle_capacity);
+    client->idle[client->idle_count++] = exchange.curl;
+    pthread_mutex_unlock(&client->lock);
     buffer_free(&exchange.answer);
     return error;
 }

@@ -42,6 +42,8 @@ struct storage {
     /* Both are NULL if the storage can't be swapped. */
     enum error (*pin)(struct storage *storage, char *text);
     void (*unpin)(struct storage *storage);
+    /* If this is true, several threads may call `read` and `list` at once. */
+    bool allows_concurrent_reads;
 };
 
 /* Returns true if this is a valid name, begins with `prefix` and sorts after `after`. */

@@ -1,8 +1,10 @@
 #include "backup/storage/target.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -11,6 +13,9 @@
 #include "backup/storage/encrypted.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "os/thread.h"
+
+#define CONCURRENT_READS_MAX 16u
 
 struct target {
     char *place;
@@ -147,11 +152,36 @@ enum error target_read(struct target *target, const char *name, size_t bytes_max
     return explain(target->place, "read", name, error, text);
 }
 
+struct read_batch {
+    struct target *target;
+    struct target_read *reads;
+    size_t count;
+    atomic_size_t next;
+};
+
+static void *read_batch_work(void *user)
+{
+    struct read_batch *batch = user;
+    for (size_t i; (i = atomic_fetch_add(&batch->next, 1)) < batch->count;) {
+        struct target_read *read = &batch->reads[i];
+        read->error = target_read(batch->target, read->name, read->bytes_max, &read->content, read->text);
+    }
+    return NULL;
+}
+
 void target_read_all(struct target *target, struct target_read *reads, size_t count)
 {
-    for (struct target_read *read = reads; read < reads + count; read++) {
-        read->error = target_read(target, read->name, read->bytes_max, &read->content, read->text);
+    struct read_batch batch = {.target = target, .reads = reads, .count = count};
+    size_t worker_count = target->storage->allows_concurrent_reads ? MIN(count, CONCURRENT_READS_MAX) : 1;
+
+    /* The calling thread is a worker, too. So the batch completes even if no thread can be started. */
+    pthread_t threads[CONCURRENT_READS_MAX];
+    size_t started = 0;
+    while (started + 1 < worker_count && os_thread_start("archive-read", read_batch_work, &batch, &threads[started])) {
+        started++;
     }
+    read_batch_work(&batch);
+    for (size_t i = 0; i < started; i++) CHECK(pthread_join(threads[i], NULL) == 0);
 }
 
 enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])

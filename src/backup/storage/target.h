@@ -60,6 +60,8 @@ enum error target_list(struct target *target, const char *prefix, const char *af
  *   ERR_NO_FILE   there is no such file
  *   ERR_DAMAGED   it is larger than `bytes_max`; or, with a key, it was cut, changed, renamed or replaced
  *   ERR_CONFIG    the key is missing or wrong, or there is a key and the archive isn't encrypted
+ * With a key, a file that is plain or has another key is ERR_DAMAGED if the key fits other files of the target, and
+ * ERR_CONFIG otherwise. An empty file is always ERR_DAMAGED. Without a key, any encrypted file is ERR_CONFIG.
  */
 enum error target_read(struct target *target, const char *name, size_t bytes_max, struct buffer *out,
                        char text[static ERROR_TEXT_BYTES]);
@@ -75,7 +77,8 @@ struct target_read {
     enum error error;
     char text[ERROR_TEXT_BYTES];
 };
-/* Does a target_read for each of the files, concurrently where that helps. */
+/* Does a target_read for each of the files, up to 16 at once. A target of target_of_storage reads them in order, on
+   the calling thread. */
 void target_read_all(struct target *target, struct target_read *reads, size_t count);
 
 /*

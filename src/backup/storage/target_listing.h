@@ -11,7 +11,7 @@
 
 struct target_file {
     char name[TARGET_NAME_BYTES];
-    uint64_t size_bytes; /* of the plain content */
+    uint64_t size_bytes; /* of the plain content; with a key, this assumes that the file is encrypted */
 };
 
 /* The caller frees `files` with mem_free. */

@@ -152,6 +152,60 @@ static void listings_are_sorted_and_leftovers_go(void **state)
     assert_int_equal(access("a/b/.unfinished-new", F_OK), 0);
 }
 
+static void a_pin_outlasts_a_swap_of_the_directory(void **state)
+{
+    (void)state;
+    struct target *target = open_with(KEY);
+    struct buffer out = {0};
+    create(target, "old", 1);
+    create(target, "both", 2);
+    assert_int_equal(target_pin(target, text), ERR_OK);
+    assert_int_equal(rename("a/b", "a/moved"), 0);
+    struct target *other = open_with(KEY);
+    create(other, "both", 3);
+
+    create(target, "pinned", 4);
+    assert_int_equal(target_read(target, "old", 1, &out, text), ERR_OK);
+    assert_int_equal(target_remove(target, "both", text), ERR_OK);
+    assert_listing(target, "", "", "old:1 pinned:4 ");
+    assert_listing(target, "", "", "old:1 pinned:4 ");
+    target_unpin(target);
+    assert_listing(target, "", "", "both:3 ");
+
+    /* A missing directory says nothing about its files. */
+    assert_int_equal(rename("a/b", "a/gone"), 0);
+    assert_int_equal(target_pin(target, text), ERR_IO);
+    assert_int_equal(target_read(target, "both", 3, &out, text), ERR_IO);
+    target_unpin(target);
+    buffer_free(&out);
+    target_close(other);
+    target_close(target);
+}
+
+static void each_read_of_a_batch_has_its_own_result(void **state)
+{
+    (void)state;
+    struct target *target = open_with(KEY);
+    struct target_read reads[40] = {0};
+    for (size_t i = 0; i < ARRAY_COUNT(reads); i++) {
+        snprintf(reads[i].name, sizeof reads[i].name, "file-%zu", i);
+        reads[i].bytes_max = sizeof content;
+        if (i > 2) create(target, reads[i].name, 1000 * i);
+    }
+    target_close(target);
+    write_file("a/b/file-1", bytes_of_string(""));
+    write_file("a/b/file-2", bytes_of_string("not encrypted"));
+
+    target = open_with(KEY);
+    target_read_all(target, reads, ARRAY_COUNT(reads));
+    for (size_t i = 0; i < ARRAY_COUNT(reads); i++) {
+        assert_int_equal(reads[i].error, i == 0 ? ERR_NO_FILE : i <= 2 ? ERR_DAMAGED : ERR_OK);
+        assert_true(bytes_equal(buffer_bytes(&reads[i].content), bytes_of(content, i > 2 ? 1000 * i : 0)));
+        buffer_free(&reads[i].content);
+    }
+    target_close(target);
+}
+
 #define RACES 20
 struct racer {
     pthread_t thread;
@@ -300,10 +354,16 @@ static void a_page_of_s3_counts_only_if_it_is_whole(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(files_of_all_sizes_come_back),    TEST(listings_are_sorted_and_leftovers_go),
-        TEST(one_of_several_writers_wins),     TEST(every_change_of_an_encrypted_file_is_damage),
-        TEST(the_encrypted_format_stays),      TEST(a_wrong_key_is_no_damage),
-        TEST(bad_places_and_keys_are_refused), TEST(a_page_of_s3_counts_only_if_it_is_whole),
+        TEST(files_of_all_sizes_come_back),
+        TEST(listings_are_sorted_and_leftovers_go),
+        TEST(one_of_several_writers_wins),
+        TEST(every_change_of_an_encrypted_file_is_damage),
+        TEST(the_encrypted_format_stays),
+        TEST(a_wrong_key_is_no_damage),
+        TEST(a_pin_outlasts_a_swap_of_the_directory),
+        TEST(each_read_of_a_batch_has_its_own_result),
+        TEST(bad_places_and_keys_are_refused),
+        TEST(a_page_of_s3_counts_only_if_it_is_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

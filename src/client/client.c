@@ -13,6 +13,9 @@
    on one server may have ended on the next one, whose clock differs. */
 #define NEW_TOKENS_MAX 5u
 
+/* The pause before a rejected password is read and tried again. Each attempt costs the server a password hash. */
+#define LOGIN_PAUSE TIME_NS_PER_S
+
 /* The most bytes that are given to the network at once, and that may wait there. */
 #define OUT_BYTES_MAX (256u * 1024)
 
@@ -78,6 +81,13 @@ struct client {
     bool due;          /* the next turn has something to do */
     bool held;
 
+    const struct client_credential_source *source; /* NULL if there is none */
+    void *source_user;
+    time_ns untrusted_until; /* the end of the grace period of rejected certificates; 0 if they aren't rejected */
+    time_ns login_until;     /* the same for a rejected password */
+    bool has_logged_in, password_can_change;
+
+    char *user_name;             /* NULL if there is no user */
     struct buffer login;         /* the request for a token; empty if there is no user */
     struct buffer token;         /* empty if calls have none */
     struct buffer authorization; /* the header that says who makes a plain request; empty if there is no user */
@@ -173,6 +183,7 @@ static void time_out(struct client_call *call)
     if (!is_under_way(call) && call->error == ERR_NETWORK) {
         buffer_clear(&call->text);
         client_endpoints_explain(&client->endpoints, &call->text);
+        if (client->untrusted_until != 0) call->status = GRPC_UNAUTHENTICATED;
     }
     const struct client_handler *handler = call->handler;
     void *user = call->user;
@@ -215,6 +226,33 @@ static void time_out_calls(struct client *client)
 
 /* ---- the token ---- */
 
+static void set_password(struct client *client, const char *password)
+{
+    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    request.name = client->user_name;
+    request.password = (char *)password;
+    buffer_clear(&client->login);
+    client_pack(&request.base, &client->login);
+    buffer_clear(&client->authorization);
+    client_write_basic(client->user_name, password, &client->authorization);
+}
+
+static void reload_password(struct client *client)
+{
+    if (client->source == NULL || client->user_name == NULL) return;
+    const char *password = client->source->password(client->source_user);
+    client->password_can_change = password != NULL;
+    if (password != NULL) set_password(client, password);
+}
+
+/* Starts the grace period that ends at `*until`, unless it has started. Returns true if it is over. */
+static bool grace_is_over(const struct client *client, time_ns *until)
+{
+    time_ns now = loop_now(client->loop);
+    if (*until == 0) *until = now + CLIENT_CREDENTIALS_GRACE;
+    return now >= *until;
+}
+
 static void client_token_message(void *user, struct bytes message)
 {
     struct client *client = user;
@@ -227,12 +265,13 @@ static void client_token_message(void *user, struct bytes message)
     arena_free(&arena);
 }
 
-/* Makes all waiting calls end in the next turn, with this outcome. */
-static void end_waiting(struct client *client, const struct client_outcome *outcome)
+/* Gives all waiting calls this outcome. They end with it in the next turn if `at_once`, otherwise if they time out. */
+static void fail_waiting(struct client *client, const struct client_outcome *outcome, bool at_once)
 {
     struct client_call *call;
     TAILQ_FOREACH (call, &client->waiting, in_waiting) {
-        end_soon(call);
+        if (at_once) end_soon(call);
+        if (call->in_doubt) continue; /* its outcome stays unknown */
         call->error = outcome->error;
         call->status = outcome->status;
         call->asked = outcome->endpoint;
@@ -251,10 +290,17 @@ static void client_token_closed(void *user, const struct client_outcome *outcome
     if (is_off) buffer_clear(&client->token);
     if (outcome->error == ERR_OK || is_off) {
         client->token_state = TOKEN_GOOD;
-    } else {
-        client->token_state = TOKEN_WANTED;
-        end_waiting(client, outcome);
+        client->has_logged_in = true;
+        client->login_until = 0;
+        return;
     }
+
+    /* The cluster and the password's source can't change at the same instant. */
+    bool may_be_rotating = outcome->error == ERR_BAD_PASSWORD && client->has_logged_in && client->password_can_change &&
+                           !grace_is_over(client, &client->login_until);
+    if (may_be_rotating) client->resume_at = loop_now(client->loop) + LOGIN_PAUSE;
+    client->token_state = TOKEN_WANTED;
+    fail_waiting(client, outcome, !may_be_rotating);
 }
 
 static void ask_for_token(struct client *client)
@@ -268,6 +314,7 @@ static void ask_for_token(struct client *client)
         .idempotent = true,
         .has_leader = true,
     };
+    reload_password(client);
     client->token_state = TOKEN_ASKED_FOR;
     client->token_call = client_open(client, &request);
     client_send(client->token_call, buffer_bytes(&client->login));
@@ -300,9 +347,12 @@ static void fail_endpoint(struct client *client)
 {
     if (client_endpoints_count_failure(&client->endpoints)) {
         client->resume_at = loop_now(client->loop) + client_endpoints_pause(&client->endpoints);
-        if (client_endpoints_are_hopeless(&client->endpoints)) {
+        if (!client_endpoints_are_mostly_untrusted(&client->endpoints)) {
+            client->untrusted_until = 0;
+        } else if (grace_is_over(client, &client->untrusted_until) ||
+                   client_endpoints_are_hopeless(&client->endpoints)) {
             const struct client_outcome outcome = {.error = ERR_NETWORK, .status = GRPC_UNAUTHENTICATED};
-            end_waiting(client, &outcome);
+            fail_waiting(client, &outcome, true);
         }
     }
     client_endpoints_next(&client->endpoints);
@@ -431,6 +481,7 @@ static void client_stream_received(void *user, struct bytes bytes)
     }
     if (!connection->greeted) note_trouble(connection, CLIENT_UNTRIED);
     connection->greeted = connection->client->endpoints.answered = true;
+    connection->client->untrusted_until = 0;
     connection->heard = loop_now(connection->client->loop);
     connection->pinged = 0;
     http2_client_feed(connection->http2, bytes);
@@ -478,6 +529,7 @@ static void connect_current(struct client *client)
     connection->http2 =
         http2_client_new(authority, client->net->secured, CLIENT_MESSAGE_BYTES_MAX, &http2_handler, connection);
     client->current = connection;
+    if (client->source != NULL) client->source->before_connect(client->source_user);
     connection->stream = net_connect(client->net, endpoint->host, endpoint->port, &stream_handler, connection);
 }
 
@@ -490,6 +542,7 @@ static void open_call(struct client_call *call, struct connection *connection)
     call->asked = &client->endpoints.list[connection->endpoint];
     if (call->method != NULL) {
         struct bytes body = {0};
+        reload_password(client);
         if (reader_left(&messages) > 0) body = reader_bytes(&messages, reader_u32(&messages));
         call->http2 = http2_client_ask(connection->http2, call->method, bytes_of_string(call->path),
                                        buffer_bytes(&client->authorization), body, call);
@@ -638,6 +691,7 @@ void client_free(struct client *client)
     if (client->current != NULL) end_connection(client->current);
     while (!LIST_EMPTY(&client->left)) end_connection(LIST_FIRST(&client->left));
     buffer_free(&client->out);
+    mem_free(client->user_name);
     buffer_free(&client->login);
     buffer_free(&client->token);
     buffer_free(&client->authorization);
@@ -655,18 +709,22 @@ void client_write_basic(const char *name, const char *password, struct buffer *o
 
 void client_set_user(struct client *client, const char *name, const char *password)
 {
-    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    request.name = (char *)name;
-    request.password = (char *)password;
-    buffer_clear(&client->login);
-    client_pack(&request.base, &client->login);
+    mem_free(client->user_name);
+    client->user_name = mem_copy_string(name);
+    set_password(client, password);
     client->token_state = TOKEN_WANTED;
-    buffer_clear(&client->authorization);
-    client_write_basic(name, password, &client->authorization);
+}
+
+void client_set_credential_source(struct client *client, const struct client_credential_source *source, void *user)
+{
+    client->source = source;
+    client->source_user = user;
 }
 
 void client_set_token(struct client *client, const char *token)
 {
+    mem_free(client->user_name);
+    client->user_name = NULL;
     buffer_clear(&client->login);
     buffer_clear(&client->token);
     buffer_append_string(&client->token, token);

@@ -12,8 +12,9 @@
  *               'retry'). An `idempotent` request also if its outcome is unknown. After the first message of the
  *               answer, only the owner knows how to go on
  *     where     at the next endpoint. If all have failed in turn, the client first pauses, longer each time
- *     how long  until its timeout; with `once`, until each endpoint has failed once. If a certificate is refused at
- *               each endpoint, the request ends at once
+ *     how long  until its timeout; with `once`, until each endpoint has failed once. If the client's certificate or
+ *               password is rejected, or it doesn't trust the servers, the request ends: at once if the credentials
+ *               have never worked, otherwise after CLIENT_CREDENTIALS_GRACE, since they may be in the middle of a rotation
  *
  * An owner learns how the last attempt ended, and at which endpoint. If an earlier attempt may have done something, the
  * outcome stays unknown.
@@ -41,6 +42,8 @@
    within CLIENT_KEEPALIVE_TIMEOUT. etcd allows a ping every 5 s. */
 #define CLIENT_KEEPALIVE_TIME (6 * TIME_NS_PER_S)
 #define CLIENT_KEEPALIVE_TIMEOUT (3 * TIME_NS_PER_S)
+/* How long credentials that have worked before may be rejected until waiting calls end. */
+#define CLIENT_CREDENTIALS_GRACE (15 * TIME_NS_PER_S)
 
 struct client;
 struct client_call; /* lives from client_open until `closed` returns, or until it is cancelled */
@@ -49,8 +52,7 @@ struct client_call; /* lives from client_open until `closed` returns, or until i
 struct client_outcome {
     enum error error; /* ERR_OK. ERR_NETWORK: no endpoint could be reached, and nothing was done. ERR_TIMEOUT: it is
                          unknown whether anything was done. Any other error is the server's */
-    /* The server's, or else that of this client. GRPC_UNAUTHENTICATED after ERR_NETWORK: the call ended before its
-       timeout, since certificates are refused */
+    /* The server's, or else that of this client. GRPC_UNAUTHENTICATED after ERR_NETWORK: certificates are rejected */
     enum grpc_status status;
     /* For people; lives until `closed` returns. After ERR_NETWORK, it says what is wrong with each endpoint */
     struct bytes text;
@@ -90,6 +92,18 @@ void client_free(struct client *client);
  * have no token. If the password is wrong, the waiting calls end with the server's error.
  */
 void client_set_user(struct client *client, const char *name, const char *password);
+
+/* Lets the owner rotate credentials while the client runs. */
+struct client_credential_source {
+    /* Called before each connection, so that the network's certificates can be reloaded. */
+    void (*before_connect)(void *user);
+    /* Called before each use of the password. Returns the current one, which the client copies, or NULL if it can't
+       change. */
+    const char *(*password)(void *user);
+};
+/* `source` is static. */
+void client_set_credential_source(struct client *client, const struct client_credential_source *source, void *user);
+
 /* Appends the value of the header "authorization" that names the user of a plain request (RFC 7617). */
 void client_write_basic(const char *name, const char *password, struct buffer *out);
 /* Sets a token that the owner already has. The client can't replace this token with a new one. */

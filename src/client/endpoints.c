@@ -147,6 +147,13 @@ bool client_endpoints_are_hopeless(const struct client_endpoints *endpoints)
     return hopeless;
 }
 
+bool client_endpoints_are_mostly_untrusted(const struct client_endpoints *endpoints)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < endpoints->count; i++) count += endpoints->troubles[i] == CLIENT_UNTRUSTED;
+    return 2 * count > endpoints->count;
+}
+
 time_ns client_endpoints_pause(const struct client_endpoints *endpoints)
 {
     time_ns pause = (1 + endpoints->failures / endpoints->count / 8) * CLIENT_RETRY_PAUSE;

@@ -92,6 +92,9 @@ bool client_endpoints_count_failure(struct client_endpoints *endpoints);
 /* Returns true if it is useless to try again: certificates are refused at each endpoint, and no endpoint has ever
    answered. A client that was answered before goes on, since its certificate may be accepted again. */
 bool client_endpoints_are_hopeless(const struct client_endpoints *endpoints);
+/* Returns true if a certificate is rejected at more than half of the endpoints. A member that is down must not hide
+   that a certificate has expired. */
+bool client_endpoints_are_mostly_untrusted(const struct client_endpoints *endpoints);
 /* Returns the pause before the next round, which grows by CLIENT_RETRY_PAUSE after every eighth round that failed, so
    that a short outage is hardly prolonged. */
 time_ns client_endpoints_pause(const struct client_endpoints *endpoints);

@@ -728,7 +728,8 @@ static struct files_state look_at_files(const struct os_tls_settings *settings, 
     *is_settled = true;
     for (size_t i = 0; i < FILES_COUNT; i++) {
         struct stat status;
-        if (paths[i] == NULL || stat(paths[i], &status) != 0) continue;
+        /* A pipe can be read only once, so it never counts as changed. */
+        if (paths[i] == NULL || stat(paths[i], &status) != 0 || !S_ISREG(status.st_mode)) continue;
         state.files[i].device = status.st_dev;
         state.files[i].inode = status.st_ino;
         state.files[i].size = (uint64_t)status.st_size;
@@ -741,9 +742,8 @@ static struct files_state look_at_files(const struct os_tls_settings *settings, 
     return state;
 }
 
-static void read_changed_files(uv_work_t *job)
+static void read_changed_files(struct os_tls *tls)
 {
-    struct os_tls *tls = job->data;
     bool is_settled;
     struct files_state state = look_at_files(&tls->settings, &is_settled);
     tls->has_changed = memcmp(&state, &tls->seen, sizeof state) != 0;
@@ -788,11 +788,8 @@ static void take_context(struct os_tls *tls, bool is_news)
     if (is_news && tls->loaded.warning[0] != '\0') logger_warn(tls->logger, "key is open", "%s", tls->loaded.warning);
 }
 
-static void changed_files_are_read(uv_work_t *job, int status)
+static void use_changed_files(struct os_tls *tls)
 {
-    (void)status; /* jobs are never cancelled */
-    struct os_tls *tls = job->data;
-    tls->has_job = false;
     if (tls->is_good) {
         bool is_news = tls->has_changed || tls->report.has_refused;
         take_context(tls, is_news);
@@ -813,6 +810,26 @@ static void changed_files_are_read(uv_work_t *job, int status)
     tls->is_good = false;
     tls->problem[0] = '\0';
     warn_of_end(tls);
+}
+
+void os_tls_reload(struct os_tls *tls)
+{
+    CHECK(tls->loop == NULL);
+    read_changed_files(tls);
+    use_changed_files(tls);
+}
+
+static void run_reload_job(uv_work_t *job)
+{
+    read_changed_files(job->data);
+}
+
+static void finish_reload_job(uv_work_t *job, int status)
+{
+    (void)status; /* jobs are never cancelled */
+    struct os_tls *tls = job->data;
+    tls->has_job = false;
+    use_changed_files(tls);
     tls_unref(tls);
 }
 
@@ -823,7 +840,7 @@ static void watch_is_due(uv_timer_t *timer)
     tls->has_job = true;
     tls->job.data = tls;
     atomic_fetch_add(&tls->references, 1);
-    CHECK(uv_queue_work(timer->loop, &tls->job, read_changed_files, changed_files_are_read) == 0);
+    CHECK(uv_queue_work(timer->loop, &tls->job, run_reload_job, finish_reload_job) == 0);
 }
 
 void os_tls_watch(struct os_tls *tls, struct os_loop *loop)

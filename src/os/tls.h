@@ -56,6 +56,8 @@ struct connection_security *os_tls_security(struct os_tls *tls);
 /* These functions begin and end checking the files for changes on this loop. End it before the loop is freed. */
 void os_tls_watch(struct os_tls *tls, struct os_loop *loop);
 void os_tls_unwatch(struct os_tls *tls);
+/* Checks the files once, on the calling thread. For a client, which calls it before it connects, and doesn't watch. */
+void os_tls_reload(struct os_tls *tls);
 
 struct os_tls_report {
     int64_t ends_at;          /* end of the certificate, in seconds since 1970; 0 if there is none */

@@ -1,7 +1,10 @@
 #include "session/session.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -19,6 +22,7 @@ struct session {
     struct os_tls *tls;   /* NULL without TLS */
     struct net *net_port; /* of `net`, with TLS if there is one */
     struct client *client;
+    char password[SESSION_PASSWORD_FILE_BYTES_MAX + 1]; /* the last one read from the file; "" before that */
     session_background_work *beside;
     void *beside_user;
 
@@ -73,11 +77,43 @@ static void signalled(void *user, int signal_number)
     if (session->signal_number == 0) session->signal_number = signal_number;
 }
 
+/* ---- credentials ---- */
+
+static void reload_certificates(void *user)
+{
+    struct session *session = user;
+    if (session->tls != NULL) os_tls_reload(session->tls);
+}
+
+/* A file that is missing or empty is being replaced, so the last password stays. */
+static const char *reload_password(void *user)
+{
+    struct session *session = user;
+    const struct credentials *credentials = &session->options.credentials;
+    if (credentials->password_file == NULL) return NULL;
+
+    struct stat status;
+    bool exists = stat(credentials->password_file, &status) == 0;
+    if (exists && !S_ISREG(status.st_mode)) return NULL; /* a pipe can be read only once */
+
+    char text[sizeof session->password] = "";
+    int fd = open(credentials->password_file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd >= 0 && read(fd, text, sizeof text - 1) > 0) text[strcspn(text, "\r\n")] = '\0';
+    if (fd >= 0) close(fd);
+    if (text[0] != '\0') memcpy(session->password, text, sizeof text);
+    return session->password[0] != '\0' ? session->password : credentials->password;
+}
+
+/* ---- making and freeing a session ---- */
+
 struct client *session_connect(struct session *session, const struct client_endpoint *endpoints,
                                uint32_t endpoint_count)
 {
+    static const struct client_credential_source source = {.before_connect = reload_certificates,
+                                                           .password = reload_password};
     const struct credentials *credentials = &session->options.credentials;
     struct client *client = client_new(session->net_port, os_loop_port(session->loop), endpoints, endpoint_count, 0);
+    client_set_credential_source(client, &source, session);
     if (credentials->token != NULL) client_set_token(client, credentials->token);
     if (credentials->user != NULL) client_set_user(client, credentials->user, credentials->password);
     return client;
@@ -256,6 +292,29 @@ const char *session_error_text(const struct session *session)
 bool session_is_untrusted(const struct session *session)
 {
     return session->error == ERR_NETWORK && session->status == GRPC_UNAUTHENTICATED;
+}
+
+bool session_error_is_permanent(enum error error, enum grpc_status status)
+{
+    switch (error) {
+    case ERR_NETWORK:
+        return status == GRPC_UNAUTHENTICATED;
+    case ERR_ANONYMOUS:
+    case ERR_BAD_PASSWORD:
+    case ERR_BAD_TOKEN:
+    case ERR_OLD_TOKEN:
+    case ERR_DENIED:
+    case ERR_NO_PERMISSION:
+    case ERR_HOST_NOT_ALLOWED:
+        return true;
+    default:
+        return false;
+    }
+}
+
+bool session_failed_permanently(const struct session *session)
+{
+    return session_error_is_permanent(session->error, session->status);
 }
 
 /* Returns the error's own text if it says everything that the server's text says; otherwise the server's text. */

@@ -3,6 +3,10 @@
  * the caller's other work go on. The session is client/client.h with the real event loop and network. Its calls work with a real etcd
  * too, except for session_ask_rest. A response that breaks the rules of response_check.h fails its call or ends its
  * stream, with ERR_INTERNAL.
+ *
+ * Credentials can be rotated while a session runs. Certificate, key and CA files that have changed are reloaded before
+ * each connection, and the password file is read again for each login. Files that are incomplete or don't match leave the
+ * old credentials in use. Sessions share no state, so each one may live on its own thread.
  */
 #ifndef CORACLE_SESSION_SESSION_H
 #define CORACLE_SESSION_SESSION_H
@@ -22,6 +26,10 @@
 
 #define SESSION_EXPLANATION_BYTES 2048u
 #define SESSION_UNREACHED_TEXT "no node could be reached"
+
+/* A service exits non-zero after it has had permanent errors (session_error_is_permanent), and no success, for this long.
+   The wait covers a rotation of credentials, which the cluster and the files can't make at the same instant. */
+#define SESSION_PERMANENT_ERROR_GRACE CLIENT_CREDENTIALS_GRACE
 
 struct session;
 
@@ -78,9 +86,14 @@ enum error session_error(const struct session *session);
 /* Returns the server's text for that error, unchanged. If no server answered, returns what is wrong with each
    endpoint. */
 const char *session_error_text(const struct session *session);
-/* Returns true if that call ended before its timeout because no endpoint accepts the session's certificate, or shows
-   one that the session accepts. */
+/* Returns true if that call failed because the endpoints don't accept the session's certificate, or show none that the
+   session accepts. */
 bool session_is_untrusted(const struct session *session);
+/* Returns true for an error that retrying can't fix: a wrong password or token, a missing permission, a certificate that
+   isn't accepted or isn't trusted. The arguments are those of a struct client_outcome. */
+bool session_error_is_permanent(enum error error, enum grpc_status status);
+/* Returns that for the last call or stream. */
+bool session_failed_permanently(const struct session *session);
 /* Writes a sentence about that error, for people. If `what` isn't NULL, it comes first, and names what couldn't be
    done. Returns `out`. */
 const char *session_explain_error(const struct session *session, const char *what,

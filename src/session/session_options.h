@@ -7,8 +7,11 @@
 #include "client/endpoints.h"
 #include "os/tls_settings.h"
 
+#define SESSION_PASSWORD_FILE_BYTES_MAX 4096u
+
 struct credentials {
     const char *user, *password; /* both NULL if there is no user */
+    const char *password_file;   /* has the password in its first line, and is read again for each use; may be NULL */
     const char *token;           /* NULL if there is none */
 };
 

@@ -122,6 +122,8 @@ bool credentials_find(const struct credentials_options *options, struct credenti
                    : password_ask(out->user, false, "--password-file or CORACLE_PASSWORD", &kept.password);
         if (!good) buffer_clear(&kept.password);
     }
+    if (choice.password_file != NULL && strcmp(choice.password_file, "-") != 0)
+        out->password_file = choice.password_file;
     out->password = choice.password != NULL ? choice.password : (const char *)kept.password.data;
     return good;
 }

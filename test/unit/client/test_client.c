@@ -6,6 +6,7 @@
  * refuses calls if the test has set a refusal. Requests for a token get T1, T2 and so on. A plain request gets the
  * server's name.
  */
+#define _GNU_SOURCE 1
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -716,6 +717,97 @@ static void a_wrong_password_ends_what_waits(void **state)
     world_free(world);
 }
 
+struct rotation {
+    unsigned connects;
+    const char *password;
+};
+
+static void count_connect(void *user)
+{
+    ((struct rotation *)user)->connects++;
+}
+
+static const char *rotated_password(void *user)
+{
+    return ((struct rotation *)user)->password;
+}
+
+static const struct client_credential_source rotation_source = {count_connect, rotated_password};
+
+/* Returns a client that has logged in, whose password the server no longer accepts, and whose call B waits. */
+static struct world *begin_password_rotation(struct rotation *rotation)
+{
+    struct world *world = world_new(1);
+    *rotation = (struct rotation){.password = "old"};
+    client_set_user(world->client, "root", "old");
+    client_set_credential_source(world->client, &rotation_source, rotation);
+    write_call(world, 'A', "/echo");
+    settle(world);
+    accepted(world, "a");
+    buffer_clear(&world->script.trace);
+
+    world->login_refusal =
+        (struct refusal){GRPC_INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"};
+    client_renew_token(world->client);
+    open_call(world, 'B', "/echo", TIME_NS_NEVER, false);
+    settle(world);
+    expect(world, "write\n  a: root with old logs in\n");
+    return world;
+}
+
+static void a_call_waits_for_the_new_password(void **state)
+{
+    (void)state;
+    struct rotation rotation;
+    struct world *world = begin_password_rotation(&rotation);
+    rotation.password = "new";
+    world->login_refusal = (struct refusal){0};
+    pass(world, TIME_NS_PER_S);
+    expect(world, "write\n  a: root with new logs in\nwrite\n  a: /echo B, T2\n" ANSWER("a", "B"));
+    world_free(world);
+}
+
+static void a_password_that_stays_wrong_ends_calls_after_the_grace_period(void **state)
+{
+    (void)state;
+    struct rotation rotation;
+    struct world *world = begin_password_rotation(&rotation);
+    for (time_ns waited = TIME_NS_PER_S; waited < CLIENT_CREDENTIALS_GRACE; waited += TIME_NS_PER_S) {
+        pass(world, TIME_NS_PER_S);
+        expect(world, "write\n  a: root with old logs in\n");
+    }
+    pass(world, TIME_NS_PER_S);
+    expect(world, "write\n  a: root with old logs in\n"
+                  "B: bad_password from a, etcdserver: authentication failed, invalid user ID or password\n");
+    world_free(world);
+}
+
+/* One member is down, which must not keep the client waiting forever. */
+static void a_certificate_that_stays_rejected_ends_calls_after_the_grace_period(void **state)
+{
+    (void)state;
+    struct rotation rotation = {0};
+    struct world *world = world_new(3);
+    client_set_credential_source(world->client, &rotation_source, &rotation);
+    write_call(world, 'A', "/echo");
+    settle(world);
+    accepted(world, "a");
+    ended(world, "a", NET_CLOSED_BY_PEER);
+
+    open_call(world, 'B', "/echo", TIME_NS_NEVER, false);
+    for (int round = 0; round < 3; round++) {
+        assert_null(memmem(world->script.trace.data, world->script.trace.size, "B: ", 3));
+        pass(world, CLIENT_CREDENTIALS_GRACE / 2);
+        ended(world, "a", NET_UNTRUSTED);
+        ended(world, "b", NET_REFUSED);
+        ended(world, "c", NET_UNTRUSTED);
+    }
+    assert_non_null(memmem(world->script.trace.data, world->script.trace.size, "B: network", 10));
+    assert_int_equal(rotation.connects, 10);
+    buffer_clear(&world->script.trace);
+    world_free(world);
+}
+
 static void without_authentication_no_token_is_needed(void **state)
 {
     (void)state;
@@ -999,6 +1091,9 @@ int main(void)
         cmocka_unit_test(calls_wait_for_a_token),
         cmocka_unit_test(a_token_that_isnt_taken_is_replaced_a_few_times),
         cmocka_unit_test(a_wrong_password_ends_what_waits),
+        cmocka_unit_test(a_call_waits_for_the_new_password),
+        cmocka_unit_test(a_password_that_stays_wrong_ends_calls_after_the_grace_period),
+        cmocka_unit_test(a_certificate_that_stays_rejected_ends_calls_after_the_grace_period),
         cmocka_unit_test(without_authentication_no_token_is_needed),
         cmocka_unit_test(another_endpoint_may_give_the_token),
         cmocka_unit_test(a_login_without_a_leader_is_the_reason),

@@ -56,6 +56,7 @@ if get_option('unit_tests')
             'old_disk',
             'past',
             'peer_tls',
+            'progress',
             'ranges',
             'readme',
             'recover',

@@ -55,6 +55,7 @@ static void ask_for_page(struct key_pages *pages)
     arena_reset(&pages->arena);
     pages->page = (const void *)client_unpack(answer->base.descriptor, buffer_bytes(&packed), &pages->arena);
     pages->at = 0;
+    if (answer->count > 0) pages->count = pages->taken_count + (uint64_t)answer->count;
     choose_limit(pages, answer->n_kvs, packed.size);
     buffer_free(&packed);
     if (pages->revision == 0 && answer->header != NULL) pages->revision = answer->header->revision;
@@ -83,7 +84,16 @@ bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, cons
     if (order < 0) *b = NULL;
     first->at += *a != NULL;
     second->at += *b != NULL;
+    first->taken_count += *a != NULL;
+    second->taken_count += *b != NULL;
     return true;
+}
+
+void key_pages_report(const struct key_pages *first, const struct key_pages *second, const struct observer *observer,
+                      const char *phase)
+{
+    const struct key_pages *longer = first->count >= second->count ? first : second;
+    observer_progress(observer, phase, PROGRESS_KEYS, longer->taken_count, longer->count);
 }
 
 void key_pages_free(struct key_pages *pages)

@@ -11,6 +11,7 @@ struct key_pages {
     struct session *session;
     struct archive_state *archived; /* if the caller sets it, the keys come from there; borrowed */
     store_revision revision;        /* 0 stands for the current one, until the first page has come */
+    uint64_t count, taken_count;    /* all keys of the list, once the first page has come; those that were taken */
     bool failed;                    /* session_error says why */
     struct buffer next, end;
     struct arena arena; /* has the page */
@@ -26,6 +27,9 @@ struct key_pages key_pages_of(struct session *session, struct bytes prefix, stor
    list lacks the key. Returns false at the end, or if a list has failed. */
 bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,
                          const Mvccpb__KeyValue **b);
+/* Reports how far the walk through both lists is. */
+void key_pages_report(const struct key_pages *first, const struct key_pages *second, const struct observer *observer,
+                      const char *phase);
 void key_pages_free(struct key_pages *pages);
 
 #endif

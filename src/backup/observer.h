@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum progress_unit { PROGRESS_BYTES, PROGRESS_KEYS };
+enum progress_unit { PROGRESS_BYTES, PROGRESS_KEYS, PROGRESS_REVISIONS, PROGRESS_ENTRIES };
 
 struct progress {
     const char *phase; /* such as "downloading"; another text starts a new phase */

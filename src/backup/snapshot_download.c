@@ -5,6 +5,8 @@
 
 /* The longest silence of a node, which sends nothing while it writes its whole state and reads it back. */
 #define SILENCE_MAX (600 * TIME_NS_PER_S)
+/* Progress is reported during a silence, too, so that it shows as one. */
+#define PROGRESS_INTERVAL (100 * TIME_NS_PER_MS)
 
 /* The last piece is the SHA-256 of the others, and only the end of the stream tells which one is last. */
 struct digest_check {
@@ -22,14 +24,18 @@ static void digest_check_add(struct digest_check *check, struct bytes piece)
 }
 
 /* Returns NULL if the stream ended, a signal came, or nothing came for too long. */
-static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session, struct session_stream *stream)
+static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session, struct session_stream *stream,
+                                                        const struct observer *observer, uint64_t done_bytes,
+                                                        uint64_t total_bytes)
 {
     time_ns until = session_now(session) + SILENCE_MAX;
     for (;;) {
+        const char *phase = done_bytes == 0 ? "waiting for the snapshot" : "downloading";
+        observer_progress(observer, phase, PROGRESS_BYTES, done_bytes, total_bytes);
         const Etcdserverpb__SnapshotResponse *piece = session_stream_take(stream);
         bool over = session_stream_ended(stream) || session_signal(session) != 0 || session_now(session) >= until;
         if (piece != NULL || over) return piece;
-        session_wait(session, until);
+        session_wait(session, session_now(session) + PROGRESS_INTERVAL);
     }
 }
 
@@ -44,14 +50,14 @@ enum error snapshot_download(struct session *session, struct snapshot_download *
     struct session_stream *stream = session_stream_open(session, ETCD_SNAPSHOT, &request.base);
     const Etcdserverpb__SnapshotResponse *response;
     bool written = true;
-    for (uint64_t size_bytes = 0; written && (response = next_piece(session, stream)) != NULL;) {
+    uint64_t size_bytes = 0, total_bytes = 0;
+    while (written && (response = next_piece(session, stream, download->observer, size_bytes, total_bytes)) != NULL) {
         struct bytes piece = client_bytes(response->blob);
         digest_check_add(&check, piece);
         written = download->write(download->user, piece);
         size_bytes += piece.size;
         if (response->version[0] != '\0') snprintf(download->version, SNAPSHOT_VERSION_BYTES, "%s", response->version);
-        observer_progress(download->observer, "downloading", PROGRESS_BYTES, size_bytes,
-                          size_bytes + response->remaining_bytes);
+        total_bytes = size_bytes + response->remaining_bytes;
     }
     observer_progress_end(download->observer);
     bool ended = session_stream_ended(stream);

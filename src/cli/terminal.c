@@ -2,10 +2,15 @@
 #include "cli/terminal.h"
 
 #include <errno.h>
+#include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/types.h"
 
 /* A stream to a terminal. Between two writes, it may be within a character. */
 struct terminal {
@@ -16,6 +21,100 @@ struct terminal {
 
 static struct terminal outputs[] = {{.fd = STDOUT_FILENO}, {.fd = STDERR_FILENO}};
 static bool shows_output; /* stdout is a terminal */
+
+/* Returns false if the terminal doesn't take all of it. Safe in a signal handler. */
+static bool write_all(int fd, struct bytes bytes)
+{
+    for (size_t written = 0; written < bytes.size;) {
+        ssize_t count = write(fd, bytes.data + written, bytes.size - written);
+        if (count < 0 && errno != EINTR) return false;
+        if (count > 0) written += (size_t)count;
+    }
+    return true;
+}
+
+/* ---- the status line ---- */
+
+#define ERASE_LINE "\r\033[K"
+#define COLUMNS_DEFAULT 80u
+/* A line that wraps can't be erased. The terminal echoes "^C" at its end, and some wrap in the last column. */
+#define COLUMNS_SPARE 3u
+
+static const int status_signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
+
+static struct {
+    pthread_mutex_t lock; /* any thread may log to stderr */
+    bool is_shown;
+    struct sigaction replaced[ARRAY_COUNT(status_signals)];
+} status = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* Erases the line, and passes the signal on to whatever handled it before. */
+static void status_interrupted(int signal_number)
+{
+    int saved_errno = errno;
+    write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
+    for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
+        if (status_signals[i] == signal_number) sigaction(signal_number, &status.replaced[i], NULL);
+    }
+    raise(signal_number); /* is delivered when this handler returns */
+    errno = saved_errno;
+}
+
+static void status_catch_signals(void)
+{
+    const struct sigaction action = {.sa_handler = status_interrupted, .sa_flags = SA_RESTART};
+    for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
+        sigaction(status_signals[i], NULL, &status.replaced[i]);
+        if (status.replaced[i].sa_handler != SIG_IGN) sigaction(status_signals[i], &action, NULL);
+    }
+}
+
+/* The caller holds the lock. A handler that somebody has installed meanwhile stays. */
+static void status_erase(void)
+{
+    if (!status.is_shown) return;
+    status.is_shown = false;
+    write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
+    for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
+        struct sigaction current;
+        sigaction(status_signals[i], NULL, &current);
+        if (current.sa_handler == status_interrupted) sigaction(status_signals[i], &status.replaced[i], NULL);
+    }
+}
+
+size_t terminal_status_columns(void)
+{
+    struct winsize size;
+    const char *kind = getenv("TERM");
+    if (ioctl(STDERR_FILENO, TIOCGWINSZ, &size) != 0 || (kind != NULL && strcmp(kind, "dumb") == 0)) return 0;
+    pid_t foreground = tcgetpgrp(STDERR_FILENO);
+    if (foreground > 0 && foreground != getpgrp()) return 0;
+
+    size_t columns = size.ws_col > 0 ? size.ws_col : COLUMNS_DEFAULT;
+    return columns > COLUMNS_SPARE ? columns - COLUMNS_SPARE : 0;
+}
+
+void terminal_show_status(struct bytes text)
+{
+    struct buffer line = {0};
+    buffer_append_format(&line, "\r%.*s\033[K", (int)text.size, (const char *)text.data);
+
+    pthread_mutex_lock(&status.lock);
+    if (!status.is_shown) status_catch_signals();
+    status.is_shown = true;
+    write_all(STDERR_FILENO, buffer_bytes(&line));
+    pthread_mutex_unlock(&status.lock);
+    buffer_free(&line);
+}
+
+void terminal_clear_status(void)
+{
+    pthread_mutex_lock(&status.lock);
+    status_erase();
+    pthread_mutex_unlock(&status.lock);
+}
+
+/* ---- text ---- */
 
 /* Returns true if the byte can be written as it is. The characters U+0080 to U+009F are control characters, too. They
    and overlong forms begin with 0xc2, 0xe0 or 0xf0, and have a low second byte. */
@@ -43,14 +142,11 @@ static ssize_t terminal_write(void *user, const char *text, size_t size)
             buffer_append_format(&out, "\\x%02x", byte);
         }
     }
-    size_t written = 0;
-    while (written < out.size) {
-        ssize_t count = write(terminal->fd, out.data + written, out.size - written);
-        if (count < 0 && errno == EINTR) continue;
-        if (count < 0) break;
-        written += (size_t)count;
-    }
-    bool good = written == out.size;
+
+    pthread_mutex_lock(&status.lock);
+    status_erase();
+    bool good = write_all(terminal->fd, buffer_bytes(&out));
+    pthread_mutex_unlock(&status.lock);
     buffer_free(&out);
     return good ? (ssize_t)size : 0;
 }

@@ -14,6 +14,18 @@
    descriptor. */
 void terminal_protect(void);
 
+/*
+ * The status line is a temporary last line on stderr. It is erased before anything else is written to the terminal
+ * through stdout or stderr, and when SIGINT, SIGTERM, SIGHUP or SIGQUIT arrives.
+ *
+ * terminal_status_columns returns how long the line may be now. It returns 0 if there must be none: stderr isn't a
+ * terminal, TERM is "dumb", or the process runs in the background. terminal_show_status replaces the line with `text`,
+ * which isn't sanitized.
+ */
+size_t terminal_status_columns(void);
+void terminal_show_status(struct bytes text);
+void terminal_clear_status(void);
+
 /* Appends a name of others, which stands on a line of its own on stdout. On a terminal, line ends in the name are
    written as \x0a, too, so that one name can't look like two. */
 void terminal_append_name(struct buffer *out, struct bytes name);

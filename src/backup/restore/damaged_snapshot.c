@@ -17,6 +17,9 @@
 struct chunks {
     struct disk *disk;
     struct disk_file *file;
+    const struct observer *observer;
+    const char *phase;
+    uint64_t size_bytes;
     uint8_t *slice;
     uint64_t offset; /* the file was read up to here */
     bool at_end;
@@ -28,12 +31,15 @@ struct chunks {
     bool lost;  /* something is missing between the last chunk that was returned and the one before it */
 };
 
-static enum error chunks_open(struct chunks *chunks, struct disk *disk, const char *path)
+static enum error chunks_open(struct chunks *chunks, struct disk *disk, const char *path,
+                              const struct observer *observer, const char *phase)
 {
-    *chunks = (struct chunks){.disk = disk};
+    *chunks = (struct chunks){.disk = disk, .observer = observer, .phase = phase};
     enum error error = disk_open(disk, path, DISK_READ, &chunks->file);
-    if (error == ERR_OK) chunks->slice = mem_alloc_aligned(DISK_ALIGNMENT, SLICE_BYTES);
-    return error;
+    if (error != ERR_OK) return error;
+    disk_size(disk, chunks->file, &chunks->size_bytes); /* only for the progress */
+    chunks->slice = mem_alloc_aligned(DISK_ALIGNMENT, SLICE_BYTES);
+    return ERR_OK;
 }
 
 static void chunks_close(struct chunks *chunks)
@@ -57,6 +63,7 @@ static void fill_window(struct chunks *chunks)
         chunks->at_end = error != ERR_OK || got < SLICE_BYTES;
         if (error == ERR_OK) buffer_append(&chunks->window, chunks->slice, got);
         chunks->offset += got;
+        observer_progress(chunks->observer, chunks->phase, PROGRESS_BYTES, chunks->offset, chunks->size_bytes);
     }
 }
 
@@ -100,6 +107,7 @@ static void begin_after_header(struct chunks *chunks, uint64_t snapshot_id)
 struct search {
     struct disk *disk;
     const char *directory;
+    const struct observer *observer;
     struct snapshot_metadata metadata; /* epoch 0 if they can't be read */
     struct found_snapshot *whole, *damaged;
 };
@@ -132,7 +140,7 @@ static bool examine(const struct search *search, uint64_t epoch, struct found_sn
     struct chunks chunks;
     struct snapshot_chunk chunk;
     const struct snapshot_metadata *metadata = &search->metadata;
-    if (chunks_open(&chunks, search->disk, snapshot->path) != ERR_OK) return false;
+    if (chunks_open(&chunks, search->disk, snapshot->path, search->observer, "checking") != ERR_OK) return false;
     bool has_header = chunks_next(&chunks, &chunk) && snapshot_header_decode(chunk.payload, &snapshot->header);
     bool known = has_header || metadata->epoch == epoch;
     if (!has_header) {
@@ -179,10 +187,11 @@ static void visit_snapshot(void *user, const char *name)
     found_snapshot_free(&found);
 }
 
-void snapshots_find(struct disk *disk, const char *directory, struct found_snapshot *whole,
-                    struct found_snapshot *damaged)
+void snapshots_find(struct disk *disk, const char *directory, const struct observer *observer,
+                    struct found_snapshot *whole, struct found_snapshot *damaged)
 {
-    struct search search = {.disk = disk, .directory = directory, .whole = whole, .damaged = damaged};
+    struct search search = {
+        .disk = disk, .directory = directory, .observer = observer, .whole = whole, .damaged = damaged};
     *whole = *damaged = (struct found_snapshot){.path = NULL};
     read_metadata(&search);
     disk_list(disk, directory, visit_snapshot, &search);
@@ -345,12 +354,12 @@ static enum error load_whole(struct chunks *chunks, struct replog *replog)
 }
 
 enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *snapshot, struct replog *replog,
-                               struct buffer *missing)
+                               const struct observer *observer, struct buffer *missing)
 {
     struct chunks chunks;
     struct snapshot_header header = snapshot->header;
     if (!snapshot->whole) header.floor = header.position;
-    enum error error = chunks_open(&chunks, disk, snapshot->path);
+    enum error error = chunks_open(&chunks, disk, snapshot->path, observer, "loading");
     if (error != ERR_OK) return error;
     begin_after_header(&chunks, header.snapshot_id);
     error = replog_load_begin(replog, &header);

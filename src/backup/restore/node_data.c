@@ -5,8 +5,10 @@
 #include "backup/restore/damaged_snapshot.h"
 #include "backup/restore/offline_log.h"
 #include "backup/restore/slots_file.h"
+#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "kv/kv_chunks.h"
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
@@ -27,6 +29,10 @@ struct segment_file {
 struct reading {
     struct disk *disk;
     const struct config *config;
+    const struct observer *observer;
+    snapshot_taker *take; /* may be NULL */
+    void *user;
+    uint64_t taken_key_count;
     struct node_data_report *report;
     struct raft_state identity;
     uint64_t log_id; /* 0 if nothing tells it */
@@ -148,7 +154,10 @@ static void salvage_log(struct reading *reading, raft_index base_index)
 {
     log_salvage_free(reading->salvage);
     reading->salvage = NULL;
+    uint64_t read_bytes = 0;
     for (size_t i = 0; i < reading->segment_count; i++) {
+        uint64_t estimated_bytes = i == 0 ? 0 : read_bytes / i * reading->segment_count;
+        observer_progress(reading->observer, "reading the log", PROGRESS_BYTES, read_bytes, estimated_bytes);
         const struct segment_file *segment = &reading->segments[i];
         struct buffer file = {0};
         struct log_segment_header header;
@@ -162,6 +171,7 @@ static void salvage_log(struct reading *reading, raft_index base_index)
             if (reading->salvage == NULL) reading->salvage = log_salvage_new(reading->log_id, base_index);
             log_salvage_segment(reading->salvage, segment->name, buffer_bytes(&file));
         }
+        read_bytes += file.size;
         mem_free(file.data);
     }
     if (reading->salvage == NULL) reading->salvage = log_salvage_new(reading->log_id, base_index);
@@ -187,7 +197,8 @@ static bool load_snapshot(struct reading *reading, struct found_snapshot *snapsh
     struct buffer missing = {0};
     open_log(reading, &snapshot->header);
     enum error error = ERR_OK;
-    if (snapshot->path != NULL) error = found_snapshot_load(reading->disk, snapshot, reading->log.replog, &missing);
+    if (snapshot->path != NULL)
+        error = found_snapshot_load(reading->disk, snapshot, reading->log.replog, reading->observer, &missing);
     if (error == ERR_OK) {
         buffer_append(&reading->report->missing, missing.data, missing.size);
         reading->report->snapshot_index = snapshot->header.index;
@@ -208,7 +219,7 @@ static bool load_snapshot(struct reading *reading, struct found_snapshot *snapsh
 static void load_state(struct reading *reading)
 {
     struct found_snapshot whole, damaged, none = {.path = NULL};
-    snapshots_find(reading->disk, reading->config->snapshot_directory, &whole, &damaged);
+    snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &whole, &damaged);
     salvage_log(reading, whole.header.index);
     bool goes_on = log_salvage_first_index(reading->salvage) == whole.header.index + 1;
     bool loaded = false;
@@ -307,6 +318,8 @@ static void replay(struct reading *reading)
         lose(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
     }
     for (raft_index index = report->first_index; index <= report->last_index; index++) {
+        observer_progress(reading->observer, "replaying", PROGRESS_ENTRIES, index - report->first_index,
+                          report->last_index + 1 - report->first_index);
         const struct log_salvaged *item = log_salvage_entry(salvage, index);
         if (item->whole) {
             struct bytes payload = entry_payload_bytes(item->entry);
@@ -346,8 +359,16 @@ static bool lacks_state(const struct reading *reading)
     return true;
 }
 
-static enum error replay_and_write(struct reading *reading, snapshot_taker *take, void *user,
-                                   char text[static ERROR_TEXT_BYTES])
+static bool pass_chunk_on(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct reading *reading = user;
+    if (chunk->type == KV_CHUNK_KEYS) snapshot_count_keys(&reading->taken_key_count, chunk->payload);
+    observer_progress(reading->observer, "saving", PROGRESS_KEYS, reading->taken_key_count,
+                      store_key_count(kv_store(reading->log.kv)));
+    return reading->take(reading->user, header, chunk);
+}
+
+static enum error replay_and_write(struct reading *reading, char text[static ERROR_TEXT_BYTES])
 {
     struct node_data_report *report = reading->report;
     replay(reading);
@@ -364,7 +385,7 @@ static enum error replay_and_write(struct reading *reading, snapshot_taker *take
     /* `coracle restore` derives the new cluster's id from this id. */
     uint64_t id = random_mix(log->chain ^ random_mix(reading->log_id ^ log->next_index)) | 1;
     enum error error = log->next_index > 1 ? ERR_OK : ERR_NO_FILE;
-    if (error == ERR_OK && take != NULL) error = offline_log_write(log, id, take, user);
+    if (error == ERR_OK && reading->take != NULL) error = offline_log_write(log, id, pass_chunk_on, reading);
     if (error == ERR_NO_FILE) {
         disk_text_format(text, "neither a snapshot in %s nor a log in %s can be read; check --data-dir",
                          reading->config->snapshot_directory, reading->config->log_directory);
@@ -375,10 +396,12 @@ static enum error replay_and_write(struct reading *reading, snapshot_taker *take
 }
 
 enum error node_data_read(const struct config *config, snapshot_taker *take, void *user,
-                          struct node_data_report *report, char text[static ERROR_TEXT_BYTES])
+                          const struct observer *observer, struct node_data_report *report,
+                          char text[static ERROR_TEXT_BYTES])
 {
     struct os_disk disk;
-    struct reading reading = {.disk = &disk.port, .config = config, .report = report};
+    struct reading reading = {
+        .disk = &disk.port, .config = config, .observer = observer, .take = take, .user = user, .report = report};
     *report = (struct node_data_report){0};
     text[0] = '\0';
     os_disk_init(&disk);
@@ -387,7 +410,8 @@ enum error node_data_read(const struct config *config, snapshot_taker *take, voi
     report->identity = reading.identity;
     load_state(&reading);
     report->lacks_state = lacks_state(&reading);
-    enum error error = report->lacks_state ? ERR_WITNESS : replay_and_write(&reading, take, user, text);
+    enum error error = report->lacks_state ? ERR_WITNESS : replay_and_write(&reading, text);
+    observer_progress_end(observer);
     if (report->lacks_state) {
         disk_text_copy(text, "these are the files of a witness that has dropped a part of its log, so they don't hold "
                              "the data. Use the files of a data member, a backup or an archive");

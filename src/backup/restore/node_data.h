@@ -13,6 +13,7 @@
 #ifndef CORACLE_BACKUP_RESTORE_NODE_DATA_H
 #define CORACLE_BACKUP_RESTORE_NODE_DATA_H
 
+#include "backup/observer.h"
 #include "node/config.h"
 #include "replog/files/raft_state.h"
 #include "replog/snapshot/snapshot.h"
@@ -33,10 +34,11 @@ struct node_data_report {
 /*
  * Reads the files that `config` names, and passes the result to `take`, unless this is NULL. Fills in `report`, whose `missing` the caller
  * frees, also after an error. Returns ERR_NO_FILE if nothing can be read, ERR_WITNESS if `lacks_state`, or ERR_NO_PERMISSION, …, with `text`. If `take`
- * returned false, returns ERR_IO with an empty text.
+ * returned false, returns ERR_IO with an empty text. `observer` may be NULL.
  */
 enum error node_data_read(const struct config *config, snapshot_taker *take, void *user,
-                          struct node_data_report *report, char text[static ERROR_TEXT_BYTES]);
+                          const struct observer *observer, struct node_data_report *report,
+                          char text[static ERROR_TEXT_BYTES]);
 
 /* Returns true if these are the files of a witness, which may run. */
 bool node_data_is_witness(const struct config *config);

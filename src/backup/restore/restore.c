@@ -46,7 +46,9 @@
 
 struct restore {
     const struct restore_request *request;
-    struct configuration cluster; /* the request's, with the release that its data need */
+    struct configuration cluster;    /* the request's, with the release that its data need */
+    struct snapshot_summary summary; /* of the source */
+    uint64_t written_key_count;      /* only counted for an archive */
     struct disk *disk;
     struct disk_file *file; /* the new snapshot */
     uint64_t size_bytes;
@@ -186,16 +188,29 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
     return error == ERR_OK;
 }
 
-/* Rewrites `backup` as the new cluster's snapshot at `path`, durably. */
-static enum error write_snapshot(struct restore *restore, const char *path, struct snapshot_summary *summary,
-                                 char text[static ERROR_TEXT_BYTES])
+static bool rewrite_archived_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct restore *restore = user;
+    if (chunk->type == KV_CHUNK_KEYS) snapshot_count_keys(&restore->written_key_count, chunk->payload);
+    observer_progress(restore->request->observer, "restoring", PROGRESS_KEYS, restore->written_key_count,
+                      restore->summary.key_count);
+    return rewrite_chunk(restore, header, chunk);
+}
+
+/* Rewrites the source as the new cluster's snapshot at `path`, durably. */
+static enum error write_snapshot(struct restore *restore, const char *path, char text[static ERROR_TEXT_BYTES])
 {
     const struct restore_request *request = restore->request;
     struct disk *disk = restore->disk;
     enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &restore->file);
     if (error == ERR_OK) {
-        error = request->archived != NULL ? archive_state_write(request->archived, rewrite_chunk, restore, summary)
-                                          : snapshot_file_read(request->source, rewrite_chunk, restore, summary, text);
+        if (request->archived != NULL) {
+            error = archive_state_write(request->archived, rewrite_archived_chunk, restore, &restore->summary);
+            observer_progress_end(request->observer);
+        } else {
+            error = snapshot_file_read_observed(request->source, rewrite_chunk, restore, request->observer, "restoring",
+                                                &restore->summary, text);
+        }
         if (error == ERR_OK) error = disk_sync(disk, restore->file);
         disk_close(disk, restore->file);
     }
@@ -306,8 +321,7 @@ enum error restore_check_destination(const struct config *config, char text[stat
 /* ---- the restore ---- */
 
 /* The caller holds the node's lock. */
-static enum error write_node_files(struct restore *restore, struct snapshot_summary *summary,
-                                   char text[static ERROR_TEXT_BYTES])
+static enum error write_node_files(struct restore *restore, char text[static ERROR_TEXT_BYTES])
 {
     const struct config *config = restore->request->config;
     struct disk *disk = restore->disk;
@@ -318,8 +332,8 @@ static enum error write_node_files(struct restore *restore, struct snapshot_summ
 
     enum error error = places_mark_unfinished(config, disk);
     bool has_begun = error == ERR_OK;
-    if (error == ERR_OK) error = write_snapshot(restore, path, summary, text);
-    if (error == ERR_OK) error = write_small_files(restore, &summary->header);
+    if (error == ERR_OK) error = write_snapshot(restore, path, text);
+    if (error == ERR_OK) error = write_small_files(restore, &restore->summary.header);
     if (error == ERR_OK) error = places_mark_finished(config, disk);
 
     if (error != ERR_OK && text[0] == '\0') disk_text_copy(text, disk->error_text);
@@ -354,12 +368,11 @@ enum error restore_run(const struct restore_request *request, struct restore_res
     struct os_disk disk;
     os_disk_init(&disk);
     struct restore restore = {.request = request, .cluster = *request->cluster, .disk = &disk.port};
-    struct snapshot_summary summary;
     struct disk_lock *lock = NULL; /* keeps nodes from starting here meanwhile, and other restores from continuing */
     error = places_make(request->config, &disk.port);
     if (error == ERR_OK) error = disk_lock(&disk.port, request->config->lock_file, &lock);
     if (error == ERR_OK) {
-        error = write_node_files(&restore, &summary, text);
+        error = write_node_files(&restore, text);
         disk_unlock(&disk.port, lock);
     } else {
         disk_text_copy(text, disk.port.error_text);
@@ -367,8 +380,8 @@ enum error restore_run(const struct restore_request *request, struct restore_res
     os_disk_destroy(&disk);
     if (error != ERR_OK) return error;
 
-    warn_of_missing_data(request, &summary);
+    warn_of_missing_data(request, &restore.summary);
     *out = (struct restore_result){
-        .cluster_id = restore.cluster_id, .revision = restore.revision, .key_count = summary.key_count};
+        .cluster_id = restore.cluster_id, .revision = restore.revision, .key_count = restore.summary.key_count};
     return ERR_OK;
 }

@@ -12,7 +12,7 @@
 
 #define SLICE_BYTES (1024u * 1024)
 
-static bool count_keys(uint64_t *count, struct bytes payload)
+bool snapshot_count_keys(uint64_t *count, struct bytes payload)
 {
     struct reader reader = reader_of(payload);
     struct snapshot_item item;
@@ -24,6 +24,8 @@ struct reading {
     const char *path;
     snapshot_taker *take;
     void *user;
+    const struct observer *observer;
+    const char *phase;
     struct snapshot_reader *reader;
     struct snapshot_summary *summary;
     uint64_t size_bytes;   /* of the file */
@@ -49,7 +51,7 @@ static enum error take_chunks(struct reading *reading)
         reading->summary->chunk_count++;
         if (chunk.type == SNAPSHOT_CHUNK_HEADER) reading->summary->header = *header;
         if (chunk.type == KV_CHUNK_USERS && chunk.payload.size == 0) reading->summary->lacks_users = true;
-        if (chunk.type == KV_CHUNK_KEYS && !count_keys(&reading->summary->key_count, chunk.payload)) {
+        if (chunk.type == KV_CHUNK_KEYS && !snapshot_count_keys(&reading->summary->key_count, chunk.payload)) {
             return damaged(reading, chunk.offset, "the keys can't be read");
         }
         if (reading->take != NULL && !reading->take(reading->user, header, &chunk)) return ERR_IO;
@@ -109,6 +111,7 @@ static enum error read_slices(struct reading *reading, struct disk *disk, struct
     reading->is_copy = reading->size_bytes % SNAPSHOT_COPY_ALIGNMENT == SHA256_DIGEST_SIZE;
     sha256_init(&reading->sha);
     while (error == ERR_OK && got == SLICE_BYTES) {
+        observer_progress(reading->observer, reading->phase, PROGRESS_BYTES, offset, reading->size_bytes);
         error = disk_read(disk, file, offset, slice, SLICE_BYTES, &got);
         if (error != ERR_OK) {
             snprintf(reading->text, ERROR_TEXT_BYTES, "%s", disk->error_text);
@@ -130,21 +133,32 @@ static bool take_etcd_chunk(void *user, const struct snapshot_header *header, co
     struct snapshot_summary *summary = reading->summary;
     summary->header = *header;
     summary->chunk_count++;
-    if (chunk->type == KV_CHUNK_KEYS) count_keys(&summary->key_count, chunk->payload);
+    if (chunk->type == KV_CHUNK_KEYS) snapshot_count_keys(&summary->key_count, chunk->payload);
+    observer_progress(reading->observer, reading->phase, PROGRESS_KEYS, summary->key_count, 0);
     return reading->take == NULL || reading->take(reading->user, header, chunk);
 }
 
 enum error snapshot_file_read(const char *path, snapshot_taker *take, void *user, struct snapshot_summary *out,
                               char text[static ERROR_TEXT_BYTES])
 {
-    struct reading reading = {.path = path, .take = take, .user = user, .summary = out, .text = text};
+    return snapshot_file_read_observed(path, take, user, NULL, NULL, out, text);
+}
+
+enum error snapshot_file_read_observed(const char *path, snapshot_taker *take, void *user,
+                                       const struct observer *observer, const char *phase, struct snapshot_summary *out,
+                                       char text[static ERROR_TEXT_BYTES])
+{
+    struct reading reading = {
+        .path = path, .take = take, .user = user, .observer = observer, .phase = phase, .summary = out, .text = text};
     *out = (struct snapshot_summary){0};
     text[0] = '\0';
     char *etcd = etcd_data_find(path);
     if (etcd != NULL) {
         out->is_etcd = true;
         out->lacks_log = etcd_data_lacks_log(etcd);
+        observer_progress(observer, phase, PROGRESS_KEYS, 0, 0);
         enum error error = etcd_data_read(etcd, take_etcd_chunk, &reading, &out->size_bytes, text);
+        observer_progress_end(observer);
         mem_free(etcd);
         return error;
     }
@@ -155,6 +169,7 @@ enum error snapshot_file_read(const char *path, snapshot_taker *take, void *user
     if (error == ERR_OK) {
         reading.reader = snapshot_reader_new();
         error = read_slices(&reading, &disk.port, file);
+        observer_progress_end(observer);
         snapshot_reader_free(reading.reader);
         disk_close(&disk.port, file);
     } else {

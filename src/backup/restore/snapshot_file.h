@@ -5,6 +5,7 @@
 #ifndef CORACLE_BACKUP_RESTORE_SNAPSHOT_FILE_H
 #define CORACLE_BACKUP_RESTORE_SNAPSHOT_FILE_H
 
+#include "backup/observer.h"
 #include "port/disk.h"
 #include "replog/snapshot/snapshot.h"
 #include "store/snapshot_item.h"
@@ -27,6 +28,13 @@ struct snapshot_summary {
  */
 enum error snapshot_file_read(const char *path, snapshot_taker *take, void *user, struct snapshot_summary *out,
                               char text[static ERROR_TEXT_BYTES]);
+/* Does the same, and reports its progress as `phase`. */
+enum error snapshot_file_read_observed(const char *path, snapshot_taker *take, void *user,
+                                       const struct observer *observer, const char *phase, struct snapshot_summary *out,
+                                       char text[static ERROR_TEXT_BYTES]);
+
+/* Adds the keys of a KV_CHUNK_KEYS that exist at the snapshot's revision to *count. Returns false if it is corrupt. */
+bool snapshot_count_keys(uint64_t *count, struct bytes payload);
 
 /* Returns the path of the directory's newest snapshot, which the caller frees (mem_free). Returns NULL, with `text`, if
    there is none, or if the metadata can't be read. */

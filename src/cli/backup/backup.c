@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "cli/backup/new_file.h"
 #include "cli/backup/snapshot_save.h"
+#include "cli/progress.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/backup_chunks.h"
 #include "node/config_read.h"
@@ -93,7 +94,8 @@ static int check(const struct backup *backup)
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
     bool json = backup->run->remote.json;
-    enum error error = snapshot_file_read(backup->path, NULL, NULL, &summary, text);
+    enum error error =
+        snapshot_file_read_observed(backup->path, NULL, NULL, cli_observer(), "checking", &summary, text);
     if (error != ERR_OK) return cli_fail_with(json, error, "%s", text);
     if (json) {
         print_json(backup, &summary);
@@ -138,7 +140,7 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
                              reason);
             return ERR_NO_FILE;
         }
-        error = snapshot_file_read(path, backup_take_chunk, backup, &summary, text);
+        error = snapshot_file_read_observed(path, backup_take_chunk, backup, cli_observer(), "saving", &summary, text);
         mem_free(path);
     }
     return error;
@@ -157,9 +159,9 @@ static int write_files(void *user, struct new_file *file)
     const struct buffer *missing = &backup->report.missing;
     char text[ERROR_TEXT_BYTES];
     backup->file = file;
-    enum error error = backup->has_only_snapshot
-                           ? read_newest_snapshot(backup, text)
-                           : node_data_read(&backup->config, backup_take_chunk, backup, &backup->report, text);
+    enum error error = backup->has_only_snapshot ? read_newest_snapshot(backup, text)
+                                                 : node_data_read(&backup->config, backup_take_chunk, backup,
+                                                                  cli_observer(), &backup->report, text);
     if (error == ERR_WITNESS) return refuse_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
     if (missing->size == 0 || backup->is_damaged) return CLI_OK;
@@ -184,7 +186,11 @@ static int write_as_etcd(void *user, struct new_file *file)
         sha256_update(&sha, out.size, out.data);
         written = new_file_append(file, buffer_bytes(&out));
         buffer_clear(&out);
+        uint64_t total_bytes = file->size_bytes > 0 ? etcd_db_writer_file_bytes(writer) : 0;
+        observer_progress(cli_observer(), total_bytes > 0 ? "converting" : "sorting", PROGRESS_BYTES, file->size_bytes,
+                          total_bytes);
     }
+    observer_progress_end(cli_observer());
     sha256_digest(&sha, sizeof digest, digest);
     etcd_db_writer_free(writer);
     buffer_free(&out);

@@ -29,7 +29,7 @@ int snapshot_save(struct session *session, bool json, const char *path, bool as_
 {
     struct save save = {
         .session = session,
-        .download = {.as_etcd = as_etcd, .observer = json ? NULL : cli_observer(), .write = append_piece},
+        .download = {.as_etcd = as_etcd, .observer = cli_observer(), .write = append_piece},
     };
     int exit_code = new_file_make(path, json, download_into, &save);
     memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);

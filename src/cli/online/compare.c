@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "base/types.h"
 #include "cli/online/mirror.h"
+#include "cli/progress.h"
 
 /* The most differences that are printed. */
 #define PRINTED_MAX 20u
@@ -84,6 +85,7 @@ static bool compare_keys(struct comparison *comparison)
         key_pages_of(sides[1].session, bytes_of(NULL, 0), is_mirror ? sides[1].revision : comparison->revision);
     const Mvccpb__KeyValue *a, *b;
     while (key_pages_next_pair(&first, &second, &a, &b)) {
+        key_pages_report(&first, &second, cli_observer(), "comparing");
         if (is_mirror && mirror_owns_key(a != NULL ? a : b)) continue;
         const char *difference = b == NULL   ? "only in the first"
                                  : a == NULL ? "only in the second"
@@ -93,6 +95,7 @@ static bool compare_keys(struct comparison *comparison)
             note_difference(comparison, "key", client_bytes(a != NULL ? a->key : b->key), difference);
         comparison->keys++;
     }
+    observer_progress_end(cli_observer());
     if (values_only) sides[0].revision = first.revision;
     if (values_only) sides[1].revision = second.revision;
     key_pages_free(&first);
@@ -224,6 +227,8 @@ static bool find_common_revision(struct comparison *comparison, store_revision f
             break;
         }
         comparison->changes++;
+        observer_progress(cli_observer(), "history", PROGRESS_REVISIONS, (uint64_t)(a->kv->mod_revision - floor),
+                          (uint64_t)(end - floor));
     }
     session_stream_free(changes[0].stream);
     session_stream_free(changes[1].stream);
@@ -491,6 +496,7 @@ static int compare(struct call_run *run)
         print_outcome(comparison);
         if (comparison->differences > 0) run->exit_code = CLI_FAILED;
     }
+    observer_progress_end(cli_observer());
     for (unsigned i = 0; i < 2; i++) {
         if (comparison->sides[i].session != NULL) session_free(comparison->sides[i].session);
     }

@@ -9,6 +9,7 @@
 
 #include "cli/past/past.h"
 #include "cli/past/undo_plan.h"
+#include "cli/progress.h"
 #include "cli/terminal.h"
 #include "kv/retention.h"
 #include "json/json.h"
@@ -163,12 +164,12 @@ static int carry_out(struct call_run *run, struct undo_plan *plan)
 {
     struct buffer planned = {0}, out = {0};
     for (size_t i = 0; i < plan->count; i++) buffer_append_byte(&planned, (uint8_t)plan->steps[i].action);
-    bool good = true, shows_progress = isatty(STDERR_FILENO) && plan->count > 1000;
+    bool good = true;
     while (good && plan->done < plan->count) {
+        observer_progress(cli_observer(), "undoing", PROGRESS_KEYS, plan->done, plan->count);
         good = undo_plan_step(plan, run->session);
-        if (shows_progress) dprintf(STDERR_FILENO, "%zu of %zu keys\r", plan->done, plan->count);
     }
-    if (shows_progress) dprintf(STDERR_FILENO, "\033[K");
+    observer_progress_end(cli_observer());
     for (size_t i = 0; i < plan->count; i++) {
         if (plan->steps[i].action != planned.data[i]) append_step(&plan->steps[i], &out);
     }

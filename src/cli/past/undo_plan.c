@@ -4,6 +4,7 @@
 
 #include "backup/key_pages.h"
 #include "base/mem.h"
+#include "cli/progress.h"
 
 /* Within the default limits of Coracle and etcd. A transaction that is refused as too large is halved. */
 #define TXN_STEPS_MAX 128u
@@ -86,7 +87,11 @@ bool undo_plan_make(struct undo_plan *plan, struct session *session)
                      now = key_pages_of(session, plan->prefix, 0);
     then.archived = plan->archived;
     const Mvccpb__KeyValue *old, *present;
-    while (key_pages_next_pair(&then, &now, &old, &present)) compare_versions(plan, old, present);
+    while (key_pages_next_pair(&then, &now, &old, &present)) {
+        key_pages_report(&then, &now, cli_observer(), "planning");
+        compare_versions(plan, old, present);
+    }
+    observer_progress_end(cli_observer());
     plan->now = now.revision;
     bool good = !then.failed && !now.failed;
     key_pages_free(&then);

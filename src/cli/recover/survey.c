@@ -71,7 +71,7 @@ void survey_read_files(struct survey *survey, const struct config *config)
     const char *directory = config_text(config, SETTING_DATA_DIR);
     struct node_data_report report;
     char text[ERROR_TEXT_BYTES];
-    enum error error = node_data_read(config, NULL, NULL, &report, text);
+    enum error error = node_data_read(config, NULL, NULL, NULL, &report, text);
     const struct raft_state *identity = &report.identity;
     struct sighting found = {.member = identity->member,
                              .recovering = identity->recovering,

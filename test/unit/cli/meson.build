@@ -8,6 +8,7 @@ cli_tests = [
     'histogram',
     'local_cluster',
     'member',
+    'progress',
     'restore',
     'txn_text',
 ]

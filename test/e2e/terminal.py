@@ -1,0 +1,73 @@
+"""Runs a command on a pseudo-terminal, in slow motion: it is paused again and again, so that even little work takes long."""
+
+import fcntl
+import os
+import pty
+import select
+import signal
+import struct
+import subprocess
+import termios
+import time
+
+import cluster as e2e
+
+
+class SlowRun:
+    """`shown` has what the command wrote to stdout and stderr. Once that contains `until`, or after `seconds`, the command
+    gets `typed` and runs at full speed."""
+
+    def __init__(self, *arguments, until, typed=b"", columns=80, term="xterm", pipe=False, seconds=e2e.WAIT_S):
+        self.reader, writer = os.pipe() if pipe else pty.openpty()
+        if not pipe:
+            fcntl.ioctl(writer, termios.TIOCSWINSZ, struct.pack("4H", 24, columns, 0, 0))
+        process = subprocess.Popen(
+            [e2e.BINARY, *map(str, arguments)],
+            env={**e2e.clean_environment(), "TERM": term},
+            stdin=subprocess.DEVNULL,
+            stdout=writer,
+            stderr=writer,
+            start_new_session=True,
+            preexec_fn=None if pipe else lambda: fcntl.ioctl(1, termios.TIOCSCTTY, 0),
+        )
+        os.close(writer)
+        self.shown = ""
+        try:
+            end = time.monotonic() + seconds
+            while until not in self.shown and process.poll() is None and time.monotonic() < end:
+                process.send_signal(signal.SIGSTOP)
+                time.sleep(0.04)
+                self.read(0)
+                if typed and until in self.shown:
+                    os.write(self.reader, typed)
+                process.send_signal(signal.SIGCONT)
+                time.sleep(0.001)
+            while self.read(e2e.WAIT_S):
+                continue
+            self.exit_code = process.wait(e2e.WAIT_S)
+        finally:
+            process.kill()
+            process.wait()
+            os.close(self.reader)
+
+    def read(self, seconds):
+        try:
+            data = os.read(self.reader, 1 << 20) if select.select([self.reader], [], [], seconds)[0] else b""
+        except OSError:  # the terminal was closed
+            return False
+        self.shown += data.decode()
+        return bool(data)
+
+    def bars(self):
+        return [piece.split("\x1b[K")[0] for piece in self.shown.split("\r") if "\x1b[K" in piece[1:]]
+
+    def screen(self):
+        """Returns the text that stays on the terminal."""
+        lines = []
+        for written in self.shown.split("\n"):
+            line = ""
+            for piece in written.split("\r"):
+                text, erases, rest = piece.partition("\x1b[K")
+                line = text + rest if erases else text + line[len(text) :]
+            lines.append(line)
+        return "\n".join(lines)

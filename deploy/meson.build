@@ -3,6 +3,8 @@
 install_data(
     'systemd/coracle.service',
     'systemd/coracle-archive.service',
+    'systemd/coracle-archive-drill.service',
+    'systemd/coracle-archive-drill.timer',
     'systemd/coracle-backup.service',
     'systemd/coracle-backup.timer',
     install_dir: get_option('prefix') / 'lib/systemd/system',

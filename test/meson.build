@@ -44,6 +44,7 @@ if get_option('unit_tests')
             'copies',
             'deploy',
             'doctor',
+            'drill',
             'endurance',
             'evidence',
             'forced_start',

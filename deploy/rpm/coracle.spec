@@ -1,6 +1,6 @@
 # tools/package.sh defines `coracle_version`, `licenses` and `installed`: a directory with the static program and its files below usr/local.
 
-%global units coracle-backup.timer coracle-backup.service coracle-archive.service coracle.service
+%global units coracle-archive-drill.timer coracle-archive-drill.service coracle-backup.timer coracle-backup.service coracle-archive.service coracle.service
 # The files are ready, and may be for another architecture.
 %global __os_install_post %{nil}
 %global _build_id_links none
@@ -49,7 +49,7 @@ if [ -d /run/systemd/system ]; then systemctl daemon-reload || :; fi
 if [ "$1" -eq 0 ]; then
     if [ -d /run/systemd/system ]; then systemctl stop %{units} || :; fi
     systemctl --quiet disable %{units} || :
-    rm -f /var/lib/systemd/timers/stamp-coracle-backup.timer
+    rm -f /var/lib/systemd/timers/stamp-coracle-backup.timer /var/lib/systemd/timers/stamp-coracle-archive-drill.timer
 fi
 
 %postun

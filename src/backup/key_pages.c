@@ -65,27 +65,34 @@ static void ask_for_page(struct key_pages *pages)
     buffer_append_byte(&pages->next, 0);
 }
 
-/* Returns the next key without taking it. Returns NULL at the end, or after a failure. */
-static const Mvccpb__KeyValue *peek(struct key_pages *pages)
+bool key_pages_needs_page(const struct key_pages *pages)
 {
-    const Etcdserverpb__RangeResponse *page = pages->page;
-    if (page == NULL || (pages->at == page->n_kvs && page->more)) ask_for_page(pages);
+    return pages->page == NULL || (pages->at == pages->page->n_kvs && pages->page->more);
+}
+
+void key_pages_take(struct key_pages *pages)
+{
+    pages->at++;
+    pages->taken_count++;
+}
+
+const Mvccpb__KeyValue *key_pages_peek(struct key_pages *pages)
+{
+    if (key_pages_needs_page(pages)) ask_for_page(pages);
     return !pages->failed && pages->at < pages->page->n_kvs ? pages->page->kvs[pages->at] : NULL;
 }
 
 bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,
                          const Mvccpb__KeyValue **b)
 {
-    *a = peek(first);
-    *b = first->failed ? NULL : peek(second);
+    *a = key_pages_peek(first);
+    *b = first->failed ? NULL : key_pages_peek(second);
     if (first->failed || second->failed || (*a == NULL && *b == NULL)) return false;
     int order = *a == NULL ? 1 : *b == NULL ? -1 : bytes_compare(client_bytes((*a)->key), client_bytes((*b)->key));
     if (order > 0) *a = NULL;
     if (order < 0) *b = NULL;
-    first->at += *a != NULL;
-    second->at += *b != NULL;
-    first->taken_count += *a != NULL;
-    second->taken_count += *b != NULL;
+    if (*a != NULL) key_pages_take(first);
+    if (*b != NULL) key_pages_take(second);
     return true;
 }
 

@@ -23,6 +23,12 @@ struct key_pages {
 
 /* The session is borrowed, and may be used for other requests in between. */
 struct key_pages key_pages_of(struct session *session, struct bytes prefix, store_revision revision);
+/* Returns the next key without taking it, or NULL at the end or after a failure. The key is valid until the next page is
+   read, which key_pages_needs_page predicts. To continue after a failure, clear `failed`. */
+const Mvccpb__KeyValue *key_pages_peek(struct key_pages *pages);
+bool key_pages_needs_page(const struct key_pages *pages);
+/* Takes the key that key_pages_peek has returned. */
+void key_pages_take(struct key_pages *pages);
 /* Takes the next key that is in either list. *a and *b get its versions, which are valid until the next call, or NULL if that
    list lacks the key. Returns false at the end, or if a list has failed. */
 bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,

@@ -1,6 +1,7 @@
 cli_sources = files(
     'backup/archive_check.c',
     'backup/archive_command.c',
+    'backup/archive_drill.c',
     'backup/archive_load.c',
     'backup/backup.c',
     'backup/debug.c',

@@ -3,11 +3,13 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -173,6 +175,111 @@ uint64_t os_memory_limit(void)
 {
     return least(os_memory_limit_at(MEMBERSHIP, CGROUPS), machine_memory());
 }
+
+/* ---- free memory ---- */
+
+/* Returns the number after `label` in a file with lines such as "MemTotal:  4028 kB", in bytes, or `otherwise`. */
+static uint64_t read_labeled_bytes(const char *directory, const char *name, const char *label, uint64_t otherwise)
+{
+    char path[PATH_BYTES], line[256];
+    int size = snprintf(path, sizeof path, "%s/%s", directory, name);
+    FILE *file = size > 0 && (size_t)size < sizeof path ? fopen(path, "re") : NULL;
+    if (file == NULL) return otherwise;
+
+    uint64_t found = otherwise;
+    while (fgets(line, sizeof line, file) != NULL) {
+        if (strncmp(line, label, strlen(label)) != 0) continue;
+        found = strtoull(line + strlen(label), NULL, 10) * (strstr(line, " kB") != NULL ? 1024 : 1);
+        break;
+    }
+    fclose(file);
+    return found;
+}
+
+static uint64_t left_of(uint64_t limit, uint64_t used)
+{
+    return limit == OS_NO_LIMIT ? OS_NO_LIMIT : limit - least(limit, used);
+}
+
+/* `usage` is OS_NO_LIMIT if it is unknown. */
+static uint64_t free_in_group(uint64_t limit, uint64_t usage, uint64_t cache)
+{
+    return left_of(limit, usage == OS_NO_LIMIT ? 0 : left_of(usage, cache));
+}
+
+static uint64_t read_free_memory_v2(const char *directory)
+{
+    uint64_t cache = read_labeled_bytes(directory, "memory.stat", "active_file ", 0) +
+                     read_labeled_bytes(directory, "memory.stat", "inactive_file ", 0);
+    return free_in_group(read_memory_v2(directory), read_limit(directory, "memory.current"), cache);
+}
+
+static uint64_t read_free_memory_v1(const char *directory)
+{
+    uint64_t cache = read_labeled_bytes(directory, "memory.stat", "total_active_file ", 0) +
+                     read_labeled_bytes(directory, "memory.stat", "total_inactive_file ", 0);
+    return free_in_group(read_memory_v1(directory), read_limit(directory, "memory.usage_in_bytes"), cache);
+}
+
+uint64_t os_cgroup_free_memory_at(const char *membership, const char *root)
+{
+    return least_of_groups(membership, root, "memory", read_free_memory_v2, read_free_memory_v1);
+}
+
+/* `label` names the line of /proc/self/status that the limit applies to. */
+static uint64_t left_until_rlimit(int resource, const char *label)
+{
+    struct rlimit limit;
+    if (getrlimit(resource, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return OS_NO_LIMIT;
+    return left_of(limit.rlim_cur, read_labeled_bytes("/proc/self", "status", label, 0));
+}
+
+struct os_free_memory os_free_memory(void)
+{
+    uint64_t without_cache = (uint64_t)sysconf(_SC_AVPHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    return (struct os_free_memory){
+        .machine_bytes = machine_memory(),
+        .machine_free_bytes = read_labeled_bytes("/proc", "meminfo", "MemAvailable:", without_cache),
+        .cgroup_bytes = os_memory_limit_at(MEMBERSHIP, CGROUPS),
+        .cgroup_free_bytes = os_cgroup_free_memory_at(MEMBERSHIP, CGROUPS),
+        .process_free_bytes = least(left_until_rlimit(RLIMIT_DATA, "VmData:"), left_until_rlimit(RLIMIT_AS, "VmSize:")),
+    };
+}
+
+/* ---- giving way to other processes ---- */
+
+static bool lower_rlimit(int resource, uint64_t value)
+{
+    struct rlimit limit;
+    if (getrlimit(resource, &limit) != 0) return false;
+    limit.rlim_cur = least(limit.rlim_cur, value);
+    return setrlimit(resource, &limit) == 0;
+}
+
+bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes)
+{
+    /* Since Linux 4.7, RLIMIT_DATA counts all private writable mappings. */
+    uint64_t used = read_labeled_bytes("/proc/self", "status", "VmData:", 0);
+    signal(SIGXFSZ, SIG_IGN);
+    return lower_rlimit(RLIMIT_DATA, used + least(heap_bytes, UNLIMITED_BYTES)) &&
+           lower_rlimit(RLIMIT_FSIZE, file_bytes);
+}
+
+void os_become_expendable(void)
+{
+    /* ioprio_set(2): the lowest level of the best-effort class. The idle class might never get its turn. */
+    enum { NICE = 10, WHO_PROCESS = 1, LOWEST_BEST_EFFORT = 2 << 13 | 7 };
+    if (getpriority(PRIO_PROCESS, 0) < NICE) setpriority(PRIO_PROCESS, 0, NICE);
+    syscall(SYS_ioprio_set, WHO_PROCESS, 0, LOWEST_BEST_EFFORT);
+    lower_rlimit(RLIMIT_CORE, 0);
+
+    FILE *file = fopen("/proc/self/oom_score_adj", "we");
+    if (file == NULL) return;
+    fputs("1000", file);
+    fclose(file);
+}
+
+/* ---- usage ---- */
 
 static void read_memory(struct os_usage *usage)
 {

@@ -29,6 +29,24 @@ uint64_t os_memory_limit_at(const char *membership, const char *root);
 /* Returns how many more threads cgroups let the process start, or OS_NO_LIMIT. The parameters are the same. */
 uint64_t os_threads_left_at(const char *membership, const char *root);
 
+/* Each number is OS_NO_LIMIT if there is no such limit. Page cache that the kernel can reclaim counts as free, swap doesn't. */
+struct os_free_memory {
+    uint64_t machine_bytes, machine_free_bytes; /* MemTotal and MemAvailable */
+    uint64_t cgroup_bytes, cgroup_free_bytes;
+    uint64_t process_free_bytes; /* until RLIMIT_DATA or RLIMIT_AS is reached */
+};
+struct os_free_memory os_free_memory(void);
+/* Returns cgroup_free_bytes. The parameters are those of os_memory_limit_at. */
+uint64_t os_cgroup_free_memory_at(const char *membership, const char *root);
+
+/* From now on, allocations fail once the process has grown by `heap_bytes`, and writes fail beyond `file_bytes` of a file.
+   Never raises a limit. Returns false with errno. */
+bool os_limit_growth(uint64_t heap_bytes, uint64_t file_bytes);
+
+/* Makes the process give way to all others, as far as the system permits: it gets a low priority for CPU and I/O, is the
+   OOM killer's first choice, and writes no core dump. Call it before starting threads. */
+void os_become_expendable(void);
+
 struct os_usage {
     uint64_t resident_bytes, virtual_bytes;
     uint64_t open_files;

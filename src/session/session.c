@@ -409,8 +409,15 @@ static bool wait_for_answer(struct session *session, struct client_request *requ
 
 void *session_ask(struct session *session, enum client_method method, const ProtobufCMessage *request, time_ns timeout)
 {
+    return session_ask_extended(session, method, request, bytes_of(NULL, 0), timeout);
+}
+
+void *session_ask_extended(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                           struct bytes fields, time_ns timeout)
+{
     struct buffer packed = {0};
     client_pack(request, &packed);
+    if (fields.size > 0) buffer_append(&packed, fields.data, fields.size);
     if (timeout == 0) timeout = session_timeout(session) + (time_ns)packed.size * TIME_NS_PER_S / SESSION_BYTES_PER_S;
     struct client_request call = request_of(method, timeout);
     bool good = wait_for_answer(session, &call, buffer_bytes(&packed));

@@ -58,6 +58,9 @@ void session_set_background_work(struct session *session, session_background_wor
  * request. TIME_NS_NEVER means no limit.
  */
 void *session_ask(struct session *session, enum client_method method, const ProtobufCMessage *request, time_ns timeout);
+/* Does the same with encoded fields after those of the request, which etcd's interface doesn't have. */
+void *session_ask_extended(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                           struct bytes fields, time_ns timeout);
 /*
  * Sends a plain request, asking each endpoint once at most. `path` is percent-encoded, and `body` is JSON or "". Returns
  * the body of the answer, which is valid until the next request. Returns NULL if the request failed.

@@ -170,7 +170,7 @@ class ServiceTest(e2e.TestCase):
 
     def test_all_services_are_hardened_like_the_node(self):
         node = (DEPLOY / "systemd/coracle.service").read_text()
-        for name in ("archive", "backup"):
+        for name in ("archive", "archive-drill", "backup"):
             service = (DEPLOY / f"systemd/coracle-{name}.service").read_text()
             self.assertIn(node[node.index("CapabilityBoundingSet=") : node.index("\n[Install]")], service)
 

@@ -84,6 +84,8 @@ class ArchiveTest(archiver.TestCase):
             self.assertEqual(call(node, "auth/role/list", {})["roles"], ["before", "later"])
         for target in targets:
             self.assertEqual(len(self.check(target)["spans"]), 1)
+        for target, endpoint in zip(targets, (self.etcd.endpoint, self.node.endpoint())):
+            self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", f"--endpoints={endpoint}"))
 
 
 if __name__ == "__main__":

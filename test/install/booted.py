@@ -94,13 +94,15 @@ class Booted:
 
 def live_through(test, machine, install, upgrade, remove):
     """Installs the packages with these commands, uses all units, upgrades the packages and removes them."""
-    units = node, archiver, timer = "coracle.service", "coracle-archive.service", "coracle-backup.timer"
+    node, archiver, drill = "coracle.service", "coracle-archive.service", "coracle-archive-drill.service"
+    timers = "coracle-backup.timer", "coracle-archive-drill.timer"
+    units = node, archiver, *timers
     machine.run("mkdir -p /var/lib/systemd/timers /usr/lib/systemd/system")  # systemd's own
     before = machine.files()
     machine.run(install)
-    test.assertEqual(machine.show("UnitFileState", *units), ["enabled", "disabled", "disabled"])
+    test.assertEqual(machine.show("UnitFileState", *units), ["enabled", "disabled", "disabled", "disabled"])
     machine.run(f"systemctl start {node}")  # without settings
-    test.assertEqual(machine.show("ActiveState", *units), ["inactive"] * 3)
+    test.assertEqual(machine.show("ActiveState", *units), ["inactive"] * 4)
 
     machine.run("""echo '{"node_id": "one"}' >/etc/coracle/coracle.json""")
     machine.run(f"systemctl start {node}; coracle put boat coracle")
@@ -114,12 +116,14 @@ def live_through(test, machine, install, upgrade, remove):
     machine.run(f"install -m 600 /usr/share/doc/coracle/archive.env /etc/coracle/; systemctl enable --now {archiver}")
     machine.wait_for("coracle archive check /var/lib/coracle-archive")
 
-    # The timer last fired two days ago, so it makes up for that now.
-    machine.run(f"touch -d '2 days ago' /var/lib/systemd/timers/stamp-{timer}")
-    machine.run(f"mkdir /run/systemd/system/{timer}.d; cd /run/systemd/system/{timer}.d; printf '[Timer]\\nRandomizedDelaySec=0' >now.conf")
-    machine.run(f"systemctl enable --now {timer}")
+    # The timers last fired nine days ago, so they make up for that now.
+    for timer in timers:
+        machine.run(f"touch -d '9 days ago' /var/lib/systemd/timers/stamp-{timer}")
+        machine.run(f"mkdir /run/systemd/system/{timer}.d; printf '[Timer]\\nRandomizedDelaySec=0' >/run/systemd/system/{timer}.d/now.conf")
+        machine.run(f"systemctl enable --now {timer}")
     machine.wait_for("coracle backup --check /var/lib/coracle-backup/*day.snap")
-    machine.run(f"rm -r /run/systemd/system/{timer}.d")
+    machine.wait_for(f"journalctl --unit={drill} | grep 'restore drill passed'")
+    machine.run("rm -r /run/systemd/system/coracle-*.timer.d")
     test.assertNotRegex(machine.run("journalctl"), r"/coracle\S*:\d+: ")  # a complaint about a line of a unit
 
     # An upgrade replaces the program, and leaves alone what runs and what the operator has switched on or off.
@@ -128,8 +132,8 @@ def live_through(test, machine, install, upgrade, remove):
     machine.run(upgrade)
     test.assertEqual(machine.show("MainPID", node, archiver), pids)
     test.assertEqual(machine.run(f"readlink /proc/{pids[0]}/exe").split()[1:], ["(deleted)"])
-    test.assertEqual(machine.show("UnitFileState", *units), ["disabled", "enabled", "enabled"])
-    test.assertEqual(machine.show("ActiveState", *units), ["active"] * 3)
+    test.assertEqual(machine.show("UnitFileState", *units), ["disabled", "enabled", "enabled", "enabled"])
+    test.assertEqual(machine.show("ActiveState", *units), ["active"] * 4)
     test.assertEqual(machine.run(f"systemctl enable {node}; systemctl restart {node}; coracle get boat"), "coracle")
 
     # Settings, data and backups belong to the operator. Nothing else stays.

@@ -17,6 +17,7 @@
  */
 #include "backup/restore/restore.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -197,12 +198,22 @@ static bool rewrite_archived_chunk(void *user, const struct snapshot_header *hea
     return rewrite_chunk(restore, header, chunk);
 }
 
+static enum error create_snapshot_file(struct restore *restore, const char *path)
+{
+    const char *target = restore->request->snapshot_target;
+    if (target == NULL)
+        return disk_open(restore->disk, path, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &restore->file);
+    if (symlink(target, path) == 0) return disk_open(restore->disk, path, DISK_WRITE, &restore->file);
+    disk_text_format(restore->disk->error_text, "%s: %s", path, strerror(errno));
+    return ERR_IO;
+}
+
 /* Rewrites the source as the new cluster's snapshot at `path`, durably. */
 static enum error write_snapshot(struct restore *restore, const char *path, char text[static ERROR_TEXT_BYTES])
 {
     const struct restore_request *request = restore->request;
     struct disk *disk = restore->disk;
-    enum error error = disk_open(disk, path, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &restore->file);
+    enum error error = create_snapshot_file(restore, path);
     if (error == ERR_OK) {
         if (request->archived != NULL) {
             error = archive_state_write(request->archived, rewrite_archived_chunk, restore, &restore->summary);

@@ -27,7 +27,9 @@ struct restore_request {
     unsigned what;                       /* enum restore_what */
     const struct config *config;         /* of the node, with resolved paths */
     const struct configuration *cluster; /* the initial members of the new cluster */
-    const struct observer *observer;     /* may be NULL */
+    /* NULL, or an empty file that gets the snapshot; then the node's directory only has a symbolic link to it. */
+    const char *snapshot_target;
+    const struct observer *observer; /* may be NULL */
 };
 
 struct restore_result {

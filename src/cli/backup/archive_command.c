@@ -3,38 +3,68 @@
  */
 #include "backup/archive/archive.h"
 #include "backup/archive/archiver.h"
+#include "base/mem.h"
 #include "cli/backup/archive_check.h"
+#include "cli/backup/archive_drill.h"
 #include "cli/commands.h"
 #include "cli/online/remote.h"
 #include <unistd.h>
 
-static int check_command(int argument_count, char **arguments)
+/* Returns `rows`, and after them those of `unlisted` with other names, which --help doesn't show. The caller frees the
+   result. */
+static struct option_row *join_rows(const struct option_row *rows, size_t *count, const struct option_row *unlisted,
+                                    size_t unlisted_count)
+{
+    struct option_row *joined = mem_alloc((*count + unlisted_count) * sizeof *joined);
+    memcpy(joined, rows, *count * sizeof *joined);
+    for (size_t i = 0; i < unlisted_count; i++) {
+        size_t at = 0;
+        while (at < *count && strcmp(joined[at].name, unlisted[i].name) != 0) at++;
+        if (at < *count) continue;
+        joined[(*count)++] = unlisted[i];
+        joined[at].help = NULL;
+    }
+    return joined;
+}
+
+/* The archiver's flags are accepted and ignored: its service and the drill's share one list of flags. */
+static int check_command(int argument_count, char **arguments, const struct option_row *archiver_rows,
+                         size_t archiver_row_count)
 {
     const char *place = NULL, *key_file = NULL;
-    bool json = false;
-    const struct option_row rows[] = {ARCHIVE_KEY_ROW(&key_file),
-                                      OPT_SWITCH("json", &json, "Print JSON, for programs.")};
+    bool is_drill = false;
+    struct remote_options remote = remote_options_default();
+    const struct option_row own_rows[] = {
+        OPT_SWITCH("restore", &is_drill, "Restore the newest state, and compare it with the live cluster."),
+        ARCHIVE_KEY_ROW(&key_file),
+        REMOTE_JSON_ROW(&remote),
+        REMOTE_ENDPOINTS_ROW(&remote),
+        REMOTE_TIMEOUT_ROW(&remote),
+    };
+    size_t row_count = ARRAY_COUNT(own_rows);
+    struct option_row *rows = join_rows(own_rows, &row_count, archiver_rows, archiver_row_count);
     const struct option_table table = {
         .usage = "coracle archive check TARGET [flags]",
         .description =
             "Reads every file of an archive, and says from when to when it can be restored. Names each gap,\n"
             "and each file that was cut, changed or removed. Exit code 1: there is such a file, or nothing\n"
-            "can be restored.\n",
-        .examples = "  coracle archive check /backup/coracle\n",
+            "can be restored.\n\n" ARCHIVE_DRILL_HELP,
+        .examples = "  coracle archive check /backup/coracle\n"
+                    "  coracle archive check s3://backups/coracle --restore --endpoints=10.0.0.1:7777\n",
         .rows = rows,
-        .row_count = ARRAY_COUNT(rows),
+        .row_count = row_count,
         .positional_min = 1,
         .positional_max = 1,
-        .environment = TARGET_HELP,
+        .environment = TARGET_HELP "\n" REMOTE_FLAGS_TEXT,
     };
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &place, NULL);
-    return outcome == OPTIONS_OK ? archive_check(place, key_file, json) : cli_exit_of_options(outcome);
+    mem_free(rows);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    return is_drill ? archive_drill(place, key_file, &remote) : archive_check(place, key_file, remote.json);
 }
 
 int archive_command(int argument_count, char **arguments)
 {
-    if (argument_count > 0 && strcmp(arguments[0], "check") == 0)
-        return check_command(argument_count - 1, arguments + 1);
     struct archiver_options options = {0};
     struct remote_options remote = remote_options_default();
     const char *keep = "7d,4w", *copy_every = "1d";
@@ -50,6 +80,8 @@ int archive_command(int argument_count, char **arguments)
         REMOTE_ENDPOINTS_ROW(&remote),
         REMOTE_TIMEOUT_ROW(&remote),
     };
+    if (argument_count > 0 && strcmp(arguments[0], "check") == 0)
+        return check_command(argument_count - 1, arguments + 1, rows, ARRAY_COUNT(rows));
     const struct option_table table = {
         .usage = "coracle archive TARGET [flags]",
         .description =

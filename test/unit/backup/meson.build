@@ -1,4 +1,5 @@
 backup_tests = [
+    'drill_budget',
     'etcd_data',
     'keep',
     'moment',

@@ -8,8 +8,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -196,6 +198,50 @@ static void the_group_with_the_least_room_limits_threads(void **state)
     assert_int_equal(os_threads_left_at(membership, directory), 0);
 }
 
+static void page_cache_counts_as_free_in_the_tightest_group(void **state)
+{
+    (void)state;
+    char membership[400], directory[400];
+    snprintf(membership, sizeof membership, "%s/free/membership", root);
+    snprintf(directory, sizeof directory, "%s/free", root);
+    make_file("free/membership", "0::/a/b\n");
+    assert_int_equal(os_cgroup_free_memory_at(membership, directory), OS_NO_LIMIT);
+    make_file("free/a/b/memory.max", "5000\n");
+    make_file("free/a/b/memory.current", "1000\n");
+    assert_int_equal(os_cgroup_free_memory_at(membership, directory), 4000);
+    make_file("free/a/memory.max", "9000\n");
+    make_file("free/a/memory.current", "8000\n");
+    make_file("free/a/memory.stat", "anon 7000\nfile 1000\nshmem 700\ninactive_file 100\nactive_file 200\n");
+    assert_int_equal(os_cgroup_free_memory_at(membership, directory), 1300);
+
+    make_file("free/membership", "4:memory:/c\n");
+    make_file("free/memory/c/memory.limit_in_bytes", "5000\n");
+    make_file("free/memory/c/memory.usage_in_bytes", "4000\n");
+    make_file("free/memory/c/memory.stat", "inactive_file 1\ntotal_inactive_file 20\ntotal_active_file 300\n");
+    assert_int_equal(os_cgroup_free_memory_at(membership, directory), 1320);
+}
+
+static bool can_map(size_t size_bytes)
+{
+    return mmap(NULL, size_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != MAP_FAILED;
+}
+
+static void a_process_cannot_grow_beyond_its_limit(void **state)
+{
+    (void)state;
+    pid_t child = fork();
+    if (child == 0) {
+        int fd = memfd_create("file", 0);
+        bool is_limited = os_limit_growth(64u << 20, 1000) && os_free_memory().process_free_bytes <= 65u << 20;
+        bool limits_memory = can_map(32u << 20) && !can_map(48u << 20);
+        bool limits_files = pwrite(fd, "x", 1, 999) == 1 && pwrite(fd, "x", 1, 1000) < 0;
+        _exit((is_limited ? 0 : 1) + (limits_memory ? 0 : 2) + (limits_files ? 0 : 4));
+    }
+    int status = -1;
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -205,6 +251,8 @@ int main(void)
         cmocka_unit_test(version_1_reads_the_memory_hierarchy),
         cmocka_unit_test(what_does_not_tell_a_limit_is_none),
         cmocka_unit_test(the_group_with_the_least_room_limits_threads),
+        cmocka_unit_test(page_cache_counts_as_free_in_the_tightest_group),
+        cmocka_unit_test(a_process_cannot_grow_beyond_its_limit),
         cmocka_unit_test(open_files_limit_is_raised_to_the_hard_one),
         cmocka_unit_test(usage_follows_what_the_process_does),
     };

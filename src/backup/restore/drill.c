@@ -1,0 +1,479 @@
+#define _GNU_SOURCE 1
+#include "backup/restore/drill.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "backup/archive/archive.h"
+#include "backup/restore/drill_budget.h"
+#include "backup/restore/drill_directory.h"
+#include "backup/restore/node_data.h"
+#include "backup/restore/restore.h"
+#include "backup/restore/snapshot_file.h"
+#include "backup/target_name.h"
+#include "base/mem.h"
+#include "node/config_read.h"
+#include "node/join.h"
+#include "os/clock.h"
+#include "os/limits.h"
+
+/* How often the supervisor checks the machine's resources, and the worker reports its progress. */
+#define TICK_MS 50
+/* If a compaction leaves most keys unverified, the archive's next state may be newer than the compaction. */
+#define ATTEMPTS_MAX 2u
+
+static bool drill_stop(struct drill_result *result, enum drill_outcome outcome, enum error error, const char *format,
+                       ...) __attribute__((format(printf, 4, 5)));
+
+/* Returns false, so that a step can `return drill_stop(…)`. */
+static bool drill_stop(struct drill_result *result, enum drill_outcome outcome, enum error error, const char *format,
+                       ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(result->problem, sizeof result->problem, format, arguments);
+    va_end(arguments);
+    result->outcome = outcome;
+    result->error = error;
+    return false;
+}
+
+static uint64_t wall_clock_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+/* ---- messages from the worker to the supervisor, through a pipe ---- */
+
+struct drill_message {
+    enum { MESSAGE_PROGRESS, MESSAGE_WARNING, MESSAGE_RESULT } kind;
+    union {
+        struct {
+            char phase[48];
+            enum progress_unit unit;
+            uint64_t done, total;
+        } progress;
+        char warning[SESSION_EXPLANATION_BYTES];
+        struct drill_result result;
+    };
+};
+
+static void message_send(int fd, const struct drill_message *message)
+{
+    for (size_t sent = 0; sent < sizeof *message;) {
+        ssize_t count = write(fd, (const char *)message + sent, sizeof *message - sent);
+        if (count < 0 && errno != EINTR) _exit(1);
+        if (count > 0) sent += (size_t)count;
+    }
+}
+
+/* Returns false if the worker has exited. */
+static bool message_receive(int fd, struct drill_message *out)
+{
+    for (size_t received = 0; received < sizeof *out;) {
+        ssize_t count = read(fd, (char *)out + received, sizeof *out - received);
+        if (count == 0 || (count < 0 && errno != EINTR)) return false;
+        if (count > 0) received += (size_t)count;
+    }
+    return true;
+}
+
+/* ---- the worker ---- */
+
+struct worker {
+    const struct drill_options *options;
+    int pipe_fd;
+    struct observer observer; /* passes everything to the supervisor */
+    time_ns progress_due_at;
+    struct session *session;
+    struct drill_result result;
+    uint64_t began_ms; /* since 1970; when result.cluster_revision was read */
+    struct drill_directory directory;
+    struct config config; /* of the node that is restored there */
+    struct restore_result restored;
+    struct drill_comparison *comparison;
+};
+
+static void worker_send_progress(void *user, const struct progress *progress)
+{
+    struct worker *worker = user;
+    if (progress == NULL || clock_now() < worker->progress_due_at) return;
+    worker->progress_due_at = clock_now() + TICK_MS * TIME_NS_PER_MS;
+
+    struct drill_message message = {
+        .kind = MESSAGE_PROGRESS,
+        .progress = {.unit = progress->unit, .done = progress->done, .total = progress->total}};
+    snprintf(message.progress.phase, sizeof message.progress.phase, "%s", progress->phase);
+    message_send(worker->pipe_fd, &message);
+}
+
+static void worker_send_warning(void *user, const char *text)
+{
+    const struct worker *worker = user;
+    struct drill_message message = {.kind = MESSAGE_WARNING};
+    snprintf(message.warning, sizeof message.warning, "%s", text);
+    message_send(worker->pipe_fd, &message);
+}
+
+static bool worker_fail_request(struct worker *worker)
+{
+    char text[SESSION_EXPLANATION_BYTES];
+    return drill_stop(&worker->result, DRILL_INCOMPLETE, session_error(worker->session), "%s",
+                      session_explain_error(worker->session, "the cluster can't be read", text));
+}
+
+/* Returns the header of a linearizable read, which is valid until the next request, or NULL with the result set. */
+static const Etcdserverpb__ResponseHeader *worker_read_cluster_header(struct worker *worker)
+{
+    /* As the range of all keys, this also finds out early that the user lacks permissions. */
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = request.range_end = client_binary(bytes_of("", 1));
+    request.limit = 1;
+    request.keys_only = true;
+    const Etcdserverpb__RangeResponse *response = session_ask(worker->session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL) worker_fail_request(worker);
+    return response != NULL ? response->header : NULL;
+}
+
+/* Checks that the restore fits, and sets limits in case the estimate is wrong. */
+static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
+{
+    struct drill_resources resources;
+    struct drill_budget budget = {0};
+    char text[ERROR_TEXT_BYTES];
+    bool fits = drill_resources_measure(drill_directory_parent(), &resources, text) &&
+                drill_budget_plan(&resources, input_bytes, &budget, text);
+    worker->result.memory_estimate_bytes = budget.memory_needed_bytes;
+    if (!fits) return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_NO_SPACE, "%s", text);
+
+    if (os_limit_growth(budget.heap_max_bytes, budget.file_max_bytes)) return true;
+    return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "it can't limit its own memory: %s", strerror(errno));
+}
+
+/* Returns NULL with the result set. */
+static struct archive_state *worker_load_state(struct worker *worker, bool is_first_attempt)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct archive *archive =
+        archive_open_to_read(worker->options->place, worker->options->key_file, &worker->observer, text);
+    if (archive == NULL) {
+        drill_stop(&worker->result, DRILL_FAILED, ERR_IO, "%s", text);
+        return NULL;
+    }
+
+    /* A later attempt reuses the memory of the first, which no longer counts as free. */
+    struct archive_state *state = NULL;
+    if (!is_first_attempt || worker_claim_resources(worker, archive_state_input_bytes(archive))) {
+        struct buffer problem = {0};
+        state = archive_state_load(archive, (struct archive_moment){0}, &problem);
+        buffer_append_byte(&problem, '\0');
+        const char *lines = (const char *)problem.data;
+        if (state == NULL)
+            drill_stop(&worker->result, DRILL_FAILED, ERR_DAMAGED, "%.*s", (int)strcspn(lines, "\n"), lines);
+        buffer_free(&problem);
+    }
+    archive_close(archive);
+    return state;
+}
+
+/* Checks that the state is a recent one of this cluster. */
+static bool worker_check_origin(struct worker *worker, const struct archive_state *state)
+{
+    struct drill_result *result = &worker->result;
+    result->revision = archive_state_revision(state);
+    result->time_ms = archive_state_time_ms(state);
+    const Etcdserverpb__ResponseHeader *live = worker_read_cluster_header(worker);
+    if (live == NULL) return false;
+
+    if (archive_state_cluster_id(state) != live->cluster_id) {
+        return drill_stop(result, DRILL_FAILED, ERR_WRONG_CLUSTER,
+                          "the archive is of cluster %016" PRIx64 ", but this is cluster %016" PRIx64
+                          "; check the target and --endpoints",
+                          archive_state_cluster_id(state), live->cluster_id);
+    }
+    if (result->revision > live->revision) {
+        return drill_stop(result, DRILL_FAILED, ERR_FUTURE_REVISION,
+                          "the archive is at revision %" PRId64 ", but the cluster only at %" PRId64
+                          ": the cluster has lost data, or was rolled back",
+                          result->revision, live->revision);
+    }
+    if (result->revision < result->cluster_revision && result->time_ms + DRILL_LAG_MS_MAX < worker->began_ms) {
+        return drill_stop(result, DRILL_FAILED, ERR_PRECONDITION,
+                          "the archive is %" PRIu64 " minutes behind: it ends at revision %" PRId64
+                          ", and the cluster is at %" PRId64 "; check that `coracle archive` is running",
+                          (worker->began_ms - result->time_ms) / 60000, result->revision, result->cluster_revision);
+    }
+    return true;
+}
+
+/* Restores a cluster of one node. Its settings don't come from the environment, which may describe a real node. */
+static bool worker_restore(struct worker *worker, struct archive_state *state)
+{
+    char text[ERROR_TEXT_BYTES], listen_host[ADDRESS_BYTES_MAX + 1];
+    if (!drill_directory_create(&worker->directory, text)) {
+        return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "%s", text);
+    }
+
+    char id_flag[] = "--id=drill", directory_flag[] = "--data-dir";
+    char *arguments[] = {id_flag, directory_flag, worker->directory.path}, *no_environment[] = {NULL};
+    struct configuration cluster;
+    struct buffer problems = {0};
+    enum error error = ERR_CONFIG;
+    if (config_load(&worker->config, ARRAY_COUNT(arguments), arguments, no_environment, &problems) &&
+        join_resolve(&worker->config, &cluster, listen_host, &problems)) {
+        const struct restore_request request = {
+            .source = worker->options->place,
+            .archived = state,
+            .what = RESTORE_STATE,
+            .config = &worker->config,
+            .cluster = &cluster,
+            .snapshot_target = worker->directory.snapshot_path,
+            .observer = &worker->observer,
+        };
+        error = restore_run(&request, &worker->restored, text);
+    } else {
+        snprintf(text, sizeof text, "%.*s", (int)problems.size - 1, (const char *)problems.data);
+    }
+    buffer_free(&problems);
+    return error == ERR_OK ||
+           drill_stop(&worker->result, DRILL_INCOMPLETE, error, "the temporary node can't be written: %s", text);
+}
+
+static bool worker_compare_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    (void)header;
+    struct worker *worker = user;
+    drill_directory_remove(&worker->directory); /* the first chunk comes when all files are loaded */
+    observer_progress(&worker->observer, "comparing", PROGRESS_KEYS, worker->result.tally.key_count,
+                      worker->restored.key_count);
+    return drill_comparison_take(worker->comparison, chunk);
+}
+
+/* node_data_read calls the phase in which it passes the chunks on "saving". */
+static void worker_send_loading_progress(void *user, const struct progress *progress)
+{
+    const struct worker *worker = user;
+    if (worker->directory.path != NULL) worker_send_progress(user, progress);
+}
+
+static bool worker_load_and_compare(struct worker *worker)
+{
+    struct drill_result *result = &worker->result;
+    const struct drill_tally *tally = &result->tally;
+    const struct observer loading = {.progress = worker_send_loading_progress, .user = worker};
+    struct node_data_report report;
+    char text[ERROR_TEXT_BYTES];
+    worker->comparison = drill_comparison_new(worker->session, result->revision, &result->tally);
+    enum error error = node_data_read(&worker->config, worker_compare_chunk, worker, &loading, &report, text);
+    drill_comparison_free(worker->comparison);
+
+    bool is_intact = report.missing.size == 0 && report.revision == worker->restored.revision &&
+                     report.identity.cluster_id == worker->restored.cluster_id;
+    buffer_free(&report.missing);
+    if (!is_intact || (error != ERR_OK && text[0] != '\0')) {
+        return drill_stop(result, DRILL_FAILED, ERR_DAMAGED, "a node can't load the restored data%s%s",
+                          text[0] != '\0' ? ": " : "", text);
+    }
+    if (tally->difference_count > 0) {
+        return drill_stop(result, DRILL_FAILED, ERR_CORRUPT,
+                          "the archive differs from the cluster at revision %" PRId64 ", in %" PRIu64
+                          " key%s; keep it, and start a new archive in another target",
+                          result->revision, tally->difference_count, tally->difference_count == 1 ? "" : "s");
+    }
+    if (error != ERR_OK) return worker_fail_request(worker);
+    if (tally->skipped_count > tally->key_count / 2) {
+        return drill_stop(result, DRILL_INCOMPLETE, ERR_COMPACTED,
+                          "the cluster has compacted revision %" PRId64 ", and has changed %" PRIu64 " of %" PRIu64
+                          " keys since; check that `coracle archive` is running, or keep more history",
+                          result->revision, tally->skipped_count, tally->key_count);
+    }
+    return true;
+}
+
+static void worker_attempt(struct worker *worker, bool is_first_attempt)
+{
+    struct drill_result *result = &worker->result;
+    const Etcdserverpb__ResponseHeader *live = worker_read_cluster_header(worker);
+    if (live == NULL) return;
+    result->cluster_revision = live->revision;
+    worker->began_ms = wall_clock_ms();
+
+    struct archive_state *state = worker_load_state(worker, is_first_attempt);
+    if (state == NULL) return;
+    archive_state_warn(state, &worker->observer);
+    bool is_restored = worker_check_origin(worker, state) && worker_restore(worker, state);
+    archive_state_free(state); /* so that only one copy of the data is in memory */
+
+    if (is_restored && worker_load_and_compare(worker)) drill_stop(result, DRILL_PASSED, ERR_OK, "");
+    drill_directory_remove(&worker->directory);
+    config_free(&worker->config);
+}
+
+static _Noreturn void worker_main(const struct drill_options *options, pid_t supervisor, int pipe_fd)
+{
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) _exit(1);
+    os_become_expendable();
+
+    struct worker worker = {.options = options, .pipe_fd = pipe_fd, .directory = {.lock_fd = -1, .snapshot_fd = -1}};
+    worker.observer = (struct observer){.progress = worker_send_progress, .warn = worker_send_warning, .user = &worker};
+    char text[ERROR_TEXT_BYTES];
+    worker.session = session_new(options->cluster, false, text);
+    if (worker.session == NULL) drill_stop(&worker.result, DRILL_INCOMPLETE, ERR_CONFIG, "%s", text);
+    for (unsigned attempt = 0; worker.session != NULL && attempt < ATTEMPTS_MAX; attempt++) {
+        worker_attempt(&worker, attempt == 0);
+        if (worker.result.error != ERR_COMPACTED) break;
+    }
+
+    message_send(pipe_fd, &(struct drill_message){.kind = MESSAGE_RESULT, .result = worker.result});
+    _exit(0);
+}
+
+/* ---- the supervisor ---- */
+
+static const int stop_signals[] = {SIGINT, SIGTERM, SIGHUP};
+
+/* Leaves out the ignored ones, which would become pending if they were blocked. */
+static void block_stop_signals(sigset_t *mask_before)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    for (size_t i = 0; i < ARRAY_COUNT(stop_signals); i++) {
+        struct sigaction action;
+        sigaction(stop_signals[i], NULL, &action);
+        if (action.sa_handler != SIG_IGN) sigaddset(&signals, stop_signals[i]);
+    }
+    sigprocmask(SIG_BLOCK, &signals, mask_before);
+}
+
+/* Returns true, with the result set, if the worker has to be killed. */
+static bool supervisor_must_abort(struct drill_result *result)
+{
+    sigset_t pending;
+    sigpending(&pending);
+    for (size_t i = 0; i < ARRAY_COUNT(stop_signals); i++) {
+        if (!sigismember(&pending, stop_signals[i])) continue;
+        drill_stop(result, DRILL_INCOMPLETE, ERR_SHUTTING_DOWN, "it was interrupted");
+        return true;
+    }
+
+    struct drill_resources resources;
+    char text[ERROR_TEXT_BYTES];
+    if (!drill_resources_measure(drill_directory_parent(), &resources, text)) return false; /* the worker fails, too */
+    const char *shortage = drill_resources_shortage(&resources);
+    if (shortage != NULL) {
+        drill_stop(result, DRILL_INCOMPLETE, ERR_NO_SPACE,
+                   "%s is running low, and a node on this machine may need it; run the drill on another machine",
+                   shortage);
+    }
+    return shortage != NULL;
+}
+
+/* Passes the worker's messages on. Returns true once there is a result, and false if the worker exits without one. */
+static bool supervise(int pipe_fd, const struct observer *observer, struct drill_result *out)
+{
+    struct drill_message message, latest = {.progress = {.phase = "preparing"}};
+    for (;;) {
+        if (poll(&(struct pollfd){.fd = pipe_fd, .events = POLLIN}, 1, TICK_MS) > 0) {
+            if (!message_receive(pipe_fd, &message)) return false;
+            if (message.kind == MESSAGE_PROGRESS) latest = message;
+            if (message.kind == MESSAGE_WARNING) observer_warn(observer, "%s", message.warning);
+            if (message.kind == MESSAGE_RESULT) {
+                *out = message.result;
+                return true;
+            }
+        }
+        if (supervisor_must_abort(out)) return true;
+        observer_progress(observer, latest.progress.phase, latest.progress.unit, latest.progress.done,
+                          latest.progress.total);
+    }
+}
+
+static void explain_lost_worker(int status, struct drill_result *out)
+{
+    /* A failed allocation aborts (base/mem.h), and the OOM killer sends SIGKILL. */
+    int signal_number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+    if (signal_number == SIGABRT || signal_number == SIGKILL) {
+        drill_stop(out, DRILL_INCOMPLETE, ERR_NO_SPACE,
+                   "its process was ended by signal %d, probably for lack of memory; run it on another machine",
+                   signal_number);
+    } else if (signal_number != 0) {
+        drill_stop(out, DRILL_INCOMPLETE, ERR_INTERNAL, "its process was ended by signal %d (%s)", signal_number,
+                   strsignal(signal_number));
+    } else {
+        drill_stop(out, DRILL_INCOMPLETE, ERR_INTERNAL, "its process exited without a result");
+    }
+}
+
+void drill_run(const struct drill_options *options, struct drill_result *out)
+{
+    *out = (struct drill_result){.outcome = DRILL_INCOMPLETE};
+    int pipe_fds[2];
+    if (pipe2(pipe_fds, O_CLOEXEC) != 0) {
+        drill_stop(out, DRILL_INCOMPLETE, ERR_IO, "it can't create a pipe: %s", strerror(errno));
+        return;
+    }
+
+    sigset_t mask_before;
+    block_stop_signals(&mask_before);
+    pid_t supervisor = getpid(), worker = fork();
+    if (worker == 0) {
+        close(pipe_fds[0]);
+        sigprocmask(SIG_SETMASK, &mask_before, NULL);
+        worker_main(options, supervisor, pipe_fds[1]);
+    }
+    if (worker < 0) drill_stop(out, DRILL_INCOMPLETE, ERR_IO, "it can't start a process: %s", strerror(errno));
+    close(pipe_fds[1]);
+
+    if (worker > 0) {
+        bool has_result = supervise(pipe_fds[0], options->observer, out);
+        if (has_result) kill(worker, SIGKILL);
+        int status = 0;
+        struct rusage usage = {0};
+        while (wait4(worker, &status, 0, &usage) < 0 && errno == EINTR) continue;
+        if (!has_result) explain_lost_worker(status, out);
+        out->memory_peak_bytes = (uint64_t)usage.ru_maxrss * 1024;
+    }
+
+    close(pipe_fds[0]);
+    drill_directory_sweep();
+    observer_progress_end(options->observer);
+    sigprocmask(SIG_SETMASK, &mask_before, NULL);
+}
+
+/* ---- the report ---- */
+
+bool drill_report(const struct drill_options *options, const struct drill_result *result,
+                  char text[static SESSION_EXPLANATION_BYTES])
+{
+    struct session *session = session_new(options->cluster, false, text);
+    if (session == NULL) return false;
+
+    struct backup_report report = {
+        .kind = result->outcome == DRILL_PASSED ? BACKUP_REPORT_DRILL_PASSED : BACKUP_REPORT_DRILL_FAILED,
+        .safe_revision = (uint64_t)result->revision,
+    };
+    backup_target_name(options->place, report.target);
+    snprintf(report.problem, sizeof report.problem, "%s%.230s",
+             result->outcome == DRILL_INCOMPLETE ? "it couldn't run: " : "", result->problem);
+    struct buffer fields = {0};
+    backup_report_encode(&report, &fields);
+
+    Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
+    bool is_sent = session_ask_extended(session, ETCD_AUTH_STATUS, &request.base, buffer_bytes(&fields), 0) != NULL;
+    if (!is_sent) session_explain_error(session, NULL, text);
+    buffer_free(&fields);
+    session_free(session);
+    return is_sent;
+}

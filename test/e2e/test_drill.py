@@ -173,6 +173,11 @@ class ComparisonTest(DrillCase):
         self.assertEqual((done.returncode, done.stdout), (4, ""), done)
         self.assertRegex(done.stderr, "the restore drill couldn't run: .*\n(.*\n)*warning: `coracle doctor` won't know")
 
+    def test_a_useless_temporary_directory_is_not_the_fault_of_the_archive(self):
+        self.archive()
+        for directory, code in (self.temporary / "missing", "no_space"), ("/proc", "io"):
+            self.assertIn("TMPDIR", self.result("incomplete", code, environment={"TMPDIR": str(directory)})["error"]["message"])
+
     def test_the_flags_of_the_archiver_are_accepted(self):
         """Both services of the package get ARCHIVE_FLAGS."""
         self.archive()

@@ -158,6 +158,12 @@ static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
     worker->result.memory_estimate_bytes = budget.memory_needed_bytes;
     if (!fits) return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_NO_SPACE, "%s", text);
 
+    /* Otherwise the archive would get the blame when its full copy can't be stored there. */
+    if (!drill_directory_create(&worker->directory, text)) {
+        return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "%s", text);
+    }
+    drill_directory_remove(&worker->directory);
+
     if (os_limit_growth(budget.heap_max_bytes, budget.file_max_bytes)) return true;
     return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "it can't limit its own memory: %s", strerror(errno));
 }
@@ -454,11 +460,11 @@ void drill_run(const struct drill_options *options, struct drill_result *out)
 
 /* ---- the report ---- */
 
-bool drill_report(const struct drill_options *options, const struct drill_result *result,
-                  char text[static SESSION_EXPLANATION_BYTES])
+enum error drill_report(const struct drill_options *options, const struct drill_result *result,
+                        char text[static SESSION_EXPLANATION_BYTES])
 {
     struct session *session = session_new(options->cluster, false, text);
-    if (session == NULL) return false;
+    if (session == NULL) return ERR_CONFIG;
 
     struct backup_report report = {
         .kind = result->outcome == DRILL_PASSED ? BACKUP_REPORT_DRILL_PASSED : BACKUP_REPORT_DRILL_FAILED,
@@ -472,8 +478,9 @@ bool drill_report(const struct drill_options *options, const struct drill_result
 
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
     bool is_sent = session_ask_extended(session, ETCD_AUTH_STATUS, &request.base, buffer_bytes(&fields), 0) != NULL;
+    enum error error = is_sent ? ERR_OK : session_error(session);
     if (!is_sent) session_explain_error(session, NULL, text);
     buffer_free(&fields);
     session_free(session);
-    return is_sent;
+    return error;
 }

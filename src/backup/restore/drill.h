@@ -53,8 +53,8 @@ struct drill_result {
 void drill_run(const struct drill_options *options, struct drill_result *out);
 
 /* Tells the cluster the result, for `coracle doctor` and the metrics; an etcd ignores it. An incomplete drill counts as a
-   failed one. Returns false with the reason in `text`. */
-bool drill_report(const struct drill_options *options, const struct drill_result *result,
-                  char text[static SESSION_EXPLANATION_BYTES]);
+   failed one. Returns ERR_CONFIG or the session's error with `text`; ERR_UNSUPPORTED comes from an etcd before 3.5. */
+enum error drill_report(const struct drill_options *options, const struct drill_result *result,
+                        char text[static SESSION_EXPLANATION_BYTES]);
 
 #endif

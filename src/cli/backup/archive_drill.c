@@ -80,15 +80,17 @@ int archive_drill(const char *place, const char *key_file, const struct remote_o
     drill_run(&options, &result);
 
     char text[SESSION_EXPLANATION_BYTES];
-    bool is_reported = drill_report(&options, &result, text);
+    enum error report_error = drill_report(&options, &result, text);
     if (remote->json) {
-        drill_print_json(&result, is_reported);
+        drill_print_json(&result, report_error == ERR_OK);
     } else if (result.outcome == DRILL_PASSED) {
         drill_print_pass(&result);
     } else {
         drill_print_failure(&result);
     }
-    if (!is_reported) observer_warn(cli_observer(), "`coracle doctor` won't know this result: %s", text);
+    if (report_error != ERR_OK && report_error != ERR_UNSUPPORTED) {
+        observer_warn(cli_observer(), "`coracle doctor` won't know this result: %s", text);
+    }
 
     if (result.outcome == DRILL_PASSED) return CLI_OK;
     return result.error == ERR_CONFIG ? CLI_USAGE : (int)cli_exit_of(result.error);

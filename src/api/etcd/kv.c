@@ -7,10 +7,32 @@
 #include "kv/check_command.h"
 #include "proto/etcd/rpc.pb-c.h"
 
+/* What a conditional write may have besides one key and its value: framing, and a mirror's position. */
+#define CONDITIONAL_WRITE_BYTES_AROUND 1024u
+
+/*
+ * Returns true if the transaction is a condition and a little more around one change of a key that can be stored. It may
+ * exceed the limit of a request. Otherwise the largest value could be stored, but neither be mirrored nor put back safely.
+ */
+static bool is_conditional_write(const struct txn *txn, size_t message_bytes, uint64_t value_bytes_max)
+{
+    if (txn->compare_count != 1 || txn->success_count == 0) return false;
+
+    const struct txn_op *op = &txn->success[0];
+    if (op->kind != TXN_PUT && op->kind != TXN_DELETE) return false;
+    struct bytes key = op->kind == TXN_PUT ? op->put.key : op->delete.key;
+    size_t value_bytes = op->kind == TXN_PUT ? op->put.value.size : 0;
+    size_t key_bytes = bytes_equal(txn->compares[0].key, key) ? 2 * key.size : key.size;
+    return value_bytes <= value_bytes_max && message_bytes <= key_bytes + value_bytes + CONDITIONAL_WRITE_BYTES_AROUND;
+}
+
 static bool is_too_large(const struct etcd_call *call, const struct command *command)
 {
     const struct api_host *host = call->api->host;
-    return call->received.size > host->value_bytes_max || command_bytes(command) > api_command_bytes_max(host);
+    if (command_bytes(command) > api_command_bytes_max(host)) return true;
+    if (call->received.size <= host->value_bytes_max) return false;
+    return command->kind != COMMAND_TXN ||
+           !is_conditional_write(&command->txn, call->received.size, host->value_bytes_max);
 }
 
 static enum api_wait refuse_too_much(struct etcd_call *call)

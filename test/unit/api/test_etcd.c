@@ -211,6 +211,36 @@ static void test_requests_too_large(void **state)
     end();
 }
 
+/* Appends a compare of the longest key and a put of it, and then a put of another key. */
+static void append_conditional_write(struct buffer *message, size_t value_bytes, size_t other_value_bytes)
+{
+    struct buffer part = {.data = NULL};
+    append_filled(&part, 3, STORE_KEY_BYTES_MAX);
+    protobuf_append_bytes(message, COMPARE, buffer_bytes(&part));
+    buffer_clear(&part);
+    append_filled(&part, 1, STORE_KEY_BYTES_MAX);
+    append_filled(&part, 2, value_bytes);
+    append_op(message, SUCCESS, OP_PUT, &part);
+    protobuf_append_bytes(&part, 1, bytes_of_string("position"));
+    append_filled(&part, 2, other_value_bytes);
+    append_op(message, SUCCESS, OP_PUT, &part);
+    buffer_free(&part);
+}
+
+static void test_a_conditional_write_takes_the_largest_value(void **state)
+{
+    (void)state;
+    begin();
+    struct buffer message = {.data = NULL};
+    append_conditional_write(&message, API_VALUE_BYTES_MAX_DEFAULT + 1, 1);
+    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    append_conditional_write(&message, API_VALUE_BYTES_MAX_DEFAULT, 1024);
+    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    append_conditional_write(&message, API_VALUE_BYTES_MAX_DEFAULT, 640);
+    assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_PROPOSE);
+    end();
+}
+
 /* The smallest operations take more space in the log than as protobuf. */
 static void test_many_small_operations(void **state)
 {
@@ -528,6 +558,7 @@ int main(void)
         cmocka_unit_test(test_keys_too_long_for_the_log),
         cmocka_unit_test(test_answers_too_large),
         cmocka_unit_test(test_requests_too_large),
+        cmocka_unit_test(test_a_conditional_write_takes_the_largest_value),
         cmocka_unit_test(test_many_small_operations),
         cmocka_unit_test(test_unknown_compares),
         cmocka_unit_test(test_what_a_transaction_must_not_hold),

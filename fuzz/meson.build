@@ -15,6 +15,7 @@ fuzz_targets = {
     'log': [cli_dep],
     'member_report': [api_dep],
     'members': [kv_dep],
+    'mirror_position': [backup_dep],
     'peer_frame': [kv_dep],
     'peers': [sim_dep],
     'protobuf': [json_dep],

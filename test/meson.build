@@ -54,6 +54,7 @@ if get_option('unit_tests')
             'kill',
             'lifecycle',
             'members',
+            'mirror',
             'old_disk',
             'past',
             'peer_tls',

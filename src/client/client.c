@@ -83,6 +83,7 @@ struct client {
 
     const struct client_credential_source *source; /* NULL if there is none */
     void *source_user;
+    uint64_t connection_number;
     time_ns untrusted_until; /* the end of the grace period of rejected certificates; 0 if they aren't rejected */
     time_ns login_until;     /* the same for a rejected password */
     bool has_logged_in, password_can_change;
@@ -529,6 +530,7 @@ static void connect_current(struct client *client)
     connection->http2 =
         http2_client_new(authority, client->net->secured, CLIENT_MESSAGE_BYTES_MAX, &http2_handler, connection);
     client->current = connection;
+    client->connection_number++;
     if (client->source != NULL) client->source->before_connect(client->source_user);
     connection->stream = net_connect(client->net, endpoint->host, endpoint->port, &stream_handler, connection);
 }
@@ -742,6 +744,11 @@ void client_renew_token(struct client *client)
 {
     if (client->login.size > 0 && client->token_state == TOKEN_GOOD) client->token_state = TOKEN_WANTED;
     client->due = true;
+}
+
+uint64_t client_connection_number(const struct client *client)
+{
+    return client->connection_number;
 }
 
 void client_next_endpoint(struct client *client)

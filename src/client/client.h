@@ -121,6 +121,9 @@ void client_renew_token(struct client *client);
  */
 time_ns client_turn(struct client *client);
 
+/* Returns how many connections the client has begun. While it stays the same, all new calls go to one server process. */
+uint64_t client_connection_number(const struct client *client);
+
 /* For an owner that misses an answer: later calls go to the next endpoint. */
 void client_next_endpoint(struct client *client);
 

@@ -274,6 +274,11 @@ bool session_refused(struct session *session, enum client_method method, const P
     return true;
 }
 
+uint64_t session_connection_number(const struct session *session)
+{
+    return client_connection_number(session->client);
+}
+
 const char *session_endpoint(const struct session *session)
 {
     return session->endpoint;

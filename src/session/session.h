@@ -82,6 +82,8 @@ void session_abandon(struct session *session, enum error error);
 /* Sends the next requests to another node, since an answer of this one is missing. */
 void session_use_next_node(struct session *session);
 
+/* As client_connection_number. */
+uint64_t session_connection_number(const struct session *session);
 /* Returns the node that answered last, or was tried last. */
 const char *session_endpoint(const struct session *session);
 /* Returns why the last call failed, or why the last stream ended. Returns ERR_OK if it didn't. */

@@ -9,6 +9,7 @@ import os
 import pathlib
 import random
 import re
+import shutil
 import subprocess
 import threading
 import urllib.request
@@ -193,6 +194,20 @@ class Beside(e2e.TestCase):
         e2e.wait_until(lambda: "kvs" not in self.call("kv/range", key=encoded("leased")), "the lease ends")
         self.assert_same_contents()
 
+    def test_the_copy_outlives_the_loss_of_the_etcds_disk(self):
+        self.write(put("precious", "1"))
+        mirror = self.mirror()
+        self.etcd.end()
+        shutil.rmtree(self.home / "etcd")
+        self.etcd.start()
+        self.assertEqual(mirror.wait(e2e.WAIT_S), 1)
+        self.assertEqual(self.succeed("coracle get precious --print-value-only --endpoints=127.0.0.1:7777").strip(), "1")
+
+        self.token = None
+        self.write(put("new", "1"))
+        self.mirror(re.search(r"--accept-source=\w+", mirror.said())[0])
+        self.assert_same_contents()
+
     def test_the_night_is_silent_unless_something_is_wrong(self):
         self.write(put("a", "1"), put("b", "1"))
         before = self.calls()
@@ -223,15 +238,13 @@ class Beside(e2e.TestCase):
 
     def test_the_mirror_names_a_key_that_is_too_large(self):
         self.write(put("early", "1"))
-        for operations, reason in (
-            ([put("large/value", "x" * 1_572_790)], '"large/value": its value is too large'),
-            ([put("other", "x" * 200_000), put("large/" + "k" * 70_000, "")], 'kkk…": it is longer than 64 KiB'),
-        ):
-            mirror = self.mirror("--copy-again")
-            self.write(*operations)
-            self.assertEqual(mirror.wait(e2e.WAIT_S), 1)
-            self.assertIn(reason, mirror.said())
-            self.delete("large")
+        mirror = self.mirror()
+        self.write(put("largest", "x" * 1_572_790))
+        self.assert_equal()
+        self.write(put("other", "x" * 200_000), put("large/" + "k" * 70_000, ""))
+        self.assertEqual(mirror.wait(e2e.WAIT_S), 1)
+        self.assertIn('kkk…": it is longer than 64 KiB', mirror.said())
+        self.delete("large")
         self.mirror("--copy-again")
         self.assert_same_contents()
 

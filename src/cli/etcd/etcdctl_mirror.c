@@ -9,14 +9,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "backup/key_pages.h"
+#include "backup/mirror/batch.h"
 #include "cli/calls/watch_stream.h"
 #include "cli/cli.h"
 #include "store/store_request.h"
 
-#define PAGE_KEYS 1000u
 #define ATTEMPTS_MAX 5u
-/* Limits the keys and values in one transaction; a larger pair gets its own. An etcd accepts requests of 1.5 MiB. */
-#define TXN_BYTES_MAX (1024u * 1024)
 #define REPORT_INTERVAL (30 * TIME_NS_PER_S)
 
 static struct {
@@ -30,98 +29,95 @@ struct mirror {
     struct call_run *run;
     struct session *destination;
     struct buffer key, end; /* of the range */
-    /* Operations that aren't written to the destination yet. All of them are in the arena. */
-    Etcdserverpb__RequestOp **operations;
-    size_t operation_count, operation_bytes;
-    struct arena arena;
-    int64_t revision; /* the revision of the operations */
+    struct buffer their_key;
+    struct mirror_batch batch;
+    int64_t revision; /* the revision of the batch */
     uint64_t total;
     time_ns next_report;
 };
 
-static void flush(struct mirror *mirror)
+static enum error send_txn(struct mirror *mirror, const Etcdserverpb__TxnRequest *request)
 {
-    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    request.success = mirror->operations;
-    request.n_success = mirror->operation_count;
-    bool done = mirror->operation_count == 0;
-    for (unsigned i = 0; i < ATTEMPTS_MAX && !done; i++) {
-        done = session_ask(mirror->destination, ETCD_TXN, &request.base, 0) != NULL;
+    for (unsigned attempt = 1;; attempt++) {
+        if (session_ask(mirror->destination, ETCD_TXN, &request->base, 0) != NULL) return ERR_OK;
         enum error error = session_error(mirror->destination);
-        if (!done && !error_may_retry(error) && error != ERR_TIMEOUT && error != ERR_LEADER_CHANGED) break;
+        bool may_retry = error_may_retry(error) || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED;
+        if (!may_retry || attempt == ATTEMPTS_MAX) return error;
     }
-    if (!done) exit(cli_fail(CTL_FAILED, "the destination: %s", session_error_text(mirror->destination)));
-    mirror->total += mirror->operation_count;
-    mirror->operation_count = mirror->operation_bytes = 0;
-    arena_reset(&mirror->arena);
 }
 
-/* Returns the key for the destination, with the other prefix. */
-static ProtobufCBinaryData their_key(struct mirror *mirror, ProtobufCBinaryData key)
+/* Writes a part of the batch, in halves if it is too large for the destination. Exits after a failure. */
+static void write_operations(struct mirror *mirror, size_t first, size_t count)
 {
-    size_t kept = key.len - strlen(given.prefix), before = strlen(given.their_prefix);
-    ProtobufCBinaryData changed = {.len = before + kept, .data = arena_alloc(&mirror->arena, before + kept + 1)};
-    memcpy(changed.data, given.their_prefix, before);
-    memcpy(changed.data + before, key.data + strlen(given.prefix), kept);
-    return changed;
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.success = mirror->batch.operations + first;
+    request.n_success = count;
+    enum error error = send_txn(mirror, &request);
+    if (error == ERR_TOO_LARGE && count > 1) {
+        write_operations(mirror, first, count / 2);
+        write_operations(mirror, first + count / 2, count - count / 2);
+        return;
+    }
+
+    /* Coracle takes its largest value only in a conditional write (docs/ETCD.md). This condition always holds. */
+    Etcdserverpb__Compare always = ETCDSERVERPB__COMPARE__INIT, *conditions[] = {&always};
+    if (error == ERR_TOO_LARGE) {
+        always.key = client_binary(mirror_batch_key(&mirror->batch, first));
+        always.result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__GREATER;
+        always.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_VERSION;
+        always.version = -1;
+        request.compare = conditions;
+        request.n_compare = 1;
+        error = send_txn(mirror, &request);
+    }
+
+    if (error == ERR_TOO_LARGE) {
+        struct buffer text = {0};
+        mirror_batch_explain_too_large(&mirror->batch, first, &text);
+        cli_fail(CTL_FAILED, "%.*s", (int)text.size, (const char *)text.data);
+        buffer_free(&text);
+        exit(CTL_FAILED);
+    }
+    if (error != ERR_OK) exit(cli_fail(CTL_FAILED, "the destination: %s", session_error_text(mirror->destination)));
+}
+
+static void flush(struct mirror *mirror)
+{
+    if (mirror->batch.count > 0) write_operations(mirror, 0, mirror->batch.count);
+    mirror->total += mirror->batch.count;
+    mirror_batch_clear(&mirror->batch);
 }
 
 /* Copies one change. Each revision is one transaction in the destination too, unless it is too large for one. */
 static void copy(struct mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put, int64_t revision)
 {
-    size_t bytes = kv->key.len + kv->value.len;
-    bool is_full = mirror->operation_count == given.operations_max || mirror->operation_bytes + bytes > TXN_BYTES_MAX;
+    struct mirror_batch *batch = &mirror->batch;
+    bool is_full =
+        batch->count == given.operations_max || batch->bytes + kv->key.len + kv->value.len > MIRROR_BATCH_BYTES_MAX;
     if (revision != mirror->revision || is_full) flush(mirror);
     mirror->revision = revision;
-    mirror->operation_bytes += bytes;
-    if (mirror->operation_count == 0) {
-        mirror->operations = arena_alloc(&mirror->arena, given.operations_max * sizeof *mirror->operations);
-    }
-    Etcdserverpb__RequestOp *operation = arena_alloc(&mirror->arena, sizeof *operation);
-    etcdserverpb__request_op__init(operation);
-    if (is_put) {
-        Etcdserverpb__PutRequest *put = arena_alloc(&mirror->arena, sizeof *put);
-        etcdserverpb__put_request__init(put);
-        put->key = their_key(mirror, kv->key);
-        put->value = kv->value;
-        put->value.data = arena_alloc(&mirror->arena, kv->value.len + 1);
-        if (kv->value.len > 0) memcpy(put->value.data, kv->value.data, kv->value.len);
-        operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
-        operation->request_put = put;
-    } else {
-        Etcdserverpb__DeleteRangeRequest *delete = arena_alloc(&mirror->arena, sizeof *delete);
-        etcdserverpb__delete_range_request__init(delete);
-        delete->key = their_key(mirror, kv->key);
-        operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
-        operation->request_delete_range = delete;
-    }
-    mirror->operations[mirror->operation_count++] = operation;
+
+    size_t prefix_bytes = strlen(given.prefix);
+    buffer_clear(&mirror->their_key);
+    buffer_append_string(&mirror->their_key, given.their_prefix);
+    buffer_append(&mirror->their_key, kv->key.data + prefix_bytes, kv->key.len - prefix_bytes);
+    mirror_batch_set(batch, batch->count, buffer_bytes(&mirror->their_key), is_put ? &kv->value : NULL);
 }
 
 /* Copies all keys at one revision, and returns that revision. Returns 0 after printing the reason of a failure. */
 static int64_t copy_all(struct mirror *mirror)
 {
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.limit = PAGE_KEYS;
-    request.range_end = client_binary(buffer_bytes(&mirror->end));
-    struct buffer next = {0};
-    buffer_append(&next, mirror->key.data, mirror->key.size);
-    for (bool more = true; more;) {
-        request.key = client_binary(buffer_bytes(&next));
-        const Etcdserverpb__RangeResponse *page = call_ask(mirror->run, ETCD_RANGE, &request.base);
-        if (page == NULL) return 0;
-        if (request.revision == 0) request.revision = page->header->revision;
-        for (size_t i = 0; i < page->n_kvs; i++) copy(mirror, page->kvs[i], true, request.revision);
-        more = page->more && page->n_kvs > 0;
-        if (!more) break;
-        ProtobufCBinaryData last = page->kvs[page->n_kvs - 1]->key;
-        buffer_clear(&next);
-        buffer_append(&next, last.data, last.len);
-        buffer_append_byte(&next, '\0');
+    struct key_pages pages = key_pages_of(mirror->run->session, bytes_of_string(given.prefix), 0);
+    for (const Mvccpb__KeyValue *kv; (kv = key_pages_peek(&pages)) != NULL; key_pages_take(&pages)) {
+        copy(mirror, kv, true, pages.revision);
+    }
+    key_pages_free(&pages);
+    if (pages.failed) {
+        call_fail(mirror->run);
+        return 0;
     }
     flush(mirror);
-    buffer_free(&next);
-    return request.revision;
+    return pages.revision;
 }
 
 static int copy_events(void *user, const Etcdserverpb__WatchResponse *response)
@@ -177,7 +173,8 @@ static int make_mirror(struct call_run *run)
     watch.create.start_revision = given.revision > 1 ? (int64_t)given.revision : copy_all(&mirror) + 1;
     if (watch.create.start_revision > 1) watch_follow(&watch);
     session_free(mirror.destination);
-    arena_free(&mirror.arena);
+    mirror_batch_free(&mirror.batch);
+    buffer_free(&mirror.their_key);
     buffer_free(&mirror.key);
     buffer_free(&mirror.end);
     return CTL_FAILED; /* the command ends only by a failure */

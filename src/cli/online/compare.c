@@ -15,9 +15,9 @@
 #include <stdlib.h>
 
 #include "backup/key_pages.h"
+#include "backup/mirror/position.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "cli/online/mirror.h"
 #include "cli/progress.h"
 
 /* The most differences that are printed. */
@@ -111,31 +111,32 @@ static bool wait_for_mirror(struct comparison *comparison)
 {
     struct side *sides = comparison->sides;
     struct session *session = sides[0].session;
-    struct mirror_position position = {0};
+    struct mirror_status status = {0};
+    const struct mirror_position *position = &status.position;
     store_revision wanted = 0;
     time_ns give_up_at = 0;
     for (;;) {
-        store_revision written_at = position.written_at;
+        store_revision written_at = status.written_at;
         time_ns asked_at = session_now(session);
-        struct session *silent = mirror_position_read(session, sides[1].session, &position);
+        struct session *silent = mirror_status_read(session, sides[1].session, &status);
         if (silent != NULL) return failed(comparison, &sides[silent != session]);
-        if (position.written_at == 0) return true;
-        if (wanted == 0) wanted = position.source_revision;
-        if (position.is_exact && position.copied >= wanted) break;
-        if (position.written_at != written_at) {
+        if (status.written_at == 0 || position->source_id != status.source_id) return true;
+        if (wanted == 0) wanted = status.source_revision;
+        if (mirror_position_is_exact(position) && position->from >= wanted) break;
+        if (status.written_at != written_at) {
             give_up_at = session_now(session) + session_timeout(session);
         } else if (asked_at >= give_up_at) {
-            comparison->run->exit_code = cli_fail_with(comparison->run->remote.json, ERR_TIMEOUT,
-                                                       "the mirror stands still at revision %" PRId64 " of %" PRId64
-                                                       "; does `coracle mirror` run?",
-                                                       position.copied, position.source_revision);
+            comparison->run->exit_code = cli_fail_with(
+                comparison->run->remote.json, ERR_TIMEOUT,
+                "the mirror stands still at revision %" PRId64 " of %" PRId64 "; does `coracle mirror` run?",
+                position->phase == MIRROR_FOLLOWING ? position->from : 0, status.source_revision);
             return false;
         }
         session_wait(session, session_now(session) + MIRROR_POLL_INTERVAL);
     }
     comparison->is_mirror = true;
-    sides[0].revision = position.copied;
-    sides[1].revision = position.destination_revision;
+    sides[0].revision = position->from;
+    sides[1].revision = status.destination_revision;
     return true;
 }
 

@@ -1,0 +1,73 @@
+#include "backup/mirror/batch.h"
+
+#include "base/mem.h"
+#include "store/store_record.h"
+
+static ProtobufCBinaryData keep(struct mirror_batch *batch, struct bytes bytes)
+{
+    ProtobufCBinaryData kept = {.len = bytes.size, .data = arena_alloc(&batch->arena, bytes.size)};
+    if (bytes.size > 0) memcpy(kept.data, bytes.data, bytes.size);
+    batch->bytes += bytes.size;
+    return kept;
+}
+
+void mirror_batch_set(struct mirror_batch *batch, size_t index, struct bytes key, const ProtobufCBinaryData *value)
+{
+    struct change {
+        Etcdserverpb__RequestOp operation;
+        Etcdserverpb__PutRequest put;
+        Etcdserverpb__DeleteRangeRequest deletion;
+    } *change = arena_alloc(&batch->arena, sizeof *change);
+    *change = (struct change){ETCDSERVERPB__REQUEST_OP__INIT, ETCDSERVERPB__PUT_REQUEST__INIT,
+                              ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT};
+    change->put.key = change->deletion.key = keep(batch, key);
+    if (value != NULL) {
+        change->put.value = keep(batch, client_bytes(*value));
+        change->operation.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        change->operation.request_put = &change->put;
+    } else {
+        change->operation.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        change->operation.request_delete_range = &change->deletion;
+    }
+
+    MEM_GROW(batch->operations, batch->count, batch->capacity);
+    batch->operations[index] = &change->operation;
+    batch->count += index == batch->count;
+}
+
+struct bytes mirror_batch_key(const struct mirror_batch *batch, size_t index)
+{
+    const Etcdserverpb__RequestOp *operation = batch->operations[index];
+    bool is_put = operation->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    return client_bytes(is_put ? operation->request_put->key : operation->request_delete_range->key);
+}
+
+size_t mirror_batch_find(const struct mirror_batch *batch, struct bytes key)
+{
+    size_t index = 0;
+    while (index < batch->count && !bytes_equal(mirror_batch_key(batch, index), key)) index++;
+    return index;
+}
+
+void mirror_batch_explain_too_large(const struct mirror_batch *batch, size_t index, struct buffer *out)
+{
+    struct bytes key = mirror_batch_key(batch, index);
+    buffer_append_string(out, "can't copy the key ");
+    buffer_append_quoted(out, key);
+    buffer_append_string(out, key.size > STORE_KEY_BYTES_MAX
+                                  ? ": it is longer than 64 KiB;"
+                                  : ": its value is too large; raise --max-request-bytes of the destination, or");
+    buffer_append_string(out, " remove it from the source");
+}
+
+void mirror_batch_clear(struct mirror_batch *batch)
+{
+    batch->count = batch->bytes = 0;
+    arena_reset(&batch->arena);
+}
+
+void mirror_batch_free(struct mirror_batch *batch)
+{
+    mem_free(batch->operations);
+    arena_free(&batch->arena);
+}

@@ -1,0 +1,32 @@
+/*
+ * batch.h - the puts and deletions that a mirror collects for one transaction. A zeroed batch is empty.
+ */
+#ifndef CORACLE_BACKUP_MIRROR_BATCH_H
+#define CORACLE_BACKUP_MIRROR_BATCH_H
+
+#include "base/error.h"
+#include "client/methods.h"
+
+/* The most bytes of keys and values in one transaction, within the default limits of etcd and Coracle. A larger pair
+   gets a transaction of its own. */
+#define MIRROR_BATCH_BYTES_MAX (1024u * 1024)
+
+struct mirror_batch {
+    Etcdserverpb__RequestOp **operations;
+    size_t count, capacity;
+    size_t bytes;       /* of keys and values */
+    struct arena arena; /* has the operations */
+};
+
+/* Stores a put, or a deletion if `value` is NULL. It replaces the operation at `index`, or is appended if that is the
+   count. Key and value are copied. */
+void mirror_batch_set(struct mirror_batch *batch, size_t index, struct bytes key, const ProtobufCBinaryData *value);
+struct bytes mirror_batch_key(const struct mirror_batch *batch, size_t index);
+/* Returns the index of the operation on this key, or the count if there is none. */
+size_t mirror_batch_find(const struct mirror_batch *batch, struct bytes key);
+/* Appends a sentence for an operation that the destination rejects as too large, even alone. It names the key. */
+void mirror_batch_explain_too_large(const struct mirror_batch *batch, size_t index, struct buffer *out);
+void mirror_batch_clear(struct mirror_batch *batch);
+void mirror_batch_free(struct mirror_batch *batch);
+
+#endif

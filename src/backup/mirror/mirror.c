@@ -1,0 +1,412 @@
+#include "backup/mirror/mirror.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backup/key_pages.h"
+#include "backup/mirror/batch.h"
+#include "backup/mirror/history.h"
+
+/* With the position, a transaction stays within the default limit of both etcd and Coracle. */
+#define BATCH_KEYS_MAX 127u
+#define ATTEMPT_PAUSE TIME_NS_PER_S
+/* How often an idle mirror looks at both clusters. Otherwise a wiped destination would stay empty until the next change. */
+#define IDLE_CHECK_INTERVAL (3 * TIME_NS_PER_S)
+
+/* What follows when an attempt has ended. */
+enum next_step { RETRY_AFTER_PAUSE, RETRY_AT_ONCE, STOP };
+
+/* The functions that return bool return false if the attempt has to end. */
+struct mirror {
+    const struct mirror_options *options;
+    struct session *source, *destination;
+    struct mirror_outcome *outcome; /* `failed` is the session whose failure ended the attempt, or NULL */
+    enum next_step next;
+    enum mirror_end end; /* if that is STOP */
+
+    struct mirror_status status; /* its position includes the batch */
+    bool must_copy;
+    const char *accept_token;   /* NULL once it is void */
+    uint64_t proven_connection; /* the source's connection on which it has proven its history; 0 if there is none */
+    time_ns give_up_at; /* the end of the grace period for permanent errors; 0 if there was none since a success */
+
+    struct mirror_batch batch;
+    size_t batch_keys_max, batch_bytes_max; /* they shrink to what the destination accepts */
+};
+
+static bool stop_mirror(struct mirror *mirror, enum mirror_end end, const char *text)
+{
+    buffer_append_string(&mirror->outcome->text, text);
+    mirror->next = STOP;
+    mirror->end = end;
+    return false;
+}
+
+static bool fail_attempt(struct mirror *mirror, struct session *session)
+{
+    mirror->outcome->failed = session;
+    return false;
+}
+
+/* ---- writing ---- */
+
+/* Invariant 3. */
+static bool source_is_proven(const struct mirror *mirror)
+{
+    return mirror->proven_connection == session_connection_number(mirror->source);
+}
+
+/* The destination has rejected `count` changes of `bytes`. Its limits may be lower than the default ones. */
+static bool shrink_batches(struct mirror *mirror, size_t count, size_t bytes)
+{
+    enum error error = session_error(mirror->destination);
+    if (error == ERR_TOO_LARGE && count == 1) {
+        mirror_batch_explain_too_large(&mirror->batch, 0, &mirror->outcome->text);
+        return stop_mirror(mirror, MIRROR_KEY_TOO_LARGE, "");
+    }
+    if (count <= 1 || (error != ERR_TOO_LARGE && error != ERR_BAD_REQUEST))
+        return fail_attempt(mirror, mirror->destination);
+
+    if (error == ERR_TOO_LARGE) mirror->batch_bytes_max = bytes / 2;
+    if (error == ERR_BAD_REQUEST) mirror->batch_keys_max = count / 2; /* "too many operations" */
+    mirror->next = RETRY_AT_ONCE;
+    return false;
+}
+
+/* Writes the batch and the position. */
+static bool write_batch(struct mirror *mirror)
+{
+    if (!source_is_proven(mirror)) return false;
+
+    struct mirror_batch *batch = &mirror->batch;
+    size_t count = batch->count, bytes = batch->bytes;
+    char text[MIRROR_POSITION_BYTES];
+    ProtobufCBinaryData value = client_binary(bytes_of_string(mirror_position_format(&mirror->status.position, text)));
+    mirror_batch_set(batch, count, bytes_of_string(MIRROR_KEY), &value);
+
+    Etcdserverpb__Compare unchanged = ETCDSERVERPB__COMPARE__INIT, *conditions[] = {&unchanged};
+    unchanged.key = client_binary(bytes_of_string(MIRROR_KEY));
+    unchanged.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    unchanged.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    unchanged.mod_revision = mirror->status.written_at;
+    if (mirror->status.written_at == 0) { /* invariant 2: the first write requires that there is no key at all */
+        unchanged.key = unchanged.range_end = (ProtobufCBinaryData){.data = (uint8_t *)"", .len = 1};
+    }
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.compare = conditions;
+    request.n_compare = 1;
+    request.success = batch->operations;
+    request.n_success = batch->count;
+    const Etcdserverpb__TxnResponse *response = session_ask(mirror->destination, ETCD_TXN, &request.base, 0);
+    if (response == NULL) return shrink_batches(mirror, count, bytes);
+    if (!response->succeeded) {
+        logger_warn(mirror->options->logger, "somebody else has changed the position", "remedy=\"%s\"",
+                    "unless the destination was wiped or restored, look for a second mirror");
+        return false;
+    }
+
+    mirror_batch_clear(batch);
+    mirror->status.written_at = response->header->revision;
+    mirror->accept_token = NULL;
+    if (count > 0) mirror->give_up_at = 0;
+    return true;
+}
+
+static bool has_capacity(const struct mirror *mirror, size_t count, size_t bytes)
+{
+    const struct mirror_batch *batch = &mirror->batch;
+    return batch->count == 0 ||
+           (batch->count + count <= mirror->batch_keys_max && batch->bytes + bytes <= mirror->batch_bytes_max);
+}
+
+static bool copy_key(struct mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put)
+{
+    if (mirror_owns_key(kv)) return true;
+    if (!has_capacity(mirror, 1, kv->key.len + (is_put ? kv->value.len : 0)) && !write_batch(mirror)) return false;
+
+    /* An etcd can change a key twice in one revision, if a transaction deletes a range without an end. */
+    struct bytes key = client_bytes(kv->key);
+    mirror_batch_set(&mirror->batch, mirror_batch_find(&mirror->batch, key), key, is_put ? &kv->value : NULL);
+    mirror_newest_keys_note(&mirror->status.position.newest, kv, is_put);
+    return true;
+}
+
+/* ---- a full copy ---- */
+
+/* Reads all keys of both clusters, and writes those that differ. */
+static bool copy_differences(struct mirror *mirror)
+{
+    struct mirror_position *position = &mirror->status.position;
+    if (position->phase == MIRROR_FOLLOWING) position->phase = MIRROR_LATER_COPY;
+    position->to = mirror->status.source_revision;
+    position->last_change = mirror_history_last_change(mirror->source, position->to);
+    if (!write_batch(mirror)) return false;
+    mirror->must_copy = false; /* the position says it from now on */
+    logger_info(mirror->options->logger, "copying all keys", "revision=%" PRId64, position->to);
+
+    struct key_pages originals = key_pages_of(mirror->source, bytes_of(NULL, 0), position->to);
+    struct key_pages copies = key_pages_of(mirror->destination, bytes_of(NULL, 0), mirror->status.written_at);
+    struct mirror_newest_keys newest = {0};
+    const Mvccpb__KeyValue *original, *copy;
+    bool good = true;
+    while (good && key_pages_next_pair(&originals, &copies, &original, &copy)) {
+        key_pages_report(&originals, &copies, mirror->options->observer, "copying");
+        if (original != NULL && !mirror_owns_key(original)) mirror_newest_keys_note(&newest, original, true);
+        bool is_same = original != NULL && copy != NULL && copy->lease == 0 &&
+                       bytes_equal(client_bytes(original->value), client_bytes(copy->value));
+        if (!is_same) good = copy_key(mirror, original != NULL ? original : copy, original != NULL);
+    }
+    observer_progress_end(mirror->options->observer);
+    if (originals.failed || copies.failed)
+        good = fail_attempt(mirror, originals.failed ? mirror->source : mirror->destination);
+    key_pages_free(&originals);
+    key_pages_free(&copies);
+    if (!good) return false;
+
+    position->phase = MIRROR_FOLLOWING;
+    position->from = position->to;
+    position->newest = newest;
+    return write_batch(mirror);
+}
+
+/* ---- changes ---- */
+
+/* Copies the changes of one revision. They stay in one transaction, unless they are too many for one. */
+static bool copy_revision(struct mirror *mirror, Mvccpb__Event **events, size_t count)
+{
+    struct mirror_batch *batch = &mirror->batch;
+    size_t bytes = 0;
+    bool repeats_key = false; /* readers of the copy should see both changes */
+    for (size_t i = 0; i < count; i++) {
+        bytes += events[i]->kv->key.len + events[i]->kv->value.len;
+        repeats_key |= mirror_batch_find(batch, client_bytes(events[i]->kv->key)) < batch->count;
+    }
+    if ((repeats_key || !has_capacity(mirror, count, bytes)) && !write_batch(mirror)) return false;
+
+    struct mirror_position *position = &mirror->status.position;
+    position->to = events[0]->kv->mod_revision;
+    position->last_change = mirror_fingerprint(events[count - 1]->kv);
+    for (size_t i = 0; i < count; i++) {
+        if (!copy_key(mirror, events[i]->kv, events[i]->type == MVCCPB__EVENT__EVENT_TYPE__PUT)) return false;
+    }
+    position->from = position->to;
+    return true;
+}
+
+static bool copy_events(struct mirror *mirror, const Etcdserverpb__WatchResponse *message)
+{
+    for (size_t first = 0, end = 0; first < message->n_events; first = end) {
+        store_revision revision = message->events[first]->kv->mod_revision;
+        while (end < message->n_events && message->events[end]->kv->mod_revision == revision) end++;
+        if (revision > mirror->status.position.from && !copy_revision(mirror, message->events + first, end - first))
+            return false;
+    }
+    return true;
+}
+
+/* Ends the attempt if a cluster isn't as the mirror has left it. The next attempt finds out what to do. */
+static bool check_while_idle(struct mirror *mirror)
+{
+    struct mirror_status status;
+    struct session *failed = mirror_status_read(mirror->source, mirror->destination, &status);
+    if (failed != NULL) return fail_attempt(mirror, failed);
+
+    mirror->give_up_at = 0;
+    bool is_unchanged = source_is_proven(mirror) && status.written_at == mirror->status.written_at &&
+                        status.source_id == mirror->status.source_id &&
+                        status.source_revision >= mirror->status.position.to;
+    if (!is_unchanged) mirror->proven_connection = 0;
+    return is_unchanged;
+}
+
+/* Copies changes until the attempt has to end, and returns NULL; or until the source cancels the watch, and returns that
+   message. */
+static const Etcdserverpb__WatchResponse *copy_stream(struct mirror *mirror, struct session_stream *stream)
+{
+    store_revision written = mirror->status.position.from;
+    time_ns check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
+    for (bool good = true; good;) {
+        /* Changes that came during the last write go into the same transaction. */
+        const Etcdserverpb__WatchResponse *message = session_stream_take(stream);
+        if (message != NULL) {
+            if (message->canceled) return message;
+            good = copy_events(mirror, message);
+        } else if (session_stream_ended(stream)) {
+            good = fail_attempt(mirror, mirror->source);
+        } else if (mirror->status.position.from != written) {
+            good = write_batch(mirror);
+            written = mirror->status.position.from;
+            check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
+        } else if (session_now(mirror->source) >= check_at) {
+            good = check_while_idle(mirror);
+            check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
+        } else {
+            session_wait(mirror->source, check_at);
+        }
+    }
+    return NULL;
+}
+
+static void follow_changes(struct mirror *mirror)
+{
+    store_revision copied = mirror->status.position.from;
+    logger_info(mirror->options->logger, "following the changes", "after_revision=%" PRId64, copied);
+
+    /* One revision early, since older etcds leave out the deletions of the revision at which they were compacted. */
+    struct session_stream *stream = mirror_history_watch(mirror->source, copied);
+    const Etcdserverpb__WatchResponse *end = copy_stream(mirror, stream);
+    /* Coracle reports a revision that is too large to send as compacted, with a reason. This one isn't needed. */
+    if (end != NULL && end->compact_revision == copied + 1 && end->cancel_reason[0] != '\0') {
+        session_stream_free(stream);
+        stream = mirror_history_watch(mirror->source, copied + 1);
+        end = copy_stream(mirror, stream);
+    }
+
+    if (end != NULL && end->compact_revision != 0) {
+        logger_warn(mirror->options->logger, "the source has compacted changes that aren't copied yet",
+                    "compact_revision=%" PRId64, end->compact_revision);
+        mirror->must_copy = true;
+    } else if (end != NULL && !session_refused(mirror->source, ETCD_WATCH, NULL, end->cancel_reason)) {
+        fail_attempt(mirror, mirror->source);
+    }
+    session_stream_free(stream);
+}
+
+/* ---- attempts ---- */
+
+/* Invariant 2. */
+static bool check_destination(struct mirror *mirror)
+{
+    const struct mirror_status *status = &mirror->status;
+    if (status->source_id == status->destination_id)
+        return stop_mirror(mirror, MIRROR_WRONG_DESTINATION, "the source and the destination have the same cluster id");
+
+    bool has_other_writer = status->destination_revision > (status->written_at != 0 ? status->written_at : 1);
+    if (has_other_writer && status->source_mirrors_destination)
+        return stop_mirror(mirror, MIRROR_WRONG_DESTINATION,
+                           "the source is a mirror of the destination, which is in use");
+    if (has_other_writer && status->written_at == 0)
+        return stop_mirror(mirror, MIRROR_WRONG_DESTINATION, "the destination has been used, and isn't a mirror");
+    return true;
+}
+
+static void make_token(const struct mirror_status *status, char out[static MIRROR_TOKEN_BYTES])
+{
+    char position[MIRROR_POSITION_BYTES];
+    struct buffer text = {0};
+    buffer_append_format(&text, "%" PRIx64 " %" PRIx64 " %" PRId64 " %s", status->source_id, status->destination_id,
+                         status->written_at, mirror_position_format(&status->position, position));
+    snprintf(out, MIRROR_TOKEN_BYTES, "%016" PRIx64, mirror_hash(buffer_bytes(&text)));
+    buffer_free(&text);
+}
+
+static void begin_first_copy(struct mirror_status *status)
+{
+    status->position = (struct mirror_position){
+        .source_id = status->source_id, .phase = MIRROR_FIRST_COPY, .from = status->source_revision};
+}
+
+/* Invariant 3. */
+static bool check_source(struct mirror *mirror)
+{
+    struct mirror_outcome *outcome = mirror->outcome;
+    struct session *failed = mirror_history_check(mirror->source, mirror->destination, &mirror->status,
+                                                  mirror->options->observer, &outcome->text);
+    if (failed != NULL) return fail_attempt(mirror, failed);
+    if (outcome->text.size == 0) return true;
+
+    make_token(&mirror->status, outcome->token);
+    if (mirror->accept_token == NULL || strcmp(mirror->accept_token, outcome->token) != 0)
+        return stop_mirror(mirror, MIRROR_OTHER_HISTORY, "");
+
+    logger_warn(mirror->options->logger, "overwriting the destination with another history, as requested",
+                "source=%" PRIx64, mirror->status.source_id);
+    buffer_clear(&outcome->text);
+    begin_first_copy(&mirror->status);
+    return true;
+}
+
+static bool prepare_attempt(struct mirror *mirror)
+{
+    struct mirror_status *status = &mirror->status;
+    store_revision last_written_at = status->written_at;
+    struct session *failed = mirror_status_read(mirror->source, mirror->destination, status);
+    if (failed != NULL) return fail_attempt(mirror, failed);
+    if (!check_destination(mirror)) return false;
+
+    /* A mirror that has only fallen behind a compaction needs no proof, which the source might not be able to give. */
+    uint64_t connection = session_connection_number(mirror->source);
+    bool is_proven = source_is_proven(mirror) && status->written_at == last_written_at &&
+                     mirror->accept_token == NULL && status->source_id == status->position.source_id &&
+                     status->source_revision >= status->position.to;
+    mirror->proven_connection = 0;
+    if (status->written_at == 0) {
+        begin_first_copy(status);
+    } else if (!is_proven && !check_source(mirror)) {
+        return false;
+    }
+    mirror->proven_connection = connection;
+    return true;
+}
+
+static void run_attempt(struct mirror *mirror)
+{
+    if (!prepare_attempt(mirror)) return;
+
+    if (mirror->must_copy || mirror->status.position.phase != MIRROR_FOLLOWING) {
+        if (copy_differences(mirror)) follow_changes(mirror);
+    } else if (mirror->accept_token == NULL ||
+               write_batch(mirror)) { /* a token that wasn't needed must not stay valid */
+        follow_changes(mirror);
+    }
+}
+
+/* Returns true if another attempt may succeed after this failure. */
+static bool may_retry(struct mirror *mirror, struct session *failed)
+{
+    if (mirror->status.source_revision == 0) return false; /* an address or a credential is probably wrong */
+    if (session_failed_permanently(failed)) {
+        if (mirror->give_up_at == 0) mirror->give_up_at = session_now(failed) + SESSION_PERMANENT_ERROR_GRACE;
+        return session_now(failed) < mirror->give_up_at;
+    }
+    enum error error = session_error(failed);
+    return error_may_retry(error) || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED || error == ERR_COMPACTED ||
+           error == ERR_FUTURE_REVISION;
+}
+
+enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_outcome *out)
+{
+    struct mirror mirror = {
+        .options = options,
+        .source = options->source,
+        .destination = options->destination,
+        .outcome = out,
+        .must_copy = options->copies_again,
+        .accept_token = options->accept_token,
+        .batch_keys_max = BATCH_KEYS_MAX,
+        .batch_bytes_max = MIRROR_BATCH_BYTES_MAX,
+    };
+    for (;;) {
+        *out = (struct mirror_outcome){0};
+        mirror.next = RETRY_AFTER_PAUSE;
+        mirror.end = MIRROR_REQUEST_FAILED;
+        mirror_batch_clear(&mirror.batch);
+        run_attempt(&mirror);
+        if (mirror.next == STOP || (out->failed != NULL && !may_retry(&mirror, out->failed))) break;
+
+        buffer_free(&out->text);
+        if (out->failed != NULL) {
+            char text[SESSION_EXPLANATION_BYTES];
+            bool is_source = out->failed == mirror.source;
+            logger_warn(options->logger, "a request failed; retrying", "reason=\"%s\"",
+                        session_explain_error(out->failed, is_source ? "the source" : "the destination", text));
+            /* Behind a proxy, the connection outlives the cluster. */
+            if (is_source && session_error(mirror.source) != ERR_COMPACTED) mirror.proven_connection = 0;
+        }
+
+        time_ns until = session_now(mirror.source) + (mirror.next == RETRY_AT_ONCE ? 0 : ATTEMPT_PAUSE);
+        while (session_now(mirror.source) < until) session_wait(mirror.source, until);
+    }
+    mirror_batch_free(&mirror.batch);
+    return mirror.end;
+}

@@ -76,11 +76,12 @@ openssl = dependency('openssl', version: '>=3.0')
 protobuf_c = dependency('libprotobuf-c')
 libcrypt = dependency('libcrypt')
 zstd = dependency('libzstd')
+expat = dependency('expat')
 libcurl = dependency('libcurl', version: '>=7.87')
 is_static = get_option('prefer_static') # tools/static.sh
 if is_static
     libcurl = declare_dependency(dependencies: libcurl, compile_args: '-DCORACLE_LINKS_LIBCURL')
-else # the library is only loaded if an archive is in S3: src/backup/storage/s3_client.h
+else # the library is only loaded if an archive is in S3: src/backup/storage/libcurl.h
     libcurl = libcurl.partial_dependency(compile_args: true, includes: true)
 endif
 cmocka = dependency('cmocka', required: get_option('unit_tests'))

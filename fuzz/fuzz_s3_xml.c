@@ -1,5 +1,5 @@
 /*
- * fuzz_s3_xml.c - reads any bytes as an answer of S3.
+ * fuzz_s3_xml.c - reads any bytes as a response of S3.
  */
 #include "backup/storage/s3_xml.h"
 #include "backup/storage/storage.h"

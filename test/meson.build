@@ -24,7 +24,8 @@ if get_option('unit_tests')
         'etcd': ['archive', 'beside', 'differential', 'etcdctl', 'migration', 'place', 'suite', 'users', 'wire'],
         'explore': ['bounds', 'mutants'],
         'grpc': ['grpc'],
-        's3': ['target'],
+        's3': ['credentials', 'target'],
+        's3-servers': ['moto', 'seaweedfs'],
         'sim': ['mutants', 'runner', 'seeds', 'sweeps'],
         'openapi': ['openapi'],
         'e2e': [
@@ -95,6 +96,7 @@ if get_option('unit_tests')
         'explore/mutants': [unit_programs['replog/scripts']],
         'grpc': [grpc_server, grpc_client],
         's3': [coracle, target_tool],
+        's3-servers': [coracle, target_tool],
         'sim': [coracle_sim, sim_sweeps_program],
         'replays': [],
         'release': [],

@@ -25,6 +25,7 @@ PACKAGES = {
     "curl": (r"libcurl\.a", "curl"),
     "libc6-dev": (r"lib(c|m|m-[\d.]+|mvec|resolv|pthread|dl|rt)\.a|r?crt[1in]\.o", "LGPL-2.1-or-later"),
     "libcrypt-dev": (r"libcrypt\.a", "LGPL-2.1-or-later"),
+    "libexpat1-dev": (r"libexpat\.a", "MIT"),
     "libgcc": (r"libgcc(_eh)?\.a|crt(begin|end)S\.o", "GPL-3.0-or-later WITH GCC-exception-3.1"),
     "libgmp-dev": (r"libgmp\.a", "LGPL-3.0-or-later"),
     "libprotobuf-c-dev": (r"libprotobuf-c\.a", "BSD-2-Clause"),
@@ -32,6 +33,7 @@ PACKAGES = {
     "liburing-dev": (r"liburing\.a", "MIT"),
     "libuv1-dev": (r"libuv(_a)?\.a", "MIT"),
     "libyaml-dev": (r"libyaml\.a", "MIT"),
+    "libzstd-dev": (r"libzstd\.a", "BSD-3-Clause"),
     "nettle-dev": (r"lib(nettle|hogweed)\.a", "LGPL-3.0-or-later"),
 }
 

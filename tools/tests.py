@@ -28,7 +28,7 @@ def select(build_dir, *parts):
     if build_dir.endswith("tsan"):  # it can't find anything in programs with one thread
         names = [name for name in names if name.startswith(("unit/", "e2e/", "embed/", "clients/"))]
     for name in names:
-        if any(part in name for part in parts) or not (parts or name.startswith(("clients-built/", "kubernetes/", "release/"))):
+        if any(part in name for part in parts) or not (parts or name.startswith(("clients-built/", "kubernetes/", "release/", "s3-servers/"))):
             print(name)
 
 

@@ -25,13 +25,19 @@ backup_sources = files(
     'restore/slots_file.c',
     'restore/snapshot_file.c',
     'snapshot_download.c',
+    'storage/aws_config.c',
+    'storage/aws_credentials.c',
+    'storage/aws_provider.c',
+    'storage/aws_signature.c',
     'storage/bucket.c',
+    'storage/credential_process.c',
     'storage/directory.c',
     'storage/encrypted.c',
+    'storage/libcurl.c',
     'storage/s3_client.c',
     'storage/s3_xml.c',
     'storage/storage.c',
     'storage/target.c',
     'target_name.c',
 )
-backup_dependencies = [nettle, libcurl, zstd]
+backup_dependencies = [expat, nettle, libcurl, zstd]

@@ -384,12 +384,12 @@ class Node:
 
 
 def clean_environment():
-    """Returns an environment without the caller's settings for nodes."""
+    """Returns an environment without the caller's settings for nodes and for S3."""
     names = ("NODE_ID", "CLUSTER_CONFIG_PATH", "RUNNING_IN_K8S_ENV")
     return {
         name: value
         for name, value in os.environ.items()
-        if name not in names and not (name.startswith("CORACLE_") and not name.startswith("CORACLE_TEST"))
+        if name not in names and not (name.startswith(("CORACLE_", "AWS_")) and not name.startswith("CORACLE_TEST"))
     }
 
 

@@ -212,7 +212,7 @@ class ImageTest(e2e.TestCase):
         self.assertNotIn("0", user)
         (volume,) = re.findall(r"^VOLUME (.*)$", last, re.MULTILINE)
         self.assertRegex(last, rf"install -d -o {user[0]} .*{re.escape(volume)}\n")
-        for package in ("libuv1", "liburing2", "libyaml-0-2", "libprotobuf-c1", "libssl3"):
+        for package in ("libuv1", "liburing2", "libyaml-0-2", "libprotobuf-c1", "libssl3", "libexpat1", "libzstd1"):
             self.assertRegex(last, rf"\s{package}\s")
         self.assertNotIn("-dev", last)
 

@@ -80,6 +80,7 @@ LIBRARY_HEADERS = {
     re.compile(r"^protobuf-c/"): {"json", "api"},
     re.compile(r"^uv\.h$"): {"os", "embed"},
     re.compile(r"^curl/"): {"backup"},
+    re.compile(r"^expat\.h$"): {"backup"},
     re.compile(r"^zstd(_errors)?\.h$"): {"backup"},
     re.compile(r"^openssl/"): {"os"},
 }

@@ -137,7 +137,7 @@ class StaticTest(e2e.TestCase):
             inside = {"env": {"PATH": os.environ["PATH"], **s3, **variables}, "capture_output": True, "text": True}
             put = subprocess.run(["chroot", root, "/coracle", "put", "a", "b", f"--endpoints=https://127.0.0.1:{port}"], **inside)
             check = subprocess.run(["chroot", root, "/coracle", "archive", "check", "s3://bucket"], **inside)
-            self.assertIn("answers 404" if put.returncode == 0 else "AWS_CA_BUNDLE", check.stderr)
+            self.assertIn("responded with 404" if put.returncode == 0 else "AWS_CA_BUNDLE", check.stderr)
             return put.returncode == 0
 
         for path in ("ssl/certs/ca-certificates.crt", "pki/tls/certs/ca-bundle.crt", "ssl/ca-bundle.pem", "ssl/cert.pem"):

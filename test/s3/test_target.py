@@ -3,50 +3,20 @@
 # needs: go
 
 import concurrent.futures
-import os
-import pathlib
 import random
-import subprocess
+import threading
 import unittest
 
 import s3_servers
 from s3_servers import e2e
 
-TOOL = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", e2e.REPOSITORY / "build/debug")) / "test/s3/target_tool"
 
-
-class Target(e2e.TestCase):
+class Target(s3_servers.TargetTest):
     def setUp(self):
         self.server = s3_servers.Server(self)
         self.front = s3_servers.FailingServer(self, self.server)
         self.environment = dict(self.front.environment)
-        self.place, self.key_file = "s3://backups/of/prod", ""
         self.objects = self.server.bucket / "of/prod"
-
-    def attempt(self, *arguments):
-        command = [TOOL, self.place, self.key_file, *arguments]
-        done = subprocess.run(command, env={**os.environ, **self.environment}, capture_output=True, text=True, timeout=e2e.WAIT_S)
-        self.assertNotIn(s3_servers.SECRET, done.stderr)
-        return done
-
-    def call(self, *arguments, fails=None):
-        done = self.attempt(*arguments)
-        self.assertEqual(done.returncode, 1 if fails else 0, done.stderr)
-        self.assertRegex(done.stderr, fails or "^$")
-        return done.stdout
-
-    def file(self, content):
-        path = self.directory() / "file"
-        path.write_bytes(content)
-        return path
-
-    def create(self, name, content, fails=None):
-        self.call("create", name, self.file(content), fails=fails)
-
-    def assert_content(self, name, content):
-        path = self.file(b"what was there before")
-        self.call("read", name, path)
-        self.assertTrue(path.read_bytes() == content, name)
 
     def test_files_are_created_once(self):
         self.environment = self.server.environment
@@ -73,7 +43,7 @@ class Target(e2e.TestCase):
     def test_listing_has_pages(self):
         self.objects.mkdir(parents=True)
         names = [f"{kind}-{i:04}" for kind in "ab" for i in range(1100)]
-        for name in [*names, "a-0500 & <foreign>"]:
+        for name in [*names, "a-0500 & <foreign>", "a-0600\x01", "a%2D9999"]:
             (self.objects / name).write_bytes(b"12")
         left = self.front.plan(None, "too short", "cut answer", None, "503")
         self.assertEqual(self.call("list", "", "").split()[::2], names)
@@ -109,7 +79,7 @@ class Target(e2e.TestCase):
 
     def test_lasting_faults_are_explained(self):
         for fault, text in (
-            ("500", "^network: can't create one in the archive s3://.* answers 500 InternalError"),
+            ("500", "^network: can't create one in the archive s3://.* responded with 500 InternalError"),
             ("cut upload", "^network"),
             ("full", "^no_space: .*make room in the bucket"),
             ("overwrites", "^config: .*ignores If-None-Match"),
@@ -121,18 +91,71 @@ class Target(e2e.TestCase):
     def test_large_files_go_in_parts(self):
         content = random.randbytes(1 << 20) * 65 + b"end"
         faults = {"partNumber=2": ["cut upload"], "large?uploadId": ["late error", "lost answer"]}
-        self.front.choose = lambda _, path: next((left.pop(0) for part, left in faults.items() if part in path and left), None)
+        checksums = []
+
+        def choose(method, path):
+            checksums.extend([self.front.last_headers["content-md5"]] * (method == "PUT"))
+            return next((left.pop(0) for part, left in faults.items() if part in path and left), None)
+
+        self.front.choose = choose
         self.create("large", content)
         self.assertEqual(list(faults.values()), [[], []])
+        self.assertTrue(checksums and all(checksums), "Object Lock demands a checksum with each part")
         self.environment = self.server.environment
         self.create("large", content[1:], fails="^exists")
         self.assert_content("large", content)
 
+    def test_a_batch_is_read_concurrently_over_few_connections(self):
+        self.objects.mkdir(parents=True)
+        for number in range(64):
+            (self.objects / f"file-{number:02}").write_text(f"{number} ")
+        together = threading.Barrier(16, timeout=e2e.WAIT_S)
+
+        def wait_for_the_others(_, path):
+            if "/file-" in path:
+                together.wait()
+
+        self.front.choose = wait_for_the_others
+        self.assertEqual(self.call("read_all", "file-", "").split(), [str(number) for number in range(64)])
+        self.assertEqual(len(self.front.client_ports), 16)
+
+    def test_object_lock(self):
+        self.environment = s3_servers.Server(self, backend_flags=[f"--versioning-dir={self.directory()}"]).environment
+        self.check_object_lock()
+
+    def test_virtual_hosts(self):
+        server = s3_servers.Server(self, ["--virtual-domain=localhost"])
+        url = f"http://localhost:{server.port}"
+        self.environment = {**s3_servers.environment(url), "AWS_S3_ADDRESSING_STYLE": "virtual"}
+        self.create("one", b"1")
+        self.assertEqual(self.call("list", "", ""), "one 1\n")
+        self.assertEqual((server.bucket / "of/prod/one").read_bytes(), b"1")
+        self.place = "s3://missing"
+        self.call("list", "", "", fails=f"http://missing.localhost:{server.port} responded with 404 NoSuchBucket")
+
+    def test_rejections_are_classified(self):
+        for method, rejection, error in (
+            ("PUT", (400, "XMinioAdminBucketQuotaExceeded", "Bucket quota exceeded"), "no_space"),
+            ("PUT", (507, "XMinioStorageFull", "Storage backend has reached its minimum free drive threshold."), "no_space"),
+            ("PUT", (403, "AccessDenied", "Cannot upload files, storage cap exceeded."), "no_space"),
+            ("PUT", (429, "QuotaExceeded", "Too many requests"), "network"),
+            ("GET", (403, "QuotaExceeded", "Too much traffic"), "network"),
+            ("GET", (403, "AccessDenied", "Transaction cap exceeded"), "network"),
+            ("PUT", (403, "AccessDenied", "Not authorized for the bucket quota-backups"), "no_permission"),
+            ("PUT", (403, "RequestTimeTooSkewed", "and there is no Date header"), "network"),
+            ("PUT", (400, "KMS.ThrottlingException", "Rate exceeded"), "network"),
+            ("GET", (400, "ExpiredToken", "The provided token has expired."), "no_permission"),
+            ("DELETE", (400, "InvalidRequest", "Object is WORM protected and cannot be overwritten"), "io"),
+        ):
+            self.front.choose = lambda its, path: rejection if its == method and "/one" in path else None
+            verb = {"PUT": "create", "GET": "read", "DELETE": "remove"}[method]
+            self.call(verb, "one", self.file(b"1"), fails=f"^{error}: .*{rejection[1]}")
+
     def test_wrong_settings_are_named(self):
         for name, value, text in (
-            ("AWS_SECRET_ACCESS_KEY", "wrong", "^no_permission: .*check AWS_SECRET_ACCESS_KEY"),
-            ("AWS_SECRET_ACCESS_KEY", "", "^config: .*no credentials"),
-            ("AWS_ACCESS_KEY_ID", "nobody", "^no_permission: .*check AWS_ACCESS_KEY_ID"),
+            ("AWS_SECRET_ACCESS_KEY", "wrong", "^no_permission: .*check the credentials from the environment"),
+            ("AWS_SECRET_ACCESS_KEY", "", "^config: .*incomplete; set AWS_SECRET_ACCESS_KEY"),
+            ("AWS_ACCESS_KEY_ID", "nobody", "^no_permission: .*check the credentials from the environment"),
             ("AWS_REGION", "us-west-2", "^config: .*set AWS_REGION"),
             ("AWS_ENDPOINT_URL_S3", "localhost", "^config: .*must have the form"),
             ("AWS_ENDPOINT_URL_S3", f"http://127.0.0.1:{e2e.free_ports(1)[0]}", "^network: .*check the server"),

@@ -1,6 +1,5 @@
 #include "backup/storage/bucket.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <sys/param.h>
 
@@ -30,17 +29,7 @@ static const char *key_of(const struct bucket *bucket, const char *name, char ke
     return key;
 }
 
-/* libcurl 7 signs a query as it is. So callers add parameters in the order of their names. */
-static void add_parameter(struct buffer *query, const char *name, const char *value)
-{
-    if (query->size > 0) query->data[query->size - 1] = '&';
-    buffer_append_format(query, "%s=", name);
-    for (const unsigned char *at = (const unsigned char *)value; *at != '\0'; at++) {
-        buffer_append_format(query, isalnum(*at) || strchr("-_.~", *at) != NULL ? "%c" : "%%%02X", *at);
-    }
-    buffer_append_byte(query, '\0');
-}
-
+/* A query is signed as it is, so callers add parameters in the order of their names. */
 static enum error send_with_query(struct bucket *bucket, struct s3_request *request, struct buffer *query, char *text)
 {
     request->query = (const char *)query->data;
@@ -69,11 +58,12 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
     for (unsigned page = 0; page < PAGES_MAX && out->count < LISTED_FILES_MAX; page++) {
         char key[OBJECT_KEY_BYTES];
         struct buffer query = {0};
-        if (page > 0) add_parameter(&query, "continuation-token", paging.token);
-        add_parameter(&query, "delimiter", "/");
-        add_parameter(&query, "list-type", "2");
-        add_parameter(&query, "prefix", key_of(bucket, prefix, key));
-        if (page == 0 && after[0] != '\0') add_parameter(&query, "start-after", key_of(bucket, after, key));
+        if (page > 0) storage_add_parameter(&query, "continuation-token", paging.token);
+        storage_add_parameter(&query, "delimiter", "/");
+        storage_add_parameter(&query, "encoding-type", "url"); /* a foreign key may have bytes that XML forbids */
+        storage_add_parameter(&query, "list-type", "2");
+        storage_add_parameter(&query, "prefix", key_of(bucket, prefix, key));
+        if (page == 0 && after[0] != '\0') storage_add_parameter(&query, "start-after", key_of(bucket, after, key));
         struct s3_request request = {.method = "GET", .key = "", .accept = paging_accept, .user = &paging};
         enum error error = send_with_query(bucket, &request, &query, text);
         if (error != ERR_OK || paging.token[0] == '\0') return error;
@@ -123,7 +113,7 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
     struct s3_request request = {.method = "POST",
                                  .key = whole->key,
                                  .query = "uploads=",
-                                 .mark = whole->mark,
+                                 .marker = whole->marker,
                                  .accept = accept_upload_id,
                                  .user = id};
     enum error error = s3_client_send(bucket->client, &request, text);
@@ -135,8 +125,8 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
     for (uint64_t offset = 0; error == ERR_OK && offset < whole->size_bytes; offset += part_bytes) {
         char number[16];
         snprintf(number, sizeof number, "%u", (unsigned)(offset / part_bytes + 1));
-        add_parameter(&query, "partNumber", number);
-        add_parameter(&query, "uploadId", id);
+        storage_add_parameter(&query, "partNumber", number);
+        storage_add_parameter(&query, "uploadId", id);
         request = (struct s3_request){.method = "PUT",
                                       .key = whole->key,
                                       .source = whole->source,
@@ -144,12 +134,12 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
                                       .size_bytes = MIN(part_bytes, whole->size_bytes - offset)};
         error = send_with_query(bucket, &request, &query, text);
         buffer_append_format(&parts, "<Part><PartNumber>%s</PartNumber><ETag>%s</ETag></Part>", number,
-                             request.answer_etag);
+                             request.response_etag);
     }
     buffer_append_string(&parts, "</CompleteMultipartUpload>");
     if (error == ERR_OK) {
         struct storage_memory body = storage_memory_of(buffer_bytes(&parts));
-        add_parameter(&query, "uploadId", id);
+        storage_add_parameter(&query, "uploadId", id);
         request = (struct s3_request){.method = "POST",
                                       .key = whole->key,
                                       .only_if_new = true,
@@ -161,7 +151,7 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
     buffer_free(&parts);
     if (error != ERR_OK) {
         char ignored[ERROR_TEXT_BYTES];
-        add_parameter(&query, "uploadId", id);
+        storage_add_parameter(&query, "uploadId", id);
         send_with_query(bucket, &(struct s3_request){.method = "DELETE", .key = whole->key}, &query, ignored);
     }
     return error;
@@ -172,21 +162,21 @@ static enum error bucket_create(struct storage *storage, const char *name, struc
     struct bucket *bucket = (struct bucket *)storage;
     enum error error = bucket->is_tested ? ERR_OK : test_conditional_writes(bucket, text);
     if (error != ERR_OK) return error;
-    char key[OBJECT_KEY_BYTES], mark[KEY_TEXT_BYTES];
-    os_key_make_text(mark);
+    char key[OBJECT_KEY_BYTES], marker[KEY_TEXT_BYTES];
+    os_key_make_text(marker);
     struct s3_request request = {.method = "PUT",
                                  .key = key_of(bucket, name, key),
                                  .only_if_new = true,
-                                 .mark = mark,
+                                 .marker = marker,
                                  .source = source,
                                  .size_bytes = source->size_bytes};
     error = source->size_bytes > PART_BYTES ? upload_in_parts(bucket, &request, text)
                                             : s3_client_send(bucket->client, &request, text);
-    /* After a lost answer, the retry finds the name taken, or the upload's parts gone. */
+    /* After a lost response, the retry finds the name taken, or the upload's parts gone. */
     if (error != ERR_EXISTS && error != ERR_IO) return error;
     request = (struct s3_request){.method = "HEAD", .key = key};
     enum error found = s3_client_send(bucket->client, &request, text);
-    if (found == ERR_OK) return strcmp(request.answer_mark, mark) == 0 ? ERR_OK : ERR_EXISTS;
+    if (found == ERR_OK) return strcmp(request.response_marker, marker) == 0 ? ERR_OK : ERR_EXISTS;
     return found == ERR_NO_FILE ? error : found;
 }
 

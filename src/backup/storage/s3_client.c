@@ -1,136 +1,109 @@
+#define _GNU_SOURCE 1
 #include "backup/storage/s3_client.h"
 
-#include <curl/curl.h>
-#include <dlfcn.h>
+#include <arpa/inet.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <nettle/base16.h>
+#include <nettle/base64.h>
+#include <nettle/md5.h>
 #include <nettle/sha2.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "backup/storage/aws_credentials.h"
+#include "backup/storage/aws_signature.h"
+#include "backup/storage/libcurl.h"
 #include "backup/storage/s3_xml.h"
+#include "base/calendar.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "base/version.h"
 
 #define ATTEMPTS_MAX 5
-#define FIRST_PAUSE_MS 40 /* doubles with each attempt */
-#define CONNECT_TIMEOUT_S 5L
+#define FIRST_PAUSE_MS 40   /* doubles with each attempt */
 #define STALL_TIMEOUT_S 10L /* an attempt ends if it is slower than SLOWEST_BYTES_PER_S for this time */
 #define JOIN_TIMEOUT_S 300L /* the same for a POST: a server may need minutes to join the parts of an upload */
 #define SLOWEST_BYTES_PER_S 1024L
-#define CONTINUE_TIMEOUT_MS 250L /* for servers that don't answer "Expect: 100-continue" */
-#define ANSWER_BYTES_MAX (8u << 20)
-#define MARK_HEADER "x-amz-meta-coracle-upload"
-
-#define LIBCURL_FUNCTIONS(X)                                                                                           \
-    X(global_init)                                                                                                     \
-    X(easy_init)                                                                                                       \
-    X(easy_reset)                                                                                                      \
-    X(easy_setopt)                                                                                                     \
-    X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror) X(easy_cleanup) X(slist_append) X(slist_free_all)
-
-static struct {
-#define DECLARE(name) __typeof__(curl_##name) *name;
-    LIBCURL_FUNCTIONS(DECLARE)
-    char problem[256]; /* "" if the library is ready */
-} libcurl;
-
-#ifndef CORACLE_LINKS_LIBCURL
-static void *find_function(void *library, const char *name)
-{
-    void *function = dlsym(library, name);
-    if (function == NULL) snprintf(libcurl.problem, sizeof libcurl.problem, "it has no %s", name);
-    return function;
-}
-#endif
-
-static void load_libcurl(void)
-{
-#ifdef CORACLE_LINKS_LIBCURL
-#define FIND(name) libcurl.name = curl_##name;
-#else
-    void *library = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
-    if (library == NULL) {
-        snprintf(libcurl.problem, sizeof libcurl.problem, "%s", dlerror());
-        return;
-    }
-#define FIND(name) libcurl.name = find_function(library, "curl_" #name);
-#endif
-    LIBCURL_FUNCTIONS(FIND)
-    if (libcurl.problem[0] == '\0' && libcurl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
-        snprintf(libcurl.problem, sizeof libcurl.problem, "it doesn't start");
-    }
-}
+#define CONTINUE_TIMEOUT_MS 250L /* for servers that ignore "Expect: 100-continue" */
+#define RESPONSE_BYTES_MAX (8u << 20)
+#define CLOCK_SKEW_MS_MAX (4 * 60 * 1000) /* as in AWS's SDKs; servers accept 5 to 15 minutes */
+#define MARKER_HEADER "x-amz-meta-coracle-upload"
 
 struct s3_client {
-    pthread_mutex_t lock; /* for the pool */
-    CURL **idle;          /* each handle keeps its connection */
+    struct aws_url address;  /* of the bucket */
+    char url[AWS_URL_BYTES]; /* the same as text */
+    char region[AWS_REGION_BYTES], ca_bundle[PATH_MAX];
+    _Atomic int64_t clock_offset_ms; /* the server's time minus this machine's */
+
+    pthread_mutex_t lock; /* guards the idle handles, each of which keeps its connection */
+    CURL **idle;
     size_t idle_count, idle_capacity;
-    char url[512], region[64];
-    const char *key_id, *secret, *token, *ca_bundle; /* in the environment; the last two may be NULL */
 };
 
-/* Returns the first of the variables that isn't empty, or NULL. */
-static const char *setting(const char *name, const char *other_name)
+static bool allows_virtual_host(const struct aws_url *endpoint, const char *bucket)
 {
-    const char *value = getenv(name);
-    if (value != NULL && value[0] != '\0') return value;
-    return other_name == NULL ? NULL : setting(other_name, NULL);
+    struct in_addr address;
+    if (endpoint->host[0] == '[' || inet_pton(AF_INET, endpoint->host, &address) == 1) return false;
+    /* A wildcard certificate covers only one label. */
+    if (strchr(bucket, '.') != NULL && (endpoint->is_https || strstr(bucket, "..") != NULL)) return false;
+    size_t size = strspn(bucket, "abcdefghijklmnopqrstuvwxyz0123456789-.");
+    return bucket[size] == '\0' && bucket[0] != '-' && strchr("-.", bucket[size - 1]) == NULL;
 }
 
-static enum error find_url(struct s3_client *client, const char *bucket, char *text)
+enum error s3_bucket_address(const struct aws_config *config, const char *bucket, struct aws_url *out, char *text)
 {
-    const char *region = setting("AWS_REGION", "AWS_DEFAULT_REGION");
-    if (region == NULL) region = "us-east-1";
-    if (strlen(region) >= sizeof client->region || strpbrk(region, ":/@?# \r\n") != NULL) {
-        return storage_fail(text, ERR_CONFIG, "AWS_REGION must be the name of a region, such as eu-west-1");
+    struct aws_url endpoint;
+    bool is_custom;
+    enum error error = aws_config_endpoint(config, AWS_SERVICE_S3, &endpoint, &is_custom, text);
+    if (error != ERR_OK) return error;
+
+    const char *style = aws_config_resolve(config, "AWS_S3_ADDRESSING_STYLE", "s3.addressing_style");
+    if (style == NULL) style = aws_config_get(config, AWS_FILE_ANY, "addressing_style");
+    if (style == NULL || strcmp(style, "auto") == 0) style = is_custom ? "path" : "virtual";
+    if (strcmp(style, "path") != 0 && strcmp(style, "virtual") != 0) {
+        return storage_fail(
+            text, ERR_CONFIG,
+            "AWS_S3_ADDRESSING_STYLE, or the profile's addressing_style, must be auto, path or virtual");
     }
-    strcpy(client->region, region);
-    const char *endpoint = setting("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
-    if (endpoint == NULL) {
-        const char *domain = strncmp(region, "cn-", 3) == 0 ? "amazonaws.com.cn" : "amazonaws.com";
-        if (strchr(bucket, '.') == NULL) {
-            snprintf(client->url, sizeof client->url, "https://%s.s3.%s.%s", bucket, region, domain);
-        } else { /* Amazon's certificate doesn't cover such a host name */
-            snprintf(client->url, sizeof client->url, "https://s3.%s.%s/%s", region, domain, bucket);
-        }
-        return ERR_OK;
+
+    *out = endpoint;
+    bool fits = strcmp(style, "virtual") == 0 && allows_virtual_host(&endpoint, bucket)
+                    ? (size_t)snprintf(out->host, sizeof out->host, "%s.%s", bucket, endpoint.host) < sizeof out->host
+                    : (size_t)snprintf(out->path, sizeof out->path, "%s/%s", endpoint.path, bucket) < sizeof out->path;
+    return fits ? ERR_OK : storage_fail(text, ERR_CONFIG, "the endpoint's URL is too long; check AWS_ENDPOINT_URL");
+}
+
+static enum error read_settings(struct s3_client *client, const char *bucket, char *text)
+{
+    struct aws_config config;
+    struct aws_provider provider;
+    enum error error = aws_config_load(&config, text);
+    if (error == ERR_OK) error = aws_provider_choose(&config, &provider, text);
+    if (error == ERR_OK) error = aws_config_region(&config, client->region, text);
+    if (error == ERR_OK) error = s3_bucket_address(&config, bucket, &client->address, text);
+    if (error == ERR_OK) {
+        const char *ca_bundle = aws_config_resolve(&config, "AWS_CA_BUNDLE", "ca_bundle");
+        snprintf(client->ca_bundle, sizeof client->ca_bundle, "%s", ca_bundle != NULL ? ca_bundle : "");
+        aws_url_format(&client->address, client->url);
     }
-    int size = (int)strnlen(endpoint, 256);
-    if ((strncmp(endpoint, "http://", 7) != 0 && strncmp(endpoint, "https://", 8) != 0) || size == 256 ||
-        strpbrk(endpoint, "@?# \r\n") != NULL) {
-        return storage_fail(text, ERR_CONFIG, "AWS_ENDPOINT_URL must have the form https://HOST[:PORT]");
-    }
-    snprintf(client->url, sizeof client->url, "%.*s/%s", size - (endpoint[size - 1] == '/'), endpoint, bucket);
-    return ERR_OK;
+    aws_config_free(&config);
+    return error;
 }
 
 enum error s3_client_open(const char *bucket, struct s3_client **out, char *text)
 {
-    struct s3_client client = {.key_id = setting("AWS_ACCESS_KEY_ID", NULL),
-                               .secret = setting("AWS_SECRET_ACCESS_KEY", NULL),
-                               .token = setting("AWS_SESSION_TOKEN", NULL),
-                               .ca_bundle = setting("AWS_CA_BUNDLE", NULL)};
-    if (client.key_id == NULL || client.secret == NULL) {
-        return storage_fail(text, ERR_CONFIG,
-                            "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and "
-                            "AWS_ENDPOINT_URL if the server isn't Amazon's");
-    }
-    enum error error = find_url(&client, bucket, text);
-    if (error != ERR_OK) return error;
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, load_libcurl);
-    if (libcurl.problem[0] != '\0') {
-        return storage_fail(text, ERR_CONFIG, "S3 needs libcurl 7.87 or later (%s); install the package libcurl4",
-                            libcurl.problem);
-    }
-    *out = memcpy(mem_alloc(sizeof client), &client, sizeof client);
-    pthread_mutex_init(&(*out)->lock, NULL);
-    return ERR_OK;
+    struct s3_client *client = mem_alloc_zero(sizeof *client);
+    pthread_mutex_init(&client->lock, NULL);
+    enum error error = read_settings(client, bucket, text);
+    if (error == ERR_OK) error = libcurl_load(text);
+    if (error != ERR_OK) s3_client_close(client);
+    *out = error == ERR_OK ? client : NULL;
+    return error;
 }
 
 void s3_client_close(struct s3_client *client)
@@ -141,60 +114,97 @@ void s3_client_close(struct s3_client *client)
     mem_free(client);
 }
 
+static CURL *client_take_handle(struct s3_client *client)
+{
+    pthread_mutex_lock(&client->lock);
+    CURL *curl = client->idle_count > 0 ? client->idle[--client->idle_count] : libcurl.easy_init();
+    pthread_mutex_unlock(&client->lock);
+    CHECK(curl != NULL);
+    return curl;
+}
+
+static void client_return_handle(struct s3_client *client, CURL *curl)
+{
+    libcurl.easy_reset(curl); /* keeps the connection */
+    pthread_mutex_lock(&client->lock);
+    MEM_GROW(client->idle, client->idle_count, client->idle_capacity);
+    client->idle[client->idle_count++] = curl;
+    pthread_mutex_unlock(&client->lock);
+}
+
+static int64_t local_time_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* The time since 1970, by the server's clock if this machine's has proved wrong. */
+static int64_t client_now_ms(const struct s3_client *client)
+{
+    return local_time_ms() + client->clock_offset_ms;
+}
+
 /* A request, over all its attempts. */
 struct exchange {
     struct s3_client *client;
     CURL *curl;
     struct s3_request *request;
     char *text;
-    char body_hash[2 * SHA256_DIGEST_SIZE + 1];
+    char body_sha256[AWS_HASH_BYTES], body_md5[BASE64_ENCODE_RAW_LENGTH(MD5_DIGEST_SIZE) + 1];
     uint64_t delivered_bytes; /* to the sink */
 
     /* These fields describe the current attempt. */
+    struct aws_credentials credentials;
+    int64_t clock_offset_ms;
     uint64_t sent_bytes, received_bytes;
-    struct buffer answer;   /* unless it goes to the sink */
+    struct buffer response; /* unless it goes to the sink */
     enum error local_error; /* of the source or the sink */
-    char curl_text[CURL_ERROR_SIZE];
+    bool is_denied;         /* other credentials may help */
 };
+
+static bool is_upload(const struct s3_request *request)
+{
+    return strcmp(request->method, "PUT") == 0 || strcmp(request->method, "POST") == 0;
+}
 
 static enum error hash_body(struct exchange *exchange)
 {
     struct s3_request *request = exchange->request;
-    struct sha256_ctx hash;
+    struct sha256_ctx sha256;
+    struct md5_ctx md5;
     uint8_t piece[STORAGE_PIECE_BYTES];
-    sha256_init(&hash);
+    sha256_init(&sha256);
+    md5_init(&md5);
     for (uint64_t done = 0; done < request->size_bytes; done += sizeof piece) {
         size_t size = MIN(sizeof piece, request->size_bytes - done);
         enum error error = request->source->read(request->source, request->offset + done, piece, size, exchange->text);
         if (error != ERR_OK) return error;
-        sha256_update(&hash, size, piece);
+        sha256_update(&sha256, size, piece);
+        md5_update(&md5, size, piece);
     }
-    sha256_digest(&hash, SHA256_DIGEST_SIZE, piece);
-    base16_encode_update(exchange->body_hash, SHA256_DIGEST_SIZE, piece);
+    sha256_digest(&sha256, SHA256_DIGEST_SIZE, piece);
+    base16_encode_update(exchange->body_sha256, SHA256_DIGEST_SIZE, piece);
+    md5_digest(&md5, MD5_DIGEST_SIZE, piece);
+    base64_encode_raw(exchange->body_md5, MD5_DIGEST_SIZE, piece);
     return ERR_OK;
 }
 
-static long answer_status(const struct exchange *exchange)
-{
-    long status = 0;
-    libcurl.easy_getinfo(exchange->curl, CURLINFO_RESPONSE_CODE, &status);
-    return status;
-}
-
 /* The value lives until the next call. Returns "" if the header is missing or too long. */
-static const char *answer_header(const struct exchange *exchange, const char *name)
+static const char *response_header(const struct exchange *exchange, const char *name)
 {
     struct curl_header *header;
     bool found = libcurl.easy_header(exchange->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK;
     return found && strlen(header->value) < S3_HEADER_BYTES ? header->value : "";
 }
 
-/* Finds where the answer's body begins in the object, and the object's size. Without a range, that size is 0. */
-static bool answer_range(const struct exchange *exchange, uint64_t *first, uint64_t *total)
+/* Finds where the response's body begins in the object, and the object's size. Without a range, that size is 0. */
+static bool response_range(const struct exchange *exchange, uint64_t *first, uint64_t *total)
 {
     *first = *total = 0;
-    return answer_status(exchange) == 200 || sscanf(answer_header(exchange, "content-range"),
-                                                    "bytes %19" SCNu64 "-%*19[0-9]/%19" SCNu64, first, total) == 2;
+    return libcurl_status(exchange->curl) == 200 ||
+           sscanf(response_header(exchange, "content-range"), "bytes %19" SCNu64 "-%*19[0-9]/%19" SCNu64, first,
+                  total) == 2;
 }
 
 static size_t exchange_on_send(char *data, size_t one, size_t count, void *user)
@@ -221,13 +231,13 @@ static size_t exchange_on_receive(char *data, size_t one, size_t count, void *us
     struct exchange *exchange = user;
     struct storage_sink *sink = exchange->request->sink;
     size_t size = one * count;
-    if (sink == NULL || answer_status(exchange) / 100 != 2) {
-        if (exchange->answer.size + size > ANSWER_BYTES_MAX) return 0;
-        buffer_append(&exchange->answer, data, size);
+    if (sink == NULL || libcurl_status(exchange->curl) / 100 != 2) {
+        if (exchange->response.size + size > RESPONSE_BYTES_MAX) return 0;
+        buffer_append(&exchange->response, data, size);
         return size;
     }
     uint64_t first, total;
-    if (!answer_range(exchange, &first, &total) || first > exchange->delivered_bytes) return 0;
+    if (!response_range(exchange, &first, &total) || first > exchange->delivered_bytes) return 0;
     size_t known = MIN(size, exchange->delivered_bytes - first - exchange->received_bytes);
     exchange->received_bytes += size;
     exchange->delivered_bytes += size - known;
@@ -235,146 +245,240 @@ static size_t exchange_on_receive(char *data, size_t one, size_t count, void *us
     return exchange->local_error == ERR_OK ? size : 0;
 }
 
-static void add_header(struct curl_slist **headers, const char *name, const char *value)
-{
-    if (value == NULL) return;
-    struct buffer line = {0};
-    buffer_append_format(&line, "%s: %s%c", name, value, '\0');
-    *headers = libcurl.slist_append(*headers, (const char *)line.data);
-    CHECK(*headers != NULL);
-    buffer_free(&line);
-}
-
-static CURLcode perform(struct exchange *exchange)
+/* The caller frees the list. */
+static struct curl_slist *make_signed_headers(const struct exchange *exchange)
 {
     const struct s3_client *client = exchange->client;
     const struct s3_request *request = exchange->request;
-    bool is_post = strcmp(request->method, "POST") == 0;
-    char signing[128], range[32];
-    snprintf(signing, sizeof signing, "aws:amz:%s:s3", client->region);
+    const char *session_token = exchange->credentials.session_token;
+    char host[sizeof client->address.host + sizeof client->address.port], date[AWS_DATE_BYTES];
+    snprintf(host, sizeof host, "%s%s", client->address.host, client->address.port);
+    aws_format_date(client_now_ms(client) / 1000, date);
+    const struct aws_header signed_headers[] = {
+        {"content-md5", strcmp(request->method, "PUT") == 0 ? exchange->body_md5 : NULL},
+        {"host", host},
+        {"if-none-match", request->only_if_new ? "*" : NULL},
+        {"x-amz-content-sha256", exchange->body_sha256},
+        {"x-amz-date", date},
+        {MARKER_HEADER, request->marker},
+        {"x-amz-security-token", session_token[0] != '\0' ? session_token : NULL},
+    };
+
+    struct buffer path = {0}, authorization = {0};
+    buffer_append_format(&path, "%s/%s%c", client->address.path, request->key, '\0');
+    struct aws_request to_sign = {.method = request->method,
+                                  .path = (const char *)path.data,
+                                  .query = request->query != NULL ? request->query : "",
+                                  .headers = signed_headers,
+                                  .header_count = ARRAY_COUNT(signed_headers),
+                                  .body_hash = exchange->body_sha256,
+                                  .date = date};
+    aws_sign(&to_sign, client->region, &exchange->credentials, &authorization);
+
+    struct curl_slist *headers = NULL;
+    for (size_t i = 0; i < ARRAY_COUNT(signed_headers); i++) {
+        libcurl_add_header(&headers, signed_headers[i].name, signed_headers[i].value);
+    }
+    libcurl_add_header(&headers, "Authorization", (const char *)authorization.data);
+    buffer_free(&authorization);
+    buffer_free(&path);
+    return headers;
+}
+
+static enum error exchange_perform(struct exchange *exchange)
+{
+    const struct s3_client *client = exchange->client;
+    const struct s3_request *request = exchange->request;
+    char range[32], text[ERROR_TEXT_BYTES];
     snprintf(range, sizeof range, "%" PRIu64 "-", exchange->delivered_bytes);
     struct buffer url = {0};
     buffer_append_format(&url, "%s/%s", client->url, request->key);
     if (request->query != NULL) buffer_append_format(&url, "?%s", request->query);
     buffer_append_byte(&url, '\0');
-    struct curl_slist *headers = NULL;
-    add_header(&headers, "x-amz-content-sha256", exchange->body_hash); /* libcurl 7 doesn't add it by itself */
-    add_header(&headers, "x-amz-security-token", client->token);
-    add_header(&headers, MARK_HEADER, request->mark);
-    add_header(&headers, "If-None-Match", request->only_if_new ? "*" : NULL);
+    struct curl_slist *headers = make_signed_headers(exchange);
 
-#define SET(option, value) libcurl.easy_setopt(exchange->curl, CURLOPT_##option, value)
-    libcurl.easy_reset(exchange->curl);
-    SET(URL, url.data);
-    SET(CUSTOMREQUEST, request->method);
-    SET(NOBODY, (long)(strcmp(request->method, "HEAD") == 0));
-    if (is_post || strcmp(request->method, "PUT") == 0) SET(UPLOAD, 1L);
-    SET(INFILESIZE_LARGE, (curl_off_t)request->size_bytes);
-    /* The answer to a range has the object's size, which shows if the answer's own length is wrong. */
-    if (request->sink != NULL) SET(RANGE, range);
-    SET(HTTPHEADER, headers);
-    SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    SET(USERAGENT, version_user_agent());
-    SET(AWS_SIGV4, signing);
-    SET(USERNAME, client->key_id);
-    SET(PASSWORD, client->secret);
-    if (client->ca_bundle != NULL) SET(CAINFO, client->ca_bundle);
-    SET(NOSIGNAL, 1L);
-    SET(CONNECTTIMEOUT, CONNECT_TIMEOUT_S);
-    SET(LOW_SPEED_LIMIT, SLOWEST_BYTES_PER_S);
-    SET(LOW_SPEED_TIME, is_post ? JOIN_TIMEOUT_S : STALL_TIMEOUT_S);
-    SET(EXPECT_100_TIMEOUT_MS, CONTINUE_TIMEOUT_MS);
-    SET(ERRORBUFFER, exchange->curl_text);
-    SET(READFUNCTION, exchange_on_send);
-    SET(READDATA, exchange);
-    SET(SEEKFUNCTION, exchange_on_seek);
-    SET(SEEKDATA, exchange);
-    SET(WRITEFUNCTION, exchange_on_receive);
-    SET(WRITEDATA, exchange);
-    CURLcode code = libcurl.easy_perform(exchange->curl);
-    SET(ERRORBUFFER, NULL);
+    CURL *curl = exchange->curl;
+    LIBCURL_SET(curl, URL, url.data);
+    LIBCURL_SET(curl, CUSTOMREQUEST, request->method);
+    LIBCURL_SET(curl, NOBODY, (long)(strcmp(request->method, "HEAD") == 0));
+    if (is_upload(request)) LIBCURL_SET(curl, UPLOAD, 1L);
+    LIBCURL_SET(curl, INFILESIZE_LARGE, (curl_off_t)request->size_bytes);
+    /* The response to a range has the object's size, which shows if the response's own length is wrong. */
+    if (request->sink != NULL) LIBCURL_SET(curl, RANGE, range);
+    LIBCURL_SET(curl, HTTPHEADER, headers);
+    LIBCURL_SET(curl, LOW_SPEED_LIMIT, SLOWEST_BYTES_PER_S);
+    LIBCURL_SET(curl, LOW_SPEED_TIME, strcmp(request->method, "POST") == 0 ? JOIN_TIMEOUT_S : STALL_TIMEOUT_S);
+    LIBCURL_SET(curl, EXPECT_100_TIMEOUT_MS, CONTINUE_TIMEOUT_MS);
+    LIBCURL_SET(curl, READFUNCTION, exchange_on_send);
+    LIBCURL_SET(curl, READDATA, exchange);
+    LIBCURL_SET(curl, SEEKFUNCTION, exchange_on_seek);
+    LIBCURL_SET(curl, SEEKDATA, exchange);
+    LIBCURL_SET(curl, WRITEFUNCTION, exchange_on_receive);
+    LIBCURL_SET(curl, WRITEDATA, exchange);
+    enum error error = libcurl_perform(curl, client->url, client->ca_bundle, text);
     libcurl.slist_free_all(headers);
     buffer_free(&url);
-    return code;
+
+    if (exchange->local_error != ERR_OK) return exchange->local_error;
+    return error == ERR_OK ? ERR_OK : storage_fail(exchange->text, error, "%s", text);
 }
 
-/* The first row that fits a refusal counts: by a part of its code, or by its status. */
-static const struct refusal {
-    const char *code;
+#define REMEDY_SPACE "make room in the bucket, or keep less with --keep"
+#define REMEDY_LOCKED "it can be removed when its retention has expired"
+#define REMEDY_LATER "try again later"
+
+/* A rejection is classified by the first row that has a part of its message, else of its code, else its status. */
+static const struct rejection {
+    const char *message, *code;
     long status;
     enum error error;
-    const char *remedy;
-} refusals[] = {
-    {"NoSuchBucket", 0, ERR_CONFIG, "create the bucket, or check its name"},
-    {"NoSuchKey", 0, ERR_NO_FILE, ""},
-    {"NoSuchUpload", 0, ERR_IO, "the server has dropped the upload; try again"},
-    {"Quota", 507, ERR_NO_SPACE, "make room in the bucket, or keep less with --keep"},
-    {"StorageFull", 0, ERR_NO_SPACE, "make room in the bucket, or keep less with --keep"},
-    {"RequestTimeTooSkewed", 0, ERR_CONFIG, "set this machine's clock"},
-    {"SignatureDoesNotMatch", 0, ERR_NO_PERMISSION, "check AWS_SECRET_ACCESS_KEY"},
-    {"InvalidAccessKeyId", 0, ERR_NO_PERMISSION, "check AWS_ACCESS_KEY_ID"},
-    {"UserNotFound", 0, ERR_NO_PERMISSION, "check AWS_ACCESS_KEY_ID"},
-    {"Token", 0, ERR_NO_PERMISSION, "renew AWS_SESSION_TOKEN"},
-    {"AuthorizationHeaderMalformed", 301, ERR_CONFIG, "set AWS_REGION to the bucket's region"},
-    {"RequestTimeout", 408, ERR_NETWORK, "check the network"},
-    {"IncompleteBody", 0, ERR_NETWORK, "check the network"},
-    {"SHA256Mismatch", 0, ERR_NETWORK, "check the network"},
-    {"SlowDown", 429, ERR_NETWORK, "try again later"},
-    {"ConditionalRequestConflict", 409, ERR_NETWORK, "try again later"},
-    {"PreconditionFailed", 412, ERR_EXISTS, ""},
-    {"NotImplemented", 501, ERR_CONFIG, "use a server that has conditional writes (If-None-Match)"},
-    {"AccessDenied", 403, ERR_NO_PERMISSION, "allow s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject"},
+    const char *remedy; /* NULL if the credentials are wrong */
+} rejections[] = {
+    /* Backblaze and others say AccessDenied for these. */
+    {"storage cap exceeded", NULL, 0, ERR_NO_SPACE, REMEDY_SPACE},
+    {"cap exceeded", NULL, 0, ERR_NETWORK, "raise the account's cap"},
+    {"quota exceeded", "Quota", 507, ERR_NO_SPACE, REMEDY_SPACE},
+    {"no space left", "NoSpace", 0, ERR_NO_SPACE, REMEDY_SPACE},
+    {"storage limit", "StorageFull", 0, ERR_NO_SPACE, REMEDY_SPACE},
+    {NULL, "InsufficientCapacity", 0, ERR_NO_SPACE, REMEDY_SPACE},
+    {NULL, "InsufficientStorage", 0, ERR_NO_SPACE, REMEDY_SPACE},
+    {"protected by object lock", "ObjectLocked", 0, ERR_IO, REMEDY_LOCKED},
+    {"WORM protected", NULL, 0, ERR_IO, REMEDY_LOCKED},
+
+    {NULL, "NoSuchBucket", 0, ERR_CONFIG, "create the bucket, or check its name"},
+    {NULL, "NoSuchKey", 0, ERR_NO_FILE, ""},
+    {NULL, "NoSuchUpload", 0, ERR_IO, "the server has dropped the upload; try again"},
+    {NULL, "PreconditionFailed", 412, ERR_EXISTS, ""},
+    {NULL, "AuthorizationHeaderMalformed", 301, ERR_CONFIG, "set AWS_REGION to the bucket's region"},
+    {NULL, "NotImplemented", 501, ERR_CONFIG, "use a server that has conditional writes (If-None-Match)"},
+    {NULL, "InvalidObjectState", 0, ERR_CONFIG, "restore the object from its cold storage class"},
+
+    {NULL, "RequestTimeTooSkewed", 0, ERR_NETWORK, "set this machine's clock"},
+    {NULL, "RequestTimeout", 408, ERR_NETWORK, "check the network"},
+    {NULL, "IncompleteBody", 0, ERR_NETWORK, "check the network"},
+    {NULL, "SHA256Mismatch", 0, ERR_NETWORK, "check the network"},
+    {NULL, "BadDigest", 0, ERR_NETWORK, "check the network"},
+    {NULL, "InvalidDigest", 0, ERR_NETWORK, "check the network"},
+    {NULL, "SlowDown", 429, ERR_NETWORK, REMEDY_LATER},
+    {NULL, "Throttl", 0, ERR_NETWORK, REMEDY_LATER},
+    {NULL, "TemporaryRedirect", 0, ERR_NETWORK, "check AWS_REGION, or try again later if the bucket is new"},
+    {NULL, "ConditionalRequestConflict", 409, ERR_NETWORK, REMEDY_LATER},
+
+    {NULL, "SignatureDoesNotMatch", 401, ERR_NO_PERMISSION, NULL},
+    {NULL, "InvalidAccessKeyId", 0, ERR_NO_PERMISSION, NULL},
+    {NULL, "UserNotFound", 0, ERR_NO_PERMISSION, NULL},
+    {NULL, "Token", 0, ERR_NO_PERMISSION, NULL},
+    {NULL, "AccessDenied", 403, ERR_NO_PERMISSION,
+     "allow s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject"},
 };
 
-static enum error explain_refusal(struct exchange *exchange, long status)
+static struct rejection look_up_rejection(long status, const char *code, const char *message)
 {
-    /* The rest of the answer may repeat the request, with its token. */
-    char code[64], message[256];
-    s3_xml_text(buffer_bytes(&exchange->answer), "Code", code, sizeof code);
-    s3_xml_text(buffer_bytes(&exchange->answer), "Message", message, sizeof message);
-    struct refusal found = {.error = ERR_CONFIG, .remedy = "check AWS_ENDPOINT_URL and AWS_REGION"};
-    if (status >= 500 || status == 200) found = (struct refusal){.error = ERR_NETWORK, .remedy = "check the server"};
-    if (status == 404 && strcmp(exchange->request->method, "HEAD") == 0) return ERR_NO_FILE;
-    for (size_t i = ARRAY_COUNT(refusals); i-- > 0;) {
-        if (strstr(code, refusals[i].code) != NULL || status == refusals[i].status) found = refusals[i];
+    const struct rejection *end = rejections + ARRAY_COUNT(rejections);
+    for (const struct rejection *row = rejections; row < end; row++) {
+        if (row->message != NULL && strcasestr(message, row->message) != NULL) return *row;
     }
-    return storage_fail(exchange->text, found.error, "%s answers %ld %s (%s); %s", exchange->client->url, status, code,
-                        message[0] != '\0' ? message : "no reason given", found.remedy);
+    for (const struct rejection *row = rejections; row < end; row++) {
+        if (row->code != NULL && strstr(code, row->code) != NULL) return *row;
+    }
+    for (const struct rejection *row = rejections; row < end; row++) {
+        if (row->status == status) return *row;
+    }
+    if (status >= 500 || status / 100 == 2)
+        return (struct rejection){.error = ERR_NETWORK, .remedy = "check the server"};
+    return (struct rejection){.error = ERR_CONFIG, .remedy = "check AWS_ENDPOINT_URL and AWS_REGION"};
+}
+
+static struct rejection classify_rejection(const struct s3_request *request, long status, const char *code,
+                                           const char *message)
+{
+    /* The response to HEAD has no body, and so no code. 400 is what an expired token gets. */
+    bool is_head = strcmp(request->method, "HEAD") == 0;
+    if (is_head && status == 404) return (struct rejection){.error = ERR_NO_FILE};
+    if (is_head && status == 400) return (struct rejection){.error = ERR_NO_PERMISSION};
+
+    /* Callers remove files after ERR_NO_SPACE. That doesn't help against a quota of requests or traffic. */
+    struct rejection rejection = look_up_rejection(status, code, message);
+    if (rejection.error == ERR_NO_SPACE && (!is_upload(request) || status == 429)) {
+        return (struct rejection){.error = ERR_NETWORK, .remedy = "check the account's quotas"};
+    }
+    return rejection;
+}
+
+/* Adopts the server's time. Returns true if the request was signed with a wrong one. Servers disagree on the code for
+   that, so only the Date header counts. */
+static bool correct_clock(struct exchange *exchange)
+{
+    struct s3_client *client = exchange->client;
+    time_t server_s = libcurl.getdate(response_header(exchange, "date"), NULL);
+    if (server_s <= 0 || server_s > CALENDAR_SECONDS_MAX) return false;
+    int64_t offset_ms = (int64_t)server_s * 1000 - local_time_ms();
+    if (llabs(offset_ms - exchange->clock_offset_ms) <= CLOCK_SKEW_MS_MAX) return false;
+    client->clock_offset_ms = offset_ms;
+    return true;
+}
+
+static enum error explain_rejection(struct exchange *exchange, long status)
+{
+    /* The rest of the response may repeat the request, with its token. */
+    char code[64], message[1024], remedy[128];
+    s3_xml_text(buffer_bytes(&exchange->response), "Code", code, sizeof code);
+    s3_xml_text(buffer_bytes(&exchange->response), "Message", message, sizeof message);
+    struct rejection rejection = classify_rejection(exchange->request, status, code, message);
+    if (rejection.error == ERR_NO_FILE) return ERR_NO_FILE;
+    if ((status == 400 || status == 401 || status == 403) && correct_clock(exchange)) {
+        rejection = (struct rejection){.error = ERR_NETWORK, .remedy = "set this machine's clock"};
+    }
+    exchange->is_denied = rejection.error == ERR_NO_PERMISSION;
+
+    aws_redact(message, sizeof message, exchange->credentials.secret);
+    aws_redact(message, sizeof message, exchange->credentials.session_token);
+    snprintf(remedy, sizeof remedy, "check the credentials from %s", exchange->credentials.source);
+    return storage_fail(exchange->text, rejection.error, "%s responded with %ld %s (%.300s); %s", exchange->client->url,
+                        status, code, message[0] != '\0' ? message : "no reason given",
+                        rejection.remedy != NULL ? rejection.remedy : remedy);
 }
 
 /* Returns ERR_NETWORK if another attempt may help. */
-static enum error attempt(struct exchange *exchange)
+static enum error exchange_attempt(struct exchange *exchange)
 {
     struct s3_request *request = exchange->request;
-    const char *url = exchange->client->url;
+    exchange->clock_offset_ms = exchange->client->clock_offset_ms;
     exchange->sent_bytes = exchange->received_bytes = 0;
-    buffer_clear(&exchange->answer);
-    CURLcode code = perform(exchange);
-    if (exchange->local_error != ERR_OK) return exchange->local_error;
-    const char *cause = exchange->curl_text[0] != '\0' ? exchange->curl_text : libcurl.easy_strerror(code);
-    if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
-        return storage_fail(exchange->text, ERR_CONFIG, "%s: %s; name the server's authority in AWS_CA_BUNDLE", url,
-                            cause);
-    }
-    if (code != CURLE_OK) {
-        return storage_fail(exchange->text, ERR_NETWORK, "%s: %s; check the server and the network", url, cause);
-    }
-    long status = answer_status(exchange);
-    struct bytes answer = buffer_bytes(&exchange->answer);
+    buffer_clear(&exchange->response);
+    enum error error = exchange_perform(exchange);
+    if (error != ERR_OK) return error;
+
+    long status = libcurl_status(exchange->curl);
+    struct bytes response = buffer_bytes(&exchange->response);
     if (status == 416 && request->sink != NULL) return ERR_OK; /* no byte is left, or the object is empty */
-    char late_error[64]; /* a server that has begun to answer can't change its status */
-    if (status / 100 != 2 || s3_xml_text(answer, "Code", late_error, sizeof late_error)) {
-        return explain_refusal(exchange, status);
+    char late_error[64]; /* a server that has begun to respond can't change its status */
+    if (status / 100 != 2 || s3_xml_text(response, "Code", late_error, sizeof late_error)) {
+        return explain_rejection(exchange, status);
     }
+
     uint64_t first, total;
-    if ((request->sink != NULL && (!answer_range(exchange, &first, &total) || exchange->delivered_bytes < total)) ||
-        (request->accept != NULL && !request->accept(request->user, answer))) {
+    if ((request->sink != NULL && (!response_range(exchange, &first, &total) || exchange->delivered_bytes < total)) ||
+        (request->accept != NULL && !request->accept(request->user, response))) {
         return storage_fail(exchange->text, ERR_NETWORK,
-                            "%s gives an answer that is cut or malformed; check the server", url);
+                            "%s sent a response that is cut or malformed; check the server", exchange->client->url);
     }
-    strcpy(request->answer_etag, answer_header(exchange, "etag"));
-    strcpy(request->answer_mark, answer_header(exchange, MARK_HEADER));
+    strcpy(request->response_etag, response_header(exchange, "etag"));
+    strcpy(request->response_marker, response_header(exchange, MARKER_HEADER));
     return ERR_OK;
+}
+
+static enum error exchange_attempt_with_retries(struct exchange *exchange)
+{
+    for (unsigned failures = 0;; failures++) {
+        enum error error = aws_credentials_get(client_now_ms(exchange->client), &exchange->credentials, exchange->text);
+        if (error != ERR_OK) return error;
+        uint64_t delivered_before = exchange->delivered_bytes;
+        error = exchange_attempt(exchange);
+        if (exchange->delivered_bytes >= delivered_before + STORAGE_PIECE_BYTES) failures = 0;
+        if (error != ERR_NETWORK || failures + 1 == ATTEMPTS_MAX) return error;
+        usleep(1000u * FIRST_PAUSE_MS << failures);
+    }
 }
 
 enum error s3_client_send(struct s3_client *client, struct s3_request *request, char *text)
@@ -382,21 +486,17 @@ enum error s3_client_send(struct s3_client *client, struct s3_request *request, 
     struct exchange exchange = {.client = client, .request = request, .text = text};
     enum error error = hash_body(&exchange);
     if (error != ERR_OK) return error;
-    pthread_mutex_lock(&client->lock);
-    exchange.curl = client->idle_count > 0 ? client->idle[--client->idle_count] : libcurl.easy_init();
-    pthread_mutex_unlock(&client->lock);
-    CHECK(exchange.curl != NULL);
-    for (unsigned failures = 0;; failures++) {
-        uint64_t delivered_before = exchange.delivered_bytes;
-        error = attempt(&exchange);
-        if (exchange.delivered_bytes >= delivered_before + STORAGE_PIECE_BYTES) failures = 0;
-        if (error != ERR_NETWORK || failures + 1 == ATTEMPTS_MAX) break;
-        usleep(1000u * FIRST_PAUSE_MS << failures);
+
+    exchange.curl = client_take_handle(client);
+    error = exchange_attempt_with_retries(&exchange);
+    if (exchange.is_denied) {
+        bool are_new;
+        enum error refresh_error =
+            aws_credentials_replace(client_now_ms(client), &exchange.credentials, &are_new, text);
+        if (refresh_error != ERR_OK) error = refresh_error;
+        if (are_new) error = exchange_attempt_with_retries(&exchange);
     }
-    pthread_mutex_lock(&client->lock);
-    MEM_GROW(client->idle, client->idle_count, client->idle_capacity);
-    client->idle[client->idle_count++] = exchange.curl;
-    pthread_mutex_unlock(&client->lock);
-    buffer_free(&exchange.answer);
+    client_return_handle(client, exchange.curl);
+    buffer_free(&exchange.response);
     return error;
 }

@@ -1,87 +1,176 @@
-#define _GNU_SOURCE 1
 #include "backup/storage/s3_xml.h"
 
-#include <stdio.h>
+#include <ctype.h>
+#include <expat.h>
+#include <limits.h>
 #include <stdlib.h>
 
 #include "backup/storage/storage.h"
-#include "base/types.h"
+#include "base/check.h"
 
-/* Moves `rest` behind the next tag, and returns where that begins. Returns NULL if there is none. */
-static const uint8_t *pass_tag(struct bytes *rest, const char *opening, const char *name)
+#define DEPTH_MAX 16u
+#define NAMESPACE_SEPARATOR '|'
+
+struct document {
+    /* Is called at each end tag. `depth` is 1 for the root. Returns false to reject the document. */
+    bool (*on_element)(struct document *document, const char *name, const char *text);
+    XML_Parser parser;
+    unsigned depth;
+    struct buffer text; /* since the last tag */
+};
+
+static void XMLCALL document_on_start(void *user, const XML_Char *name, const XML_Char **attributes)
 {
-    char tag[64];
-    size_t size = (size_t)snprintf(tag, sizeof tag, "%s%s>", opening, name);
-    const uint8_t *found = rest->size == 0 ? NULL : memmem(rest->data, rest->size, tag, size);
-    if (found != NULL) *rest = bytes_of(found + size, rest->size - (size_t)(found - rest->data) - size);
-    return found;
+    (void)name, (void)attributes;
+    struct document *document = user;
+    buffer_clear(&document->text);
+    if (++document->depth > DEPTH_MAX) XML_StopParser(document->parser, XML_FALSE);
 }
 
-static bool next_element(struct bytes *rest, const char *name, struct bytes *content)
+static void XMLCALL document_on_text(void *user, const XML_Char *text, int size)
 {
-    if (pass_tag(rest, "<", name) == NULL) return false;
-    const uint8_t *start = rest->data, *end = pass_tag(rest, "</", name);
-    if (end != NULL) *content = bytes_of(start, (size_t)(end - start));
-    return end != NULL;
+    struct buffer *out = &((struct document *)user)->text;
+    buffer_reserve(out, (size_t)size);
+    for (int i = 0; i < size; i++) out->data[out->size++] = text[i] >= ' ' && text[i] <= '~' ? (uint8_t)text[i] : '?';
 }
 
-static char next_character(struct reader *reader)
+static void XMLCALL document_on_end(void *user, const XML_Char *name)
 {
-    static const struct {
-        const char *escape;
-        char character;
-    } escapes[] = {{"&amp;", '&'},   {"&lt;", '<'},  {"&gt;", '>'},  {"&quot;", '"'},
-                   {"&apos;", '\''}, {"&#34;", '"'}, {"&#39;", '\''}};
-    for (size_t i = 0; *reader->at == '&' && i < ARRAY_COUNT(escapes); i++) {
-        size_t size = strlen(escapes[i].escape);
-        if (reader_left(reader) < size || memcmp(reader->at, escapes[i].escape, size) != 0) continue;
-        reader->at += size;
-        return escapes[i].character;
+    struct document *document = user;
+    const char *separator = strrchr(name, NAMESPACE_SEPARATOR);
+    buffer_append_byte(&document->text, '\0');
+    if (!document->on_element(document, separator != NULL ? separator + 1 : name, (const char *)document->text.data)) {
+        XML_StopParser(document->parser, XML_FALSE);
     }
-    uint8_t byte = reader_u8(reader);
-    return byte >= ' ' && byte <= '~' ? (char)byte : '?';
+    buffer_clear(&document->text);
+    document->depth--;
+}
+
+static void XMLCALL document_on_doctype(void *user, const XML_Char *name, const XML_Char *system_id,
+                                        const XML_Char *public_id, int has_subset)
+{
+    (void)name, (void)system_id, (void)public_id, (void)has_subset;
+    XML_StopParser(((struct document *)user)->parser, XML_FALSE);
+}
+
+static bool document_parse(struct document *document, struct bytes xml)
+{
+    /* A server that is still joining the parts of an upload sends white space, to keep the connection open. */
+    while (xml.size > 0 && isspace(xml.data[0])) xml = bytes_of(xml.data + 1, xml.size - 1);
+    if (xml.size == 0 || xml.size > INT_MAX) return false;
+
+    XML_Parser parser = document->parser = XML_ParserCreateNS(NULL, NAMESPACE_SEPARATOR);
+    CHECK(parser != NULL);
+    XML_SetUserData(parser, document);
+    XML_SetElementHandler(parser, document_on_start, document_on_end);
+    XML_SetCharacterDataHandler(parser, document_on_text);
+    XML_SetStartDoctypeDeclHandler(parser, document_on_doctype);
+    bool is_valid = XML_Parse(parser, (const char *)xml.data, (int)xml.size, XML_TRUE) == XML_STATUS_OK;
+    XML_ParserFree(parser);
+    buffer_free(&document->text);
+    return is_valid;
+}
+
+static bool copy_if_it_fits(char *out, size_t size, const char *text)
+{
+    bool fits = strlen(text) < size;
+    strcpy(out, fits ? text : "");
+    return fits;
+}
+
+struct search {
+    struct document document;
+    const char *name;
+    char *out;
+    size_t size;
+    bool is_found;
+};
+
+static bool search_on_element(struct document *document, const char *name, const char *text)
+{
+    struct search *search = (struct search *)document;
+    if (search->is_found || strcmp(name, search->name) != 0) return true;
+    search->is_found = true;
+    return copy_if_it_fits(search->out, search->size, text);
 }
 
 bool s3_xml_text(struct bytes xml, const char *name, char *out, size_t size)
 {
-    struct bytes content = {0};
-    bool found = next_element(&xml, name, &content);
-    struct reader reader = reader_of(content);
-    size_t count = 0;
-    while (reader_left(&reader) > 0 && count + 1 < size) out[count++] = next_character(&reader);
-    found = found && reader_left(&reader) == 0;
-    out[found ? count : 0] = '\0';
-    return found;
+    struct search search = {.document.on_element = search_on_element, .name = name, .out = out, .size = size};
+    bool is_found = document_parse(&search.document, xml) && search.is_found;
+    if (!is_found) out[0] = '\0';
+    return is_found;
 }
 
-static bool read_object(struct bytes object, const char *folder, struct target_listing *out)
+struct page {
+    struct document document;
+    const char *folder;
+    struct target_listing *listing;
+    bool has_encoded_keys;
+    char truncated[sizeof "false"], *next;
+
+    /* The current <Contents>. */
+    char key[3 * 1024 + 1]; /* S3's longest key, percent-encoded */
+    char size[20];          /* digits that can't overflow */
+};
+
+/* A zero byte becomes '?', so that it can't shorten a foreign key to a valid name. */
+static void percent_decode(char *text)
 {
-    char key[1025], size[20]; /* S3's longest key; digits that can't overflow */
-    if (!s3_xml_text(object, "Size", size, sizeof size) || size[0] == '\0' ||
-        size[strspn(size, "0123456789")] != '\0') {
+    char *out = text;
+    for (const char *at = text; *at != '\0'; at++, out++) {
+        *out = *at;
+        if (at[0] != '%' || !isxdigit((unsigned char)at[1]) || !isxdigit((unsigned char)at[2])) continue;
+        long byte = strtol((char[]){at[1], at[2], '\0'}, NULL, 16);
+        *out = byte == 0 ? '?' : (char)byte;
+        at += 2;
+    }
+    *out = '\0';
+}
+
+static bool page_add_object(struct page *page)
+{
+    if (page->key[0] == '\0' || page->size[0] == '\0' || page->size[strspn(page->size, "0123456789")] != '\0') {
         return false;
     }
-    if (!s3_xml_text(object, "Key", key, sizeof key)) return false;
-    if (strncmp(key, folder, strlen(folder)) == 0 && storage_name_matches(key + strlen(folder), "", "")) {
-        storage_add_file(out, key + strlen(folder), strtoull(size, NULL, 10));
+    if (page->has_encoded_keys) percent_decode(page->key);
+    size_t folder_size = strlen(page->folder);
+    if (strncmp(page->key, page->folder, folder_size) == 0 && storage_name_matches(page->key + folder_size, "", "")) {
+        storage_add_file(page->listing, page->key + folder_size, strtoull(page->size, NULL, 10));
     }
     return true;
+}
+
+static bool page_on_element(struct document *document, const char *name, const char *text)
+{
+    struct page *page = (struct page *)document;
+    if (document->depth == 1) return strcmp(name, "ListBucketResult") == 0;
+    if (document->depth == 3 && strcmp(name, "Key") == 0) return copy_if_it_fits(page->key, sizeof page->key, text);
+    if (document->depth == 3 && strcmp(name, "Size") == 0) return copy_if_it_fits(page->size, sizeof page->size, text);
+    if (document->depth != 2) return true;
+
+    if (strcmp(name, "IsTruncated") == 0) return copy_if_it_fits(page->truncated, sizeof page->truncated, text);
+    if (strcmp(name, "NextContinuationToken") == 0) return copy_if_it_fits(page->next, S3_TOKEN_BYTES, text);
+    bool is_valid = strcmp(name, "Contents") != 0 || page_add_object(page);
+    page->key[0] = page->size[0] = '\0';
+    return is_valid;
 }
 
 bool s3_xml_listing(struct bytes xml, const char *folder, struct target_listing *out, char next[static S3_TOKEN_BYTES])
 {
-    char truncated[sizeof "false"];
-    struct bytes end = xml, object;
-    next[0] = '\0';
-    if (pass_tag(&end, "</", "ListBucketResult") == NULL) return false;
-    s3_xml_text(xml, "IsTruncated", truncated, sizeof truncated);
-    if (strcmp(truncated, "true") == 0) s3_xml_text(xml, "NextContinuationToken", next, S3_TOKEN_BYTES);
-    if (next[0] == '\0' && strcmp(truncated, "false") != 0) return false;
+    char encoding[sizeof "url"], token[S3_TOKEN_BYTES] = "";
+    s3_xml_text(xml, "EncodingType", encoding, sizeof encoding); /* may come after the keys */
+    struct page page = {.document.on_element = page_on_element,
+                        .folder = folder,
+                        .listing = out,
+                        .has_encoded_keys = strcmp(encoding, "url") == 0,
+                        .next = token};
     size_t count_before = out->count;
-    while (next_element(&xml, "Contents", &object)) {
-        if (read_object(object, folder, out)) continue;
-        out->count = count_before;
-        return false;
-    }
-    return true;
+    bool is_valid = document_parse(&page.document, xml);
+
+    bool is_last = strcmp(page.truncated, "false") == 0;
+    is_valid = is_valid && (is_last || (strcmp(page.truncated, "true") == 0 && token[0] != '\0'));
+    strcpy(next, is_valid && !is_last ? token : "");
+    if (!is_valid) out->count = count_before;
+    return is_valid;
 }

@@ -1,7 +1,9 @@
 #include "backup/storage/storage.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -63,4 +65,21 @@ bool storage_write_at(int fd, uint64_t offset, struct bytes bytes)
         if (count > 0) done += (size_t)count;
     }
     return true;
+}
+
+int64_t storage_monotonic_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+void storage_add_parameter(struct buffer *query, const char *name, const char *value)
+{
+    if (query->size > 0) query->data[query->size - 1] = '&';
+    buffer_append_format(query, "%s=", name);
+    for (const unsigned char *at = (const unsigned char *)value; *at != '\0'; at++) {
+        buffer_append_format(query, isalnum(*at) || strchr("-_.~", *at) != NULL ? "%c" : "%%%02X", *at);
+    }
+    buffer_append_byte(query, '\0');
 }

@@ -59,4 +59,9 @@ enum error storage_fail_system(char *text, const char *what);
 /* Returns false and sets `errno` if not all bytes can be written. */
 bool storage_write_at(int fd, uint64_t offset, struct bytes bytes);
 
+int64_t storage_monotonic_ms(void);
+
+/* Adds NAME=VALUE to a query or form, which stays a string. Escapes the value as Signature Version 4 does. */
+void storage_add_parameter(struct buffer *query, const char *name, const char *value);
+
 #endif

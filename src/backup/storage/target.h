@@ -13,7 +13,7 @@
  * A call that fails writes a sentence to `text`, with the target, the file, the cause and the remedy. Every call may
  * return these errors:
  *   ERR_NETWORK, ERR_IO, ERR_NO_SPACE   a later attempt may succeed
- *   ERR_NO_PERMISSION, ERR_CONFIG       an operator must act: rights, credentials, the bucket, the key
+ *   ERR_NO_PERMISSION, ERR_CONFIG       an operator must act: permissions, credentials, the bucket, the key
  */
 #ifndef CORACLE_BACKUP_STORAGE_TARGET_H
 #define CORACLE_BACKUP_STORAGE_TARGET_H
@@ -24,8 +24,10 @@
 
 /* A paragraph for --help. */
 #define TARGET_HELP                                                                                                    \
-    "For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION, and if they\n"               \
-    "are needed AWS_SESSION_TOKEN, AWS_ENDPOINT_URL (a server that isn't Amazon's) and AWS_CA_BUNDLE.\n"
+    "For s3://BUCKET/PREFIX, credentials are found as by the AWS CLI: AWS_ACCESS_KEY_ID and\n"                         \
+    "AWS_SECRET_ACCESS_KEY, a web identity, AWS_PROFILE in ~/.aws (keys or credential_process), or the\n"              \
+    "container endpoint. An EC2 instance's role needs AWS_EC2_METADATA_DISABLED=false. The profile or\n"               \
+    "AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and AWS_S3_ADDRESSING_STYLE describe the server.\n"
 
 struct storage;
 struct target;
@@ -87,6 +89,8 @@ void target_read_all(struct target *target, struct target_read *reads, size_t co
  *
  * After another error, the file may exist all the same, or appear later. A new call then returns ERR_EXISTS, and the
  * caller can read the file to see whose it is.
+ *
+ * Don't count on reusing the name of a removed file: in a versioned bucket, versitygw still returns ERR_EXISTS for it.
  */
 enum error target_create(struct target *target, const char *name, struct bytes content,
                          char text[static ERROR_TEXT_BYTES]);

@@ -1,7 +1,9 @@
 /*
- * target_tool.c - one call of backup/storage/target.h, for test_target.py.
+ * target_tool.c - one call of backup/storage/target.h, for the tests with S3 servers.
  *
  *   target_tool TARGET KEY_FILE list PREFIX AFTER | create NAME FILE | read NAME FILE | remove NAME ""
+ *   target_tool TARGET KEY_FILE read_all PREFIX ""   reads these files as one batch, and prints their contents
+ *   target_tool TARGET KEY_FILE repeat "" ""         lists once for each line of input, and prints "CODE: TEXT"
  *
  * KEY_FILE may be "". A failure is printed as "CODE: TEXT".
  */
@@ -13,10 +15,46 @@
 #include "base/check.h"
 #include "base/mem.h"
 
+static enum error read_all(struct target *target, const char *prefix, char *text)
+{
+    struct target_listing listing;
+    enum error error = target_list(target, prefix, "", &listing, text);
+    struct target_read *reads = mem_alloc_zero(listing.count * sizeof *reads);
+    for (size_t i = 0; i < listing.count; i++) {
+        strcpy(reads[i].name, listing.files[i].name);
+        reads[i].bytes_max = listing.files[i].size_bytes;
+    }
+    target_read_all(target, reads, listing.count);
+    for (size_t i = 0; i < listing.count; i++) {
+        if (reads[i].content.size > 0) fwrite(reads[i].content.data, 1, reads[i].content.size, stdout);
+        buffer_free(&reads[i].content);
+        if (reads[i].error == ERR_OK) continue;
+        error = reads[i].error;
+        strcpy(text, reads[i].text);
+    }
+    mem_free(reads);
+    mem_free(listing.files);
+    return error;
+}
+
+static enum error repeat(struct target *target, char *text)
+{
+    for (char line[16]; fgets(line, sizeof line, stdin) != NULL;) {
+        struct target_listing listing;
+        enum error error = target_list(target, "", "", &listing, text);
+        printf("%s: %s\n", error_code(error), error == ERR_OK ? "" : text);
+        fflush(stdout);
+        mem_free(listing.files);
+    }
+    return ERR_OK;
+}
+
 static enum error call(struct target *target, const char *verb, const char *first, const char *second, char *text)
 {
     if (strcmp(verb, "create") == 0) return target_create_from_fd(target, first, open(second, O_RDONLY), text);
     if (strcmp(verb, "read") == 0) return target_read_to_fd(target, first, open(second, O_RDWR | O_CREAT, 0600), text);
+    if (strcmp(verb, "read_all") == 0) return read_all(target, first, text);
+    if (strcmp(verb, "repeat") == 0) return repeat(target, text);
     if (strcmp(verb, "remove") == 0) return target_remove(target, first, text);
     struct target_listing listing;
     enum error error = target_list(target, first, second, &listing, text);

@@ -1,4 +1,5 @@
 backup_tests = [
+    'aws',
     'drill_budget',
     'etcd_data',
     'keep',

@@ -1,6 +1,5 @@
 /*
- * test_target.c - an archive's target in a directory, with and without a key; and the listings of S3. test/s3 has the
- * tests with a server.
+ * test_target.c - an archive's target in a directory, with and without a key. test/s3 has the tests with a server.
  */
 #define _GNU_SOURCE 1
 #include <setjmp.h>
@@ -16,7 +15,6 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "backup/storage/s3_xml.h"
 #include "backup/storage/target.h"
 #include "base/mem.h"
 #include "base/types.h"
@@ -329,26 +327,6 @@ static void bad_places_and_keys_are_refused(void **state)
     assert_non_null(strstr(text, "openssl rand -hex 32"));
 }
 
-static void a_page_of_s3_counts_only_if_it_is_whole(void **state)
-{
-    (void)state;
-    struct bytes page = bytes_of_string(
-        "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>a&amp;b</NextContinuationToken>"
-        "<Contents><Key>p/one</Key><Size>12</Size></Contents><Contents><Key>p/../x</Key><Size>1</Size></Contents>"
-        "<Contents><Key>q/two</Key><Size>1</Size></Contents></ListBucketResult>");
-    struct target_listing listing = {0};
-    char next[S3_TOKEN_BYTES];
-    for (size_t size = 0; size < page.size; size++) {
-        assert_false(s3_xml_listing(bytes_of(page.data, size), "p/", &listing, next));
-    }
-    assert_true(s3_xml_listing(page, "p/", &listing, next));
-    assert_string_equal(next, "a&b");
-    assert_int_equal(listing.count, 1);
-    assert_string_equal(listing.files[0].name, "one");
-    assert_int_equal(listing.files[0].size_bytes, 12);
-    mem_free(listing.files);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, enter_directory, leave_directory)
 
 int main(void)
@@ -363,7 +341,7 @@ int main(void)
         TEST(a_pin_outlasts_a_swap_of_the_directory),
         TEST(each_read_of_a_batch_has_its_own_result),
         TEST(bad_places_and_keys_are_refused),
-        TEST(a_page_of_s3_counts_only_if_it_is_whole),
+
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,40 @@
+/*
+ * fuzz_aws_config.c - reads any bytes as AWS's config and credentials files, as a URL, and as credentials in JSON.
+ */
+#include "backup/storage/aws_provider.h"
+#include "backup/storage/s3_client.h"
+#include "base/check.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_url(const char *text)
+{
+    struct aws_url url, again;
+    char formatted[AWS_URL_BYTES];
+    if (!aws_url_parse(text, &url)) return;
+    CHECK(strpbrk(url.host, "@/\\?# ") == NULL);
+    CHECK(aws_url_parse(aws_url_format(&url, formatted), &again) && memcmp(&url, &again, sizeof url) == 0);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    char text[ERROR_TEXT_BYTES];
+    for (enum aws_file file = AWS_FILE_CONFIG; file <= AWS_FILE_CREDENTIALS; file++) {
+        struct aws_config config = {.profile = "default"};
+        struct aws_provider provider;
+        struct aws_url address;
+        aws_config_parse(&config, file, bytes_of(data, size));
+        aws_provider_choose(&config, &provider, text);
+        s3_bucket_address(&config, "bucket", &address, text);
+        const char *url = aws_config_get(&config, AWS_FILE_ANY, "endpoint_url");
+        if (url != NULL) check_url(url);
+        aws_config_free(&config);
+    }
+
+    for (int is_process = 0; is_process <= 1; is_process++) {
+        struct aws_credentials credentials;
+        if (!aws_credentials_from_json(bytes_of(data, size), is_process, &credentials)) continue;
+        CHECK(strpbrk(credentials.key_id, "\r\n") == NULL && strpbrk(credentials.session_token, "\r\n") == NULL);
+    }
+    return 0;
+}

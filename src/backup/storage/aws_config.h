@@ -1,0 +1,67 @@
+/*
+ * aws_config.h - the settings that AWS's tools share: environment variables, and a profile in the files `config` and
+ * `credentials` ("AWS SDKs and Tools Reference Guide").
+ *
+ * AWS_PROFILE names the profile, or else it is `default`. AWS_CONFIG_FILE and AWS_SHARED_CREDENTIALS_FILE name the files,
+ * or else they are in ~/.aws. A variable wins over the profile, and an empty value counts as not set.
+ */
+#ifndef CORACLE_BACKUP_STORAGE_AWS_CONFIG_H
+#define CORACLE_BACKUP_STORAGE_AWS_CONFIG_H
+
+#include "base/arena.h"
+#include "base/bytes.h"
+#include "base/error.h"
+
+#define AWS_FILE_BYTES_MAX (1u << 20)
+#define AWS_REGION_BYTES 64u
+#define AWS_URL_BYTES 1024u
+
+enum aws_file { AWS_FILE_CONFIG = 1, AWS_FILE_CREDENTIALS = 2, AWS_FILE_ANY = 3 };
+
+/* All strings that the functions return live until aws_config_free. */
+struct aws_config {
+    const char *profile;
+    struct aws_setting *settings; /* the last one first */
+    uint64_t files_hash;          /* changes with the files' content */
+    struct arena arena;
+};
+
+/* Reads the files; a missing one counts as empty. ERR_CONFIG if a named file can't be read, a named profile doesn't
+   exist, or the profile has a malformed line. The caller frees `out`, also after an error. */
+enum error aws_config_load(struct aws_config *out, char *text);
+void aws_config_free(struct aws_config *config);
+
+/* Adds the settings of one file. Returns the number of the first malformed line in `config->profile`, or 0. */
+unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct bytes content);
+
+/* Returns a setting of the profile in these files, or NULL. A nested one has a name like "s3.addressing_style". */
+const char *aws_config_get(const struct aws_config *config, enum aws_file files, const char *name);
+/* Returns the variable, or else the profile's setting, or else NULL. */
+const char *aws_config_resolve(const struct aws_config *config, const char *variable, const char *name);
+/* Returns NULL if the variable is empty or not set. */
+const char *aws_variable(const char *name);
+
+/* "us-east-1" if none is set. ERR_CONFIG if it isn't a name. */
+enum error aws_config_region(const struct aws_config *config, char out[static AWS_REGION_BYTES], char *text);
+
+/* An http or https URL, without user information or fragment. */
+struct aws_url {
+    bool is_https;
+    char host[256]; /* an IPv6 address is in brackets */
+    char port[8];   /* such as ":9000"; "" for the scheme's default */
+    char path[512]; /* "" or begins with '/'; includes the query */
+};
+bool aws_url_parse(const char *url, struct aws_url *out);
+/* Returns `out`. */
+const char *aws_url_format(const struct aws_url *url, char out[static AWS_URL_BYTES]);
+
+enum aws_service { AWS_SERVICE_S3, AWS_SERVICE_STS };
+/* Finds the configured endpoint, or else Amazon's in the region. Its path has no query, needs no escapes, and doesn't
+   end with '/'. `is_custom` may be NULL. */
+enum error aws_config_endpoint(const struct aws_config *config, enum aws_service service, struct aws_url *out,
+                               bool *is_custom, char *text);
+
+/* Appends a file of at most AWS_FILE_BYTES_MAX. Never blocks on a FIFO. Returns false and sets `errno` otherwise. */
+bool aws_read_file(const char *path, struct buffer *out);
+
+#endif

@@ -1,0 +1,87 @@
+#include "backup/storage/libcurl.h"
+
+#include <dlfcn.h>
+#include <pthread.h>
+
+#include "backup/storage/storage.h"
+#include "base/check.h"
+#include "base/version.h"
+
+#define CONNECT_TIMEOUT_S 5L
+
+struct libcurl libcurl;
+static char load_problem[256]; /* "" if the library is ready */
+
+#ifndef CORACLE_LINKS_LIBCURL
+static void *find_function(void *library, const char *name)
+{
+    void *function = dlsym(library, name);
+    if (function == NULL) snprintf(load_problem, sizeof load_problem, "it has no %s", name);
+    return function;
+}
+#endif
+
+static void load_library(void)
+{
+#ifdef CORACLE_LINKS_LIBCURL
+#define FIND(name) libcurl.name = curl_##name;
+#else
+    void *library = dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
+    if (library == NULL) {
+        snprintf(load_problem, sizeof load_problem, "%s", dlerror());
+        return;
+    }
+#define FIND(name) libcurl.name = find_function(library, "curl_" #name);
+#endif
+    LIBCURL_FUNCTIONS(FIND)
+    if (load_problem[0] == '\0' && libcurl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+        snprintf(load_problem, sizeof load_problem, "it can't be initialized");
+    }
+}
+
+enum error libcurl_load(char *text)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, load_library);
+    if (load_problem[0] == '\0') return ERR_OK;
+    return storage_fail(text, ERR_CONFIG, "S3 needs libcurl 7.87 or later (%s); install the package libcurl4",
+                        load_problem);
+}
+
+void libcurl_add_header(struct curl_slist **headers, const char *name, const char *value)
+{
+    if (value == NULL) return;
+    struct buffer line = {0};
+    buffer_append_format(&line, "%s: %s%c", name, value, '\0');
+    *headers = libcurl.slist_append(*headers, (const char *)line.data);
+    CHECK(*headers != NULL);
+    buffer_free(&line);
+}
+
+enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle, char *text)
+{
+    char details[CURL_ERROR_SIZE] = "";
+    LIBCURL_SET(curl, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    LIBCURL_SET(curl, USERAGENT, version_user_agent());
+    if (ca_bundle[0] != '\0') LIBCURL_SET(curl, CAINFO, ca_bundle);
+    LIBCURL_SET(curl, NOSIGNAL, 1L);
+    LIBCURL_SET(curl, CONNECTTIMEOUT, CONNECT_TIMEOUT_S);
+    LIBCURL_SET(curl, ERRORBUFFER, details);
+    CURLcode code = libcurl.easy_perform(curl);
+    LIBCURL_SET(curl, ERRORBUFFER, NULL);
+    if (code == CURLE_OK) return ERR_OK;
+
+    const char *cause = details[0] != '\0' ? details : libcurl.easy_strerror(code);
+    if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
+        return storage_fail(text, ERR_CONFIG, "%s: %s; name the server's CA in AWS_CA_BUNDLE", server, cause);
+    }
+    if (code == CURLE_URL_MALFORMAT) return storage_fail(text, ERR_CONFIG, "%s: %s; check the URL", server, cause);
+    return storage_fail(text, ERR_NETWORK, "%s: %s; check the server and the network", server, cause);
+}
+
+long libcurl_status(CURL *curl)
+{
+    long status = 0;
+    libcurl.easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+    return status;
+}

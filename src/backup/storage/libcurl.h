@@ -1,0 +1,45 @@
+/*
+ * libcurl.h - libcurl's functions, and what all requests to S3 and to credential endpoints have in common.
+ *
+ * The library is loaded at its first use, so that a node doesn't carry it and its many dependencies. The static binary
+ * has a small libcurl built in.
+ */
+#ifndef CORACLE_BACKUP_STORAGE_LIBCURL_H
+#define CORACLE_BACKUP_STORAGE_LIBCURL_H
+
+#include <curl/curl.h>
+
+#include "base/error.h"
+
+/* clang-format off */
+#define LIBCURL_FUNCTIONS(X)                                                                                           \
+    X(global_init) X(getdate) X(slist_append) X(slist_free_all) X(easy_init) X(easy_reset) X(easy_setopt)              \
+    X(easy_perform) X(easy_getinfo) X(easy_header) X(easy_strerror) X(easy_cleanup)
+/* clang-format on */
+
+#define LIBCURL_DECLARE(name) __typeof__(curl_##name) *name;
+struct libcurl {
+    LIBCURL_FUNCTIONS(LIBCURL_DECLARE)
+};
+/* Valid once libcurl_load has succeeded. */
+extern struct libcurl libcurl;
+
+#define LIBCURL_SET(curl, option, value) libcurl.easy_setopt(curl, CURLOPT_##option, value)
+
+/* Thread-safe. ERR_CONFIG if the library is missing or too old. */
+enum error libcurl_load(char *text);
+
+/* Does nothing if `value` is NULL. */
+void libcurl_add_header(struct curl_slist **headers, const char *name, const char *value);
+
+/*
+ * Sends the request that `curl` is set up for, and follows no redirect. `ca_bundle` is "" for the system's CAs. Succeeds
+ * if a response has arrived, with any status. Otherwise returns ERR_NETWORK, or ERR_CONFIG for a certificate that isn't
+ * trusted. `server` names the server in `text`.
+ */
+enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle, char *text);
+
+/* The status of the current response, or 0. */
+long libcurl_status(CURL *curl);
+
+#endif

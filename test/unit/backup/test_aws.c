@@ -1,0 +1,195 @@
+/*
+ * test_aws.c - the parts of the S3 client that need no server: XML, profiles, addresses, and credential_process.
+ * test/s3 has the others.
+ */
+#define _GNU_SOURCE 1
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+
+#include "backup/storage/aws_provider.h"
+#include "backup/storage/credential_process.h"
+#include "backup/storage/s3_client.h"
+#include "backup/storage/s3_xml.h"
+#include "base/mem.h"
+#include "base/types.h"
+
+static char text[ERROR_TEXT_BYTES];
+
+static void a_page_counts_only_if_it_is_complete(void **state)
+{
+    (void)state;
+    struct bytes page = bytes_of_string(
+        "<ListBucketResult xmlns='urn:s3'><IsTruncated>true</IsTruncated>"
+        "<NextContinuationToken>a&amp;b&#x3D;</NextContinuationToken>"
+        "<Contents kind='x'><Key>p%2F<![CDATA[one]]></Key><Size>12</Size><Owner><Size>1</Size></Owner></Contents>"
+        "<Contents><Key>p/../x</Key><Size>1</Size></Contents><Contents><Key>p/two%00</Key><Size>1</Size></Contents>"
+        "<!-- <Contents><Key>p/three</Key><Size>1</Size></Contents> -->"
+        "<Contents><Key>q/four</Key><Size>1</Size></Contents><EncodingType>url</EncodingType></ListBucketResult>");
+    struct target_listing listing = {0};
+    char next[S3_TOKEN_BYTES];
+    for (size_t size = 0; size < page.size; size++) {
+        assert_false(s3_xml_listing(bytes_of(page.data, size), "p/", &listing, next));
+    }
+    assert_true(s3_xml_listing(page, "p/", &listing, next));
+    assert_string_equal(next, "a&b=");
+    assert_int_equal(listing.count, 1);
+    assert_string_equal(listing.files[0].name, "one");
+    assert_int_equal(listing.files[0].size_bytes, 12);
+    mem_free(listing.files);
+}
+
+static void hostile_xml_is_rejected(void **state)
+{
+    (void)state;
+    char code[8];
+    assert_true(s3_xml_text(bytes_of_string(" \n<?xml version='1.0'?><E><Code>a\nb</Code></E>"), "Code", code, 8));
+    assert_string_equal(code, "a?b");
+    const char *documents[] = {
+        "<!DOCTYPE E [<!ENTITY a 'b'>]><E><Code>&a;</Code></E>",
+        "<!DOCTYPE E SYSTEM 'file:///etc/passwd'><E><Code>a</Code></E>",
+        "<E><Code>too long</Code></E>",
+        "<E><Code>a</Code></F>",
+        "<a><a><a><a><a><a><a><a><a><a><a><a><a><a><a><a><Code>a</Code>"
+        "</a></a></a></a></a></a></a></a></a></a></a></a></a></a></a></a>",
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(documents); i++) {
+        assert_false(s3_xml_text(bytes_of_string(documents[i]), "Code", code, sizeof code));
+        assert_string_equal(code, "");
+    }
+}
+
+static void profiles_are_read_as_by_the_aws_cli(void **state)
+{
+    (void)state;
+    struct aws_config config = {.profile = "my work"};
+    const char *file = "[my work]\noutput = only the credentials file has such sections\n"
+                       "[profile \"my work\"] ; a comment\r\n"
+                       "  Region=eu-west-1  # a comment\r\n"
+                       "  s3 =\n    region = nested\n"
+                       "  credential_process = a ; b\n"
+                       "  aws_access_key_id = of-config\n"
+                       "[profile other]\nmalformed\nregion = other";
+    assert_int_equal(aws_config_parse(&config, AWS_FILE_CONFIG, bytes_of_string(file)), 0);
+    file = "\xef\xbb\xbf[my work]\naws_access_key_id: a#b=c\nmalformed";
+    assert_int_equal(aws_config_parse(&config, AWS_FILE_CREDENTIALS, bytes_of_string(file)), 3);
+
+    assert_null(aws_config_get(&config, AWS_FILE_ANY, "output"));
+    assert_string_equal(aws_config_get(&config, AWS_FILE_ANY, "region"), "eu-west-1");
+    assert_string_equal(aws_config_get(&config, AWS_FILE_ANY, "s3.region"), "nested");
+    assert_string_equal(aws_config_get(&config, AWS_FILE_ANY, "credential_process"), "a ; b");
+    assert_string_equal(aws_config_get(&config, AWS_FILE_ANY, "aws_access_key_id"), "a#b=c");
+    assert_string_equal(aws_config_get(&config, AWS_FILE_CONFIG, "aws_access_key_id"), "of-config");
+    aws_config_free(&config);
+}
+
+static void buckets_are_addressed_as_by_the_aws_cli(void **state)
+{
+    (void)state;
+#define VIRTUAL "s3 =\n addressing_style = virtual\n"
+    const struct {
+        const char *profile, *bucket, *url; /* NULL for an error */
+    } cases[] = {
+        {"", "abc", "https://abc.s3.us-east-1.amazonaws.com"},
+        {"region = cn-north-1", "abc", "https://abc.s3.cn-north-1.amazonaws.com.cn"},
+        {"", "a.b.c", "https://s3.us-east-1.amazonaws.com/a.b.c"},
+        {"", "Old_Name", "https://s3.us-east-1.amazonaws.com/Old_Name"},
+        {"s3 =\n addressing_style = path", "abc", "https://s3.us-east-1.amazonaws.com/abc"},
+        {"endpoint_url = https://s3.test:443/base/", "abc", "https://s3.test/base/abc"},
+        {VIRTUAL "endpoint_url = https://s3.test:9000", "abc", "https://abc.s3.test:9000"},
+        {VIRTUAL "endpoint_url = https://s3.test", "a.b", "https://s3.test/a.b"},
+        {VIRTUAL "endpoint_url = http://s3.test", "a.b", "http://a.b.s3.test"},
+        {VIRTUAL "endpoint_url = http://127.0.0.1", "abc", "http://127.0.0.1/abc"},
+        {VIRTUAL "endpoint_url = http://[::1]:1", "abc", "http://[::1]:1/abc"},
+        {"endpoint_url = http://a\nservices = own\n[services own]\ns3 =\n endpoint_url = http://b", "abc",
+         "http://b/abc"},
+        {"endpoint_url = http://user:password@s3.test", "abc", NULL},
+        {"s3 =\n addressing_style = host", "abc", NULL},
+        {"region = a/b", "abc", NULL},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct aws_config config = {.profile = "default"};
+        struct buffer file = {0};
+        struct aws_url address;
+        char url[AWS_URL_BYTES];
+        buffer_append_format(&file, "[default]\n%s", cases[i].profile);
+        aws_config_parse(&config, AWS_FILE_CONFIG, buffer_bytes(&file));
+        assert_int_equal(s3_bucket_address(&config, cases[i].bucket, &address, text),
+                         cases[i].url ? ERR_OK : ERR_CONFIG);
+        if (cases[i].url != NULL) assert_string_equal(aws_url_format(&address, url), cases[i].url);
+        aws_config_free(&config);
+        buffer_free(&file);
+    }
+}
+
+/* Only chooses the provider, and so sends nothing. */
+static enum error choose_with(const char *variable, const char *value)
+{
+    struct aws_config config = {.profile = "default"};
+    struct aws_provider provider;
+    setenv(variable, value, 1);
+    enum error error = aws_provider_choose(&config, &provider, text);
+    unsetenv(variable);
+    return error;
+}
+
+static void the_container_token_goes_only_to_trusted_hosts(void **state)
+{
+    (void)state;
+    const char *full = "AWS_CONTAINER_CREDENTIALS_FULL_URI", *relative = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
+    const char *trusted[] = {"http://127.1.2.3:80/a?b=c", "http://localhost", "http://[::1]/", "https://any.test/"};
+    const char *others[] = {"http://any.test/",
+                            "http://127.0.0.1.any.test/",
+                            "http://127.0.0.1@any.test/",
+                            "http://localhost:80@any.test/",
+                            "http://localhost\\@any.test/",
+                            "file:///etc/passwd"};
+    for (size_t i = 0; i < ARRAY_COUNT(trusted); i++) assert_int_equal(choose_with(full, trusted[i]), ERR_OK);
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++) assert_int_equal(choose_with(full, others[i]), ERR_CONFIG);
+    assert_int_equal(choose_with(relative, "/v2/credentials/1"), ERR_OK);
+    assert_int_equal(choose_with(relative, ".any.test/"), ERR_CONFIG);
+}
+
+static void credential_process_is_bounded(void **state)
+{
+    (void)state;
+    const struct {
+        const char *command;
+        unsigned timeout_ms;
+        enum error error;
+    } cases[] = {
+        {"exec /bin/sleep 1000", 50, ERR_NETWORK},
+        {"exec >&-; /bin/sleep 1000", 50, ERR_NETWORK},
+        {"while :; do echo 0123456789; done", 600000, ERR_CONFIG},
+        {"/missing", 600000, ERR_CONFIG},
+        {"echo secret >&2; exit 3", 600000, ERR_NO_PERMISSION},
+        {"read input; echo done", 600000, ERR_OK},
+        /* This daemon keeps the pipe open until its reader has gone. */
+        {"(while printf ' '; do /bin/sleep 0.1; done) & echo done", 600000, ERR_OK},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct buffer out = {0};
+        assert_int_equal(credential_process_run(cases[i].command, cases[i].timeout_ms, &out, text), cases[i].error);
+        assert_null(strstr(text, "secret"));
+        if (cases[i].error == ERR_OK) assert_non_null(memmem(out.data, out.size, "done", 4));
+        buffer_free(&out);
+    }
+}
+
+int main(void)
+{
+    clearenv();
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_page_counts_only_if_it_is_complete),
+        cmocka_unit_test(hostile_xml_is_rejected),
+        cmocka_unit_test(profiles_are_read_as_by_the_aws_cli),
+        cmocka_unit_test(buckets_are_addressed_as_by_the_aws_cli),
+        cmocka_unit_test(the_container_token_goes_only_to_trusted_hosts),
+        cmocka_unit_test(credential_process_is_bounded),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,59 +1,206 @@
-#define _GNU_SOURCE 1 /* for strptime */
+#define _GNU_SOURCE 1 /* for tm_gmtoff */
 #include "backup/moment.h"
 
+#include <limits.h>
+#include <regex.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
 
-#include "base/types.h"
+#include "base/check.h"
 #include "kv/revision_times.h"
 
-#define DAY_S (24 * 3600)
+#define MINUTE_S 60
+#define HOUR_S 3600
+#define DAY_S (24 * HOUR_S)
+/* No zone is further from UTC (POSIX, "Other Environment Variables"). */
+#define OFFSET_MAX_S (25 * HOUR_S)
+#define SYSTEM_ZONE "/etc/localtime"
 
-/* Returns -1 if there is no such time, like 30 February, or the hour that is skipped when summer time begins. */
-static int64_t seconds_of(struct tm wanted)
+static bool matches(const char *pattern, const char *text, size_t group_count, regmatch_t *groups)
 {
-    struct tm made = wanted;
-    made.tm_isdst = -1;
-    time_t seconds = mktime(&made);
-    return made.tm_mday == wanted.tm_mday && made.tm_hour == wanted.tm_hour ? seconds : -1;
+    regex_t regex;
+    CHECK(regcomp(&regex, pattern, REG_EXTENDED) == 0);
+    bool found = regexec(&regex, text, group_count, groups, 0) == 0;
+    regfree(&regex);
+    return found;
 }
 
-/* Reads a local time. Without a date, it is on the same day as `day`. Returns -1 if the format does not fit. */
-static int64_t read_local(const char *text, const char *format, time_t day)
+/* ---- this machine's zone ---- */
+
+static int64_t offset_at(int64_t seconds)
 {
     struct tm parts;
-    localtime_r(&day, &parts);
-    parts.tm_hour = parts.tm_min = parts.tm_sec = 0;
-    const char *rest = strptime(text, format, &parts);
-    return rest != NULL && rest[0] == '\0' ? seconds_of(parts) : -1;
+    return localtime_r(&(time_t){seconds}, &parts) != NULL ? parts.tm_gmtoff : 0;
 }
 
-bool moment_read(const char *text, int64_t now_s, int64_t *out, struct buffer *problem)
+/* Looks where tzset(3) does, for the magic number of RFC 8536 §3.1. */
+static bool has_zone_file(const char *name)
 {
-    static const char *const formats[] = {"%H:%M",          "%H:%M:%S",          "%Y-%m-%d",         "%Y-%m-%d %H:%M",
-                                          "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S"};
-    if (calendar_read(bytes_of_string(text), now_s, out)) return true;
-    tzset();
-    for (size_t i = 0; i < ARRAY_COUNT(formats); i++) {
-        int64_t today = *out = read_local(text, formats[i], now_s);
-        /* The leader's clock may be a little ahead of this one, and so may the times that `history` shows. */
-        if (today > now_s + REVISION_TIMES_SLACK_S) *out = read_local(text, formats[i], now_s - DAY_S);
-        if (*out != today && *out >= 0 && *out < now_s - DAY_S / 2) {
-            char yesterday[CALENDAR_TEXT_BYTES];
-            buffer_append_format(problem,
-                                 "%s is still to come today in this machine's time zone; for yesterday, write '%s'",
-                                 text, moment_format(*out, yesterday));
-            return false;
+    char path[PATH_MAX], magic[4];
+    const char *directory = getenv("TZDIR");
+    if (directory == NULL || directory[0] == '\0') directory = "/usr/share/zoneinfo";
+    snprintf(path, sizeof path, "%s/%s", name[0] == '/' ? "" : directory, name);
+    FILE *file = fopen(path, "re");
+    if (file == NULL) return false;
+    bool found = fread(magic, sizeof magic, 1, file) == 1 && memcmp(magic, "TZif", sizeof magic) == 0;
+    fclose(file);
+    return found;
+}
+
+#define TZ_NAME "([A-Za-z]{3,}|<[A-Za-z0-9+-]{3,}>)"
+#define TZ_OFFSET "[+-]?([01]?[0-9]|2[0-4])(:[0-5][0-9]){0,2}"
+#define TZ_RULE ",(J?[0-9]{1,3}|M([1-9]|1[0-2])\\.[1-5]\\.[0-6])(/[+-]?[0-9]{1,3}(:[0-5][0-9]){0,2})?"
+
+/* The C library silently takes UTC for a zone that it doesn't know, and the rules of the US if a zone has none. */
+static bool check_zone(struct buffer *problem)
+{
+    struct stat link;
+    const char *zone = getenv("TZ");
+    if (zone == NULL) {
+        if (lstat(SYSTEM_ZONE, &link) != 0 || has_zone_file(SYSTEM_ZONE)) return true;
+        buffer_append_string(problem, "this machine's time zone can't be read from " SYSTEM_ZONE);
+    } else {
+        const char *name = zone + (zone[0] == ':');
+        if (has_zone_file(name) || matches("^((Etc/)?(UTC|GMT))?$", name, 0, NULL)) return true;
+        if (matches("^(UTC|GMT)[+-]?[0:]*[1-9][0-9:]*$", name, 0, NULL)) {
+            buffer_append_format(problem, "TZ=%s is ambiguous, since POSIX counts offsets west of Greenwich", zone);
+        } else if (matches("^" TZ_NAME TZ_OFFSET "(" TZ_NAME "(" TZ_OFFSET ")?" TZ_RULE TZ_RULE ")?$", name, 0, NULL)) {
+            return true;
+        } else {
+            buffer_append_format(problem, "this machine doesn't know the time zone TZ=%s (is tzdata installed?)", zone);
         }
-        if (*out >= 0 && *out <= CALENDAR_SECONDS_MAX) return true;
     }
+    buffer_append_string(problem, "; set TZ to a zone such as Europe/Berlin, or give an offset, as in 14:02+01:00");
+    return false;
+}
+
+/* ---- what was typed ---- */
+
+struct typed_time {
+    bool has_date, has_offset;
+    int64_t wall_s; /* date and time of day as if they were in UTC; without a date, on the first day of 1970 */
+    int64_t offset_s;
+};
+
+#define TIME_PATTERN                                                                                                   \
+    "^(([0-9]{4}-[0-9]{2}-[0-9]{2})([Tt ]|$))?"                                                                        \
+    "(([0-9]{1,2}):([0-9]{2})(:([0-9]{2})(\\.[0-9]+)?)?( ?([Zz]|UTC|([+-])([01][0-9]|2[0-3]):?([0-5][0-9])))?)?$"
+/* The groups of TIME_PATTERN */
+enum { DATE = 2, HOUR = 5, MINUTE = 6, SECOND = 8, OFFSET = 11, SIGN, OFFSET_HOURS, OFFSET_MINUTES, GROUP_COUNT };
+
+/* Returns 0 for a group that is absent. */
+static int number_of(const char *text, regmatch_t group)
+{
+    int number = 0;
+    for (regoff_t at = group.rm_so; at < group.rm_eo; at++) number = number * 10 + (text[at] - '0');
+    return number;
+}
+
+static bool parse_time(const char *text, struct typed_time *out)
+{
+    regmatch_t groups[GROUP_COUNT];
+    if (!matches(TIME_PATTERN, text, GROUP_COUNT, groups)) return false;
+    *out = (struct typed_time){.has_date = groups[DATE].rm_so >= 0, .has_offset = groups[OFFSET].rm_so >= 0};
+    if (groups[HOUR].rm_so < 0 && groups[DATE].rm_eo != (regoff_t)strlen(text)) return false;
+
+    out->offset_s = number_of(text, groups[OFFSET_HOURS]) * HOUR_S + number_of(text, groups[OFFSET_MINUTES]) * MINUTE_S;
+    if (groups[SIGN].rm_so >= 0 && text[groups[SIGN].rm_so] == '-') out->offset_s = -out->offset_s;
+
+    char as_utc[64];
+    snprintf(as_utc, sizeof as_utc, "%.10sT%02d:%02d:%02dZ", out->has_date ? text : "1970-01-01",
+             number_of(text, groups[HOUR]), number_of(text, groups[MINUTE]), number_of(text, groups[SECOND]));
+    return calendar_read(bytes_of_string(as_utc), 0, &out->wall_s);
+}
+
+/* ---- what it means ---- */
+
+/* The times at which a clock in the zone shows something: none, one, or two if the clock is set back. */
+struct candidates {
+    int64_t seconds[2]; /* in order */
+    uint32_t count;
+};
+
+/* Tries each offset that the zone has around then. mktime(3) would silently choose one, and its flag for daylight saving
+   time misses zones that change their standard time. */
+static struct candidates find_candidates(const struct typed_time *typed)
+{
+    if (typed->has_offset) return (struct candidates){{typed->wall_s - typed->offset_s}, 1};
+    struct candidates found = {.count = 0};
+    for (int64_t probe = typed->wall_s - OFFSET_MAX_S; probe <= typed->wall_s + OFFSET_MAX_S; probe += HOUR_S) {
+        int64_t offset_s = offset_at(probe), seconds = typed->wall_s - offset_s;
+        bool is_new = found.count == 0 || (found.count == 1 && found.seconds[0] != seconds);
+        if (is_new && offset_at(seconds) == offset_s) found.seconds[found.count++] = seconds;
+    }
+    return found;
+}
+
+/* Gives a time of day today's date, or yesterday's if it is still to come. Returns true for yesterday. */
+static bool choose_day(struct typed_time *typed, int64_t now_s)
+{
+    int64_t offset_s = typed->has_offset ? typed->offset_s : offset_at(now_s);
+    typed->wall_s += (now_s + offset_s) / DAY_S * DAY_S;
+    struct candidates today = find_candidates(typed);
+    /* The leader's clock may be a little ahead of this one, and so may the times that `history` shows. */
+    if ((today.count > 0 ? today.seconds[0] : typed->wall_s - offset_s) <= now_s + REVISION_TIMES_SLACK_S) return false;
+    typed->wall_s -= DAY_S;
+    return true;
+}
+
+static bool reject_text(const char *text, struct buffer *problem)
+{
     buffer_append_format(problem, "\"%s\" isn't a time; write it like " MOMENT_EXAMPLES, text);
     return false;
 }
 
+bool moment_read(const char *text, int64_t now_s, int64_t *out, struct buffer *problem)
+{
+    struct typed_time typed;
+    if (text[0] == '-') return calendar_read(bytes_of_string(text), now_s, out) || reject_text(text, problem);
+    if (!parse_time(text, &typed)) return reject_text(text, problem);
+    if (!typed.has_offset && !check_zone(problem)) return false;
+
+    tzset();
+    bool is_yesterday = !typed.has_date && choose_day(&typed, now_s);
+    struct candidates found = find_candidates(&typed);
+    if (found.count == 0) {
+        buffer_append_format(problem,
+                             "%s doesn't exist in this machine's time zone, whose clocks were set forward then; give "
+                             "another time, or an offset, as in 14:02+01:00",
+                             text);
+        return false;
+    }
+    int64_t first = found.seconds[0], last = found.seconds[found.count - 1];
+    if (first < 0 || last > CALENDAR_SECONDS_MAX) return reject_text(text, problem);
+
+    char one[CALENDAR_TEXT_BYTES], other[CALENDAR_TEXT_BYTES];
+    if (found.count > 1) {
+        buffer_append_format(problem,
+                             "%s is ambiguous: it exists twice in this machine's time zone, whose clocks were set back "
+                             "then; write %s for the first, or %s for the second",
+                             text, moment_format(first, one), moment_format(last, other));
+        return false;
+    }
+    if (is_yesterday && first < now_s - DAY_S / 2) {
+        buffer_append_format(problem, "%s is still to come today; for yesterday, write %s", text,
+                             moment_format(first, one));
+        return false;
+    }
+    *out = first;
+    return true;
+}
+
 const char *moment_format(int64_t seconds, char out[static CALENDAR_TEXT_BYTES])
 {
-    struct tm parts;
     tzset();
-    strftime(out, CALENDAR_TEXT_BYTES, "%Y-%m-%d %H:%M:%S", localtime_r(&(time_t){seconds}, &parts));
+    int64_t offset_s = offset_at(seconds), wall_s = seconds + offset_s, minutes = llabs(offset_s) / MINUTE_S;
+    bool fits_rfc_3339 =
+        offset_s % MINUTE_S == 0 && llabs(offset_s) < DAY_S && wall_s >= 0 && wall_s <= CALENDAR_SECONDS_MAX;
+    if (!fits_rfc_3339) return calendar_format(seconds, out);
+
+    size_t zone_at = strlen(calendar_format(wall_s, out)) - strlen("Z");
+    snprintf(out + zone_at, CALENDAR_TEXT_BYTES - zone_at, "%c%02d:%02d", offset_s < 0 ? '-' : '+', (int)(minutes / 60),
+             (int)(minutes % 60));
     return out;
 }

@@ -51,15 +51,30 @@ export function duration(seconds) {
   return plural(Math.floor(seconds / size), noun);
 }
 
-export const clock = (date) =>
-  date.toLocaleTimeString("en-GB", { hour12: false }) + "." + String(date.getMilliseconds()).padStart(3, "0");
+const twoDigits = (value) => String(value).padStart(2, "0");
+const timeOfDay = (date) => [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
 
-/** Writes a time of the REST interface as "14:02:17", with the date unless it is today. Returns null if there is none. */
+function offset(date) {
+  const west = date.getTimezoneOffset();
+  return (west > 0 ? "-" : "+") + [Math.floor(Math.abs(west) / 60), Math.abs(west) % 60].map(twoDigits).join(":");
+}
+
+export const clock = (date) => `${timeOfDay(date)}.${String(date.getMilliseconds()).padStart(3, "0")}${offset(date)}`;
+
+/** Writes a time as "14:02:17+01:00", with the date unless it is today, as --at reads it. Returns null if there is none. */
 export function moment(time) {
   if (!time) return null;
   const date = new Date(time);
-  const day = date.toDateString() === new Date().toDateString() ? "" : date.toLocaleDateString("en-GB", { dateStyle: "medium" }) + ", ";
-  return day + clock(date).slice(0, -4);
+  const isToday = date.toDateString() === new Date().toDateString();
+  const day = [date.getFullYear(), date.getMonth() + 1, date.getDate()].map(twoDigits).join("-");
+  return (isToday ? "" : day + "T") + timeOfDay(date) + offset(date);
+}
+
+/** Returns the dates at which the browser's zone shows this "2026-12-24T14:02:17": two if its clocks were set back, none if forward. */
+export function datesOfLocal(text) {
+  const wall = Date.parse(text + "Z");
+  const offsets = new Set([-2, 0, 2].map((days) => new Date(wall + days * 86400000).getTimezoneOffset()));
+  return [...offsets].map((west) => new Date(wall + west * 60000)).filter((date) => date - wall === date.getTimezoneOffset() * 60000);
 }
 
 /** Makes characters visible that a page would hide, or that would change the order of others. */

@@ -30,7 +30,7 @@ static void append_key(const struct json_value *change, struct buffer *out)
     }
 }
 
-#define COLUMNS "%9s  %-19s  %-6s  %8s  %-16s  "
+#define COLUMNS "%9s  %-25s  %-6s  %8s  %-16s  "
 
 #define WHO_COLUMN "%-24s  "
 
@@ -131,8 +131,9 @@ const struct call history_calls[] = {
      .summary = "show when keys were changed, and by whom",
      .description =
          "Prints the versions of a key, or with --prefix the changes below a prefix, newest first. Times are those\n"
-         "of the leader's clock, in this machine's time zone. `coracle get KEY --rev=N` prints a version, and\n"
-         "`coracle undo` takes changes back. --json prints a line for each change.\n"
+         "of the leader's clock, in this machine's time zone, and unknown where that clock was wrong.\n"
+         "`coracle get KEY --rev=N` prints a version, and `coracle undo` takes changes back. --json prints a line\n"
+         "for each change.\n"
          "\n"
          "If the nodes have an audit log, root also sees who made each change. A node remembers that for up to\n"
          "65536 changes since its start. For older ones, give --audit-log.\n",

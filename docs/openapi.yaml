@@ -227,7 +227,7 @@ paths:
                         k: {type: string}
                         k_base64: {type: string}
                         revision: {$ref: '#/components/schemas/Revision'}
-                        time: {type: string, format: date-time, description: Missing if it isn't known}
+                        time: {type: string, format: date-time, description: 'Missing if it isn''t known, or if the leader''s clock was wrong'}
                         op: {enum: [create, change, delete]}
                         size: {type: integer, description: Of the value in bytes}
                         lease: {type: string}
@@ -692,7 +692,7 @@ components:
     at:
       name: at
       in: query
-      description: Reads the state at the begin of this second, by the leader's clock. A time of RFC 3339, or one before now, such as `-10m` or `-1h30m`. Not together with `revision`
+      description: Reads the state at the begin of this second, by the leader's clock. A time of RFC 3339, or one before now, such as `-10m` or `-1h30m`. Not together with `revision`. Rejected if a leader's clock was behind or ahead then, so that the time may mean several revisions
       schema: {type: string}
     verbose:
       name: verbose

@@ -22,14 +22,12 @@
 /* Finds the last revision that isn't recent. Returns for how many seconds the changes after it are known. */
 static int64_t find_recent(const struct api *api, store_revision *since)
 {
-    const struct store *store = kv_store(api->kv);
-    const struct revision_times *times = kv_times(api->kv);
+    struct timeline timeline;
     api->refresh_member(api->user);
-    int64_t now = api->host->wall_clock / TIME_NS_PER_S, first = now - RECENT_S;
-    int64_t reach = revision_times_reach(times, store_compacted_revision(store), store_current_revision(store));
+    kv_timeline(api->kv, api->host->wall_clock, &timeline);
+    int64_t now = api->host->wall_clock / TIME_NS_PER_S, first = now - RECENT_S, reach = timeline_reach(&timeline);
     if (first < reach) first = reach;
-    *since = store_current_revision(store);
-    if (reach != REVISION_TIMES_UNKNOWN) *since = revision_times_at(times, first, *since);
+    *since = reach != REVISION_TIMES_UNKNOWN ? timeline_revisions_at(&timeline, first).last : timeline.current;
     return first < now ? now - first : 0;
 }
 

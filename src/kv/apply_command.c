@@ -144,8 +144,7 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
         revision_times_compact(&kv->times, store_compacted_revision(store));
         break;
     case COMMAND_CLOCK:
-        revision_times_note(&kv->times, command->clock_s, store_compacted_revision(store),
-                            store_current_revision(store));
+        log_clock_apply(kv, command->clock);
         break;
     case COMMAND_HISTORY_BUDGET:
         replog_set_machine_number(kv->log, command->history_budget);

@@ -16,11 +16,13 @@
 #define KEEP_VALUE 2u
 #define KEEP_LEASE 4u
 #define FOR_KEYS 8u
+#define AFTER_RESTART 16u
 #define OF_A_USER 128u
 
 #define USER_BYTES 8u
 
 #define TTL_BYTES 8u
+#define CLOCK_STEP_BYTES 8u
 #define ALARM_BYTES 16u
 
 _Static_assert(COMMAND_HEADER_BYTES + STORE_KEY_BYTES_MAX + 1536u * 1024 <= ENTRY_PAYLOAD_BYTES_MAX,
@@ -97,7 +99,11 @@ static struct parts parts_of(const struct command *command, uint8_t numbers[stat
     case COMMAND_HISTORY_BUDGET:
         return (struct parts){.argument = command->history_budget};
     case COMMAND_CLOCK:
-        return (struct parts){.argument = (uint64_t)command->clock_s};
+        put_u64(numbers, (uint64_t)command->clock.step_s);
+        return (struct parts){.flags = command->clock.change == CLOCK_RESTARTED ? AFTER_RESTART : 0,
+                              .argument = (uint64_t)command->clock.second,
+                              .value =
+                                  bytes_of(numbers, command->clock.change == CLOCK_STEPPED ? CLOCK_STEP_BYTES : 0)};
     case COMMAND_TXN:
         return (struct parts){0};
     case COMMAND_LEASE_GRANT:
@@ -184,6 +190,20 @@ static enum error good_if(bool good)
     return good ? ERR_OK : ERR_DAMAGED;
 }
 
+static enum error decode_clock(const struct parts *parts, struct clock_reading *out)
+{
+    *out = (struct clock_reading){.second = (int64_t)parts->argument};
+    if (out->second <= 0 || out->second > CALENDAR_SECONDS_MAX) return ERR_DAMAGED;
+    if (parts->value.size != CLOCK_STEP_BYTES) {
+        out->change = parts->flags & AFTER_RESTART ? CLOCK_RESTARTED : CLOCK_CONTINUES;
+        return good_if(fits(parts, HAS_ARGUMENT, AFTER_RESTART));
+    }
+    out->change = CLOCK_STEPPED;
+    out->step_s = (int64_t)get_u64(parts->value.data);
+    return good_if(fits(parts, HAS_ARGUMENT | HAS_VALUE, 0) && out->step_s >= -CALENDAR_SECONDS_MAX &&
+                   out->step_s <= CALENDAR_SECONDS_MAX);
+}
+
 static enum error decode_parts(const struct parts *parts, struct arena *arena, struct command *out)
 {
     switch (out->kind) {
@@ -206,8 +226,7 @@ static enum error decode_parts(const struct parts *parts, struct arena *arena, s
         out->history_budget = parts->argument;
         return good_if(fits(parts, HAS_ARGUMENT, 0) && parts->argument != 0);
     case COMMAND_CLOCK:
-        out->clock_s = (int64_t)parts->argument;
-        return good_if(fits(parts, HAS_ARGUMENT, 0) && out->clock_s > 0 && out->clock_s <= CALENDAR_SECONDS_MAX);
+        return decode_clock(parts, &out->clock);
     case COMMAND_TXN:
         if (!fits(parts, HAS_VALUE, 0)) return ERR_DAMAGED;
         arena_reset(arena);

@@ -9,7 +9,8 @@
  *
  *          0  24  identity (replog/log/entry.h)
  *         24  1   kind (enum command_kind); 64 and above: leases; 96: alarms; 128: users
- *         25  1   flags: 1 want_previous, 2 keep_value, 4 keep_lease; 8 key_bound (grants only), 128 has a user
+ *         25  1   flags: 1 want_previous, 2 keep_value, 4 keep_lease; 8 key_bound (grants only),
+ *                 16 CLOCK_RESTARTED (clocks only, from 0.5 on), 128 has a user
  *         26  2   zero
  *         28  4   key bytes
  *         32  8   argument, see below
@@ -20,7 +21,7 @@
  *     DELETE            0          key   range_end
  *     COMPACT           revision   none  none
  *     HISTORY_BUDGET    bytes      none  none
- *     CLOCK             second     none  none
+ *     CLOCK             second     none  none; from 0.5 on, i64 step in seconds for CLOCK_STEPPED
  *     TXN               0          none  a transaction (txn_format.h)
  *     LEASE_GRANT       id         none  i64 TTL in seconds, above 0
  *     LEASE_REVOKE      id         none  none
@@ -37,6 +38,7 @@
 
 #include "base/arena.h"
 #include "kv/alarms.h"
+#include "kv/revision_times.h"
 #include "kv/users.h"
 #include "replog/log/entry.h"
 #include "store/store_request.h"
@@ -71,7 +73,7 @@ struct command {
         struct txn txn;
         store_revision compact;  /* the revision that stays readable */
         uint64_t history_budget; /* bytes, at least 1 */
-        int64_t clock_s;         /* since 1970, from 1 to CALENDAR_SECONDS_MAX */
+        struct clock_reading clock;
         struct {
             uint64_t id;
             int64_t ttl_s;

@@ -69,11 +69,6 @@ uint64_t kv_hash_seed(const struct kv *kv)
     return random_mix(kv->log_settings->raft.seed);
 }
 
-const struct revision_times *kv_times(const struct kv *kv)
-{
-    return &kv->times;
-}
-
 const struct alarms *kv_alarms(const struct kv *kv)
 {
     return &kv->alarms;

@@ -12,7 +12,7 @@
 #include "kv/alarms.h"
 #include "kv/command.h"
 #include "kv/content_scrub.h"
-#include "kv/revision_times.h"
+#include "kv/timeline.h"
 #include "replog/replog.h"
 #include "store/store.h"
 #include "store/store_leases.h"
@@ -147,7 +147,8 @@ const struct store *kv_view_store(const struct kv *kv, const struct kv_view *vie
 /* Needed for a lost view, too. */
 void kv_view_close(struct kv *kv, const struct kv_view *view);
 
-const struct revision_times *kv_times(const struct kv *kv);
+/* Judges the times of revisions by this member's present `wall_clock`. The result is valid until the next step of the log. */
+void kv_timeline(const struct kv *kv, time_ns wall_clock, struct timeline *out);
 const struct alarms *kv_alarms(const struct kv *kv);
 /* Read-only for callers, except that rights.c notes denials there. Borrowed until the next step of the log. */
 struct users *kv_users(const struct kv *kv);

@@ -22,6 +22,7 @@
 #include "base/shares.h"
 #include "kv/kv.h"
 #include "kv/lease_queue.h"
+#include "kv/log_clock.h"
 #include "store/store_snapshot.h"
 
 enum lease_request_state {
@@ -128,9 +129,7 @@ struct kv {
 
     /* Times */
     struct revision_times times;
-    time_ns wall_clock_offset; /* the wall clock minus the time of events; 0 if the host has no wall clock */
-    int64_t second_proposed;   /* the last one that this member has put into the log, in the term `second_term` */
-    raft_term second_term;
+    struct log_clock clock;
 
     struct command command; /* the command that was read last */
     struct arena command_arena;

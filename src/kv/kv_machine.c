@@ -45,29 +45,15 @@ void kv_free(struct kv *kv)
     mem_free(kv);
 }
 
-void kv_set_clock(struct kv *kv, time_ns wall_clock, time_ns now)
-{
-    kv->wall_clock_offset = wall_clock - now;
-}
-
 /* ---- calls from the log ---- */
 
-/* Puts the time into the log if this is the first change of a second (revision_times.h). */
 static void kv_on_proposal(void *machine, struct replog_effects *effects)
 {
     struct kv *kv = machine;
     enum command_kind kind = kv->command.kind;
     bool may_change =
         kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_TXN || kind == COMMAND_LEASE_REVOKE;
-    int64_t second = (kv->moment->now + kv->wall_clock_offset) / TIME_NS_PER_S;
-    if (!may_change || kv->wall_clock_offset == 0) return;
-    if (!revision_times_accept(&kv->times, second, store_compacted_revision(kv->store))) return;
-    struct raft_status status;
-    replog_consensus(kv->log, &status);
-    if (status.term == kv->second_term && second == kv->second_proposed) return;
-    if (kv_propose(kv, &(struct command){COMMAND_CLOCK, .clock_s = second}, effects) != ERR_OK) return;
-    kv->second_proposed = second;
-    kv->second_term = status.term;
+    if (may_change) log_clock_precede_change(kv, effects);
 }
 
 static void kv_on_answer(void *machine, const struct replog_answer *answer)
@@ -134,6 +120,7 @@ static void kv_on_tick(void *machine, struct replog_effects *effects)
 
 static void kv_on_turn(void *machine, struct replog_effects *effects)
 {
+    log_clock_turn(machine, effects);
     retention_turn(machine, effects);
     lease_requests_propose_resets(machine, effects);
     lessor_flush(machine, effects);

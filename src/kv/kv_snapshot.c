@@ -19,7 +19,7 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     buffer_clear(&kv->snapshot_users);
     if (kv->users->revision > 1) users_encode(kv->users, &kv->snapshot_users);
     buffer_clear(&kv->snapshot_times);
-    buffer_append(&kv->snapshot_times, kv->times.marks.data, kv->times.marks.size);
+    revision_times_encode(&kv->times, &kv->snapshot_times);
     buffer_clear(&kv->snapshot_secret);
     buffer_append(&kv->snapshot_secret, kv->users->secret.data, kv->users->secret.size);
     store_snapshot_begin(kv->store, &kv->snapshot_writer);
@@ -157,6 +157,7 @@ void kv_load_abandon(void *machine)
     content_scrub_free(&kv->load_scrub);
     buffer_free(&kv->load_users_chunks);
     buffer_free(&kv->load_times.marks);
+    kv->load_times.segment_count = 0;
     buffer_free(&kv->load_secret);
     users_free(kv->load_users);
     kv->load_users = NULL;
@@ -184,6 +185,7 @@ void kv_load_take(void *machine)
     users_free(kv->users);
     kv->users = kv->load_users;
     kv->load_users = NULL;
+    log_clock_forget(kv);
     watch_hub_store_replaced(kv->watch_hub, kv->store);
     kv->compaction_pending = true; /* the snapshot may have versions that are compacted already */
 }

@@ -2,26 +2,21 @@
 
 #include "base/calendar.h"
 
-/* The offsets of a mark's fields. Both grow from mark to mark. */
+/* The offsets of a mark's fields. */
 enum field { SECOND = 0, REVISION = 8 };
 
-static size_t count_of(const struct revision_times *times)
-{
-    return times->marks.size / REVISION_TIMES_MARK_BYTES;
-}
+/* ---- reading ---- */
 
-static int64_t get(const struct revision_times *times, size_t mark, enum field field)
+static int64_t get_field(const struct revision_times *times, size_t mark, enum field field)
 {
     return (int64_t)get_u64(times->marks.data + mark * REVISION_TIMES_MARK_BYTES + field);
 }
 
-/* Returns the number of marks whose field is below the value. */
-static size_t count_below(const struct revision_times *times, enum field field, int64_t value)
+static size_t lower_bound(const struct revision_times *times, size_t low, size_t high, enum field field, int64_t value)
 {
-    size_t low = 0, high = count_of(times);
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (get(times, middle, field) < value) {
+        if (get_field(times, middle, field) < value) {
             low = middle + 1;
         } else {
             high = middle;
@@ -30,80 +25,167 @@ static size_t count_below(const struct revision_times *times, enum field field, 
     return low;
 }
 
-static void append(struct revision_times *times, int64_t second, store_revision revision)
+size_t revision_times_count(const struct revision_times *times)
 {
-    buffer_append_u64(&times->marks, (uint64_t)second);
-    buffer_append_u64(&times->marks, (uint64_t)revision);
+    return times->marks.size / REVISION_TIMES_MARK_BYTES;
 }
 
-static int64_t last_second(const struct revision_times *times)
+int64_t revision_times_second(const struct revision_times *times, size_t mark)
 {
-    return count_of(times) > 0 ? get(times, count_of(times) - 1, SECOND) : 0;
+    return get_field(times, mark, SECOND);
+}
+
+store_revision revision_times_revision(const struct revision_times *times, size_t mark)
+{
+    return get_field(times, mark, REVISION);
+}
+
+int64_t revision_times_last_second(const struct revision_times *times)
+{
+    size_t count = revision_times_count(times);
+    return count > 0 ? get_field(times, count - 1, SECOND) : 0;
+}
+
+size_t revision_times_segment_end(const struct revision_times *times, uint32_t segment)
+{
+    return segment + 1 < times->segment_count ? times->segments[segment + 1].first_mark : revision_times_count(times);
+}
+
+size_t revision_times_count_below(const struct revision_times *times, store_revision revision)
+{
+    return lower_bound(times, 0, revision_times_count(times), REVISION, revision);
+}
+
+size_t revision_times_find_second(const struct revision_times *times, size_t first, size_t end, int64_t second)
+{
+    return lower_bound(times, first, end, SECOND, second);
+}
+
+/* ---- changing ---- */
+
+static void append_record(struct buffer *out, int64_t first, int64_t second)
+{
+    buffer_append_u64(out, (uint64_t)first);
+    buffer_append_u64(out, (uint64_t)second);
+}
+
+static void begin_segment(struct revision_times *times, enum clock_change change, int64_t step_s)
+{
+    times->segments[times->segment_count++] = (struct time_segment){revision_times_count(times), change, step_s};
+}
+
+static void drop_oldest_marks(struct revision_times *times, size_t count)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < times->segment_count; i++) {
+        if (revision_times_segment_end(times, i) <= count) continue;
+        struct time_segment segment = times->segments[i];
+        segment.first_mark = segment.first_mark > count ? segment.first_mark - count : 0;
+        times->segments[kept++] = segment;
+    }
+    times->segment_count = kept;
+    buffer_consume(&times->marks, count * REVISION_TIMES_MARK_BYTES);
 }
 
 bool revision_times_accept(const struct revision_times *times, int64_t second, store_revision compacted)
 {
-    if (second > last_second(times)) return true;
-    bool is_far_behind = second > 0 && second + REVISION_TIMES_SLACK_S < last_second(times);
-    return is_far_behind && get(times, count_of(times) - 1, REVISION) < compacted;
+    int64_t last = revision_times_last_second(times);
+    if (second > last) return true;
+    bool is_far_behind = second > 0 && second + REVISION_TIMES_SLACK_S < last;
+    return is_far_behind && get_field(times, revision_times_count(times) - 1, REVISION) < compacted;
 }
 
-void revision_times_note(struct revision_times *times, int64_t second, store_revision compacted, store_revision current)
+void revision_times_note(struct revision_times *times, struct clock_reading reading, store_revision compacted,
+                         store_revision current)
 {
-    if (!revision_times_accept(times, second, compacted)) return;
-    if (second < last_second(times)) buffer_clear(&times->marks);
-    size_t count = count_of(times);
-    if (count > 1 && get(times, count - 1, REVISION) == current) {
-        times->marks.size -= REVISION_TIMES_MARK_BYTES; /* nothing was changed in the last second */
-    } else if (count == REVISION_TIMES_MARKS_MAX) {
-        buffer_consume(&times->marks, times->marks.size / 8);
+    int64_t distance_s = reading.second - revision_times_last_second(times);
+    if (reading.change == CLOCK_CONTINUES) {
+        if (!revision_times_accept(times, reading.second, compacted)) return;
+        if (distance_s < 0) drop_oldest_marks(times, revision_times_count(times));
     }
-    append(times, second, current);
+
+    if (times->segment_count == 0) {
+        begin_segment(times, CLOCK_CONTINUES, 0);
+    } else if (reading.change != CLOCK_CONTINUES) {
+        if (times->segment_count == REVISION_TIMES_SEGMENTS_MAX)
+            drop_oldest_marks(times, times->segments[1].first_mark);
+        begin_segment(times, reading.change, reading.change == CLOCK_STEPPED ? reading.step_s : distance_s);
+    }
+
+    /* A mark after which nothing was changed is replaced, unless it tells when its segment began. */
+    size_t count = revision_times_count(times);
+    if (count > times->segments[times->segment_count - 1].first_mark + 1 &&
+        get_field(times, count - 1, REVISION) == current) {
+        times->marks.size -= REVISION_TIMES_MARK_BYTES;
+    }
+    append_record(&times->marks, reading.second, current);
+    if (revision_times_count(times) > REVISION_TIMES_MARKS_MAX) drop_oldest_marks(times, REVISION_TIMES_MARKS_MAX / 8);
 }
 
 void revision_times_compact(struct revision_times *times, store_revision compacted)
 {
-    size_t below = count_below(times, REVISION, compacted);
+    size_t below = revision_times_count_below(times, compacted);
     /* The last of these marks has the time of the compacted revision itself. */
-    if (below > 1) buffer_consume(&times->marks, (below - 1) * REVISION_TIMES_MARK_BYTES);
+    if (below > 1) drop_oldest_marks(times, below - 1);
 }
 
 void revision_times_cut(struct revision_times *times, store_revision current)
 {
-    if (current < INT64_MAX) times->marks.size = count_below(times, REVISION, current + 1) * REVISION_TIMES_MARK_BYTES;
+    size_t count = current < INT64_MAX ? revision_times_count_below(times, current + 1) : revision_times_count(times);
+    times->marks.size = count * REVISION_TIMES_MARK_BYTES;
+    while (times->segment_count > 0 && times->segments[times->segment_count - 1].first_mark >= count) {
+        times->segment_count--;
+    }
+}
+
+/* ---- snapshots ---- */
+
+void revision_times_encode(const struct revision_times *times, struct buffer *out)
+{
+    for (uint32_t i = 0; i < times->segment_count; i++) {
+        const struct time_segment *segment = &times->segments[i];
+        if (segment->change != CLOCK_CONTINUES) append_record(out, -(int64_t)segment->change, segment->step_s);
+        buffer_append(out, times->marks.data + segment->first_mark * REVISION_TIMES_MARK_BYTES,
+                      (revision_times_segment_end(times, i) - segment->first_mark) * REVISION_TIMES_MARK_BYTES);
+    }
+}
+
+static bool awaits_first_mark(const struct revision_times *times)
+{
+    return times->segment_count > 0 &&
+           times->segments[times->segment_count - 1].first_mark == revision_times_count(times);
+}
+
+static bool decode_segment(struct revision_times *times, enum clock_change change, int64_t step_s)
+{
+    if (awaits_first_mark(times) || times->segment_count == REVISION_TIMES_SEGMENTS_MAX) return false;
+    if (step_s < -CALENDAR_SECONDS_MAX || step_s > CALENDAR_SECONDS_MAX) return false;
+    begin_segment(times, change, step_s);
+    return true;
+}
+
+static bool decode_mark(struct revision_times *times, int64_t second, store_revision revision)
+{
+    size_t count = revision_times_count(times);
+    int64_t previous_second = awaits_first_mark(times) ? 0 : revision_times_last_second(times);
+    if (second <= previous_second || second > CALENDAR_SECONDS_MAX || count == REVISION_TIMES_MARKS_MAX) return false;
+    if (revision < (count > 0 ? get_field(times, count - 1, REVISION) : 1)) return false;
+    if (times->segment_count == 0) begin_segment(times, CLOCK_CONTINUES, 0);
+    append_record(&times->marks, second, revision);
+    return true;
 }
 
 enum error revision_times_decode(struct revision_times *times, struct bytes payload)
 {
     struct reader reader = reader_of(payload);
     while (reader_left(&reader) > 0) {
-        size_t count = count_of(times);
-        int64_t second = (int64_t)reader_u64(&reader), revision = (int64_t)reader_u64(&reader);
-        bool fits = second > last_second(times) && second <= CALENDAR_SECONDS_MAX &&
-                    revision >= (count > 0 ? get(times, count - 1, REVISION) : 1);
-        if (reader.failed || !fits || count == REVISION_TIMES_MARKS_MAX) return ERR_DAMAGED;
-        append(times, second, revision);
+        int64_t first = (int64_t)reader_u64(&reader);
+        int64_t second = (int64_t)reader_u64(&reader);
+        if (reader.failed) return ERR_DAMAGED;
+        bool is_segment = first == -(int64_t)CLOCK_STEPPED || first == -(int64_t)CLOCK_RESTARTED;
+        bool good =
+            is_segment ? decode_segment(times, (enum clock_change)(-first), second) : decode_mark(times, first, second);
+        if (!good) return ERR_DAMAGED;
     }
     return ERR_OK;
-}
-
-int64_t revision_times_of(const struct revision_times *times, store_revision revision)
-{
-    size_t below = count_below(times, REVISION, revision);
-    return below > 0 ? get(times, below - 1, SECOND) : REVISION_TIMES_UNKNOWN;
-}
-
-int64_t revision_times_reach(const struct revision_times *times, store_revision compacted, store_revision current)
-{
-    size_t below = count_below(times, REVISION, compacted);
-    if (below > 0) return get(times, below - 1, SECOND) + 1;
-    bool has_marks = count_of(times) > 0;
-    if ((has_marks ? get(times, 0, REVISION) : current) == 1) return 0;
-    return has_marks ? get(times, 0, SECOND) : REVISION_TIMES_UNKNOWN;
-}
-
-store_revision revision_times_at(const struct revision_times *times, int64_t second, store_revision current)
-{
-    size_t below = count_below(times, SECOND, second);
-    return below < count_of(times) ? get(times, below, REVISION) : current;
 }

@@ -45,25 +45,39 @@ bool rest_read_past(const struct api_call *call, struct bytes query, struct api_
     return why->size == 0;
 }
 
-static int64_t reach_of(const struct kv *kv)
+static void read_timeline(const struct api *api, struct timeline *out)
 {
-    const struct store *store = kv_store(kv);
-    return revision_times_reach(kv_times(kv), store_compacted_revision(store), store_current_revision(store));
+    api->refresh_member(api->user);
+    kv_timeline(api->kv, api->host->wall_clock, out);
 }
+
+#define BY_REVISION "Give a revision instead (--rev=N, or ?revision=N); `coracle history` lists them"
 
 static enum error find_second(const struct api *api, int64_t second, store_revision *out, struct buffer *why)
 {
     char text[CALENDAR_TEXT_BYTES];
-    int64_t reach = reach_of(api->kv), now = now_s_of(api);
-    store_revision current = store_current_revision(kv_store(api->kv));
-    if (second > now + REVISION_TIMES_SLACK_S) {
-        buffer_append_format(why, "this time is in the future; the node's clock says %s", calendar_format(now, text));
+    struct timeline timeline;
+    read_timeline(api, &timeline);
+    int64_t reach = timeline_reach(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
+    /* A clock that went back may be behind now. Then a time just ahead of it is in fact in the past. */
+    if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
+        buffer_append_format(why, "this time is in the future; the node's clock says %s. Is that wrong? " BY_REVISION,
+                             calendar_format(now, text));
+        return ERR_FUTURE_REVISION;
+    }
+
+    struct revision_range range = timeline_revisions_at(&timeline, second);
+    if (range.first != range.last && range.last >= timeline.compacted) {
+        buffer_append_format(why,
+                             "this time is ambiguous, because a leader's clock was behind or ahead of this node's: it "
+                             "may mean any revision from %lld to %lld. " BY_REVISION,
+                             (long long)(range.first > timeline.compacted ? range.first : timeline.compacted),
+                             (long long)range.last);
         return ERR_FUTURE_REVISION;
     }
     if (reach == REVISION_TIMES_UNKNOWN) {
-        buffer_append_string(why,
-                             "the cluster has no times of its changes yet: they begin with the first change after a "
-                             "restore, or after an upgrade is finished. Give a revision instead");
+        buffer_append_string(why, "the cluster has no times of its changes yet: they begin with the first change after "
+                                  "a restore, an upgrade, or a correction of the clock. " BY_REVISION);
         return ERR_COMPACTED;
     }
     if (second < reach) {
@@ -71,13 +85,14 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
                              calendar_format(reach, text));
         return ERR_COMPACTED;
     }
-    *out = revision_times_at(kv_times(api->kv), second, current);
-    /* After a clock has jumped ahead, all later changes have that time, and the answer would lack them. */
-    int64_t next = *out < current ? revision_times_of(kv_times(api->kv), *out + 1) : now;
-    if (next <= now + REVISION_TIMES_SLACK_S) return ERR_OK;
-    buffer_append_format(
-        why, "the times after revision %lld are unknown, because a leader's clock said %s. Give a revision instead",
-        (long long)*out, calendar_format(next, text));
+
+    /* Release 0.4 recorded no steps. After its clock had jumped ahead, all later changes got that time. */
+    *out = range.first;
+    int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
+    if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;
+    buffer_append_format(why,
+                         "the times after revision %lld are unknown, because a leader's clock said %s. " BY_REVISION,
+                         (long long)*out, calendar_format(next, text));
     return ERR_FUTURE_REVISION;
 }
 
@@ -99,6 +114,7 @@ struct listing {
     struct api_past past;
 
     const struct kv *kv;
+    const struct timeline *timeline;
     struct buffer body;
     int64_t count;
 };
@@ -129,7 +145,7 @@ static void append_change(struct listing *listing, const struct store_record *re
     if (listing->count++ > 0) buffer_append_byte(body, ',');
     api_write_field(&key, body);
     json_append_format(body, ",'revision':%ld", record->mod_revision);
-    append_time(body, "time", revision_times_of(kv_times(listing->kv), record->mod_revision));
+    append_time(body, "time", timeline_second_of(listing->timeline, record->mod_revision));
     int64_t version = store_record_version(record);
     json_append_format(body, ",'op':%s", version == 0 ? "delete" : version == 1 ? "create" : "change");
     if (version > 0) json_append_format(body, ",'size':%u", record->value_bytes);
@@ -209,10 +225,14 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
     }
     if (error == ERR_OK) error = rest_find_past(call->api, &listing.past, &revision, &why);
     if (error == ERR_OK) {
-        store_revision compacted = store_compacted_revision(kv_store(listing.kv));
+        struct timeline timeline;
+        read_timeline(call->api, &timeline);
+        listing.timeline = &timeline;
+        store_revision compacted = timeline.compacted;
+        int64_t reach = timeline_reach(&timeline);
         json_append_format(&listing.body, "{'revision':%ld,'oldest_revision':%ld", revision,
                            compacted > 1 ? compacted : 1);
-        if (reach_of(listing.kv) != 0) append_time(&listing.body, "oldest_time", reach_of(listing.kv));
+        if (reach != 0) append_time(&listing.body, "oldest_time", reach);
         buffer_append_string(&listing.body, ",\"changes\":[");
         (listing.is_prefix ? append_changes : append_versions)(&listing, revision);
         buffer_append_byte(&listing.body, '}');

@@ -1,5 +1,7 @@
 #include "cli/backup/debug_print.h"
 
+#include <stdlib.h>
+
 #include "base/arena.h"
 #include "base/calendar.h"
 #include "base/mem.h"
@@ -201,7 +203,12 @@ static void print_command(struct debug_print *print, const struct entry *entry)
         field_number(print, "revision", (uint64_t)command.compact);
         break;
     case COMMAND_CLOCK:
-        field_text(print, "time", calendar_format(command.clock_s, (char[CALENDAR_TEXT_BYTES]){0}));
+        field_text(print, "time", calendar_format(command.clock.second, (char[CALENDAR_TEXT_BYTES]){0}));
+        if (command.clock.change == CLOCK_RESTARTED) field_text(print, "step", "unknown");
+        if (command.clock.change == CLOCK_STEPPED) {
+            field_number(print, command.clock.step_s < 0 ? "back_s" : "forward_s",
+                         (uint64_t)llabs(command.clock.step_s));
+        }
         break;
     case COMMAND_LEASE_GRANT:
         field_number(print, "lease", command.grant.id);

@@ -2,7 +2,7 @@
 // it, so nobody's newer change is lost.
 
 import { call, decode, fromBase64, get, prefixEnd, toAddress, toBase64 } from "./api.js";
-import { ask, h, keyText, moment, number, plural } from "./dom.js";
+import { ask, datesOfLocal, h, keyText, moment, number, plural } from "./dom.js";
 
 // The plan is in the page's memory. Larger folders are left to the command.
 const KEYS_MAX = 10000;
@@ -20,6 +20,7 @@ const ACTIONS = {
   overwrite: ["", "overwrite", "overwritten"],
   delete: ["del", "delete", "deleted"],
   ended: ["left", "lease ended", "left alone because their lease has ended"],
+  leased: ["left", "has a lease", "left alone because they have a lease"],
   conflict: ["left", "changed meanwhile", "left alone because somebody changed them meanwhile"],
 };
 
@@ -78,8 +79,9 @@ async function makePlan(folder, revision, onlyDeleted) {
     if (present && (onlyDeleted || (old && old.value === present.value && old.lease === present.lease))) continue;
     const { value, lease } = old ?? {};
     if (lease && !leases.has(lease)) leases.set(lease, (await call("lease/timetolive", { ID: lease })).TTL !== "-1");
-    const action = lease && !leases.get(lease) ? "ended" : !present ? "back" : old ? "overwrite" : "delete";
-    steps.push({ action, key, value, lease, revision: present?.mod_revision ?? 0 });
+    // A key with a lease may be a lock, which must be neither revived nor taken from its holder.
+    const action = present?.lease || leases.get(lease) ? "leased" : lease ? "ended" : !present ? "back" : old ? "overwrite" : "delete";
+    steps.push({ action, key, value, revision: present?.mod_revision ?? 0 });
   }
   return { steps, unchanged: keys.size - steps.length, revision: counts[0].header.revision };
 }
@@ -87,13 +89,11 @@ async function makePlan(folder, revision, onlyDeleted) {
 /** If the steps can't be carried out together, they are halved, until the key in the way is found. */
 async function carryOut(steps) {
   const compare = steps.map(({ key, revision }) => ({ key, target: "MOD", result: "EQUAL", mod_revision: revision }));
-  const success = steps.map(({ action, key, value, lease }) => (action === "delete" ? { request_delete_range: { key } } : { request_put: { key, value, lease } }));
-  let leaseHasEnded = false;
+  const success = steps.map(({ action, key, value }) => (action === "delete" ? { request_delete_range: { key } } : { request_put: { key, value } }));
   try {
     if ((await call("kv/txn", { compare, success })).succeeded) return steps.forEach((step) => (step.done = true));
   } catch (error) {
-    leaseHasEnded = error.status === 404;
-    if (!leaseHasEnded && !(steps.length > 1 && [400, 413].includes(error.status))) throw error;
+    if (!(steps.length > 1 && [400, 413].includes(error.status))) throw error;
   }
   if (steps.length > 1) {
     await carryOut(steps.slice(0, steps.length >> 1));
@@ -102,8 +102,8 @@ async function carryOut(steps) {
   // If the key is as it should be, the answer to an earlier attempt was lost, or somebody else has done the same.
   const [step] = steps;
   const present = (await call("kv/range", { key: step.key })).kvs?.[0];
-  step.done = step.action === "delete" ? !present : present != null && present.value === step.value && present.lease === step.lease;
-  if (!step.done) step.action = leaseHasEnded ? "ended" : "conflict";
+  step.done = step.action === "delete" ? !present : present != null && present.value === step.value && !present.lease;
+  if (!step.done) step.action = "conflict";
 }
 
 function nextSteps(steps) {
@@ -114,7 +114,7 @@ function nextSteps(steps) {
 
 /** Lists the steps. Those that lose something come first. */
 function listOf(steps) {
-  const groups = ["conflict", "ended", "delete", "overwrite", "back"].map((action) => {
+  const groups = ["conflict", "leased", "ended", "delete", "overwrite", "back"].map((action) => {
     const [kind, word] = ACTIONS[action];
     const names = steps.filter((step) => step.action === action).map((step) => keyText(fromBase64(step.key)).slice(0, 300).replaceAll("\n", "␊"));
     return h("div", { class: kind }, names.map((name) => `${word.padEnd(11)}  ${name}`).join("\n"));
@@ -144,6 +144,7 @@ function confirmPlan(folder, plan, when, chooser, refresh) {
   const figures = [["Put back", "back"], ["Overwrite", "overwrite"], ["Delete", "delete"], ["Lease ended", "ended"]].map(([name, action]) => [name, countOf(steps, action)]);
   const facts = h("dl", {}, [...figures, ["Unchanged", plan.unchanged]].map(([name, count]) => h("div", {}, h("dt", {}, name), h("dd", {}, number(count)))));
   const note = countOf(steps, "ended") > 0 && h("p", { class: "small" }, "Keys whose lease has ended are left alone. The command puts them back with --drop-leases.");
+  const leasedNote = countOf(steps, "leased") > 0 && h("p", { class: "small" }, "Keys with a lease may be locks, and are left alone. The command changes them with --include-leased.");
   const progress = h("progress", { max: total, value: 0, hidden: true, "aria-label": "Keys done" });
   let running;
   const run = async () => {
@@ -156,7 +157,7 @@ function confirmPlan(folder, plan, when, chooser, refresh) {
     }
   };
   const actions = [...(total > 0 ? [[`Change ${plural(total, "key")}`, () => (running = run())]] : []), ["Back", () => {}]];
-  const dialog = ask(total > 0 ? `Go back to ${when}?` : "There is nothing to undo", [facts, listOf(steps), note, progress], actions);
+  const dialog = ask(total > 0 ? `Go back to ${when}?` : "There is nothing to undo", [facts, listOf(steps), note, leasedNote, progress], actions);
   dialog.addEventListener("close", () => running?.catch(() => {}).then(() => showOutcome(folder, plan, refresh)));
 }
 
@@ -166,20 +167,32 @@ export async function undo(folder, refresh) {
   const { found, oldest } = await lastChanges(address);
   const radio = (value, checked) => h("input", { type: "radio", name: "to", value, checked });
   const other = radio("", found.length === 0);
-  const time = h("input", { type: "datetime-local", step: 1, "aria-label": "Time", oninput: () => (other.checked = true) });
+  const which = h("select", { hidden: true, "aria-label": "Which of the two times" });
+  const time = h("input", { type: "datetime-local", step: 1, "aria-label": "Time", oninput: () => (other.checked = which.hidden = true) });
   time.valueAsNumber = Math.floor(Date.now() / 60000 - 10 - new Date().getTimezoneOffset()) * 60000;
   const onlyDeleted = h("input", { type: "checkbox" });
   const choice = (...parts) => h("label", { class: "choice" }, parts);
   const choices = found.map((change, i) => choice(radio(i, i === 0), `before ${nameOf(change)}`, h("span", {}, change.what)));
   const fields = [
-    h("fieldset", {}, h("legend", {}, "Make this folder as it was"), choices, choice(other, "at", time)),
+    h("fieldset", {}, h("legend", {}, "Make this folder as it was"), choices, choice(other, "at", time, which)),
     choice(onlyDeleted, "Only put back deleted keys"),
     oldest && h("p", { class: "small" }, `The history reaches back to ${moment(oldest)}. The settings --auto-compaction-retention and --history-bytes keep more.`),
   ];
+  const chosenTime = () => {
+    const dates = datesOfLocal(time.value);
+    if (dates.length === 0) throw new Error("This time doesn't exist in your time zone, whose clocks were set forward then.");
+    if (dates.length > 1 && which.hidden) {
+      which.replaceChildren(h("option", { value: "" }, "Choose…"), ...dates.map((date, i) => h("option", { value: String(i) }, moment(date))));
+      which.hidden = false;
+    }
+    const date = dates.length > 1 ? dates[which.value] : dates[0];
+    if (!date) throw new Error(`This time exists twice in your time zone. Choose ${dates.map(moment).join(" or ")}.`);
+    return date.toISOString().replace(".000", "");
+  };
   const review = async () => {
     const change = found[chooser.querySelector("[name=to]:checked").value];
     if (!change && !time.value) throw new Error("Choose a time.");
-    const at = !change && new Date(time.value).toISOString().replace(".000", "");
+    const at = !change && chosenTime();
     const revision = change ? change.revision - 1 : (await get(`${address}&at=${at}`)).revision;
     const plan = await makePlan(folder, revision, onlyDeleted.checked);
     if (!chooser.open) return false;

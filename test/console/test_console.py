@@ -266,7 +266,7 @@ class Past(Console):
         self.browser.click("Older versions")
         self.browser.wait_for("first", ".history")
         changes = self.node.request("GET", "/v1/history?key=app/colour").json()["changes"]
-        shown = self.browser.run("return [...document.querySelectorAll('.history time')].map((time) => [time.dateTime, time.innerText.slice(-2)])")
+        shown = self.browser.run("return [...document.querySelectorAll('.history time')].map((time) => [time.dateTime, time.innerText.slice(-8, -6)])")
         self.assertEqual(shown, [[change["time"], change["time"][-3:-1]] for change in changes])
         self.assertEqual(self.browser.text(".history").count("deleted"), 2)
         self.browser.click("Put back")
@@ -278,7 +278,7 @@ class Past(Console):
     def test_a_deleted_folder_comes_back_without_a_loss_for_others(self):
         self.put_many(300)
         markup = "<img src=x onerror=alert(1)>"
-        for lease, key in ((1, markup), (2, "ends later"), (3, "lives")):
+        for lease, key in ((1, markup), (2, "held"), (3, "released")):
             self.call(self.node, "lease/grant", {"ID": lease, "TTL": 3600})
             self.call(self.node, "kv/put", {"key": encode(f"app/{key}".encode()), "value": encode(b"old"), "lease": lease})
         before = self.contents("app/")
@@ -290,16 +290,15 @@ class Past(Console):
         self.browser.wait_for("Nothing is here any more.")
         self.browser.click("Undo…")
         self.browser.wait_for("100 keys or more deleted", "dialog")
+        self.call(self.node, "kv/put", {"key": encode(b"app/held"), "value": encode(b"new"), "lease": 2})
         self.browser.click("Show what would change")
         self.browser.wait_for(f"lease ended  app/{markup}", "dialog:last-of-type")
         self.put(self.node, "app/00150", "newer")
-        self.call(self.node, "lease/revoke", {"ID": 2})
-        self.browser.click("Change 302 keys")
-        self.browser.wait_for("300 put back, 2 left alone because their lease has ended, 1 left alone because somebody", "dialog")
+        self.browser.click("Change 300 keys")
+        self.browser.wait_for("299 put back, 1 left alone because their lease has ended, 2 left alone because they have a lease", "dialog")
         self.browser.wait_for("changed meanwhile  app/00150", "dialog")
-        del before[f"app/{markup}"], before["app/ends later"]
-        self.assertEqual(self.contents("app/"), {**before, "app/00150": "newer"})
-        self.assertEqual(self.call(self.node, "kv/range", {"key": encode(b"app/lives")})["kvs"][0]["lease"], "3")
+        del before[f"app/{markup}"], before["app/released"]
+        self.assertEqual(self.contents("app/"), {**before, "app/00150": "newer", "app/held": "new"})
         self.browser.wait_for("301 keys · ")
 
     def test_a_folder_goes_back_to_a_time(self):

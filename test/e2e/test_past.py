@@ -1,12 +1,16 @@
 """Tests the times of changes, `coracle history`, reads by time, and `coracle undo`."""
 
+# needs: libfaketime
+
 import datetime
+import glob
 import json
 import os
 import pty
 import subprocess
 import threading
 import time
+import unittest
 
 import cluster as e2e
 
@@ -81,6 +85,49 @@ class HistoryTest(Past):
         self.assertEqual(self.out("get", "colour", f"--at={local}", environment={"TZ": "JST-9"}), "green\n")
         self.run_command("get", "colour", "--at=-1h", code=3)
 
+    @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
+    def test_times_are_rejected_only_where_the_clock_was_behind(self):
+        self.all, self.flags = self.cluster(1), []
+        (node,), clock = self.all.nodes, self.directory() / "clock"
+
+        def set_clock(error_s):
+            clock.with_suffix(".new").write_text(f"{error_s:+}\n")
+            clock.with_suffix(".new").rename(clock)
+
+        set_clock(0)
+        node.environment |= {
+            "LD_PRELOAD": glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
+            "FAKETIME_TIMESTAMP_FILE": str(clock),
+            "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        }
+        self.all.start().wait_for_leader()
+        self.out("put", "a", "first")
+        early = rfc_3339(next_second())
+        self.out("put", "a", "second")
+        node.kill()
+        set_clock(-3600)
+        self.all.start().wait_for_leader()
+        self.out("put", "a", "good")
+        doubtful = rfc_3339(next_second())
+        self.out("put", "a", "mistake")
+        set_clock(0)
+        e2e.wait_until(lambda: self.out("put", "b", "1") is not None and "time" in self.changes("b")[0], "a change has a time")
+        late = rfc_3339(next_second())
+        self.out("put", "a", "last")
+
+        for restart in (True, False):
+            for words in (["get", "a", f"--at={doubtful}"], ["undo", "a", f"--to={doubtful}", "--yes"]):
+                self.assertRegex(self.run_command(*words, code=1).stderr, "ambiguous.* any revision from 3 to .*--rev=N")
+            self.assertEqual(["time" in change for change in self.changes("a")], [True, False, False, True, True])
+            self.assertEqual([self.out("get", "a", f"--at={at}") for at in (early, late)], ["first\n", "mistake\n"])
+            if restart:
+                self.assertEqual(node.request("POST", "/v1/snapshot").status, 200)
+                node.kill()
+                self.all.start().wait_for_leader()
+        printed = self.out("history", "a", environment={"TZ": "NPT-5:45"}).splitlines()[1].split()[1]
+        self.assertEqual((printed[-6:], self.out("get", "a", f"--at={printed}")), ("+05:45", "mistake\n"))
+
     def test_pages_have_each_change_once_also_within_one_revision(self):
         self.begin()
         self.fill("app/", 2500)
@@ -97,7 +144,7 @@ class HistoryTest(Past):
             versions, path = versions + page["changes"], page.get("next")
         self.assertEqual(versions, [change for change in changes if change["k"] == "app/000001"])
         done = self.run_command("history", "app/", "--prefix", "--limit=3")
-        self.assertRegex(done.stdout, r"^ REVISION +TIME .*KEY\n( +\d+  \d{4}-\d\d-\d\d \d\d:\d\d:\d\d  change +1 .*app/000001\n){3}$")
+        self.assertRegex(done.stdout, r"^ REVISION +TIME .*KEY\n( +\d+  [\d-]{10}T[\d:]{8}[+-]\d\d:\d\d  change +1 .*app/000001\n){3}$")
         self.assertIn("There are older changes", done.stderr)
 
     def test_the_end_of_the_history_is_named(self):
@@ -201,7 +248,7 @@ class UndoTest(Past):
         for words in ("put app/changed new", "put app/new new", "del app/deleted", "del app/leased", "put apple new"):
             self.out(*words.split())
         present = self.contents("app")
-        plan = self.out("undo", "app/", to, "--dry-run")
+        plan = self.out("undo", "app/", to, "--dry-run", "--include-leased")
         self.assertRegex(plan, r"overwrite app/changed .*\nput back  app/deleted\nput back  app/leased\ndelete    app/new .*\n")
         self.assertIn(f"app/session  (its lease {ended} has ended)", plan)
         self.assertIn("2 to put back, 1 to overwrite, 1 to delete, 1 unchanged", plan)
@@ -209,16 +256,42 @@ class UndoTest(Past):
         self.assertEqual(self.ask("app/", to)(b"\n")[1], 1)
         self.assertEqual(self.contents("app"), present)
 
-        back = self.out("undo", "app/", to, "--yes").splitlines()[-1]
+        back = self.out("undo", "app/", to, "--yes", "--include-leased").splitlines()[-1]
         self.assertEqual(self.contents("app"), {"apple": "new"} | {f"app/{k}": "old" for k in ("same", "changed", "deleted", "leased")})
         self.assertIn("app/leased", self.out("lease", "ttl", alive, "--keys"))
-        self.assertEqual(back, "To take this back: coracle undo --rev=12 'app/'")
-        self.out("undo", "--rev=12", "app/", "--yes")
+        self.assertEqual(back, "To take this back: coracle undo --rev=12 --include-leased 'app/'")
+        self.out("undo", "--rev=12", "--include-leased", "app/", "--yes")
         self.assertEqual(self.contents("app"), present)
 
-        report = json.loads(self.out("undo", "app/", to, "--only-deleted", "--drop-leases", "--yes", "--json"))
+        report = json.loads(self.out("undo", "app/", to, "--only-deleted", "--drop-leases", "--include-leased", "--yes", "--json"))
         self.assertEqual([(key["k"], key["action"]) for key in report["keys"]], [(f"app/{k}", "put_back") for k in ("deleted", "leased", "session")])
         self.assertEqual(self.contents("app"), present | {f"app/{k}": "old" for k in ("deleted", "leased", "session")})
+
+    def test_locks_are_neither_revived_nor_taken_away(self):
+        self.begin()
+        alive, ended, holder = (self.out("lease", "grant", "1000").split()[0] for _ in range(3))
+
+        def lock(name, lease):
+            key = f"{name}/{int(lease, 16):x}"  # as etcd's locks and elections name it
+            self.out("put", key, "", f"--lease={lease}")
+            return key
+
+        released, expired = lock("app/a", alive), lock("app/b", ended)
+        self.out("put", "app/leader", "old", f"--lease={ended}")
+        self.out("put", "app/colour", "blue")
+        then = f"--rev={self.changes('app/colour')[0]['revision']}"
+        self.out("del", "app/", "--prefix")
+        self.out("lease", "revoke", ended)
+        held = lock("app/a", holder)
+        self.out("put", "app/leader", "new", f"--lease={holder}")
+
+        plan = self.out("undo", "app/", then, "--drop-leases", "--yes")
+        for key, state in ((released, "was released"), (expired, "was released"), (held, "is held"), ("app/leader", "is held")):
+            self.assertRegex(plan, f"leave +{key} .*{state}")
+        self.assertRegex(plan, "(?s)left alone: 4.*--include-leased.*Done: 1 put back, .* 4 left as they are")
+        self.assertEqual(self.contents("app/"), {"app/colour": "blue", "app/leader": "new", held: ""})
+        self.out("undo", "app/", then, "--include-leased", "--yes")
+        self.assertEqual(self.contents("app/"), {"app/colour": "blue", "app/leader": "new", released: ""})
 
     def test_what_happens_after_the_plan_is_kept_and_named(self):
         self.begin(**{"max-txn-ops": 20})
@@ -227,7 +300,7 @@ class UndoTest(Past):
         self.out("put", "app/000200", "leased", f"--lease={lease}")
         before = self.contents("app/")
         self.out("del", "app/", "--prefix")
-        answer = self.ask("app/", f"--rev={self.changes('app/000200')[1]['revision']}")
+        answer = self.ask("app/", "--include-leased", f"--rev={self.changes('app/000200')[1]['revision']}")
         self.out("put", "app/000100", "newer")
         self.out("put", "app/000101", "101")  # the same as the plan wants
         self.out("lease", "revoke", lease)

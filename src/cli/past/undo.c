@@ -20,13 +20,14 @@
 static const char *to;
 static uint64_t revision;
 static struct past_archive archive;
-static bool all, yes, dry_run, only_deleted, drop_leases;
+static bool all, yes, dry_run, only_deleted, drop_leases, include_leased;
 
 static const struct {
     const char *word, *json;
 } actions[UNDO_ACTION_COUNT] = {
-    [UNDO_PUT_BACK] = {"put back", "put_back"}, [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
-    [UNDO_DELETE] = {"delete", "delete"},       [UNDO_LEASE_ENDED] = {"leave", "lease_ended"},
+    [UNDO_PUT_BACK] = {"put back", "put_back"},  [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
+    [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_ENDED] = {"leave", "lease_ended"},
+    [UNDO_LEASE_HELD] = {"leave", "lease_held"}, [UNDO_LEASE_RELEASED] = {"leave", "lease_released"},
     [UNDO_CONFLICT] = {"leave", "conflict"},
 };
 
@@ -54,6 +55,11 @@ static void append_step(const struct undo_step *step, struct buffer *out)
                              step->lease != 0 ? "; has a lease, so a program may use it" : "");
     } else if (step->action == UNDO_LEASE_ENDED) {
         buffer_append_format(out, "  (its lease %016" PRIx64 " has ended)", (uint64_t)step->lease);
+    } else if (step->action == UNDO_LEASE_HELD) {
+        buffer_append_format(out, "  (has lease %016" PRIx64 "; may be a lock that is held)", (uint64_t)step->lease);
+    } else if (step->action == UNDO_LEASE_RELEASED) {
+        buffer_append_format(out, "  (had lease %016" PRIx64 "; may be a lock that was released)",
+                             (uint64_t)step->lease);
     } else if (step->action == UNDO_CONFLICT) {
         buffer_append_string(out, "  (somebody has changed it after the plan was made)");
     }
@@ -91,6 +97,12 @@ static void print_plan(const struct undo_plan *plan, const struct json_value *pa
             &out, "Keys whose lease has ended: %" PRIu64 ". With --drop-leases, they come back and never expire.\n",
             counts[UNDO_LEASE_ENDED]);
     }
+    if (counts[UNDO_LEASE_HELD] + counts[UNDO_LEASE_RELEASED] > 0) {
+        buffer_append_format(&out,
+                             "Keys with a lease that are left alone: %" PRIu64
+                             ". If none is a lock or an election, add --include-leased.\n",
+                             counts[UNDO_LEASE_HELD] + counts[UNDO_LEASE_RELEASED]);
+    }
     if (page != NULL) past_append_reach(page, &out);
     cli_print_and_free(&out);
 }
@@ -113,9 +125,10 @@ static void print_outcome(const struct undo_plan *plan)
     buffer_append_format(&out, "%s %" PRIu64 " put back, %" PRIu64 " overwritten, %" PRIu64 " deleted",
                          plan->done == plan->count ? "Done:" : "Not finished; run the command again. So far:",
                          counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE], counts[UNDO_DELETE]);
-    uint64_t left = counts[UNDO_CONFLICT] + counts[UNDO_LEASE_ENDED];
+    uint64_t left = plan->done - changes_of(counts);
     if (left > 0) buffer_append_format(&out, ", %" PRIu64 " left as they are", left);
     buffer_append_format(&out, ".\nTo take this back: coracle undo --rev=%" PRId64 " ", plan->now);
+    if (plan->includes_leased) buffer_append_string(&out, "--include-leased ");
     if (all) buffer_append_string(&out, "--all");
     if (!all && plan->prefix.data[0] == '-') buffer_append_string(&out, "-- ");
     if (!all) append_for_shell(plan->prefix, &out);
@@ -201,6 +214,7 @@ static int undo(struct call_run *run)
     struct undo_plan plan = {.prefix = bytes_of_string(run->argument_count > 0 ? run->arguments[0] : ""),
                              .then = (store_revision)revision,
                              .only_deleted = only_deleted,
+                             .includes_leased = include_leased,
                              .drops_leases = drop_leases};
     const struct json_value *page = NULL;
     if (archive.place != NULL) {
@@ -241,8 +255,12 @@ static const struct option_row undo_flags[] = {
     OPT_SWITCH("all", &all, "Take back the changes of all keys. Give no PREFIX then."),
     OPT_SWITCH("only-deleted", &only_deleted,
                "Only put back keys that were deleted. Keys that exist now stay as they are."),
+    OPT_SWITCH("include-leased", &include_leased,
+               "Also put back, overwrite and delete keys with a lease. This can revive a released lock, or take a lock "
+               "from its holder."),
     OPT_SWITCH("drop-leases", &drop_leases,
-               "Put back keys whose lease has ended, without a lease. By default they stay away."),
+               "Put back keys whose lease has ended, without a lease. By default they stay away. Those of locks "
+               "also need --include-leased."),
     PAST_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("dry-run", &dry_run, "Only print what would change."),
     OPT_SWITCH("yes", &yes, "Don't ask."),

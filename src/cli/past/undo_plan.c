@@ -1,5 +1,7 @@
 #include "cli/past/undo_plan.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "backup/key_pages.h"
@@ -29,10 +31,12 @@ static void compare_versions(struct undo_plan *plan, const Mvccpb__KeyValue *the
         plan->unchanged_count++;
         return;
     }
-    const Mvccpb__KeyValue *version = then != NULL ? then : now;
+    bool is_held = now != NULL && now->lease != 0 && !plan->includes_leased;
+    const Mvccpb__KeyValue *version = then != NULL && !is_held ? then : now;
     MEM_GROW(plan->steps, plan->count, plan->capacity);
     plan->steps[plan->count++] = (struct undo_step){
-        .action = now == NULL    ? UNDO_PUT_BACK
+        .action = is_held        ? UNDO_LEASE_HELD
+                  : now == NULL  ? UNDO_PUT_BACK
                   : then == NULL ? UNDO_DELETE
                                  : UNDO_OVERWRITE,
         .key = keep(plan, version->key),
@@ -48,9 +52,25 @@ static int by_lease(const void *a, const void *b)
     return left < right ? -1 : left > right;
 }
 
+/* The locks and elections of etcd and Coracle name their keys NAME/LEASE, with the lease in hexadecimal. */
+static bool is_lock_key(const struct undo_step *step)
+{
+    char suffix[24];
+    uint64_t magnitude = step->lease < 0 ? 0 - (uint64_t)step->lease : (uint64_t)step->lease;
+    size_t size = (size_t)snprintf(suffix, sizeof suffix, "/%s%" PRIx64, step->lease < 0 ? "-" : "", magnitude);
+    return step->key.size >= size && memcmp(step->key.data + step->key.size - size, suffix, size) == 0;
+}
+
+static bool is_change(const struct undo_step *step)
+{
+    return step->action == UNDO_PUT_BACK || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
+}
+
 static void note_ended_lease(const struct undo_plan *plan, struct undo_step *step)
 {
-    if (plan->drops_leases) {
+    if (plan->drops_leases && !plan->includes_leased && is_lock_key(step)) {
+        step->action = UNDO_LEASE_RELEASED; /* without a lease, it would block the lock for ever */
+    } else if (plan->drops_leases) {
         step->lease = 0;
     } else {
         step->action = UNDO_LEASE_ENDED;
@@ -63,7 +83,8 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
     struct undo_step **leased = mem_alloc((plan->count + 1) * sizeof *leased);
     size_t count = 0;
     for (size_t i = 0; i < plan->count; i++) {
-        if (plan->steps[i].lease != 0 && plan->steps[i].action != UNDO_DELETE) leased[count++] = &plan->steps[i];
+        struct undo_step *step = &plan->steps[i];
+        if (step->lease != 0 && is_change(step) && step->action != UNDO_DELETE) leased[count++] = step;
     }
     qsort(leased, count, sizeof *leased, by_lease);
     Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
@@ -75,7 +96,11 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
             answer = session_ask(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
         }
         if (answer == NULL) break;
-        if (answer->ttl < 0) note_ended_lease(plan, leased[i]);
+        if (answer->ttl < 0) {
+            note_ended_lease(plan, leased[i]);
+        } else if (!plan->includes_leased) {
+            leased[i]->action = UNDO_LEASE_RELEASED;
+        }
     }
     mem_free(leased);
     return i == count;
@@ -181,7 +206,7 @@ static bool carry_out(struct undo_plan *plan, struct session *session, struct un
     }
     if (error != ERR_LEASE_NOT_FOUND) return error == ERR_PRECONDITION && check_conflict(session, steps[0]);
     note_ended_lease(plan, steps[0]);
-    return steps[0]->action == UNDO_LEASE_ENDED || carry_out(plan, session, steps, 1);
+    return !is_change(steps[0]) || carry_out(plan, session, steps, 1);
 }
 
 bool undo_plan_step(struct undo_plan *plan, struct session *session)
@@ -190,7 +215,7 @@ bool undo_plan_step(struct undo_plan *plan, struct session *session)
     size_t count = 0, bytes = 0, end = plan->done;
     for (; end < plan->count && count < TXN_STEPS_MAX; end++) {
         struct undo_step *step = &plan->steps[end];
-        if (step->action == UNDO_LEASE_ENDED) continue;
+        if (!is_change(step)) continue;
         bytes += 2 * step->key.size + step->value.size;
         if (count > 0 && bytes > TXN_BYTES_MAX) break;
         steps[count++] = step;

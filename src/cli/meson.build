@@ -76,6 +76,7 @@ cli_sources = files(
     'past/writers.c',
     'program.c',
     'progress.c',
+    'recover/preflight.c',
     'recover/recover.c',
     'recover/steps.c',
     'recover/survey.c',

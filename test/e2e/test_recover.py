@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import socket
 import ssl
 import subprocess
 
@@ -54,6 +55,13 @@ SCP = '#!/bin/sh\n[ -f "$1" ] && [ "$2" = "root@127.0.0.1:$1" ]\n'
 
 def digest(directory):
     return {path: hashlib.sha256(path.read_bytes()).digest() for path in directory.rglob("*") if path.is_file()}
+
+
+def make_key(path):
+    """Returns the flag for a new key of an archive."""
+    path.touch(mode=0o600)
+    path.write_text(os.urandom(32).hex())
+    return f"--key-file={path}"
 
 
 class Site:
@@ -327,6 +335,33 @@ class MachinesTest(e2e.TestCase):
         site.paste(site.recover("node-1"), "node-1")
         site.assert_whole(keys | {"key-3": ""})
 
+    def test_members_that_restarted_empty_have_no_data(self):
+        site = Site(self, 3)
+        site.lose("node-2", "node-3")
+        site.start("node-2")  # it waits for the others
+        site.wait_for_no_leader("node-1")
+
+        def judge(name, *flags):
+            answer = json.loads(site.recover(name, "--json", *flags))
+            return answer["source"], [row["state"] for row in answer["members"]]
+
+        self.assertEqual(judge("node-1", "--gone=node-3"), ("node-1", ["intact", "wiped", "gone"]))
+
+        # Without the list of members, node-3 bootstraps a cluster of its own.
+        settings = site.root / "node-3/coracle.json"
+        original = settings.read_text()
+        ports = {"api_port": site.api["node-3"], "rpc_port": e2e.free_ports(1)[0]}
+        settings.write_text(json.dumps({"node_id": "node-3", "data_dir": str(site.data("node-3"))} | ports))
+        site.shell("node-3", "systemctl start coracle")
+        survivor = f"--data-dir={site.data('node-1')}"
+        self.assertEqual(judge("node-1"), ("node-1", ["intact", "wiped", "wiped"]))
+        self.assertEqual(judge("node-3", survivor, "--gone=node-2")[0], "node-1")
+        site.put("stray", "1", "node-3")
+        self.assertIn("different clusters", site.coracle("recover", "--gone=node-2").stderr)
+        settings.write_text(original)
+        site.paste(site.recover("node-1", "--gone=node-3"), "node-1")
+        site.assert_whole({"first": "1", "stray": ""})
+
     def test_nothing_is_found(self):
         done = e2e.coracle("recover", f"--data-dir={self.directory()}", f"--endpoints=127.0.0.1:{e2e.free_ports(1)[0]}")
         self.assertEqual(done.returncode, 4, done)
@@ -378,7 +413,8 @@ class WitnessTest(e2e.TestCase):
 
     def test_both_data_members_are_lost_and_an_archive_has_the_last_write(self):
         site = Site(self, 3, witness=True)
-        archiver = Archiver(self, site.root / "archive", f"127.0.0.1:{site.api['node-1']}")
+        key = make_key(site.root / "archive.key")
+        archiver = Archiver(self, site.root / "archive", f"127.0.0.1:{site.api['node-1']}", key)
         archiver.wait_for_copies(1)
         self.fill_until_the_witness_drops_its_log(site)
         site.put("second", "2")
@@ -386,7 +422,12 @@ class WitnessTest(e2e.TestCase):
         archiver.stop()
         site.lose("node-1", "node-2")
         site.wait_for_no_leader("node-3")
-        site.paste(site.recover("node-3", self.GONE, f"--from={site.root}/archive"), "node-3")
+        source = f"--from={site.root}/archive"
+        for flags in ([source], [source, make_key(site.root / "other.key")], [source + "-typo", key]):
+            self.assertEqual(site.recover("node-3", self.GONE, *flags, code=1), "")
+        text = site.recover("node-3", self.GONE, source, key)
+        self.assertRegex(text, r"(?s)coracle restore [^\n]* --revision=\d+ --archive-key-file=.*--new-timeline=N")
+        site.paste(text, "node-3")
         site.assert_whole({"first": "1", "second": "2"}, witnesses=["node-3"])
 
     def test_three_of_four_data_members_are_lost(self):
@@ -456,6 +497,64 @@ class LocalClusterTest(e2e.TestCase):
         self.assertIn("--from=FILE", self.local("recover", "--run", code=1))
         self.local("recover", "--run", f"--from={backup}")
         self.assertEqual(self.local("get", "colour", *access), "red\n")
+
+    def begin(self):
+        """Starts a cluster with one key. Returns the flag to reach it."""
+        self.place, self.ports = self.directory() / "a cluster", e2e.free_ports(6)
+        self.local("cluster", "init", f"--api-port-start={self.ports[0]}", f"--rpc-port-start={self.ports[3]}")
+        self.addCleanup(self.local, "cluster", "down")
+        self.local("cluster", "up", "--detach")
+        endpoints = f"--endpoints=127.0.0.1:{self.ports[0]}"
+        self.local("put", "colour", "red", endpoints)
+        return endpoints
+
+    def test_an_encrypted_archive_fills_a_cluster_that_restarted_empty(self):
+        endpoints, key, target = self.begin(), make_key(self.directory() / "key"), self.directory() / "archive"
+        archiver = Archiver(self, target, endpoints.split("=")[1], key)
+        archiver.wait_for_copies(1)
+        archiver.wait_until_safe()
+        archiver.stop()
+        self.assertIn("A majority still has its data", self.local("recover", "--run", f"--from={target}", key, code=1))
+        self.lose("node-1", "node-2", "node-3")
+        self.local("cluster", "up", "--detach")
+
+        for flags in ([], [make_key(self.directory() / "key")], [key, "--revision=1000"]):
+            self.assertEqual(self.local("recover", "--run", f"--from={target}", *flags, code=1), "")
+        self.local("recover", "--run", key, code=2)
+        self.local("get", "colour", endpoints, code=3)  # it wasn't even stopped
+        text = self.local("recover", "--run", f"--from={target}", key)
+        self.assertEqual(text.count(" --revision=2 "), 3)
+        self.assertIn("--new-timeline=N", text.splitlines()[-1])
+        self.assertEqual(self.local("get", "colour", endpoints), "red\n")
+
+    def test_bad_inputs_move_nothing_and_a_late_failure_can_be_taken_back(self):
+        self.begin()
+        self.lose("node-2", "node-3")
+        self.local("cluster", "down")
+        settings, before = self.place / "node-3/config.json", digest(self.place)
+        original = settings.read_text()
+        elsewhere = str(self.directory())
+        mistakes = {"node_id": "node-2", "data_dir": elsewhere, "snapshot_path": elsewhere, "cluster_secret_file": "/nowhere"}
+        for name, value in mistakes.items():
+            settings.write_text(json.dumps(json.loads(original) | {name: value}))
+            done = e2e.coracle("recover", "--run", f"--cluster-dir={self.place}")
+            self.assertEqual((done.returncode != 0, done.stdout), (True, ""), name)
+        settings.write_text(original)
+        with socket.create_server(("127.0.0.1", self.ports[2])):
+            self.assertEqual(self.local("recover", "--run", code=1), "")
+        self.assertEqual(digest(self.place), before)
+
+        # This mv fails for the last node, when the others have their new data.
+        old, tools = digest(self.place / "node-1/data/member"), self.directory()
+        (tools / "mv").write_text(f'#!/bin/sh\ncase "$2" in */node-3/*) exit 1;; esac\nexec {shutil.which("mv")} "$@"\n')
+        (tools / "mv").chmod(0o755)
+        done = e2e.coracle("recover", "--run", f"--cluster-dir={self.place}", environment={"PATH": f"{tools}:{os.environ['PATH']}"})
+        self.assertNotEqual(digest(self.place / "node-1/data/member"), old)
+        rollback = done.stderr.split("To go back to the old data, run:\n")[1]
+        for _ in range(2):
+            subprocess.run(["sh", "-ec", f'coracle() {{ "$0" "$@"; }}\n{rollback}', e2e.BINARY], check=True, capture_output=True)
+            self.assertEqual(digest(self.place / "node-1/data/member"), old)
+        self.assertEqual(json.loads(self.local("recover", "--run", "--json"))["source"], "node-1")
 
 
 if __name__ == "__main__":

@@ -265,14 +265,28 @@ static bool is_taken(const char *host, uint16_t port)
     return taken;
 }
 
+#define PORT_TRIES 20
+#define PORT_RETRY_US 50000
+
+/* A node that was just killed keeps its ports until its last thread has exited. */
+static bool stays_taken(const struct member_url *url)
+{
+    for (int tries = 1; is_taken(url->host, url->port); tries++) {
+        if (tries == PORT_TRIES) return true;
+        usleep(PORT_RETRY_US);
+    }
+    return false;
+}
+
 bool local_cluster_ports_are_free(const struct local_cluster *cluster)
 {
     bool all_free = true;
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct configured_member *member = &cluster->members.items[i];
         const struct member_url *client = &member->client_urls.items[0], *peer = &member->peer_urls.items[0];
-        bool api = is_taken(client->host, client->port), rpc = is_taken(peer->host, peer->port);
-        if (cluster->nodes[i].pid != 0 || (!api && !rpc)) continue;
+        if (cluster->nodes[i].pid != 0) continue;
+        bool api = stays_taken(client);
+        if (!api && !stays_taken(peer)) continue;
         all_free = false;
         cli_fail(CLI_FAILED, "%s can't have port %u: another program uses it", member->node_id,
                  api ? client->port : peer->port);

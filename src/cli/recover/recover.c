@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "backup/archive/archive.h"
-#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
 #include "cli/recover/steps.h"
 #include "node/config_read.h"
@@ -26,7 +25,8 @@ enum verdict { HAS_QUORUM, CAN_COME_BACK, NOT_ALL_SEEN, NEEDS_BACKUP, HAS_PLAN }
 static const char *const verdict_names[] = {"has_quorum", "can_come_back", "not_all_seen", "needs_backup", "plan"};
 
 static struct {
-    const char *gone, *from, *data_dirs, *config_file, *cluster_dir;
+    const char *gone, *from, *data_dirs, *config_file, *cluster_dir, *key_file;
+    uint64_t revision;
     bool run;
 } given;
 
@@ -37,6 +37,7 @@ struct recovery {
     struct configuration listed; /* the founders, as the settings have them */
     char *data_dir;              /* of this machine's node; NULL if there is none */
     struct survey survey;
+    struct recovery_source source;
     enum verdict verdict;
     struct buffer says; /* sentences, each on a line */
     struct steps steps;
@@ -105,6 +106,48 @@ static bool look_at_local_cluster(struct recovery *recovery)
     return true;
 }
 
+static bool is_named_gone(const char *name)
+{
+    for (const char *list = given.gone; list != NULL;) {
+        if (bytes_equal(next_item(&list), bytes_of_string(name))) return true;
+    }
+    return false;
+}
+
+/* Wiped nodes may have bootstrapped a cluster of their own. Returns the one cluster that is left without the nodes that
+   are empty or named in --gone, or 0 if there is none or more than one. */
+static uint64_t choose_cluster(const struct survey *survey)
+{
+    uint64_t chosen = 0;
+    for (size_t i = 0; i < survey->node_count; i++) {
+        const struct found_node *node = &survey->nodes[i];
+        if (node->is_empty || is_named_gone(node->name)) continue;
+        if (chosen != 0 && chosen != node->cluster_id) return 0;
+        chosen = node->cluster_id;
+    }
+    return chosen;
+}
+
+/* Returns false after printing what is wrong with the flags. */
+static bool survey_cluster(struct recovery *recovery)
+{
+    struct survey *survey = &recovery->survey;
+    bool (*look)(struct recovery *) = recovery->is_local ? look_at_local_cluster : look_at_machines;
+    if (!look(recovery)) return false;
+
+    uint64_t chosen = survey->is_mixed ? choose_cluster(survey) : 0;
+    if (chosen != 0) {
+        survey_free(survey);
+        memset(survey, 0, sizeof *survey);
+        survey->cluster_id = chosen;
+        if (!look(recovery)) return false;
+        survey->is_mixed = choose_cluster(survey) != chosen; /* asking its members may have found more */
+    }
+    if (survey->members.count == 0 && given.gone != NULL) survey->members = recovery->listed;
+    survey_note_wiped(survey);
+    return true;
+}
+
 /* Returns false after printing that a name isn't a member's. */
 static bool note_gone(struct recovery *recovery)
 {
@@ -146,7 +189,8 @@ static uint32_t choose_source(struct survey *survey)
     for (uint32_t i = 0; i < survey->members.count; i++) {
         const struct sighting *one = survey_member(survey, i);
         if (one->last_index == 0 || one->diverged || one->lacks_state) continue;
-        int rank = (one->damaged ? 0 : 4) + (survey->members.items[i].witness ? 0 : 2) + (one->is_gone ? 0 : 1);
+        int rank = (one->damaged ? 0 : 8) + (one->recovering ? 0 : 4) + (survey->members.items[i].witness ? 0 : 2) +
+                   (one->is_gone ? 0 : 1);
         const struct sighting *other = best != MEMBERS_MAX ? survey_member(survey, best) : NULL;
         if (other != NULL && (sighting_is_newer(other, one) || (!sighting_is_newer(one, other) && rank <= best_rank)))
             continue;
@@ -174,6 +218,9 @@ static void say_losses(struct recovery *recovery, uint32_t position, member_set 
             source->last_index + 1, survey->newest.commit_index);
     }
     if (source->damaged) SAY(recovery, "Some of its files are damaged. `coracle backup` will list what they lack.\n");
+    if (source->recovering && !source->damaged) {
+        SAY(recovery, "It was catching up after a loss of its own, so a backup or an archive (--from) may be newer.\n");
+    }
     SAY(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
     if (source->revision > 0) SAY(recovery, " (revision %" PRIu64 " or later)", source->revision);
     SAY(recovery, ". Nobody who is left can tell whether there were any.\n");
@@ -203,6 +250,19 @@ static void say_witness(struct recovery *recovery)
     }
 }
 
+/* Returns true if the cluster has never had a key, as after all its nodes were wiped and restarted. */
+static bool is_cluster_empty(struct survey *survey)
+{
+    bool is_empty = false;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct sighting *one = survey_member(survey, i);
+        if (survey->members.items[i].witness || (!sighting_is_seen(one) && (one->is_gone || one->is_wiped))) continue;
+        if (!one->is_empty) return false;
+        is_empty = true;
+    }
+    return is_empty;
+}
+
 static enum verdict judge(struct recovery *recovery)
 {
     struct survey *survey = &recovery->survey;
@@ -214,10 +274,22 @@ static enum verdict judge(struct recovery *recovery)
         if (members->items[i].node_id[0] == '\0') continue; /* it has never run */
         if (is_seen && !one->recovering && !one->damaged) intact |= 1u << i;
         if (one->is_gone) gone |= 1u << i;
+        if (one->is_wiped) {
+            recovering |= 1u << i;
+            continue;
+        }
         if (!one->is_gone && !is_seen) unseen |= 1u << i;
         if (!one->is_gone && !one->recovering && !one->diverged) could_vote |= 1u << i;
         if (!one->is_gone && !one->answers) stopped |= 1u << i;
         if (one->answers && one->recovering) recovering |= 1u << i;
+    }
+    if (is_cluster_empty(survey)) {
+        SAY(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
+        if (given.from != NULL) {
+            SAY(recovery, "The data come from %s.\n", given.from);
+            return HAS_PLAN;
+        }
+        SAY(recovery, "To fill it from a backup or an archive, add --from.\n");
     }
     /* Recovering members may elect a leader, again and again, but it can't commit anything with them. */
     if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
@@ -284,6 +356,7 @@ static enum verdict judge(struct recovery *recovery)
 static const char *state_of(const struct sighting *one)
 {
     if (one->is_gone) return "gone";
+    if (one->is_wiped) return "wiped";
     if (!sighting_is_seen(one)) return "unknown";
     if (one->diverged) return "diverged";
     if (one->damaged) return "damaged";
@@ -317,6 +390,14 @@ static void print_members(struct survey *survey)
     }
 }
 
+static void print_commands(const struct step *step, FILE *out)
+{
+    for (size_t at = 0; at < step->commands.size; at++) {
+        if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", out);
+        fputc(step->commands.data[at], out);
+    }
+}
+
 static void print_text(struct recovery *recovery)
 {
     print_members(&recovery->survey);
@@ -331,10 +412,7 @@ static void print_text(struct recovery *recovery)
         const struct step *step = &recovery->steps.items[i];
         printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
                step->machine != NULL ? step->machine : "", (const char *)step->what.data);
-        for (size_t at = 0; at < step->commands.size; at++) {
-            if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", stdout);
-            putchar(step->commands.data[at]);
-        }
+        print_commands(step, stdout);
     }
     if (!given.run) printf("\nNothing was changed.%s\n", recovery->is_local ? " Add --run to run these commands." : "");
 }
@@ -397,10 +475,26 @@ static bool run_step(const struct step *step, bool json)
 static int run_steps(const struct steps *steps, bool json)
 {
     for (uint32_t i = 0; i < steps->count; i++) {
+        const struct step *step = &steps->items[i];
+        if (step->commands.size == 0) {
+            fprintf(json ? stderr : stdout, "\nStep %u is left to you: %s\n", i + 1, (const char *)step->what.data);
+            continue;
+        }
         fprintf(json ? stderr : stdout, "\nRunning step %u.\n", i + 1);
-        if (run_step(&steps->items[i], json)) continue;
-        return cli_fail(CLI_FAILED,
-                        "step %u has failed. No data were deleted: remove the cause, and run the rest by hand", i + 1);
+        if (run_step(step, json)) continue;
+        if (i < steps->first_move) {
+            return cli_fail(CLI_FAILED,
+                            "step %u has failed. The old data weren't moved, and `coracle cluster up` starts the nodes "
+                            "with them. Or remove the cause, and run this command again. Directories named "
+                            "restored-%s can be deleted",
+                            i + 1, steps->stamp);
+        }
+        cli_fail(CLI_FAILED,
+                 "step %u has failed. No data were deleted: remove the cause, and run the rest by hand. To go back to "
+                 "the old data, run:",
+                 i + 1);
+        print_commands(&steps->rollback, stderr);
+        return CLI_FAILED;
     }
     return CLI_OK;
 }
@@ -420,15 +514,32 @@ static const char *local_directory(const struct remote_options *remote)
     return exists ? directory : NULL;
 }
 
-/* A backup that can't be used must be noticed before any data are moved. */
-static bool check_backup(bool json)
+/* Returns false after printing what would make the plan fail. */
+static bool check_inputs(struct recovery *recovery)
 {
-    struct snapshot_summary summary;
-    char text[ERROR_TEXT_BYTES];
-    if (given.from == NULL || archive_is_at(given.from)) return true;
-    enum error error = snapshot_file_read(given.from, NULL, NULL, &summary, text);
-    if (error != ERR_OK) cli_fail_with(json, error, "--from: %s", text);
-    return error == ERR_OK;
+    struct recovery_source *source = &recovery->source;
+    struct survey *survey = &recovery->survey;
+    const struct local_cluster *local = &recovery->local;
+    if (given.from != NULL) {
+        if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
+        SAY(recovery, "It was read and checked, up to revision %" PRId64 ".\n", source->revision);
+        bool is_foreign =
+            source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
+        if (is_foreign && !is_cluster_empty(survey)) {
+            SAY(recovery,
+                "Warning: it is of cluster %016" PRIx64 ", but this is %016" PRIx64 ". That is right only if it was "
+                "made before this cluster was last restored.\n",
+                source->cluster_id, survey->cluster_id);
+        }
+    } else if (recovery->is_local) {
+        const char *directory = survey_member(survey, recovery->steps.source)->directory;
+        for (uint32_t i = 0; i < local->members.count; i++) {
+            if (strcmp(local->nodes[i].data, directory) != 0) continue;
+            if (!preflight_read_member(local->nodes[i].config_file, source)) return false;
+        }
+    }
+    if (!recovery->is_local) return true;
+    return preflight_check_local_cluster(local, source) && (!given.run || local_cluster_ports_are_free(local));
 }
 
 static const char *data_dir_of_others(struct recovery *recovery)
@@ -448,8 +559,13 @@ static int guide(struct recovery *recovery)
     bool json = recovery->remote.json;
     if (given.run && !recovery->is_local)
         return cli_fail(CLI_USAGE, "--run is for a cluster of `coracle cluster`: name it with --cluster-dir");
-    if (!(recovery->is_local ? look_at_local_cluster(recovery) : look_at_machines(recovery))) return CLI_USAGE;
-    if (survey->members.count == 0 && given.gone != NULL) survey->members = recovery->listed;
+    if (given.from == NULL && (given.key_file != NULL || given.revision != 0))
+        return cli_fail(CLI_USAGE, "--key-file and --revision are for the archive that --from names");
+    if (given.from != NULL && given.from[0] == '\0')
+        return cli_fail(CLI_USAGE, "--from is empty; is a variable not set?");
+    if (recovery->is_local && (given.config_file != NULL || given.data_dirs != NULL))
+        return cli_fail(CLI_USAGE, "--cluster-dir names the nodes; leave out --config-file and --data-dir");
+    if (!survey_cluster(recovery)) return CLI_USAGE;
     if (survey->members.count == 0) {
         cli_print_error(buffer_bytes(&survey->problems));
         return cli_fail_with(json, ERR_NETWORK,
@@ -460,14 +576,16 @@ static int guide(struct recovery *recovery)
     if (survey->is_mixed) {
         return cli_fail_with(json, ERR_CONFIG,
                              "these nodes and directories belong to different clusters. Has a recovery begun already? "
-                             "Then go on with its steps; otherwise name only those of one cluster");
+                             "Then go on with its steps; otherwise name only those of one cluster, "
+                             "or add the nodes that have restarted without data to --gone");
     }
     if (!note_gone(recovery)) return CLI_USAGE;
-    if (recovery->is_local && !check_backup(json)) return CLI_FAILED;
     recovery->verdict = judge(recovery);
     if (recovery->verdict == HAS_PLAN) {
+        if (!check_inputs(recovery))
+            return cli_fail_with(json, ERR_CONFIG, "there is no plan, and nothing was changed");
         steps->survey = survey;
-        steps->backup = given.from;
+        steps->backup = given.from != NULL ? &recovery->source : NULL;
         steps->data_dir = data_dir_of_others(recovery);
         steps->remote = &recovery->remote;
         if (recovery->is_local) steps_for_local_cluster(steps, &recovery->local);
@@ -491,6 +609,7 @@ static int recover(struct call_run *run)
     if (recovery->is_local) local_cluster_close(&recovery->local);
     steps_free(&recovery->steps);
     survey_free(&recovery->survey);
+    recovery_source_free(&recovery->source);
     buffer_free(&recovery->says);
     mem_free(recovery->data_dir);
     mem_free(recovery);
@@ -504,6 +623,9 @@ static const struct option_row recover_flags[] = {
     OPT_TEXT("data-dir", &given.data_dirs, "DIR,…",
              "Read these data directories: of a node on this machine, or from the disks of others."),
     OPT_TEXT("from", &given.from, "FILE|TARGET", "Take the data from this backup or archive, and not from a member."),
+    ARCHIVE_KEY_ROW(&given.key_file),
+    OPT_NUMBER("revision", &given.revision, "N", "Take this revision of the archive, and not its newest one.",
+               .high = INT64_MAX),
     OPT_TEXT("cluster-dir", &given.cluster_dir, "DIR",
              "Recover this cluster of `coracle cluster`. Without other flags, local-cluster or CORACLE_CLUSTER_DIR is "
              "meant, if it exists."),
@@ -517,10 +639,12 @@ const struct call recover_calls[] = {
          "Asks all nodes that can be reached, and reads the data on this machine. Says which member has the\n"
          "newest data and what may be lost, and prints the commands for each machine. Nothing is changed\n"
          "without --run. Refuses while a majority could still come back: --gone names the members that won't.\n"
+         "A backup or an archive is read completely first, so it must be readable on this machine.\n"
          "Exit code 0: there is a plan, or none is needed; 1: refused; 4: no node and no data were found.\n",
      .examples = "  coracle recover\n"
                  "  coracle recover --gone=node-2,node-3 --endpoints=10.0.0.1:7777\n"
                  "  coracle recover --gone=node-1,node-2 --from=/backup/monday.snap\n"
+                 "  coracle recover --gone=node-1,node-2 --from=s3://backups/coracle --key-file=archive.key\n"
                  "  coracle recover --cluster-dir=local-cluster --run\n",
      .flags = CALL_FLAGS(recover_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,

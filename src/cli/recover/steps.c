@@ -1,7 +1,9 @@
 #include "cli/recover/steps.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -46,10 +48,10 @@ static void type(struct steps *steps, const char *format, ...)
     terminate(out);
 }
 
-static void set_stamp(struct steps *steps)
+static void set_stamp(struct steps *steps, time_t now)
 {
-    struct tm now;
-    strftime(steps->stamp, sizeof steps->stamp, "%Y%m%d-%H%M%S", gmtime_r(&(time_t){time(NULL)}, &now));
+    struct tm parts;
+    strftime(steps->stamp, sizeof steps->stamp, "%Y%m%dT%H%M%SZ", gmtime_r(&now, &parts));
 }
 
 /* -T fails if the new name is taken, where a plain mv would put one directory into the other. */
@@ -66,28 +68,109 @@ static void save_source(struct steps *steps, const char *directory, const char *
     type(steps, "\n");
 }
 
+/* Types a restore into the staging directory, except for the flag that names the node. `saved` is used without a backup. */
+static void type_restore(struct steps *steps, const char *saved, const char *directory)
+{
+    const struct recovery_source *backup = steps->backup;
+    type(steps, "coracle restore %s --data-dir=%s/restored-%s", backup != NULL ? backup->path : saved, directory,
+         steps->stamp);
+    if (backup == NULL || !backup->is_archive) return;
+
+    /* Members with different revisions form no cluster, and the archive may still grow. */
+    char revision[24];
+    snprintf(revision, sizeof revision, "%" PRId64, backup->revision);
+    type(steps, " --revision=%s", revision);
+    if (backup->key_file != NULL) type(steps, " --archive-key-file=%s", backup->key_file);
+}
+
+static void move_into_place(struct steps *steps, const char *directory)
+{
+    type(steps, "mv -T %s/restored-%s/member %s/member\n", directory, steps->stamp, directory);
+    type(steps, "rmdir %s/restored-%s\n", directory, steps->stamp);
+}
+
+static void add_archiver_step(struct steps *steps)
+{
+    bool is_archive = steps->backup != NULL && steps->backup->is_archive;
+    add_step(
+        steps, NULL,
+        "%s archiver stops until it is told to continue the archive as a new timeline, since this is a restored "
+        "cluster. Start it with `coracle archive %s --new-timeline=N` and its usual flags; its error message names "
+        "N. Until then, nothing is archived.",
+        is_archive ? "The" : "If there is an archive, its", is_archive ? steps->backup->path : "TARGET");
+}
+
 /* ---- a local cluster ---- */
+
+static bool has_stamped_file(const struct steps *steps, const char *directory, const char *prefix, const char *suffix)
+{
+    struct buffer path = {0};
+    buffer_append_format(&path, "%s/%s-%s%s%c", directory, prefix, steps->stamp, suffix, 0);
+    bool exists = access((const char *)path.data, F_OK) == 0;
+    buffer_free(&path);
+    return exists;
+}
+
+static bool is_stamp_taken(const struct steps *steps, const struct local_cluster *cluster)
+{
+    bool is_taken = has_stamped_file(steps, cluster->directory, "recovered", ".snap");
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        is_taken |= has_stamped_file(steps, cluster->nodes[i].data, "member.old", "") ||
+                    has_stamped_file(steps, cluster->nodes[i].data, "restored", "");
+    }
+    return is_taken;
+}
+
+/* A node's `member` is new if its staged one is gone. Each line can be run again. */
+static void write_rollback(struct steps *steps, const struct local_cluster *cluster)
+{
+    const char *stamp = steps->stamp;
+    add_step(steps, NULL, "Go back to the old data.");
+    type(steps, "coracle cluster down --cluster-dir=%s\n", cluster->directory);
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const char *data = cluster->nodes[i].data;
+        type(steps,
+             "[ -e %s/restored-%s/member ] || { mkdir -p %s/restored-%s && mv -T %s/member %s/restored-%s/member; }\n",
+             data, stamp, data, stamp, data, data, stamp);
+        type(steps, "[ ! -e %s/member.old-%s ] || mv -T %s/member.old-%s %s/member\n", data, stamp, data, stamp, data);
+    }
+    steps->rollback = steps->items[--steps->count];
+    steps->items[steps->count] = (struct step){0};
+}
 
 void steps_for_local_cluster(struct steps *steps, const struct local_cluster *cluster)
 {
     char name[64];
-    set_stamp(steps);
+    time_t now = time(NULL);
+    do {
+        set_stamp(steps, now++);
+    } while (is_stamp_taken(steps, cluster));
     snprintf(name, sizeof name, "recovered-%s.snap", steps->stamp);
     char *saved = local_cluster_path(cluster->directory, name, NULL);
+
     add_step(steps, NULL, "Stop all nodes.");
     type(steps, "coracle cluster down --cluster-dir=%s\n", cluster->directory);
     if (steps->backup == NULL) {
         add_step(steps, NULL, "Save the data of %s.", steps->survey->members.items[steps->source].node_id);
         save_source(steps, survey_member(steps->survey, steps->source)->directory, saved);
     }
-    add_step(steps, NULL, "Set the old data aside, and make those of a new cluster.");
+
+    add_step(steps, NULL, "Make the data of a new cluster, beside the old ones. Go on only if this succeeds.");
     for (uint32_t i = 0; i < cluster->members.count; i++) {
-        move_aside(steps, cluster->nodes[i].data);
-        type(steps, "coracle restore %s --config-file=%s\n", steps->backup != NULL ? steps->backup : saved,
-             cluster->nodes[i].config_file);
+        type_restore(steps, saved, cluster->nodes[i].data);
+        type(steps, " --config-file=%s\n", cluster->nodes[i].config_file);
     }
+
+    /* All old data go first, so that an interruption never leaves members of both clusters. */
+    steps->first_move = steps->count;
+    add_step(steps, NULL, "Set the old data aside, and put the new ones in their place.");
+    for (uint32_t i = 0; i < cluster->members.count; i++) move_aside(steps, cluster->nodes[i].data);
+    for (uint32_t i = 0; i < cluster->members.count; i++) move_into_place(steps, cluster->nodes[i].data);
+
     add_step(steps, NULL, "Start the nodes.");
     type(steps, "coracle cluster up --detach --cluster-dir=%s\n", cluster->directory);
+    add_archiver_step(steps);
+    write_rollback(steps, cluster);
     mem_free(saved);
 }
 
@@ -147,7 +230,7 @@ static uint32_t choose_first(struct steps *steps)
 static void restore_first(struct steps *steps, uint32_t first)
 {
     const struct configured_member *member = &steps->survey->members.items[first];
-    const char *file = steps->backup, *directory = directory_of(steps, first);
+    const char *file = steps->backup != NULL ? steps->backup->path : NULL, *directory = directory_of(steps, first);
     char saved[64];
     if (file == NULL) {
         const struct sighting *source = survey_member(steps->survey, steps->source);
@@ -161,10 +244,18 @@ static void restore_first(struct steps *steps, uint32_t first)
                  file);
         }
     }
-    add_step(steps, member->node_id, "Make the node's data from %s. Go on only if this succeeds.", file);
+    const char *needs = steps->backup == NULL ? ""
+                        : steps->backup->key_file != NULL
+                            ? ", which this machine must be able to read, as well as the key"
+                            : ", which this machine must be able to read";
+    add_step(steps, member->node_id, "Make the node's data from %s%s. Go on only if this succeeds.", file, needs);
     if (survey_member(steps->survey, first)->is_gone) type(steps, "systemctl stop coracle\n");
+    type_restore(steps, file, directory);
+    type(steps, " --id=%s\n", member->node_id);
+
+    add_step(steps, member->node_id, "Set its old data aside, and put the new ones in their place.");
     move_aside(steps, directory);
-    type(steps, "coracle restore %s --id=%s --data-dir=%s\n", file, member->node_id, directory);
+    move_into_place(steps, directory);
     type(steps, "chown -R --reference=%s %s\n", directory, directory);
 }
 
@@ -198,14 +289,15 @@ void steps_for_machines(struct steps *steps)
 {
     struct survey *survey = steps->survey;
     uint32_t first = choose_first(steps), count = survey->members.count;
-    set_stamp(steps);
+    set_stamp(steps, time(NULL));
     for (uint32_t i = 0; i < count; i++) {
         if (survey_member(survey, i)->is_gone || survey->members.items[i].node_id[0] == '\0') continue;
         add_step(steps, survey->members.items[i].node_id, "Stop the node.");
         type(steps, "systemctl stop coracle\n");
     }
     const struct sighting *own = survey_member(survey, first);
-    if (steps->backup != NULL || first != steps->source || own->damaged || own->is_gone) {
+    bool restores = steps->backup != NULL || first != steps->source || own->damaged || own->is_gone;
+    if (restores) {
         restore_first(steps, first);
     } else {
         add_step(steps, survey->members.items[first].node_id,
@@ -232,6 +324,7 @@ void steps_for_machines(struct steps *steps)
     add_step(steps, NULL, "Check the result, and make a backup soon.");
     type(steps, "coracle status");
     type_access(steps, &survey->members.items[first]);
+    if (restores) add_archiver_step(steps);
 }
 
 void steps_free(struct steps *steps)
@@ -240,4 +333,6 @@ void steps_free(struct steps *steps)
         buffer_free(&steps->items[i].what);
         buffer_free(&steps->items[i].commands);
     }
+    buffer_free(&steps->rollback.what);
+    buffer_free(&steps->rollback.commands);
 }

@@ -46,6 +46,14 @@ static void sanitize_members(struct configuration *members)
     }
 }
 
+static void note_node(struct survey *survey, const char *name, uint64_t cluster_id, bool is_empty)
+{
+    MEM_GROW(survey->nodes, survey->node_count, survey->node_capacity);
+    struct found_node *node = &survey->nodes[survey->node_count++];
+    *node = (struct found_node){.cluster_id = cluster_id, .is_empty = is_empty};
+    snprintf(node->name, sizeof node->name, "%s", name);
+}
+
 /* Notes a member's log, and its list of members if this log is the newest. Returns NULL if it isn't of use. */
 static struct sighting *note_log(struct survey *survey, uint64_t cluster_id, const struct sighting *found,
                                  const struct configuration *members)
@@ -85,8 +93,12 @@ void survey_read_files(struct survey *survey, const struct config *config)
     buffer_free(&report.missing);
     if ((error != ERR_OK && !report.lacks_state) || identity->cluster_id == 0 || identity->removed) {
         buffer_append_format(&survey->problems, "%s has no data of a member\n", directory);
+        /* Files that can't be read may still have data. */
+        if (error == ERR_NO_FILE && identity->node_id[0] != '\0') note_node(survey, identity->node_id, 0, true);
         return;
     }
+    found.is_empty = found.revision <= 1 && !found.damaged && !found.lacks_state;
+    note_node(survey, identity->node_id, identity->cluster_id, found.is_empty);
     struct sighting *sighting = note_log(survey, identity->cluster_id, &found, &identity->members);
     if (sighting == NULL || (sighting->directory != NULL && !sighting_is_newer(&found, sighting))) return;
     mem_free(sighting->directory);
@@ -163,6 +175,10 @@ static const char *read_answer(struct survey *survey, const struct json_value *r
     found.lacks_state =
         (raft_index)json_get_integer(root, "first_index") > (raft_index)json_get_integer(root, "snapshot_index") + 1;
     bool has_quorum = read_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
+    /* Without a leader, a node may not have applied its log. A witness applies nothing. */
+    found.is_empty = found.revision == 1 && has_quorum && !configuration_is_witness(&members, found.member);
+    const struct configured_member *self = configuration_find(&members, found.member);
+    note_node(survey, self != NULL ? self->node_id : "", read_id(root, "cluster_id"), found.is_empty);
     note_answer(survey, read_id(root, "cluster_id"), found, &members, has_quorum);
     return NULL;
 }
@@ -174,10 +190,33 @@ static uint64_t read_metric(const char *text, const char *name, int base)
     return line != NULL ? strtoull(line + strlen(name), NULL, base) : 0;
 }
 
+/* An address for clients may only be a guess (add_client_urls), which then fits all members on that host. */
+static bool has_own_address(const struct configuration *members, const struct configured_member *member)
+{
+    const struct member_url *own = &member->client_urls.items[0];
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member_url *url = &members->items[i].client_urls.items[0];
+        if (&members->items[i] != member && url->port == own->port && strcmp(url->host, own->host) == 0) return false;
+    }
+    return true;
+}
+
 /* Does the same for the metrics of the node at this member's address. */
 static const char *read_metrics(struct survey *survey, const char *text, member_id member)
 {
+    const struct configured_member *listed = configuration_find(&survey->members, member);
+    bool has_no_log = strstr(text, "\ncoracle_build_info{") != NULL && strstr(text, "\netcd_server_id{") == NULL;
+    if (has_no_log && listed != NULL && has_own_address(&survey->members, listed)) {
+        note_node(survey, listed->node_id, 0, true);
+        return "its node has no data, and waits for the others";
+    }
     if (read_metric(text, "\netcd_server_id{server_id=\"", 16) != member) return "the node there isn't this member";
+    /* Ids follow from names, so they don't tell clusters apart. */
+    for (size_t i = 0; listed != NULL && i < survey->node_count; i++) {
+        const struct found_node *node = &survey->nodes[i];
+        bool is_foreign = node->cluster_id != 0 && node->cluster_id != survey->cluster_id;
+        if (is_foreign && strcmp(node->name, listed->node_id) == 0) return "the node there belongs to another cluster";
+    }
     if (strstr(text, "\ncoracle_raft_last_term ") == NULL) return TOO_OLD;
     struct sighting found = {.member = member,
                              .answers = true,
@@ -261,8 +300,24 @@ bool survey_ask(struct survey *survey, const struct remote_options *options, con
     return ask_the_silent(survey, options, METRICS_PATH);
 }
 
+void survey_note_wiped(struct survey *survey)
+{
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        struct sighting *sighting = survey_member(survey, i);
+        for (size_t j = 0; j < survey->node_count && !sighting_is_seen(sighting); j++) {
+            const struct found_node *node = &survey->nodes[j];
+            if (node->name[0] == '\0' || strcmp(node->name, survey->members.items[i].node_id) != 0) continue;
+            sighting->is_wiped = true;
+            snprintf(sighting->note, sizeof sighting->note, "%s",
+                     node->cluster_id == 0 ? "its node has restarted without data"
+                                           : "its node belongs to another cluster now");
+        }
+    }
+}
+
 void survey_free(struct survey *survey)
 {
     for (uint32_t i = 0; i < survey->sighting_count; i++) mem_free(survey->sightings[i].directory);
+    mem_free(survey->nodes);
     buffer_free(&survey->problems);
 }

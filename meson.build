@@ -76,7 +76,7 @@ openssl = dependency('openssl', version: '>=3.0')
 protobuf_c = dependency('libprotobuf-c')
 libcrypt = dependency('libcrypt')
 zstd = dependency('libzstd')
-expat = dependency('expat')
+expat = compiler.find_library('expat', has_headers: 'expat.h') # its pkg-config file would make -lm static
 libcurl = dependency('libcurl', version: '>=7.87')
 is_static = get_option('prefer_static') # tools/static.sh
 if is_static

@@ -119,6 +119,15 @@ class Target(s3_servers.TargetTest):
         self.assertEqual(self.call("read_all", "file-", "").split(), [str(number) for number in range(64)])
         self.assertEqual(len(self.front.client_ports), 16)
 
+    def test_a_batch_gives_up_on_a_failing_server(self):
+        self.objects.mkdir(parents=True)
+        for number in range(64):
+            (self.objects / f"file-{number:02}").touch()
+        asked = set()
+        self.front.choose = lambda _, path: asked.add(path) or "500" if "/file-" in path else None
+        self.call("read_all", "file-", "", fails="^network: .*responded with 500")
+        self.assertLessEqual(len(asked), 16)
+
     def test_object_lock(self):
         self.environment = s3_servers.Server(self, backend_flags=[f"--versioning-dir={self.directory()}"]).environment
         self.check_object_lock()

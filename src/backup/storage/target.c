@@ -157,6 +157,7 @@ struct read_batch {
     struct target_read *reads;
     size_t count;
     atomic_size_t next;
+    const struct target_read *_Atomic unreachable; /* a read whose retries have all failed, or NULL */
 };
 
 static void *read_batch_work(void *user)
@@ -164,7 +165,13 @@ static void *read_batch_work(void *user)
     struct read_batch *batch = user;
     for (size_t i; (i = atomic_fetch_add(&batch->next, 1)) < batch->count;) {
         struct target_read *read = &batch->reads[i];
+        const struct target_read *unreachable = batch->unreachable;
+        if (unreachable != NULL) {
+            read->error = storage_fail(read->text, ERR_NETWORK, "%s", unreachable->text);
+            continue;
+        }
         read->error = target_read(batch->target, read->name, read->bytes_max, &read->content, read->text);
+        if (read->error == ERR_NETWORK) batch->unreachable = read;
     }
     return NULL;
 }

@@ -80,7 +80,8 @@ struct target_read {
     char text[ERROR_TEXT_BYTES];
 };
 /* Does a target_read for each of the files, up to 16 at once. A target of target_of_storage reads them in order, on
-   the calling thread. */
+   the calling thread. After an ERR_NETWORK, the reads that haven't begun get that error too, instead of each waiting
+   for its timeouts. */
 void target_read_all(struct target *target, struct target_read *reads, size_t count);
 
 /*

@@ -1,66 +1,123 @@
 /*
- * An archive's file of changes, the names of its files, and --keep. The target adds the checksum, and before that puts
- * the input behind the head of a good file, too, since random bytes would never get past these. A file that is accepted
- * can be written again to the same bytes, and --keep never drops its newest full copy.
+ * An archive's change files, packs, markers and names, --keep, and the watch responses from which change files are made.
+ * The target adds the checksums, since random bytes would never get past them. What is accepted can be written again to
+ * the same bytes, and retention never drops the newest full copy.
  */
 #include <nettle/sha2.h>
 
-#include "backup/archive/keep.h"
+#include "backup/archive/change_feed.h"
+#include "backup/archive/retention.h"
 #include "base/check.h"
+
+#define CONTENT_BYTES_MAX (1u << 20)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct change_head head;
-
-static void try_file(struct buffer *file)
+static void append_checksum(struct buffer *data)
 {
     struct sha256_ctx sha;
-    struct bytes records;
+    uint8_t checksum[ARCHIVE_CHECKSUM_BYTES];
     sha256_init(&sha);
-    sha256_update(&sha, file->size, file->data);
-    sha256_digest(&sha, ARCHIVE_CHECKSUM_BYTES, head.checksum);
-    buffer_append(file, head.checksum, ARCHIVE_CHECKSUM_BYTES);
-    if (change_file_decode(buffer_bytes(file), &head, &records) != NULL) return;
+    sha256_update(&sha, data->size, data->data);
+    sha256_digest(&sha, sizeof checksum, checksum);
+    buffer_append(data, checksum, sizeof checksum);
+}
 
-    struct protobuf_reader reader = protobuf_reader_of(records);
-    struct archive_change change = {.revision = head.revision_before};
-    while (change_next(&reader, &change)) CHECK(change.key.size > 0 && change.revision > head.revision_before);
-    CHECK(!reader.failed && change.revision == head.position.revision);
-    reader = protobuf_reader_of(records);
+static void check_retention(struct catalog *catalog)
+{
+    struct retention retention = {.released_timeline = 1};
+    char problem[ERROR_TEXT_BYTES];
+    struct archive_object newest = archive_copy_object(catalog_newest(catalog));
+    CHECK(retention_parse("1s,3m,4w", 60000, &retention, problem));
+    const struct archive_copy *boundary = retention_boundary(&retention, catalog, UINT32_MAX, UINT64_MAX);
+    retention_apply(&retention, UINT32_MAX, boundary != NULL ? boundary->first_file : 0, catalog);
+    CHECK(catalog->count > 0 && !catalog_is_obsolete(catalog, newest));
+    CHECK(!catalog_is_obsolete(catalog, archive_object_of(OBJECT_CHANGES, newest.first)));
+}
+
+/* Returns true if the pack's content begins with a valid change file. */
+static bool try_content(struct bytes content)
+{
+    struct reader files = reader_of(content);
+    struct change_file file;
+    if (change_file_decode(&files, &file) != NULL) return false;
+
+    struct protobuf_reader reader = protobuf_reader_of(file.records);
+    struct archive_change change = {.revision = file.head.revision_before};
+    while (change_next(&reader, &change)) CHECK(change.key.size > 0 && change.revision > file.head.revision_before);
+    CHECK(!reader.failed && change.revision == file.head.position.revision);
+    reader = protobuf_reader_of(file.records);
     for (uint64_t id, ttl_s; change_next_lease(&reader, &id, &ttl_s);) CHECK(id != 0 && (int64_t)ttl_s > 0);
 
+    /* A catalog of release 0.4 must be valid in the present format, since the next file carries it on. */
+    struct catalog catalog = {0};
     struct buffer again = {0};
-    change_file_encode(&head, records, &again);
-    CHECK(bytes_equal(buffer_bytes(&again), buffer_bytes(file)));
-    buffer_free(&again);
+    bool is_0_4 = file.head.archive_id == 0;
+    change_file_read_catalog(&file, &catalog);
+    file.head.archive_id |= is_0_4;
+    change_file_encode(&file.head, &catalog, file.records, &again);
+    CHECK(is_0_4 || bytes_equal(buffer_bytes(&again), bytes_of(content.data, content.size - reader_left(&files))));
+    files = reader_of(buffer_bytes(&again));
+    CHECK(change_file_decode(&files, &file) == NULL);
 
-    struct keep keep;
-    char name[TARGET_NAME_BYTES];
-    if (head.copy_count == 0) return;
-    archive_copy_name(&head.copies[head.copy_count - 1], name);
-    CHECK(keep_read("1s,3m,4w", &keep));
-    keep_apply(&keep, 60000, &head);
-    CHECK(head.copy_count > 0 && head.copy_count < ARCHIVE_COPIES_MAX && head.oldest <= head.number);
-    CHECK(!keep_is_obsolete(&head, name));
+    if (catalog.count > 0) check_retention(&catalog);
+    catalog_free(&catalog);
+    buffer_free(&again);
+    return true;
+}
+
+static void try_stored(struct bytes stored)
+{
+    struct buffer content = {0};
+    struct archive_marker marker;
+    archive_marker_decode(stored, &marker);
+    if (change_pack_decode(stored, CONTENT_BYTES_MAX, &content) == NULL) try_content(buffer_bytes(&content));
+    buffer_free(&content);
+}
+
+static void try_text(const char *text)
+{
+    struct retention retention;
+    char problem[ERROR_TEXT_BYTES], name[TARGET_NAME_BYTES];
+    if (retention_parse(text, 1000, &retention, problem))
+        CHECK(retention.span_count > 0 && retention.spans[0].count > 0);
+    struct archive_object object = archive_object_parse(text);
+    if (object.kind != OBJECT_UNKNOWN) CHECK(strcmp(archive_object_name(object, name), text) == 0);
+}
+
+/* Whatever a server sends, the archiver can read what it makes of it. */
+static void try_records(struct bytes input, bool is_response)
+{
+    struct change_feed feed = {0};
+    struct change_head head = {
+        .number = 1, .line = 1, .revision_before = 1, .position.revision = 2, .archive_id = 1, .timeline = 1};
+    struct buffer content = {0};
+    if (is_response) {
+        change_feed_reset(&feed, FEED_RESUME, &(struct archive_position){.cluster_id = 1, .revision = 1});
+        change_feed_begin_watch(&feed);
+        change_feed_take_response(&feed, input, 1);
+        head.position = feed.status.position;
+    }
+    change_file_encode(&head, &(struct catalog){0}, is_response ? buffer_bytes(&feed.records) : input, &content);
+    CHECK(try_content(buffer_bytes(&content)) || !is_response);
+    change_feed_free(&feed);
+    buffer_free(&content);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buffer file = {0};
-    struct bytes records;
-    change_file_decode(bytes_of(data, size), &head, &records);
-    buffer_append(&file, data, size);
-    buffer_append_byte(&file, '\0');
-    struct keep keep;
-    if (keep_read((const char *)file.data, &keep)) CHECK(keep.span_count > 0 && keep.spans[0].count > 0);
-    archive_name_number(ARCHIVE_COPY, (const char *)file.data);
-    file.size--;
-    try_file(&file);
+    struct buffer copy = {0};
+    buffer_append(&copy, data, size);
+    buffer_append_byte(&copy, '\0');
+    try_text((const char *)copy.data);
 
-    head = (struct change_head){.number = 1, .oldest = 1, .line = 1, .revision_before = 1, .position.revision = 2};
-    change_file_encode(&head, bytes_of(data, size), &file);
-    file.size -= ARCHIVE_CHECKSUM_BYTES;
-    try_file(&file);
-    buffer_free(&file);
+    copy.size--;
+    try_stored(buffer_bytes(&copy));
+    append_checksum(&copy);
+    try_stored(buffer_bytes(&copy));
+    buffer_free(&copy);
+
+    try_records(bytes_of(data, size), false);
+    try_records(bytes_of(data, size), true);
     return 0;
 }

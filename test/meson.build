@@ -32,6 +32,7 @@ if get_option('unit_tests')
             'admission',
             'archive',
             'archive_s3',
+            'archive_safety',
             'as_etcd',
             'audit',
             'auth',

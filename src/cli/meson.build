@@ -1,5 +1,5 @@
 cli_sources = files(
-    'backup/archive_check.c',
+    'backup/archive_check_command.c',
     'backup/archive_command.c',
     'backup/archive_drill.c',
     'backup/archive_load.c',

@@ -1,14 +1,20 @@
 """What the tests of `coracle archive` share: an archiver as a process, and clusters that are restored from its target."""
 
 import base64
+import ctypes
+import glob
+import hashlib
 import http.client
 import json
 import re
 import signal
+import struct
 import subprocess
 import time
 
 import cluster as e2e
+
+UNSEEN_S_MAX = 10  # ARCHIVE_UNSEEN_MS_MAX
 
 
 def encoded(text):
@@ -44,13 +50,60 @@ def next_second():
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
 
 
+class Clock:
+    """The wall clock of the processes that get `environment`."""
+
+    def __init__(self, test):
+        (library,) = glob.glob("/usr/lib/*/faketime/libfaketime.so.1")
+        self.file = test.directory() / "offset"
+        self.environment = {
+            "LD_PRELOAD": library,
+            "FAKETIME_TIMESTAMP_FILE": str(self.file),
+            "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        }
+        self.set(0)
+
+    def set(self, offset_s):
+        self.file.with_suffix(".new").write_text(f"{offset_s:+d}\n")
+        self.file.with_suffix(".new").rename(self.file)
+
+
+def unpack(stored):
+    """Returns the change files in an object changes-N or merged-N-M: src/backup/archive/change_file.h."""
+    zstd, frame = ctypes.CDLL("libzstd.so.1"), stored[8:-32]
+    content = ctypes.create_string_buffer(zstd.ZSTD_getFrameContentSize(frame, ctypes.c_size_t(len(frame))))
+    assert zstd.ZSTD_decompress(content, ctypes.c_size_t(len(content)), frame, ctypes.c_size_t(len(frame))) == len(content)
+    files, rest = [], content.raw
+    while rest:
+        end = 4 + int.from_bytes(rest[:4], "little")
+        files.append(rest[4:end])
+        rest = rest[end:]
+    return files
+
+
+def append_idle_files(target, count):
+    """Continues a stopped, unencrypted archive with files that have no changes, as if a long time had passed."""
+    file = unpack(max(target.glob("changes-*")).read_bytes())[0]
+    (number,), (copy_count,) = struct.unpack_from("<Q", file, 8), struct.unpack_from("<I", file, 168)
+    head = bytearray(file[: 172 + 176 * copy_count])
+    head[40:48] = head[56:64]  # the file begins at the revision at which it ends
+    for number in range(number + 1, number + 1 + count):
+        head[8:16], head[136:168] = struct.pack("<Q", number), file[-32:]
+        file = bytes(head) + hashlib.sha256(head).digest()
+        content = struct.pack("<I", len(file)) + file
+        frame = struct.pack("<IBI", 0xFD2FB528, 0xA0, len(content)) + (len(content) << 3 | 1).to_bytes(3, "little") + content
+        pack = b"CARZ" + struct.pack("<I", 2) + frame
+        (target / f"changes-{number:012}").write_bytes(pack + hashlib.sha256(pack).digest())
+
+
 class Archiver:
-    def __init__(self, test, target, endpoints, *flags):
+    def __init__(self, test, target, endpoints, *flags, environment=None):
         directory = test.directory()
         self.log_file, self.metrics_file = directory / "log", directory / "metrics"
         command = [e2e.BINARY, "archive", target, f"--endpoints={endpoints}", f"--metrics-file={self.metrics_file}", *flags]
         with open(self.log_file, "w") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=log, env=e2e.clean_environment())
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=log, env={**e2e.clean_environment(), **(environment or {})})
         test.addCleanup(self.end)
 
     def log(self):
@@ -80,6 +133,12 @@ class Archiver:
     def stop(self):
         self.process.send_signal(signal.SIGTERM)
         assert self.process.wait(e2e.WAIT_S) == 0, self.log()
+
+    def wait_for_failure(self):
+        """Returns the archiver's last words."""
+        self.wait_until(lambda: self.process.poll() is not None, "the archiver exits")
+        assert self.process.returncode == 1, self.log()
+        return self.log().splitlines()[-1]
 
     def end(self):
         self.process.kill()

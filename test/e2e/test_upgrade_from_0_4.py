@@ -5,6 +5,7 @@ import json
 import shutil
 
 import cluster as e2e
+from archiver import Archiver
 
 
 class Fixture:
@@ -81,6 +82,22 @@ class Fixture:
     def test_an_archive_restores(self):
         self.restore_archive()
         self.assert_serves("now")
+
+    def test_an_archive_is_continued(self):
+        self.use_data_directories()
+        self.members.start()
+        self.assert_serves("now")
+        flags = [f"--key-file={self.files}/archive.key"] if self.USER else []
+        login = [f"--user={self.USER}"] if self.USER else []
+        endpoints = ",".join(node.endpoint() for node in self.members.nodes)
+        writer = Archiver(self, self.files / "archive", endpoints, *flags, *login)
+        self.assertEqual(e2e.coracle("put", "new", "in 0.5", f"--endpoints={endpoints}", *login).returncode, 0)
+        writer.wait_until_safe().stop()
+
+        done = e2e.coracle("archive", "check", self.files / "archive", "--json", *flags)
+        self.assertEqual(done.returncode, 0, done)
+        self.assertLessEqual(json.loads(done.stdout)["spans"][0]["first_revision"], int(self.contents["earlier"]["header"]["revision"]))
+        self.assertEqual(e2e.coracle("get", "new", f"--archive={self.files}/archive", *flags).stdout, "in 0.5\n")
 
     def test_an_archive_restores_an_earlier_revision(self):
         self.restore_archive(f"--revision={self.contents['earlier']['header']['revision']}")

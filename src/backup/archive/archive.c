@@ -1,20 +1,32 @@
-#define _GNU_SOURCE 1
 #include "backup/archive/archive.h"
 
 #include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <nettle/sha2.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <time.h>
-#include <unistd.h>
 
-#include "backup/archive/keep.h"
-#include "backup/moment.h"
-#include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
+
+#define MARKER_BYTES_MAX 1024u
+#define READ_AHEAD_COUNT 64u
+#define READ_AHEAD_BYTES (32u << 20)
+/* How often a scan or a read starts again because an archiver has changed the target under it. */
+#define ATTEMPTS_MAX 4u
+/* Release 0.4 wrote empty end marks, which anybody can make. Only one near the newest file is believed. */
+#define END_MARK_DISTANCE_MAX_0_4 1000u
+
+struct archive_cache {
+    /* The object that was read last. */
+    struct archive_object object;
+    struct buffer content;
+    struct change_file files[ARCHIVE_MERGED_FILES_MAX];
+    bool is_foreign; /* it is intact, but another archive's, and so was rejected */
+
+    struct target_read ahead[READ_AHEAD_COUNT];
+    size_t ahead_count;
+
+    struct archive_object newest_object;
+    struct buffer stray_numbers; /* u64 each: objects changes-N above last_number */
+};
 
 bool archive_is_at(const char *place)
 {
@@ -22,30 +34,28 @@ bool archive_is_at(const char *place)
     DIR *directory = opendir(place);
     if (directory == NULL) return found;
     for (const struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {
-        found = archive_name_number(ARCHIVE_CHANGES, entry->d_name) != 0 ||
-                archive_name_number(ARCHIVE_END, entry->d_name) != 0;
+        found = archive_object_parse(entry->d_name).kind != OBJECT_UNKNOWN;
     }
     closedir(directory);
     return found;
 }
 
-struct archive *archive_open(const char *place, const struct target_options *options,
-                             char text[static ERROR_TEXT_BYTES])
+struct archive *archive_new(const char *place, struct target *target, const struct observer *observer)
 {
-    struct archive *archive = mem_alloc_zero(sizeof *archive);
-    archive->place = place;
-    if (target_open(place, options, &archive->target, text) == ERR_OK) return archive;
-    mem_free(archive);
-    return NULL;
+    struct archive *archive = mem_alloc(sizeof *archive);
+    *archive = (struct archive){
+        .place = place, .observer = observer, .target = target, .cache = mem_alloc_zero(sizeof *archive->cache)};
+    return archive;
 }
 
 struct archive *archive_open_to_read(const char *place, const char *key_file, const struct observer *observer,
                                      char text[static ERROR_TEXT_BYTES])
 {
-    struct archive *archive = archive_open(place, &(struct target_options){.key_file = key_file}, text);
-    if (archive == NULL) return NULL;
-    archive->observer = observer;
-    if (archive_find_newest(archive) != ERR_OK) {
+    struct target *target;
+    if (target_open(place, &(struct target_options){.key_file = key_file}, &target, text) != ERR_OK) return NULL;
+
+    struct archive *archive = archive_new(place, target, observer);
+    if (archive_scan(archive) != ERR_OK) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", archive->text);
     } else if (archive->last_number == 0) {
         snprintf(text, ERROR_TEXT_BYTES, "%.200s has no archive; `coracle archive %.200s` makes one", place, place);
@@ -56,170 +66,486 @@ struct archive *archive_open_to_read(const char *place, const char *key_file, co
     return NULL;
 }
 
+static void drop_read_ahead(struct archive_cache *cache)
+{
+    while (cache->ahead_count > 0) buffer_free(&cache->ahead[--cache->ahead_count].content);
+}
+
 void archive_close(struct archive *archive)
 {
     if (archive == NULL) return;
     target_close(archive->target);
-    buffer_free(&archive->content);
+    drop_read_ahead(archive->cache);
+    buffer_free(&archive->cache->content);
+    buffer_free(&archive->cache->stray_numbers);
+    catalog_free(&archive->catalog);
+    mem_free(archive->cache);
+    mem_free(archive->listing);
     mem_free(archive);
 }
 
-static enum error damaged(struct archive *archive, const char *name, const char *what)
+enum error archive_fail_object(struct archive *archive, struct archive_object object, const char *problem)
 {
-    snprintf(archive->text, sizeof archive->text, "%.200s/%s: %.200s", archive->place, name, what);
+    char name[TARGET_NAME_BYTES];
+    snprintf(archive->text, sizeof archive->text, "%.200s/%s: %.400s", archive->place,
+             archive_object_name(object, name), problem);
+    archive->missing = (struct archive_object){0};
     return ERR_DAMAGED;
 }
 
-static enum error missing(struct archive *archive, const char *name)
+enum error archive_fail_missing(struct archive *archive, struct archive_object object)
 {
-    snprintf(archive->missing, sizeof archive->missing, "%s", name);
-    return damaged(archive, name, "it is missing");
+    archive_fail_object(archive, object, "it is missing");
+    archive->missing = object;
+    return ERR_DAMAGED;
+}
+
+/* ---- the listing ---- */
+
+enum error archive_relist(struct archive *archive)
+{
+    struct target_listing listing;
+    enum error error = target_list(archive->target, "", "", &listing, archive->text);
+    if (error != ERR_OK) return error;
+
+    drop_read_ahead(archive->cache);
+    archive->listing = mem_realloc(archive->listing, (listing.count + 1) * sizeof *archive->listing);
+    archive->listing_count = 0;
+    for (size_t i = 0; i < listing.count; i++) {
+        struct listed_object listed = {archive_object_parse(listing.files[i].name), listing.files[i].size_bytes};
+        if (listed.object.kind != OBJECT_UNKNOWN) archive->listing[archive->listing_count++] = listed;
+    }
+    mem_free(listing.files);
+    return ERR_OK;
+}
+
+size_t archive_listed_from(const struct archive *archive, enum object_kind kind, uint64_t number)
+{
+    size_t low = 0, high = archive->listing_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        struct archive_object object = archive->listing[middle].object;
+        if (object.kind < kind || (object.kind == kind && object.first < number)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* Returns the next merged object with this file after `after`, which is NULL at first. Two archivers may have merged
+   overlapping ranges. */
+static const struct listed_object *next_merged_with(const struct archive *archive, uint64_t number,
+                                                    const struct listed_object *after)
+{
+    uint64_t lowest = number < ARCHIVE_MERGED_FILES_MAX ? 0 : number - ARCHIVE_MERGED_FILES_MAX;
+    size_t i =
+        after != NULL ? (size_t)(after - archive->listing) + 1 : archive_listed_from(archive, OBJECT_MERGED, lowest);
+    for (; i < archive->listing_count && archive->listing[i].object.first <= number; i++) {
+        if (archive->listing[i].object.last >= number) return &archive->listing[i];
+    }
+    return NULL;
+}
+
+static const struct listed_object *find_single(const struct archive *archive, uint64_t number)
+{
+    size_t i = archive_listed_from(archive, OBJECT_CHANGES, number);
+    if (i == archive->listing_count) return NULL;
+    const struct listed_object *listed = &archive->listing[i];
+    return listed->object.kind == OBJECT_CHANGES && listed->object.first == number ? listed : NULL;
+}
+
+/* A merged object wins. Once it has replaced changes-N, an archiver that was paused may create that name again. */
+const struct listed_object *archive_locate(const struct archive *archive, uint64_t number)
+{
+    const struct listed_object *merged = next_merged_with(archive, number, NULL);
+    return merged != NULL ? merged : find_single(archive, number);
+}
+
+uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uint64_t last)
+{
+    uint64_t size_bytes = 0;
+    for (size_t i = 0; i < archive->listing_count; i++) {
+        const struct listed_object *listed = &archive->listing[i];
+        bool has_changes = listed->object.kind == OBJECT_CHANGES || listed->object.kind == OBJECT_MERGED;
+        if (has_changes && listed->object.last >= first && listed->object.first <= last)
+            size_bytes += listed->size_bytes;
+    }
+    return size_bytes;
+}
+
+/* ---- reading change files ---- */
+
+/* Fetches the object, and those that follow it up to `last`. */
+static void read_ahead(struct archive *archive, struct archive_object object, uint64_t last)
+{
+    struct archive_cache *cache = archive->cache;
+    drop_read_ahead(cache);
+    for (uint64_t size_bytes = 0; cache->ahead_count < READ_AHEAD_COUNT && size_bytes < READ_AHEAD_BYTES;) {
+        struct target_read *read = &cache->ahead[cache->ahead_count++];
+        *read = (struct target_read){.bytes_max = CHANGE_FILE_BYTES_MAX};
+        archive_object_name(object, read->name);
+
+        const struct listed_object *next = object.last < last ? archive_locate(archive, object.last + 1) : NULL;
+        if (next == NULL) break;
+        object = next->object;
+        size_bytes += next->size_bytes;
+    }
+    target_read_all(archive->target, cache->ahead, cache->ahead_count);
+}
+
+/* Moves the object's stored bytes to `out`. A result that was read ahead is used only once. */
+static enum error fetch_object(struct archive *archive, struct archive_object object, uint64_t ahead_to,
+                               struct buffer *out)
+{
+    struct archive_cache *cache = archive->cache;
+    char name[TARGET_NAME_BYTES];
+    archive_object_name(object, name);
+    struct target_read *read = cache->ahead;
+    while (read < cache->ahead + cache->ahead_count && strcmp(read->name, name) != 0) read++;
+    if (read == cache->ahead + cache->ahead_count) {
+        read_ahead(archive, object, ahead_to);
+        read = cache->ahead;
+    }
+
+    *out = read->content;
+    read->content = (struct buffer){0};
+    read->name[0] = '\0';
+    archive->read_bytes += out->size;
+    archive->read_count++;
+    archive->missing = (struct archive_object){0};
+    if (read->error == ERR_NO_FILE) return archive_fail_missing(archive, object);
+    if (read->error != ERR_OK) snprintf(archive->text, sizeof archive->text, "%s", read->text);
+    return read->error;
+}
+
+static bool follows(const struct change_head *head, const uint8_t *previous)
+{
+    return memcmp(head->previous, previous, ARCHIVE_CHECKSUM_BYTES) == 0;
+}
+
+static bool starts_chain(const struct change_head *head)
+{
+    static const uint8_t unknown[ARCHIVE_CHECKSUM_BYTES];
+    return head->line == head->number && follows(head, unknown);
+}
+
+static bool is_foreign(const struct archive *archive, const struct change_head *head)
+{
+    const struct archive_marker *identity = &archive->identity;
+    if (identity->archive_id == 0) return false;
+    return head->archive_id == 0 ? !identity->has_0_4_files : head->archive_id != identity->archive_id;
+}
+
+static const char *decode_object(struct archive *archive, struct archive_object object, struct bytes stored)
+{
+    struct archive_cache *cache = archive->cache;
+    const char *problem = change_pack_decode(stored, CHANGE_FILE_BYTES_MAX, &cache->content);
+    if (problem != NULL) return problem;
+
+    struct reader content = reader_of(buffer_bytes(&cache->content));
+    for (uint64_t number = object.first; number <= object.last; number++) {
+        struct change_file *file = &cache->files[number - object.first];
+        if ((problem = change_file_decode(&content, file)) != NULL) return problem;
+        if (file->head.number != number) return "it was replaced by another change file";
+        cache->is_foreign = is_foreign(archive, &file->head);
+        if (cache->is_foreign) return "it belongs to another archive";
+        if (number > object.first && !follows(&file->head, file[-1].head.checksum) && !starts_chain(&file->head)) {
+            return "its change files don't follow each other";
+        }
+    }
+    return reader_left(&content) == 0 ? NULL : "it has more change files than its name says";
+}
+
+static enum error load_object(struct archive *archive, struct archive_object object, uint64_t ahead_to)
+{
+    struct archive_cache *cache = archive->cache;
+    struct buffer stored;
+    cache->object = (struct archive_object){0};
+    cache->is_foreign = false;
+    enum error error = fetch_object(archive, object, ahead_to, &stored);
+    const char *problem = error == ERR_OK ? decode_object(archive, object, buffer_bytes(&stored)) : NULL;
+    buffer_free(&stored);
+    if (problem != NULL) error = archive_fail_object(archive, object, problem);
+    if (error != ERR_OK) return problem == change_file_unknown ? ERR_BAD_VERSION : error;
+
+    cache->object = object;
+    archive->file = cache->files[object.last - object.first];
+    return ERR_OK;
+}
+
+enum error archive_read_object(struct archive *archive, struct archive_object object)
+{
+    drop_read_ahead(archive->cache);
+    return load_object(archive, object, 0);
+}
+
+/* Tries each object that may have the file. Sets *is_stale if one of them was listed, but is gone. */
+static enum error load_file(struct archive *archive, uint64_t number, bool *is_stale)
+{
+    const struct listed_object *merged = NULL;
+    enum error error = ERR_DAMAGED;
+    bool has_tried = false;
+    while (error == ERR_DAMAGED && (merged = next_merged_with(archive, number, merged)) != NULL) {
+        error = load_object(archive, merged->object, archive->read_ahead_to);
+        *is_stale |= archive->missing.kind != OBJECT_UNKNOWN;
+        has_tried = true;
+    }
+    bool is_listed = find_single(archive, number) != NULL;
+    if (error != ERR_DAMAGED || (has_tried && !is_listed)) return error;
+
+    error = load_object(archive, archive_object_of(OBJECT_CHANGES, number), archive->read_ahead_to);
+    /* A listing isn't atomic: during a merge, it may have neither the old object nor the new one. */
+    *is_stale |= archive->missing.kind != OBJECT_UNKNOWN && (is_listed || !archive->has_changed);
+    return error;
 }
 
 enum error archive_read(struct archive *archive, uint64_t number, const uint8_t *previous)
 {
-    static const uint8_t unknown[ARCHIVE_CHECKSUM_BYTES];
-    char name[TARGET_NAME_BYTES];
-    archive_name(ARCHIVE_CHANGES, number, name);
-    buffer_clear(&archive->content);
-    archive->missing[0] = '\0';
-    enum error error = target_read(archive->target, name, CHANGE_FILE_BYTES_MAX, &archive->content, archive->text);
-    if (error != ERR_OK) return error == ERR_NO_FILE ? missing(archive, name) : error;
-    const struct change_head *head = &archive->head;
-    const char *problem = change_file_decode(buffer_bytes(&archive->content), &archive->head, &archive->records);
-    if (problem == NULL && head->number != number) problem = "it was replaced by another file of an archive";
-    if (problem == NULL && previous != NULL && memcmp(head->previous, previous, ARCHIVE_CHECKSUM_BYTES) != 0 &&
-        memcmp(head->previous, unknown, sizeof unknown) != 0) {
-        problem = "it doesn't follow the file before it, so one of them was replaced";
+    struct archive_cache *cache = archive->cache;
+    for (uint32_t attempt = 1; number < cache->object.first || number > cache->object.last; attempt++) {
+        bool is_stale = false;
+        enum error error = load_file(archive, number, &is_stale);
+        if (error == ERR_OK) break;
+        if (error != ERR_DAMAGED || !is_stale || attempt == ATTEMPTS_MAX) return error;
+
+        archive->has_changed = true;
+        if ((error = archive_relist(archive)) != ERR_OK) return error;
     }
-    if (problem == NULL) return ERR_OK;
-    damaged(archive, name, problem);
-    return problem == change_file_unknown ? ERR_BAD_VERSION : ERR_DAMAGED;
+
+    archive->file = cache->files[number - cache->object.first];
+    if (previous == NULL || follows(&archive->file.head, previous) || starts_chain(&archive->file.head)) return ERR_OK;
+    archive->has_changed = true;
+    return archive_fail_object(archive, cache->object,
+                               "it doesn't follow the file before it, so one of them was replaced");
 }
 
-/* Reads the newest whole file among those whose numbers are above `after`. */
-static enum error find_newest_after(struct archive *archive, uint64_t after)
+/* ---- scanning ---- */
+
+/* Returns ERR_NO_FILE, or ERR_DAMAGED without a text, if there is no valid marker. */
+static enum error read_marker(struct archive *archive, const char *name, struct archive_marker *out)
 {
-    struct target_listing listing;
-    char name[TARGET_NAME_BYTES];
-    enum error error = target_list(archive->target, ARCHIVE_CHANGES, archive_name(ARCHIVE_CHANGES, after, name),
-                                   &listing, archive->text);
-    for (size_t i = listing.count; i > 0 && error == ERR_OK && archive->newest.number == 0; i--) {
-        uint64_t number = archive_name_number(ARCHIVE_CHANGES, listing.files[i - 1].name);
-        if (number == 0) continue;
-        if (number > archive->last_number) archive->last_number = number;
-        error = archive_read(archive, number, NULL);
-        if (error == ERR_OK) archive->newest = archive->head;
-        if (error == ERR_DAMAGED) error = ERR_OK;
+    struct buffer content = {0};
+    *out = (struct archive_marker){0};
+    enum error error = target_read(archive->target, name, MARKER_BYTES_MAX, &content, archive->text);
+    if (error == ERR_OK && content.size > 0 && archive_marker_decode(buffer_bytes(&content), out) != NULL) {
+        error = ERR_DAMAGED;
     }
-    mem_free(listing.files);
+    buffer_free(&content);
     return error;
 }
 
-enum error archive_find_newest(struct archive *archive)
+static enum error read_identity(struct archive *archive)
 {
-    /* An archive may have a million files. The end mark saves listing them. */
-    struct target_listing marks;
-    archive->last_number = 0;
-    memset(&archive->newest, 0, sizeof archive->newest);
-    enum error error = target_list(archive->target, ARCHIVE_END, "", &marks, archive->text);
-    for (size_t i = 0; i < marks.count; i++) {
-        uint64_t number = archive_name_number(ARCHIVE_END, marks.files[i].name);
-        if (number > archive->last_number) archive->last_number = number;
-    }
-    mem_free(marks.files);
-    uint64_t after = archive->last_number > 0 ? archive->last_number - 1 : 0;
-    if (error == ERR_OK) error = find_newest_after(archive, after);
-    if (error == ERR_OK && archive->newest.number == 0 && after > 0) error = find_newest_after(archive, 0);
-    if (error != ERR_OK || archive->newest.number != 0 || archive->last_number == 0) return error;
+    struct archive_marker marker;
+    enum error error = read_marker(archive, ARCHIVE_ID_NAME, &marker);
+    if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_DAMAGED) return error;
+
+    bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;
+    archive->id_marker = is_intact ? ID_MARKER_INTACT : error == ERR_NO_FILE ? ID_MARKER_MISSING : ID_MARKER_CORRUPT;
+    archive->identity = is_intact ? marker : (struct archive_marker){0};
+    return ERR_OK;
+}
+
+static void note_stray(struct archive *archive, struct archive_object object)
+{
     char name[TARGET_NAME_BYTES];
-    return damaged(archive, archive_name(ARCHIVE_CHANGES, archive->last_number, name),
-                   "neither this nor any older file of changes is whole. A file copy-… can be restored as a backup; "
-                   "give the archiver another target");
+    if (archive->stray_count++ > 0) return;
+    observer_warn(archive->observer, "%s/%s is no part of this archive, and is ignored; find out who has put it there",
+                  archive->place, archive_object_name(object, name));
+}
+
+static void take_newest(struct archive *archive)
+{
+    archive->newest = archive->file.head;
+    archive->cache->newest_object = archive->cache->object;
+    archive->last_number = archive->newest.number;
+    change_file_read_catalog(&archive->file, &archive->catalog);
+}
+
+/* Tries the objects of one kind from the highest number down, while they could have a newer file than archive->newest.
+   Returns ERR_PRECONDITION if the listing is out of date. */
+static enum error find_newest_of(struct archive *archive, enum object_kind kind)
+{
+    size_t first = archive_listed_from(archive, kind, 0), i = archive_listed_from(archive, kind, UINT64_MAX);
+    for (uint32_t tried = 0; i > first && tried < ARCHIVE_CORRUPT_FILES_MAX; i--, tried++) {
+        struct archive_object object = archive->listing[i - 1].object;
+        if (object.last <= archive->newest.number) break;
+
+        enum error error = archive_read_object(archive, object);
+        if (error == ERR_OK) take_newest(archive);
+        if (error != ERR_DAMAGED) return error;
+        if (archive->missing.kind != OBJECT_UNKNOWN) return ERR_PRECONDITION;
+        if (archive->cache->is_foreign) {
+            return archive_fail_object(
+                archive, object,
+                "it belongs to another archive than " ARCHIVE_ID_NAME " does, so it is unknown which "
+                "one is meant. Move the files of one archive elsewhere; each needs its own target");
+        }
+    }
+    return ERR_OK;
+}
+
+/* `marks` was listed before the change files, so each of them names a file that has existed by then. */
+static enum error find_end_mark(struct archive *archive, const struct target_listing *marks)
+{
+    for (size_t i = marks->count; i > 0 && marks->count - i < ARCHIVE_CORRUPT_FILES_MAX; i--) {
+        struct archive_object object = archive_object_parse(marks->files[i - 1].name);
+        if (object.kind != OBJECT_END) continue;
+
+        struct archive_marker marker;
+        enum error error = read_marker(archive, marks->files[i - 1].name, &marker);
+        if (error == ERR_NO_FILE) continue;
+        if (error != ERR_OK && error != ERR_DAMAGED) return error;
+
+        bool is_authentic =
+            marker.archive_id == 0
+                ? archive->newest.archive_id == 0 && object.first <= archive->newest.number + END_MARK_DISTANCE_MAX_0_4
+                : marker.archive_id == archive->identity.archive_id && marker.number == object.first;
+        if (error == ERR_OK && is_authentic) {
+            archive->end_mark = object.first;
+            break;
+        }
+        if (object.first > archive->newest.number) note_stray(archive, object);
+    }
+    return ERR_OK;
+}
+
+/* An object above the newest intact file is a corrupt change file if nothing lies between them, and otherwise a stray. */
+static void classify_rest(struct archive *archive)
+{
+    if (archive->end_mark > archive->last_number) archive->last_number = archive->end_mark;
+    for (size_t i = 0; i < archive->listing_count; i++) {
+        struct archive_object object = archive->listing[i].object;
+        if (object.kind == OBJECT_CHANGES && object.first == archive->last_number + 1) {
+            archive->last_number++;
+        } else if (object.kind == OBJECT_CHANGES && object.first > archive->last_number) {
+            buffer_append_u64(&archive->cache->stray_numbers, object.first);
+            note_stray(archive, object);
+        } else if (object.kind == OBJECT_MERGED && object.first > archive->last_number) {
+            note_stray(archive, object);
+        } else if (object.kind == OBJECT_COPY && !archive->identity.has_0_4_files && archive->newest.archive_id != 0 &&
+                   !archive_owns_copy_id(archive->identity.archive_id, object.copy_id)) {
+            note_stray(archive, object);
+        }
+    }
+}
+
+/* Starting a new archive among the remains of an old one could overwrite or expire the last copy of something. */
+static enum error check_is_empty(struct archive *archive)
+{
+    for (size_t i = 0; i < archive->listing_count; i++) {
+        struct archive_object object = archive->listing[i].object;
+        if (object.kind == OBJECT_COPY && !archive_owns_copy_id(archive->identity.archive_id, object.copy_id)) continue;
+        return archive_fail_object(archive, object,
+                                   "the target has this object, but no intact change file. Give the archiver another "
+                                   "target; an unencrypted copy-… can be restored as a backup after `zstd -dcf`");
+    }
+    return ERR_OK;
+}
+
+static enum error scan_once(struct archive *archive)
+{
+    archive->newest = (struct change_head){0};
+    archive->catalog.count = archive->last_number = archive->end_mark = archive->stray_count = 0;
+    buffer_clear(&archive->cache->stray_numbers);
+
+    struct target_listing marks;
+    enum error error = target_list(archive->target, ARCHIVE_END_PREFIX, "", &marks, archive->text);
+    if (error == ERR_OK) error = archive_relist(archive);
+    if (error == ERR_OK) error = read_identity(archive);
+    if (error == ERR_OK) error = find_newest_of(archive, OBJECT_CHANGES);
+    if (error == ERR_OK) error = find_newest_of(archive, OBJECT_MERGED);
+    if (error == ERR_OK && archive->newest.number == 0) error = check_is_empty(archive);
+    if (error == ERR_OK && archive->id_marker != ID_MARKER_INTACT && archive->newest.archive_id != 0) {
+        observer_warn(archive->observer,
+                      "%s/" ARCHIVE_ID_NAME " is missing or corrupt; the newest change file is trusted instead",
+                      archive->place);
+        archive->identity = (struct archive_marker){.archive_id = archive->newest.archive_id, .has_0_4_files = true};
+    }
+    if (error == ERR_OK) error = find_end_mark(archive, &marks);
+    if (error == ERR_OK) classify_rest(archive);
+    mem_free(marks.files);
+    return error;
+}
+
+enum error archive_scan(struct archive *archive)
+{
+    enum error error = ERR_PRECONDITION;
+    for (uint32_t attempt = 0; attempt < ATTEMPTS_MAX && error == ERR_PRECONDITION; attempt++)
+        error = scan_once(archive);
+
+    archive->cache->object = (struct archive_object){0};
+    archive->has_changed = false;
+    archive->read_ahead_to = archive->read_bytes = archive->read_count = 0;
+    return error == ERR_PRECONDITION ? ERR_IO : error;
 }
 
 bool archive_has_expired(const struct archive *archive)
 {
-    if (archive->missing[0] == '\0') return false;
-    struct archive *now = mem_alloc_zero(sizeof *now);
-    now->place = archive->place;
-    now->target = archive->target;
-    bool has_expired = archive_find_newest(now) == ERR_OK && keep_is_obsolete(&now->newest, archive->missing);
-    buffer_free(&now->content);
-    mem_free(now);
+    if (archive->missing.kind == OBJECT_UNKNOWN) return false;
+    struct archive *now = archive_new(archive->place, archive->target, NULL);
+    bool has_expired = archive_scan(now) == ERR_OK && now->identity.archive_id == archive->identity.archive_id &&
+                       catalog_is_obsolete(&now->catalog, archive->missing);
+    now->target = NULL;
+    archive_close(now);
     return has_expired;
 }
 
-/* ---- full copies ---- */
+/* ---- following ---- */
 
-enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_TEXT_BYTES])
+enum error archive_confirm(struct archive *archive)
 {
-    char name[4096];
-    const char *directory = getenv("TMPDIR");
-    if (directory == NULL || directory[0] == '\0') directory = "/var/tmp";
-    snprintf(name, sizeof name, "%s/coracle-copy-XXXXXX", directory);
-    file->fd = mkostemp(name, O_CLOEXEC);
-    if (file->fd < 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "%.300s: %s; set TMPDIR to a directory with room for a full copy", directory,
-                 strerror(errno));
-        return ERR_IO;
-    }
-    unlink(name);
-    snprintf(file->path, sizeof file->path, "/proc/self/fd/%d", file->fd);
-    if (access(file->path, R_OK | W_OK) == 0) return ERR_OK;
-    snprintf(text, ERROR_TEXT_BYTES, "%s: %s; full copies need /proc, so mount it", file->path, strerror(errno));
-    close(file->fd);
-    return ERR_IO;
+    enum error error = archive_read_object(archive, archive->cache->newest_object);
+    if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_PRECONDITION : error;
+    return memcmp(archive->file.head.checksum, archive->newest.checksum, ARCHIVE_CHECKSUM_BYTES) == 0
+               ? ERR_OK
+               : ERR_PRECONDITION;
 }
 
-bool scratch_file_sum_up(const struct scratch_file *file, struct archive_copy *out)
+static bool is_known_stray(const struct archive *archive, uint64_t number)
 {
-    struct sha256_ctx sha;
-    uint8_t slice[32 * 1024];
-    ssize_t got;
-    sha256_init(&sha);
-    for (out->size_bytes = 0; (got = pread(file->fd, slice, sizeof slice, (off_t)out->size_bytes)) > 0;) {
-        sha256_update(&sha, (size_t)got, slice);
-        out->size_bytes += (uint64_t)got;
+    for (struct reader numbers = reader_of(buffer_bytes(&archive->cache->stray_numbers)); reader_left(&numbers) > 0;) {
+        if (reader_u64(&numbers) == number) return true;
     }
-    sha256_digest(&sha, ARCHIVE_CHECKSUM_BYTES, out->checksum);
-    return got == 0;
+    return false;
 }
 
-enum error archive_read_copy(struct archive *archive, const struct archive_copy *copy, snapshot_taker *take, void *user)
+static enum error follow_listing(struct archive *archive, const struct target_listing *listing)
 {
-    struct scratch_file file;
-    struct archive_copy found;
-    struct snapshot_summary summary;
-    char name[TARGET_NAME_BYTES], text[ERROR_TEXT_BYTES];
-    enum error error = scratch_file_open(&file, archive->text);
-    if (error != ERR_OK) return error;
-    archive->missing[0] = '\0';
-    error = target_read_to_fd(archive->target, archive_copy_name(copy, name), file.fd, archive->text);
-    if (error == ERR_NO_FILE) error = missing(archive, name);
-    if (error == ERR_OK &&
-        (!scratch_file_sum_up(&file, &found) || memcmp(found.checksum, copy->checksum, ARCHIVE_CHECKSUM_BYTES) != 0)) {
-        error =
-            damaged(archive, name,
-                    found.size_bytes < copy->size_bytes ? "it was cut" : "it was changed: its SHA-256 doesn't match");
+    uint64_t known = archive->newest.number;
+    bool is_listed = listing->count > 0 && archive_object_parse(listing->files[0].name).first == known;
+    if (!is_listed && archive->cache->newest_object.kind == OBJECT_CHANGES) return ERR_PRECONDITION;
+
+    for (size_t i = 0; i < listing->count; i++) {
+        struct archive_object object = archive_object_parse(listing->files[i].name);
+        if (object.first <= archive->last_number) continue;
+        if (object.first > archive->last_number + 1) {
+            if (is_known_stray(archive, object.first)) continue;
+            return ERR_PRECONDITION;
+        }
+
+        enum error error = archive_read_object(archive, object);
+        if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_PRECONDITION : error;
+        const struct change_head *head = &archive->file.head;
+        if (!follows(head, archive->newest.checksum) || head->archive_id != archive->identity.archive_id) {
+            return ERR_PRECONDITION;
+        }
+        take_newest(archive);
     }
-    if (error == ERR_OK && snapshot_file_read(file.path, take, user, &summary, text) != ERR_OK) {
-        error = damaged(archive, name, text[0] != '\0' ? text : "its keys or leases can't be loaded");
-    }
-    close(file.fd);
+    return archive->newest.number == known ? archive_confirm(archive) : ERR_OK;
+}
+
+enum error archive_follow(struct archive *archive)
+{
+    if (archive->newest.number == 0) return ERR_PRECONDITION;
+
+    struct target_listing listing;
+    char after[TARGET_NAME_BYTES];
+    archive_object_name(archive_object_of(OBJECT_CHANGES, archive->newest.number - 1), after);
+    enum error error = target_list(archive->target, ARCHIVE_CHANGES_PREFIX, after, &listing, archive->text);
+    if (error == ERR_OK) error = follow_listing(archive, &listing);
+    mem_free(listing.files);
     return error;
-}
-
-/* ---- for people ---- */
-
-uint64_t archive_now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-const char *archive_time(uint64_t time_ms, char out[static CALENDAR_TEXT_BYTES])
-{
-    return moment_format((int64_t)(time_ms / 1000), out);
 }

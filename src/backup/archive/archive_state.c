@@ -2,8 +2,10 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
-#include "backup/archive/archive.h"
+#include "backup/archive/full_copy.h"
+#include "backup/moment.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -14,10 +16,12 @@
 /* For a lease that had ended before the archiver could ask for its TTL. */
 #define LEASE_TTL_S_UNKNOWN 60
 #define COMPACTION_REVISIONS 4096u
+/* How often a load starts again because an archiver has changed the archive under it. */
+#define ATTEMPTS_MAX 3u
 
 struct archive_state {
     struct snapshot_header header;
-    uint64_t cluster_id;
+    uint64_t cluster_id, timeline, newest_timeline;
     struct store *store;
     struct store_loader *loader;
     struct store *later_leases; /* has no keys, only the leases that changes named; their TTL is 0 if it is unknown */
@@ -33,15 +37,17 @@ struct archive_state {
 /* Why the changes after a copy ended. */
 enum replay_end {
     REPLAY_REACHED,
-    REPLAY_GAP,         /* the line ends, or the changes were removed on purpose */
+    REPLAY_GAP, /* the line ends, or its changes have expired */
+    REPLAY_TIMELINE_END,
     REPLAY_ARCHIVE_END, /* there is no newer file */
-    REPLAY_DAMAGE,
+    REPLAY_CORRUPTION,
 };
 
 struct replay {
     struct archive *archive;
     struct archive_state *state;
     uint64_t revision_max, before_ms; /* the moment; UINT64_MAX if there is no such limit */
+    uint64_t timeline, line;          /* where to look for it; line is 0 for any */
     uint64_t revision;
     uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
     enum replay_end end;
@@ -127,10 +133,10 @@ static bool apply_change(struct archive_state *state, const struct archive_chang
 static bool apply_file(struct replay *replay)
 {
     struct store *store = replay->state->store;
-    struct protobuf_reader reader = protobuf_reader_of(replay->archive->records);
+    struct protobuf_reader reader = protobuf_reader_of(replay->archive->file.records);
     struct archive_change change = {0};
-    take_leases(replay->state, replay->archive->records);
-    bool fits = replay->archive->head.revision_before <= replay->revision, more = change_next(&reader, &change);
+    take_leases(replay->state, replay->archive->file.records);
+    bool fits = replay->archive->file.head.revision_before <= replay->revision, more = change_next(&reader, &change);
     while (more && change.revision <= replay->revision) more = change_next(&reader, &change);
     while (fits && more && change.revision <= replay->revision_max && change.seen_ms < replay->before_ms) {
         replay->revision++;
@@ -141,7 +147,7 @@ static bool apply_file(struct replay *replay)
         store_end(store);
         if (replay->revision % COMPACTION_REVISIONS == 0) forget_history(store);
     }
-    const struct archive_position *position = &replay->archive->head.position;
+    const struct archive_position *position = &replay->archive->file.head.position;
     uint64_t good_ms = more ? change.after_ms : position->good_ms;
     if (good_ms > replay->state->good_ms) replay->state->good_ms = good_ms;
     replay->next_ms = more ? change.seen_ms : 0;
@@ -170,40 +176,79 @@ static void settle_leases(struct archive_state *state)
     buffer_free(&ended);
 }
 
-/* Goes from the copy towards the moment. Returns ERR_DAMAGED if the copy can't be used at all. */
-static enum error replay_from(struct replay *replay, const struct archive_copy *copy)
+static const char *time_text(uint64_t time_ms, char out[static CALENDAR_TEXT_BYTES])
+{
+    return moment_format((int64_t)(time_ms / 1000), out);
+}
+
+/* Returns true if the replay goes on with the file that was read last, which is the first one of a line. */
+static bool enter_line(struct replay *replay)
+{
+    const struct change_head *head = &replay->archive->file.head;
+    if (replay->before_ms == UINT64_MAX && change_head_continues_revisions(head)) {
+        replay->state->good_ms = 0; /* it came from another clock */
+        return true;
+    }
+    replay->end = head->cause == LINE_OTHER_CLUSTER ? REPLAY_TIMELINE_END : REPLAY_GAP;
+    return false;
+}
+
+static enum error replay_changes(struct replay *replay, const struct archive_copy *copy)
 {
     struct archive *archive = replay->archive;
-    archive_state_free(replay->state);
-    struct archive_state *state = replay->state = mem_alloc_zero(sizeof *state);
-    state->store = store_new();
-    state->later_leases = store_new();
-    enum error error = archive_read_copy(archive, copy, load_chunk, state);
-    if (error != ERR_OK) return error;
-    replay->revision = (uint64_t)store_current_revision(state->store);
-    state->good_ms = copy->began_ms;
-    replay->next_ms = 0;
-    replay->end = copy->first_file < archive->newest.oldest ? REPLAY_GAP : REPLAY_ARCHIVE_END;
+    const struct change_head *head = &archive->file.head;
+    uint64_t start_bytes = archive->read_bytes,
+             total_bytes = archive_listed_bytes(archive, copy->first_file, copy->kept_to);
     uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
+    archive->read_ahead_to = archive->last_number;
+    replay->end = REPLAY_ARCHIVE_END;
     for (uint64_t number = copy->first_file; number <= archive->last_number && replay->end == REPLAY_ARCHIVE_END;
          number++) {
-        error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
-        if (error != ERR_OK && error != ERR_DAMAGED) return error;
-        memcpy(previous, archive->head.checksum, sizeof previous);
-        if (number == copy->first_file) state->cluster_id = archive->head.position.cluster_id;
-        if (error == ERR_DAMAGED) {
-            replay->end = REPLAY_DAMAGE;
-        } else if (archive->head.line != copy->line) {
+        if (catalog_next_kept(&archive->catalog, number) != number) {
             replay->end = REPLAY_GAP;
-        } else if (!apply_file(replay)) {
-            char name[TARGET_NAME_BYTES];
-            snprintf(archive->text, sizeof archive->text, "%.200s/%s: revision %" PRIu64 " doesn't fit the full copy",
-                     archive->place, archive_name(ARCHIVE_CHANGES, number, name), replay->revision);
-            return ERR_DAMAGED;
-        } else if (replay->next_ms == 0 && archive->head.position.cut_ms < replay->before_ms) {
-            state->has_old_users = copy->users != 0 && archive->head.position.users != copy->users;
+            break;
+        }
+        enum error error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
+        if (error == ERR_DAMAGED) replay->end = REPLAY_CORRUPTION;
+        if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_OK : error;
+
+        observer_progress(archive->observer, "replaying", PROGRESS_BYTES,
+                          MIN(archive->read_bytes - start_bytes, total_bytes), total_bytes);
+        memcpy(previous, head->checksum, sizeof previous);
+        if (head->line == number && !enter_line(replay)) break;
+        if (!apply_file(replay)) {
+            char problem[80];
+            snprintf(problem, sizeof problem, "revision %" PRIu64 " doesn't fit the full copy", replay->revision);
+            return archive_fail_object(archive, archive_object_of(OBJECT_CHANGES, number), problem);
+        }
+        replay->state->cluster_id = head->position.cluster_id;
+        if (replay->next_ms == 0 && head->position.cut_ms < replay->before_ms) {
+            replay->state->has_old_users = copy->users != 0 && head->position.users != copy->users;
         }
     }
+    return ERR_OK;
+}
+
+/* Goes from the copy towards the point. Returns ERR_DAMAGED if the copy can't be used at all. */
+static enum error replay_from(struct replay *replay, const struct archive_copy *copy)
+{
+    archive_state_free(replay->state);
+    struct archive_state *state = replay->state = mem_alloc(sizeof *state);
+    *state = (struct archive_state){
+        .cluster_id = copy->cluster_id,
+        .timeline = copy->timeline,
+        .newest_timeline = replay->archive->newest.timeline,
+        .store = store_new(),
+        .later_leases = store_new(),
+        .good_ms = copy->began_ms,
+    };
+    enum error error = full_copy_load(replay->archive, copy, load_chunk, state);
+    if (error != ERR_OK) return error;
+
+    replay->revision = (uint64_t)store_current_revision(state->store);
+    replay->next_ms = 0;
+    if ((error = replay_changes(replay, copy)) != ERR_OK) return error;
+
     if (replay->revision == replay->revision_max) replay->end = REPLAY_REACHED;
     if (replay->revision > copy->revision) forget_history(state->store);
     settle_leases(state);
@@ -211,41 +256,116 @@ static enum error replay_from(struct replay *replay, const struct archive_copy *
     return ERR_OK;
 }
 
-/* ---- the moment ---- */
+/* ---- choosing the timeline, the line and the copy ---- */
 
-/* Returns true if the replay may begin with this copy. A copy counts from the moment at which it was listed, so that one
+/* Returns true if the replay may begin with this copy. A copy counts from the point at which it was listed, so that one
    whose upload ends between two restores doesn't change their result. The first copy of a line has no older one to
    stand in for it. */
-static bool may_begin_with(const struct replay *replay, uint32_t place)
+static bool may_begin_with(const struct replay *replay, size_t index)
 {
-    const struct archive_copy *copy = &replay->archive->newest.copies[place];
-    if (place == 0 || copy[-1].line != copy->line || copy[-1].first_file < replay->archive->newest.oldest) {
+    const struct archive_copy *copy = &replay->archive->catalog.copies[index];
+    if ((replay->timeline != 0 && copy->timeline != replay->timeline) ||
+        (replay->line != 0 && copy->line != replay->line))
+        return false;
+    if (index == 0 || copy[-1].line != copy->line || copy[-1].kept_from == 0) {
         return copy->revision <= replay->revision_max && copy->made_ms < replay->before_ms;
     }
     return copy->listed_revision <= replay->revision_max && copy->listed_ms < replay->before_ms;
 }
 
-/* Returns true if the replay has the moment. Otherwise appends the reason to `problem`. */
-static bool judge(const struct replay *replay, struct buffer *problem)
+static uint64_t line_end_ms(const struct archive *archive, const struct archive_copy *copy)
+{
+    return copy->line == archive->newest.line ? archive->newest.position.cut_ms : copy->until_ms;
+}
+
+/* Timestamps order nothing across lines: after a step of the clock, two lines may have the same ones, and a later line
+   may have earlier ones. So each line is asked by itself. Returns false, with `problem`, if several have the time. */
+static bool choose_line_by_time(struct replay *replay, struct buffer *problem)
+{
+    const struct archive *archive = replay->archive;
+    const struct archive_copy *copies = archive->catalog.copies, *chosen = NULL, *nearest = NULL;
+    struct buffer others = {0};
+    for (size_t i = archive->catalog.count, tried_line = 0; i > 0; i--) {
+        const struct archive_copy *copy = &copies[i - 1];
+        if (copy->line == tried_line || !may_begin_with(replay, i - 1)) continue;
+        tried_line = copy->line;
+
+        uint64_t end_ms = line_end_ms(archive, copy);
+        if (end_ms < replay->before_ms) {
+            if (nearest == NULL || end_ms > line_end_ms(archive, nearest)) nearest = copy;
+        } else if (chosen == NULL) {
+            chosen = copy;
+        } else {
+            buffer_append_format(&others, ", and after revision %" PRIu64 " of timeline %" PRIu64, copy->revision,
+                                 copy->timeline);
+        }
+    }
+
+    bool is_ambiguous = others.size > 0;
+    if (is_ambiguous) {
+        buffer_append_format(
+            problem,
+            "that time is ambiguous, since the archiver's clock was stepped back: it is after revision %" PRIu64
+            " of timeline %" PRIu64 "%.*s. Choose a revision; `coracle history --archive` lists them\n",
+            chosen->revision, chosen->timeline, (int)others.size, (const char *)others.data);
+    }
+    buffer_free(&others);
+    if (chosen == NULL) chosen = nearest;
+    if (chosen == NULL || is_ambiguous) return !is_ambiguous;
+
+    replay->line = chosen->line;
+    for (const struct archive_copy *earlier = copies; earlier->line != chosen->line; earlier++) {
+        if (earlier->until_ms <= replay->before_ms + ARCHIVE_UNSEEN_MS_MAX) continue;
+        observer_warn(archive->observer,
+                      "older files of the archive have later times, so the archiver's clock was wrong, then or at this "
+                      "time; check the result, or choose a revision");
+        break;
+    }
+    return true;
+}
+
+/* Returns the newest timeline that has the revision, and warns if an older one has it too. */
+static uint64_t choose_timeline_by_revision(const struct replay *replay)
+{
+    const struct archive *archive = replay->archive;
+    uint64_t chosen = 0, timeline = archive->newest.timeline, last_revision = archive->newest.position.revision;
+    for (size_t i = archive->catalog.count; i > 0; i--) {
+        const struct archive_copy *copy = &archive->catalog.copies[i - 1];
+        if (copy->timeline != timeline) last_revision = copy->until_revision;
+        timeline = copy->timeline;
+        if (timeline == chosen || replay->revision_max > last_revision || !may_begin_with(replay, i - 1)) continue;
+        if (chosen != 0) {
+            observer_warn(archive->observer,
+                          "timelines %" PRIu64 " and %" PRIu64 " both have that revision, and this is timeline %" PRIu64
+                          "'s; --timeline chooses",
+                          timeline, chosen, chosen);
+            break;
+        }
+        chosen = timeline;
+    }
+    return chosen != 0 ? chosen : archive->newest.timeline;
+}
+
+/* Returns true if the replay has reached the point. Otherwise appends the reason to `problem`. */
+static bool judge_replay(const struct replay *replay, struct buffer *problem)
 {
     const struct archive *archive = replay->archive;
     char good[CALENDAR_TEXT_BYTES], next[CALENDAR_TEXT_BYTES];
     bool by_time = replay->before_ms != UINT64_MAX, by_revision = replay->revision_max != UINT64_MAX;
-    uint64_t good_ms = replay->state->good_ms,
-             unseen_ms = replay->before_ms > good_ms ? replay->before_ms - good_ms : 0;
-    archive_time(good_ms, good);
-    if (replay->end == REPLAY_DAMAGE) {
+    uint64_t good_ms = replay->state->good_ms, unseen_ms = replay->before_ms - MIN(replay->before_ms, good_ms);
+    time_text(good_ms, good);
+    if (replay->end == REPLAY_CORRUPTION) {
         buffer_append_format(problem, "%s\n", archive->text);
     } else if (replay->end == REPLAY_ARCHIVE_END &&
                (by_revision || (by_time && archive->newest.position.cut_ms < replay->before_ms))) {
-        buffer_append_format(problem, "%s ends before that moment\n", archive->place);
+        buffer_append_format(problem, "%s ends before that point\n", archive->place);
     } else if (by_time && unseen_ms > ARCHIVE_UNSEEN_MS_MAX && replay->next_ms != 0) {
         buffer_append_format(problem,
                              "no archiver saw the cluster from %s to %s. The archive has the changes of that time, "
                              "but not their times; choose a revision instead\n",
-                             good, archive_time(replay->next_ms, next));
-    } else if (by_time ? unseen_ms > ARCHIVE_UNSEEN_MS_MAX : by_revision && replay->end == REPLAY_GAP) {
-        buffer_append_format(problem, "%s has a gap at that moment; `coracle archive check` lists what it has\n",
+                             good, time_text(replay->next_ms, next));
+    } else if (by_time ? unseen_ms > ARCHIVE_UNSEEN_MS_MAX : by_revision && replay->end != REPLAY_REACHED) {
+        buffer_append_format(problem, "%s has a gap at that point; `coracle archive check` lists what it has\n",
                              archive->place);
     } else {
         if (by_time && unseen_ms > ARCHIVE_EXACT_MS) {
@@ -255,70 +375,96 @@ static bool judge(const struct replay *replay, struct buffer *problem)
             observer_warn(archive->observer, "the changes after %s can't be restored, since their full copy is missing",
                           good);
         }
-        if (!by_time && archive->newest.cause == LINE_OTHER_CLUSTER && archive->newest.line > archive->newest.oldest) {
-            observer_warn(archive->observer,
-                          "the cluster was restored, wiped or replaced while it was archived, and this is its state "
-                          "of %s; `coracle archive check` lists the moments before and after that",
-                          good);
-        }
         return true;
     }
-    buffer_append_format(problem, "the newest whole moment before it is %s, which is revision %" PRIu64 "\n", good,
+    buffer_append_format(problem, "the newest intact point before it is %s, which is revision %" PRIu64 "\n", good,
                          replay->revision);
     return false;
 }
 
 /* Tries the copies from the newest one. Returns false with the reason in `problem`. */
-static bool find_moment(struct replay *replay, struct buffer *problem)
+static bool replay_best_copy(struct replay *replay, struct buffer *problem)
 {
     struct archive *archive = replay->archive;
-    const struct change_head *newest = &archive->newest;
-    struct buffer later_problems = {0};
-    uint64_t tried_line = 0;
-    bool found = false;
-    for (uint32_t i = newest->copy_count; i > 0 && !found; i--) {
-        const struct archive_copy *copy = &newest->copies[i - 1];
-        if (copy->line == tried_line || !may_begin_with(replay, i - 1)) continue;
-        enum error error = replay_from(replay, copy);
-        if (error == ERR_DAMAGED) {
-            observer_warn(archive->observer, "%s; looking for an older full copy, whose users may differ",
-                          archive->text);
-            continue;
-        }
-        if (error != ERR_OK) {
+    for (size_t i = archive->catalog.count; i > 0; i--) {
+        if (!may_begin_with(replay, i - 1)) continue;
+        enum error error = replay_from(replay, &archive->catalog.copies[i - 1]);
+        observer_progress_end(archive->observer);
+        if (error == ERR_OK) return judge_replay(replay, problem);
+        if (error != ERR_DAMAGED) {
             buffer_append_format(problem, "%s\n", archive->text);
-            break;
+            return false;
         }
-        found = judge(replay, tried_line == 0 ? problem : &later_problems);
-        tried_line = copy->line;
-        /* Only a revision can be in an older line too, which is that of another cluster. */
-        if (replay->revision_max == UINT64_MAX || replay->end == REPLAY_DAMAGE) break;
+        observer_warn(archive->observer, "%s; looking for an older full copy, whose users may differ", archive->text);
     }
-    buffer_free(&later_problems);
-    if (found || problem->size > 0) return found;
-    buffer_append_format(problem,
-                         "%s has no whole full copy from before that moment; `coracle archive check` lists "
-                         "what it has\n",
-                         archive->place);
+    buffer_append_format(
+        problem, "%s has no intact full copy from before that point; `coracle archive check` lists what it has\n",
+        archive->place);
     return false;
 }
 
-struct archive_state *archive_state_load(struct archive *archive, struct archive_moment moment, struct buffer *problem)
+static struct archive_state *load_once(struct archive *archive, struct archive_moment moment, struct buffer *problem)
 {
     struct replay replay = {
         .archive = archive,
         .revision_max = moment.revision > 0 ? (uint64_t)moment.revision : UINT64_MAX,
-        .before_ms = moment.has_time ? (uint64_t)moment.time_s * 1000 : UINT64_MAX,
+        .before_ms = moment.has_time ? (uint64_t)MAX(moment.time_s, 0) * 1000 : UINT64_MAX,
+        .timeline = moment.timeline,
     };
-    if (find_moment(&replay, problem)) return replay.state;
-    archive_state_free(replay.state);
-    return NULL;
+    if (moment.timeline > archive->newest.timeline) {
+        buffer_append_format(problem, "%s has no timeline %" PRIu64 "; its newest one is %" PRIu64 "\n", archive->place,
+                             moment.timeline, archive->newest.timeline);
+        return NULL;
+    }
+    if (moment.has_time && !choose_line_by_time(&replay, problem)) return NULL;
+    if (!moment.has_time && moment.timeline == 0) {
+        replay.timeline = moment.revision > 0 ? choose_timeline_by_revision(&replay) : archive->newest.timeline;
+    }
+    if (!replay_best_copy(&replay, problem)) {
+        archive_state_free(replay.state);
+        return NULL;
+    }
+
+    if (moment.timeline == 0 && replay.state->timeline != archive->newest.timeline) {
+        observer_warn(archive->observer,
+                      "this is the state of timeline %" PRIu64 ", from before the cluster was restored or replaced",
+                      replay.state->timeline);
+    }
+    return replay.state;
+}
+
+struct archive_state *archive_state_load(struct archive *archive, struct archive_moment moment, struct buffer *problem)
+{
+    size_t problem_size = problem->size;
+    for (uint32_t attempt = 1;; attempt++) {
+        struct change_head before = archive->newest;
+        struct archive_state *state = load_once(archive, moment, problem);
+        if (state != NULL || !archive->has_changed || attempt == ATTEMPTS_MAX) return state;
+        if (archive_scan(archive) != ERR_OK || archive->newest.number == 0) return NULL;
+        if (memcmp(before.checksum, archive->newest.checksum, sizeof before.checksum) == 0) return NULL;
+        problem->size = problem_size;
+    }
 }
 
 uint64_t archive_state_input_bytes(const struct archive *archive)
 {
-    const struct change_head *newest = &archive->newest;
-    return newest->copy_count > 0 ? newest->copies[newest->copy_count - 1].size_bytes : 0;
+    const struct archive_copy *copy = catalog_newest(&archive->catalog);
+    if (copy == NULL) return 0;
+
+    /* Most changes overwrite keys, so much traffic doesn't mean much growth. */
+    uint64_t copy_bytes = MAX(copy->plain_bytes, copy->size_bytes);
+    return copy_bytes +
+           MIN(archive_listed_bytes(archive, copy->first_file, archive->last_number), copy_bytes / 2 + (64u << 20));
+}
+
+uint64_t archive_state_timeline(const struct archive_state *state)
+{
+    return state->timeline;
+}
+
+uint64_t archive_state_newest_timeline(const struct archive_state *state)
+{
+    return state->newest_timeline;
 }
 
 uint64_t archive_state_cluster_id(const struct archive_state *state)

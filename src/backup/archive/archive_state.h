@@ -16,6 +16,7 @@ struct archive_moment {
     store_revision revision;
     int64_t time_s;
     bool has_time;
+    uint64_t timeline; /* 0 for the newest timeline that has the point */
 };
 
 struct archive_state;
@@ -23,14 +24,17 @@ struct archive_state;
 /* Returns NULL after appending lines to `problem` that say why the archive doesn't have this point, and which one it
    has. Progress and warnings go to the archive's observer. The state doesn't borrow the archive. */
 struct archive_state *archive_state_load(struct archive *archive, struct archive_moment moment, struct buffer *problem);
-/* Returns the uncompressed size of the full copy that the newest state would be built from, and of the changes after
-   it, as far as that is known without reading them. */
+/* Returns an estimate of the newest state's size: that of its full copy, uncompressed, and some growth if changes
+   follow. */
 uint64_t archive_state_input_bytes(const struct archive *archive);
 /* Accepts NULL. */
 void archive_state_free(struct archive_state *state);
 
 /* Returns the id of the cluster that had this state. */
 uint64_t archive_state_cluster_id(const struct archive_state *state);
+uint64_t archive_state_timeline(const struct archive_state *state);
+/* Returns the number of the archive's newest timeline. */
+uint64_t archive_state_newest_timeline(const struct archive_state *state);
 store_revision archive_state_revision(const struct archive_state *state);
 /* Returns the time since 1970 until which the state has all changes. */
 uint64_t archive_state_time_ms(const struct archive_state *state);

@@ -1,504 +1,1025 @@
 #include "backup/archive/archiver.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <unistd.h>
+#include <stdlib.h>
+#include <sys/param.h>
 
-#include "backup/archive/chores.h"
-#include "backup/archive/follower.h"
+#include "backup/archive/jobs.h"
 #include "base/mem.h"
-#include "os/clock.h"
-#include "os/logger.h"
-#include "os/thread.h"
 
-#define TICK_MS 20u
-#define WRITE_INTERVAL_MS 900u
 #define RETRY_PAUSE_MS 200u
-#define END_MARK_INTERVAL_MS 10000u
-/* How long another archiver may owe a file. */
-#define TAKE_OVER_MS 3000u
-/* How often one that stands by looks at the archive, if it is behind the cluster and if it isn't. */
-#define LOOK_BEHIND_MS 1000u
-#define LOOK_INTERVAL_MS 5000u
-/* After a longer pause between two files, the archiver makes sure that it hasn't been replaced meanwhile. */
-#define UNCHECKED_MS_MAX 2000u
+#define RETRY_PAUSE_MS_MAX 2000u
+/* A change file is written before its time if this much is waiting. */
+#define EARLY_WRITE_BYTES (16u << 20)
+/* How long after its promised time another archiver's file counts as overdue. */
+#define OVERDUE_MS 2000u
+/* How often the cluster may have compacted the position of an archive that somebody else keeps writing. */
+#define CONTESTS_MAX 3u
+
+/* A larger change of the wall clock against the steady one is a step. */
+#define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
+/* A longer time between two readings may be a jump of both clocks, and doesn't count as uptime. */
+#define UPTIME_STEP_MS_MAX 60000u
+/* After a longer downtime, it can't be told from a clock that was stepped forward. */
+#define DOWNTIME_MS_MAX 300000u
+
+/* These periods are multiples of --interval, so that all requests become rarer with it. */
+#define STANDBY_INTERVALS 5u
+#define END_MARK_INTERVALS 10u
+#define AUDIT_INTERVALS 10u
+#define READ_BACK_INTERVALS 15u
+/* Audits and scrubs of a larger archive are rarer, so that their traffic stays the same. */
+#define AUDIT_OBJECTS_PER_PERIOD 250u
+#define AUDIT_PERIOD_MS_MAX 300000u
+#define SCRUB_BYTES_PER_INTERVAL 16384u
+#define SCRUB_PERIOD_MS_MAX 86400000u
+
 /* The pause after a full copy is several times as long as the copy took, so that changes of users can't cause a steady
    load. */
 #define COPY_PAUSE_MS_MIN 1000u
 #define COPY_PAUSE_FACTOR 4u
 #define COPY_RETRY_MS_MAX 60000u
-#define COPY_LOOK_MS_MIN 5000u
-#define SWEEP_PAUSE_MS 60000u
-#define STOP_TIME (5 * TIME_NS_PER_S)
-#define METRICS_INTERVAL TIME_NS_PER_S
 
-/* Times are those of steady_ms, except for those in heads and safe_ms. */
-struct archiver {
-    const struct archiver_options *options;
-    struct logger *logger;
-    struct follower *follower;
-    struct archive *archive;
-
-    struct change_head head; /* of the newest file; all zero if there is none */
-    struct change_head next; /* of the file that is being written */
-    uint64_t next_number;
-    bool begins_line; /* the next file does, for this cause: */
-    enum line_cause cause;
-    uint64_t written_ms, changed_ms; /* when the last file was begun, and the last one with changes */
-    uint64_t marked_number, marked_ms;
-    uint64_t copy_seen_ms;   /* when the newest copy was looked for */
-    uint64_t lost_copy_file; /* the first_file of a listed copy that is gone, or 0 */
-
-    struct chore copier, sweeper;
-    bool has_copy; /* the copier's result waits to be listed */
-    uint64_t copy_began_ms, copy_at_ms;
-    uint64_t copy_retry_ms; /* the pause after the next failure */
-    bool needs_sweep;
-    uint64_t sweep_at_ms, bytes_since_sweep;
-
-    /* Shared with the main thread. */
-    atomic_bool stops, has_ended, has_failed, is_writing;
-    _Atomic uint64_t safe_ms, revision, copy_ms, size_bytes, error_count;
+/* A kind of operation that is retried. */
+struct retry {
+    uint64_t at_ms, pause_ms;
+    uint64_t permanent_since_ms; /* 0 unless the latest errors were permanent ones */
+    enum error error;            /* ERR_OK after a success */
+    char text[ERROR_TEXT_BYTES];
 };
 
-static uint64_t steady_ms(void)
+struct job_slot {
+    struct archive_job job;
+    bool is_running;
+    uint64_t generation; /* in which it started */
+    uint64_t started_ms;
+    struct retry retry;
+};
+
+/* Times are those of the steady clock, unless they come from a change file. */
+struct archiver {
+    const struct archiver_options *options;
+    struct archiver_port *port;
+    struct logger *logger;
+    struct observer observer;
+    struct archive *archive; /* archive->newest is the head */
+    struct archiver_status status;
+    bool is_stopping;
+    struct retry retry;
+
+    struct archiver_clocks now;
+    int64_t clock_offset_ms; /* wall minus steady, as the feed has it */
+    bool has_clock_step;     /* the offset is out of date, and the line must end */
+    uint64_t uptime_ms;      /* of this process */
+
+    /* What is known about the head. */
+    uint64_t generation; /* counts the scans; what a job of an earlier one has found doesn't count */
+    uint64_t head_seen_ms, head_seen_uptime_ms;
+    uint64_t read_back_ms;
+    struct change_head verified; /* the newest head that the cluster has confirmed */
+    uint64_t verified_ms;
+    uint64_t intact_copy, broken_copy; /* first_file of copies, with the changes after them; 0 for none */
+
+    /* VERIFYING, CONTESTED and STANDING_BY. */
+    bool takes_over; /* VERIFYING leads to WRITING */
+    uint32_t contest_count;
+    uint64_t owed_since_ms;
+    bool has_unused_timeline; /* --new-timeline wasn't needed, and so doesn't count any more */
+
+    /* WRITING. */
+    bool begins_line; /* the next file does, for this cause: */
+    enum line_cause cause;
+    struct {
+        struct change_head head;
+        struct buffer pack; /* empty if no write is in progress */
+        uint64_t built_ms, built_uptime_ms;
+        bool has_records, lists_copy, expires;
+    } write;
+    uint64_t changed_ms, marked_ms;
+
+    struct job_slot copier, maintainer;
+    bool has_copy; /* the copier's result waits to be listed */
+    uint64_t audit_at_ms, scrub_at_ms;
+    bool may_expire; /* maintenance has found the archive in order */
+    uint64_t boundary, missing_count;
+};
+
+static bool has_checksum(const struct change_head *head, const uint8_t *checksum)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now); /* unlike clock_now, this also counts while the machine sleeps */
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return memcmp(head->checksum, checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
 }
 
-static void note_failure(struct archiver *archiver, const char *event)
+static bool has_written_head(const struct archiver *archiver)
 {
-    archiver->error_count++;
-    logger_warn(archiver->logger, event, "reason=\"%s\"", archiver->archive->text);
+    return archiver->write.head.number != 0 && has_checksum(&archiver->archive->newest, archiver->write.head.checksum);
 }
 
-/* Returns the newest copy of the head's line, or NULL. */
-static const struct archive_copy *newest_copy(const struct change_head *head)
+static uint64_t intervals_ms(const struct archiver *archiver, uint64_t count)
 {
-    const struct archive_copy *copy = head->copy_count > 0 ? &head->copies[head->copy_count - 1] : NULL;
-    return copy != NULL && copy->line == head->line ? copy : NULL;
+    return count * archiver->options->interval_ms;
 }
 
-static bool wants_copy(const struct archiver *archiver, const struct change_head *head)
+/* ---- time ---- */
+
+static void read_clocks(struct archiver *archiver)
 {
-    const struct archive_copy *copy = newest_copy(head);
-    return copy == NULL || copy->first_file == archiver->lost_copy_file || copy->users != head->position.users ||
-           archive_now_ms() >= copy->began_ms + archiver->options->copy_interval_ms;
+    struct archiver_clocks before = archiver->now, now = archiver->now = archiver->port->read_clocks(archiver->port);
+    int64_t offset_ms = (int64_t)now.wall_ms - (int64_t)now.steady_ms;
+    int64_t step_ms = offset_ms - ((int64_t)before.wall_ms - (int64_t)before.steady_ms);
+    if (before.steady_ms != 0 && llabs(step_ms) > CLOCK_STEP_MS) {
+        logger_warn(archiver->logger, "the clock was stepped; nothing expires because of that", "seconds=%+" PRId64,
+                    step_ms / 1000);
+        archiver->has_clock_step =
+            archiver->status.state == ARCHIVER_WRITING || archiver->status.state == ARCHIVER_VERIFYING;
+    } else if (before.steady_ms != 0 && now.steady_ms - before.steady_ms <= UPTIME_STEP_MS_MAX) {
+        archiver->uptime_ms += now.steady_ms - before.steady_ms;
+    }
+    if (archiver->has_clock_step || offset_ms == archiver->clock_offset_ms) return;
+    archiver->clock_offset_ms = offset_ms;
+    archiver->port->set_clock_offset(archiver->port, offset_ms);
 }
 
-/* Returns true if the newest file has all that the cluster had at `position`. */
-static bool is_up_to_date(const struct archiver *archiver, const struct archive_position *position)
+/* Returns the archive's uptime (struct change_head). The time before the head was seen doesn't count. */
+static uint64_t archive_uptime_ms(const struct archiver *archiver)
 {
-    const struct archive_position *own = &archiver->head.position;
-    return own->cluster_id == position->cluster_id && own->revision >= position->revision &&
-           (own->users == position->users || position->users == 0);
+    return archiver->archive->newest.uptime_ms + (archiver->uptime_ms - archiver->head_seen_uptime_ms);
 }
 
-/* Updates what the metrics say. Without a full copy, no change of a line is safe. */
-static void publish(struct archiver *archiver, const struct archive_position *seen)
+/* Drops the feed's records, so that a new offset can take effect. */
+static void reset_feed(struct archiver *archiver, enum feed_mode mode, const struct archive_position *position)
 {
-    const struct change_head *head = &archiver->head;
-    const struct archive_copy *copy = newest_copy(head);
-    uint64_t limit_ms = archive_now_ms() + ARCHIVE_UNSEEN_MS_MAX; /* later times come from a wrong clock */
-    if (archiver->safe_ms > limit_ms) archiver->safe_ms = 0;
-    if (copy == NULL || copy->first_file == archiver->lost_copy_file) return;
-    bool is_same = is_up_to_date(archiver, seen) && seen->revision == head->position.revision;
-    uint64_t safe_ms = is_same && seen->good_ms > head->position.good_ms ? seen->good_ms : head->position.good_ms;
-    if (safe_ms > archiver->safe_ms && safe_ms <= limit_ms) archiver->safe_ms = safe_ms;
-    archiver->revision = head->position.revision;
-    archiver->copy_ms = copy->made_ms;
+    archiver->port->reset_feed(archiver->port, FEED_IDLE, NULL);
+    archiver->has_clock_step = false;
+    archiver->clock_offset_ms = (int64_t)archiver->now.wall_ms - (int64_t)archiver->now.steady_ms;
+    archiver->port->set_clock_offset(archiver->port, archiver->clock_offset_ms);
+    if (mode != FEED_IDLE) archiver->port->reset_feed(archiver->port, mode, position);
 }
 
-/* ---- chores ---- */
+/* ---- failures ---- */
 
-static void do_chores(struct archiver *archiver)
+static void forget_safe_point(struct archiver *archiver, enum backup_report_kind safety)
 {
-    uint64_t now_ms = steady_ms();
-    if (chore_has_ended(&archiver->copier)) {
-        archiver->has_copy = archiver->copier.succeeded;
-        uint64_t pause_ms = COPY_PAUSE_FACTOR * (now_ms - archiver->copy_began_ms);
-        if (archiver->has_copy) {
-            archiver->copy_retry_ms = 0;
-        } else {
-            pause_ms = archiver->copy_retry_ms;
-            if (pause_ms < COPY_RETRY_MS_MAX) archiver->copy_retry_ms = 2 * pause_ms + COPY_PAUSE_MS_MIN / 4;
+    struct archiver_status *status = &archiver->status;
+    if (status->safety != BACKUP_REPORT_UNRESTORABLE) status->safety = safety;
+    status->safe_revision = status->safe_timeline = status->copy_ms = 0;
+    status->safe_steady_ms = 0;
+}
+
+__attribute__((format(printf, 2, 3))) static void fail_for_good(struct archiver *archiver, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(archiver->status.problem, sizeof archiver->status.problem, format, arguments);
+    va_end(arguments);
+    archiver->status.state = ARCHIVER_FAILED;
+    forget_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
+}
+
+static bool is_permanent(enum error error)
+{
+    return error == ERR_CONFIG || error == ERR_NO_PERMISSION || error == ERR_BAD_VERSION;
+}
+
+static void note_failure(struct archiver *archiver, struct retry *retry, uint64_t pause_ms_max, const char *event,
+                         enum error error, const char *text)
+{
+    uint64_t now_ms = archiver->now.steady_ms;
+    archiver->status.error_count++;
+    logger_warn(archiver->logger, event, "reason=\"%s\"", text);
+    retry->pause_ms = MIN(retry->error == ERR_OK ? RETRY_PAUSE_MS : 2 * retry->pause_ms, pause_ms_max);
+    retry->at_ms = now_ms + retry->pause_ms;
+    retry->error = error;
+    snprintf(retry->text, sizeof retry->text, "%s", text);
+    if (!is_permanent(error)) retry->permanent_since_ms = 0;
+    if (is_permanent(error) && retry->permanent_since_ms == 0) retry->permanent_since_ms = now_ms;
+}
+
+static void fail_if_permanent(struct archiver *archiver, const struct retry *retry)
+{
+    uint64_t since_ms = retry->permanent_since_ms;
+    if (since_ms != 0 && archiver->now.steady_ms - since_ms >= ARCHIVER_PERMANENT_ERROR_MS) {
+        fail_for_good(archiver, "%s", retry->text);
+    }
+}
+
+static void note_target_failure(struct archiver *archiver, const char *event, enum error error)
+{
+    read_clocks(archiver);
+    note_failure(archiver, &archiver->retry, RETRY_PAUSE_MS_MAX, event, error, archiver->archive->text);
+    fail_if_permanent(archiver, &archiver->retry);
+}
+
+static void note_success(struct retry *retry)
+{
+    retry->error = ERR_OK;
+    retry->permanent_since_ms = 0;
+}
+
+/* ---- what is safe ---- */
+
+/* Returns true if the position has all that the cluster had at that revision and with those users. */
+static bool covers(const struct archive_position *position, uint64_t revision, uint64_t users)
+{
+    return position->revision >= revision && (position->users == users || users == 0);
+}
+
+static void update_safe_point(struct archiver *archiver, const struct feed_status *feed)
+{
+    struct archiver_status *status = &archiver->status;
+    const struct change_head *verified = &archiver->verified;
+    const struct archive *archive = archiver->archive;
+    const struct archive_copy *copy = catalog_find(&archive->catalog, archiver->intact_copy);
+    if (copy == NULL || copy->kept_from == 0 || copy->line != verified->line || copy->line != archive->newest.line ||
+        copy->revision > verified->position.revision || archive->last_number != archive->newest.number) {
+        if (status->safety == BACKUP_REPORT_SAFE) status->safety = BACKUP_REPORT_VERIFYING;
+        return;
+    }
+
+    /* Another archiver's clock may be ahead. While nothing changes, the probes move the point on. */
+    int64_t safe_ms =
+        MIN((int64_t)verified->position.good_ms - archiver->clock_offset_ms, (int64_t)archiver->head_seen_ms);
+    if (verified->position.good_ms > archiver->now.wall_ms + ARCHIVE_UNSEEN_MS_MAX)
+        safe_ms = (int64_t)feed->cluster.steady_ms - DOWNTIME_MS_MAX;
+    bool is_current = feed->cluster.id == verified->position.cluster_id &&
+                      feed->cluster.revision == verified->position.revision &&
+                      covers(&verified->position, feed->cluster.revision, feed->cluster.users);
+    uint64_t trusted_until_ms =
+        archiver->read_back_ms + intervals_ms(archiver, READ_BACK_INTERVALS + STANDBY_INTERVALS);
+    if (is_current) safe_ms = MAX(safe_ms, (int64_t)MIN(feed->cluster.steady_ms, trusted_until_ms));
+
+    if (status->safe_revision == 0 || safe_ms > status->safe_steady_ms) status->safe_steady_ms = safe_ms;
+    status->safety = BACKUP_REPORT_SAFE;
+    status->safe_revision = verified->position.revision;
+    status->safe_timeline = verified->timeline;
+    status->copy_ms = copy->made_ms;
+}
+
+static void update_problem(struct archiver *archiver)
+{
+    char *problem = archiver->status.problem;
+    const struct retry *retries[] = {&archiver->retry, &archiver->copier.retry, &archiver->maintainer.retry};
+    for (size_t i = 0; i < ARRAY_COUNT(retries); i++) {
+        /* A single failure is in the log, and is no reason to wake anybody. */
+        if (retries[i]->error == ERR_OK || retries[i]->pause_ms < RETRY_PAUSE_MS_MAX) continue;
+        snprintf(problem, ERROR_TEXT_BYTES, "%s", retries[i]->text);
+        return;
+    }
+    snprintf(problem, ERROR_TEXT_BYTES, "%s",
+             archiver->archive->catalog.count == CATALOG_COPIES_MAX
+                 ? "the catalog is full, so no full copy is made; release old timelines with --expire-timeline, or "
+                   "lower --keep"
+             : archiver->missing_count > 0
+                 ? "older files are missing; `coracle archive check` lists what can still be restored"
+                 : "");
+}
+
+/* ---- jobs ---- */
+
+static bool wants_copy(const struct archiver *archiver)
+{
+    const struct archive *archive = archiver->archive;
+    const struct archive_copy *copy = catalog_newest(&archive->catalog);
+    if (archive->catalog.count == CATALOG_COPIES_MAX) return false;
+    if (copy == NULL || copy->line != archive->newest.line || copy->first_file == archiver->broken_copy) return true;
+
+    uint64_t uptime_ms = archive_uptime_ms(archiver), age_ms = uptime_ms - MIN(uptime_ms, copy->listed_uptime_ms);
+    return age_ms >= retention_copy_spacing_ms(&archiver->options->retention, &archive->catalog) &&
+           (copy->users != archive->newest.position.users || age_ms >= archiver->options->copy_interval_ms);
+}
+
+static void start_job(struct archiver *archiver, struct job_slot *slot)
+{
+    struct archive_job *job = &slot->job;
+    job->identity = archiver->archive->identity;
+    job->head = archiver->archive->newest;
+    catalog_assign(&job->catalog, &archiver->archive->catalog);
+    job->clock_offset_ms = archiver->clock_offset_ms;
+    job->is_done = false;
+    slot->generation = archiver->generation;
+    slot->started_ms = archiver->now.steady_ms;
+    slot->is_running = archiver->port->start_job(archiver->port, job);
+    if (!slot->is_running) {
+        note_failure(archiver, &slot->retry, COPY_RETRY_MS_MAX, "a background job can't be started", ERR_OVERLOADED,
+                     "the system refuses a thread; raise TasksMax= or the container's limit of pids");
+    }
+}
+
+static void start_due_jobs(struct archiver *archiver)
+{
+    uint64_t now_ms = archiver->now.steady_ms;
+    const struct archive *archive = archiver->archive;
+    bool is_writing = archiver->status.state == ARCHIVER_WRITING;
+    if (archiver->status.state == ARCHIVER_OPENING || archive->newest.number == 0 || archiver->is_stopping) return;
+
+    struct job_slot *copier = &archiver->copier, *maintainer = &archiver->maintainer;
+    if (is_writing && archiver->status.is_writer && !archiver->begins_line && !archiver->has_clock_step &&
+        !copier->is_running && !archiver->has_copy && now_ms >= copier->retry.at_ms && wants_copy(archiver)) {
+        start_job(archiver, copier);
+    }
+
+    /* On a full target, an archiver that can't write its first file must be able to free space all the same. */
+    const struct archive_copy *copy = catalog_newest(&archive->catalog);
+    bool is_unread =
+        copy != NULL && copy->first_file != archiver->intact_copy && copy->first_file != archiver->broken_copy;
+    if (maintainer->is_running || now_ms < maintainer->retry.at_ms || (now_ms < archiver->audit_at_ms && !is_unread))
+        return;
+    if (maintainer->generation != archiver->generation) {
+        maintainer->job.maintenance.boundary = maintainer->job.maintenance.corrupt_copy_count = 0;
+    }
+    bool frees_space = is_writing && archiver->retry.error == ERR_NO_SPACE;
+    maintainer->job.maintenance.scrubs =
+        copy != NULL && (copy->first_file != archiver->intact_copy || now_ms >= archiver->scrub_at_ms);
+    maintainer->job.maintenance.frees_space = frees_space;
+    maintainer->job.maintenance.is_writer = frees_space || (is_writing && archiver->status.is_writer);
+    maintainer->job.maintenance.uptime_ms = archive_uptime_ms(archiver);
+    archiver->audit_at_ms = UINT64_MAX;
+    start_job(archiver, maintainer);
+    if (!maintainer->is_running) archiver->audit_at_ms = 0;
+}
+
+static void finish_copy(struct archiver *archiver)
+{
+    struct job_slot *slot = &archiver->copier;
+    uint64_t now_ms = archiver->now.steady_ms;
+    if (slot->job.error == ERR_OK) {
+        note_success(&slot->retry);
+        archiver->has_copy = slot->generation == archiver->generation;
+        slot->retry.at_ms = 0;
+    } else {
+        note_failure(archiver, &slot->retry, COPY_RETRY_MS_MAX, "a full copy failed, and is tried again",
+                     slot->job.error, slot->job.archive->text);
+        fail_if_permanent(archiver, &slot->retry);
+    }
+    slot->retry.at_ms =
+        MAX(slot->retry.at_ms,
+            now_ms + COPY_PAUSE_MS_MIN + COPY_PAUSE_FACTOR * MIN(now_ms - slot->started_ms, COPY_RETRY_MS_MAX));
+}
+
+static void reopen(struct archiver *archiver)
+{
+    archiver->status.state = ARCHIVER_OPENING;
+    buffer_free(&archiver->write.pack);
+    reset_feed(archiver, FEED_IDLE, NULL);
+}
+
+static void take_audit(struct archiver *archiver, const struct archive_job *job)
+{
+    const struct archive_copy *copy = catalog_newest(&job->catalog);
+    uint64_t now_ms = archiver->now.steady_ms;
+    switch (job->maintenance.audit) {
+    case AUDIT_INCONCLUSIVE:
+        return;
+    case AUDIT_OTHER_STATE:
+        reopen(archiver);
+        return;
+    case AUDIT_BROKEN:
+        if (archiver->broken_copy != copy->first_file) {
+            archiver->status.error_count++;
+            logger_warn(archiver->logger, "the archive can't be restored as it is; a new full copy is needed",
+                        "reason=\"%s\"", job->archive->text);
         }
-        archiver->copy_at_ms = now_ms + COPY_PAUSE_MS_MIN + pause_ms;
+        archiver->broken_copy = copy->first_file;
+        archiver->may_expire = false;
+        if (archiver->intact_copy > copy->first_file) return;
+        archiver->intact_copy = 0;
+        forget_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
+        return;
+    case AUDIT_INTACT: {
+        uint64_t cost = job->maintenance.scrub_bytes / SCRUB_BYTES_PER_INTERVAL + job->maintenance.scrub_object_count;
+        archiver->scrub_at_ms = now_ms + MIN(intervals_ms(archiver, cost), SCRUB_PERIOD_MS_MAX);
+        archiver->intact_copy = MAX(archiver->intact_copy, copy->first_file);
+        archiver->broken_copy = 0;
+        break;
     }
-    if (chore_has_ended(&archiver->sweeper)) {
-        if (archiver->sweeper.succeeded) {
-            archiver->size_bytes = archiver->sweeper.size_bytes + archiver->bytes_since_sweep;
-        } else {
-            archiver->needs_sweep = true;
-            archiver->sweep_at_ms = now_ms + SWEEP_PAUSE_MS;
-        }
+    case AUDIT_LISTED:
+        break;
     }
-    if (!archiver->is_writing || archiver->begins_line) return;
-    if (!archiver->copier.is_running && !archiver->has_copy && now_ms >= archiver->copy_at_ms &&
-        wants_copy(archiver, &archiver->head)) {
-        archiver->copy_began_ms = now_ms;
-        archiver->copy_at_ms = now_ms + COPY_PAUSE_MS_MIN;
-        chore_start(&archiver->copier, &archiver->head);
+
+    archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintainer.started_ms);
+    archiver->status.size_bytes = job->maintenance.size_bytes;
+    if (!job->maintenance.is_writer) return;
+    if (job->maintenance.missing_count > archiver->missing_count) {
+        logger_warn(archiver->logger, "older files are missing", "count=%" PRIu64, job->maintenance.missing_count);
     }
-    if (archiver->needs_sweep && !archiver->sweeper.is_running && now_ms >= archiver->sweep_at_ms) {
-        archiver->needs_sweep = false;
-        archiver->bytes_since_sweep = 0;
-        chore_start(&archiver->sweeper, &archiver->head);
-    }
+    archiver->missing_count = job->maintenance.missing_count;
+    archiver->boundary = job->maintenance.boundary;
+    archiver->may_expire = true;
 }
 
-/* Lists the copier's result once the changes have reached it. Drops it if it has come too late. Returns true if it was
-   listed. */
-static bool list_copy(struct archiver *archiver, struct change_head *head)
+static void finish_maintenance(struct archiver *archiver)
 {
-    struct archive_copy *copy = &archiver->copier.copy;
-    if (!archiver->has_copy || head->copy_count == ARCHIVE_COPIES_MAX) return false;
-    const struct archive_copy *newest = newest_copy(head);
-    archiver->has_copy = copy->line == head->line && (newest == NULL || newest->first_file < copy->first_file);
-    if (!archiver->has_copy || head->position.revision < copy->revision) return false;
-    copy->listed_ms = head->position.cut_ms;
-    copy->listed_revision = head->position.revision;
-    head->copies[head->copy_count++] = *copy;
-    archiver->has_copy = false;
+    struct job_slot *slot = &archiver->maintainer;
+    const struct archive_job *job = &slot->job;
+    uint64_t now_ms = archiver->now.steady_ms, period_ms = intervals_ms(archiver, AUDIT_INTERVALS);
+    if (slot->generation != archiver->generation || archiver->status.state == ARCHIVER_OPENING) return;
+
+    /* A key that may not delete is a common precaution, and no reason to stop archiving. */
+    if (job->error != ERR_OK) {
+        note_failure(archiver, &slot->retry, AUDIT_PERIOD_MS_MAX / 10,
+                     "the archive's maintenance failed, and is tried again", job->error, job->archive->text);
+    } else {
+        note_success(&slot->retry);
+        slot->retry.at_ms = now_ms + RETRY_PAUSE_MS;
+    }
+    uint64_t scaled_ms = period_ms + period_ms * job->maintenance.object_count / AUDIT_OBJECTS_PER_PERIOD;
+    period_ms = MAX(period_ms, MIN(scaled_ms, AUDIT_PERIOD_MS_MAX));
+    if (job->maintenance.frees_space) period_ms = MIN(period_ms, RETRY_PAUSE_MS_MAX + period_ms / 10);
+    bool is_unfinished = job->maintenance.has_more_work || job->maintenance.audit == AUDIT_INCONCLUSIVE;
+    archiver->audit_at_ms = MIN(archiver->audit_at_ms, is_unfinished ? 0 : now_ms + period_ms);
+    take_audit(archiver, job);
+}
+
+static bool has_finished(struct job_slot *slot)
+{
+    if (!slot->is_running || !slot->job.is_done) return false;
+    slot->is_running = false;
     return true;
 }
 
-/* ---- writing ---- */
+/* ---- opening and verifying ---- */
 
-/* Creates the next file, however long that takes. Returns false if another archiver has created it. */
-static bool create(struct archiver *archiver, struct bytes content)
+static void note_head(struct archiver *archiver)
 {
-    struct archive *archive = archiver->archive;
-    char name[TARGET_NAME_BYTES];
-    archive_name(ARCHIVE_CHANGES, archiver->next.number, name);
-    for (bool may_be_own = false;; may_be_own = true) {
-        enum error error = target_create(archive->target, name, content, archive->text);
-        if (error == ERR_OK) return true;
-        if (error == ERR_EXISTS && !may_be_own) return false;
-        if (error == ERR_EXISTS) error = archive_read(archive, archiver->next.number, NULL);
-        if (error == ERR_OK) return bytes_equal(buffer_bytes(&archive->content), content);
-        if (error == ERR_DAMAGED) return false;
-        note_failure(archiver, "changes can't be written, and wait");
-        usleep(RETRY_PAUSE_MS * 1000);
-    }
-}
-
-/* An archiver that was paused for long may have created a file whose number another one has used and removed since.
-   Nobody reads that file. Old files are removed in order, so the file before it is gone as well. The first file has
-   none before it, and must be the only one. */
-static bool is_still_in_turn(struct archiver *archiver)
-{
-    struct archive *archive = archiver->archive;
-    const struct change_head *head = &archiver->head;
-    if (steady_ms() - archiver->written_ms <= UNCHECKED_MS_MAX) return true;
-    for (;; usleep(RETRY_PAUSE_MS * 1000)) {
-        enum error error = head->number == 0 ? archive_find_newest(archive) : archive_read(archive, head->number, NULL);
-        if (error == ERR_DAMAGED) return false;
-        if (error == ERR_OK && head->number == 0) return archive->last_number == archiver->next.number;
-        if (error == ERR_OK) return memcmp(archive->head.checksum, head->checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
-        note_failure(archiver, "the archive can't be read");
-    }
-}
-
-/* If somebody has emptied the target, or a disk was unmounted, new files can still be written, but nothing is safe. */
-static void look_for_copy(struct archiver *archiver)
-{
-    const struct archive_copy *copy = newest_copy(&archiver->head);
-    if (copy == NULL || steady_ms() - archiver->copy_seen_ms < COPY_LOOK_MS_MIN) return;
-    archiver->copy_seen_ms = steady_ms();
-    struct target_listing found;
-    char name[TARGET_NAME_BYTES];
-    if (target_list(archiver->archive->target, archive_copy_name(copy, name), "", &found, archiver->archive->text) !=
-        ERR_OK) {
-        note_failure(archiver, "the archive can't be read");
-    } else if (found.count == 0 || found.files[0].size_bytes != copy->size_bytes) {
-        archiver->lost_copy_file = copy->first_file;
-        archiver->error_count++;
-        logger_warn(archiver->logger, "the newest full copy was removed or cut; making a new one", "file=%s", name);
-    }
-    mem_free(found.files);
-}
-
-/* Notes the newest number, so that readers notice if the newest files are removed. */
-static void mark_end(struct archiver *archiver)
-{
-    struct archive *archive = archiver->archive;
-    char name[TARGET_NAME_BYTES];
-    archiver->marked_ms = steady_ms();
-    archive_name(ARCHIVE_END, archiver->head.number, name);
-    enum error error = target_create(archive->target, name, bytes_of("", 0), archive->text);
-    if (error == ERR_OK || error == ERR_EXISTS) {
-        struct target_listing marks;
-        error = target_list(archive->target, ARCHIVE_END, "", &marks, archive->text);
-        for (size_t i = 0; i < marks.count && error == ERR_OK; i++) {
-            uint64_t number = archive_name_number(ARCHIVE_END, marks.files[i].name);
-            if (number == 0 || number >= archiver->head.number) continue;
-            error = target_remove(archive->target, marks.files[i].name, archive->text);
-        }
-        mem_free(marks.files);
-    }
-    if (error != ERR_OK) note_failure(archiver, "the end of the archive can't be marked");
+    read_clocks(archiver);
+    bool is_own = has_written_head(archiver);
+    archiver->head_seen_ms = is_own ? archiver->write.built_ms : archiver->now.steady_ms;
+    archiver->head_seen_uptime_ms = is_own ? archiver->write.built_uptime_ms : archiver->uptime_ms;
+    archiver->owed_since_ms = archiver->now.steady_ms;
 }
 
 static void begin_line(struct archiver *archiver, enum line_cause cause)
 {
+    const struct change_head *head = &archiver->archive->newest;
+    struct archive_position position = cause == LINE_OTHER_CLUSTER ? (struct archive_position){0} : head->position;
     logger_line(archiver->logger, cause == LINE_FIRST ? LOGGER_LEVEL_INFO : LOGGER_LEVEL_WARN,
-                "the archive begins anew, with a full copy", "reason=\"%s\"", line_cause_text(cause));
+                "the archive restarts with a full copy", "reason=\"%s\"", line_cause_text(cause));
+    archiver->status.state = ARCHIVER_WRITING;
     archiver->begins_line = true;
     archiver->cause = cause;
-    archiver->copy_at_ms = 0;
-    uint64_t cut_ms = cause == LINE_CLOCK ? 0 : archiver->head.position.cut_ms;
-    follower_follow(archiver->follower, &(struct archive_position){.cut_ms = cut_ms});
+    archiver->copier.retry.at_ms = 0;
+
+    position.good_ms = position.cut_ms = 0;
+    bool skips = cause == LINE_FIRST || cause == LINE_COMPACTED || cause == LINE_OTHER_CLUSTER;
+    reset_feed(archiver, skips ? FEED_SKIP : FEED_RESUME, &position);
 }
 
-/* Writes what the follower has. Returns false if it is another archiver's turn. */
-static bool write_file(struct archiver *archiver, bool is_last)
+static void begin_verifying(struct archiver *archiver, bool takes_over)
 {
-    struct buffer records = {0}, content = {0};
-    struct change_head *next = &archiver->next;
-    const struct change_head *head = &archiver->head;
-    uint64_t began_ms = steady_ms();
-    struct follower_news news = follower_take(archiver->follower, &records);
-    *next = *head;
-    next->number = archiver->next_number;
-    next->is_last = is_last;
-    next->revision_before = news.revision_before;
-    next->position = news.position;
-    if (next->oldest == 0) next->oldest = next->number;
-    if (archiver->begins_line) {
-        next->line = next->number;
-        next->cause = archiver->cause;
-    }
-    memset(next->previous, 0, sizeof next->previous);
-    if (head->number + 1 == next->number) memcpy(next->previous, head->checksum, sizeof next->previous);
-    bool lists_copy = list_copy(archiver, next);
-    keep_apply(&archiver->options->keep, archiver->options->copy_interval_ms, next);
-    change_file_encode(next, buffer_bytes(&records), &content);
-    if (records.size > 0 || lists_copy) archiver->changed_ms = began_ms;
-    buffer_free(&records);
-    bool is_written = create(archiver, buffer_bytes(&content)) && is_still_in_turn(archiver);
-    uint64_t size_bytes = content.size;
-    buffer_free(&content);
-    if (!is_written) return false;
-
-    if (!archiver->is_writing) {
-        logger_info(archiver->logger, "writing the archive", "file=%" PRIu64 " revision=%" PRIu64, next->number,
-                    next->position.revision);
-    }
-    if (lists_copy) {
-        logger_info(archiver->logger, "made a full copy", "revision=%" PRIu64 " bytes=%" PRIu64,
-                    archiver->copier.copy.revision, archiver->copier.copy.size_bytes);
-    }
-    archiver->needs_sweep |=
-        !archiver->is_writing || lists_copy || next->oldest != head->oldest || next->copy_count != head->copy_count;
-    archiver->size_bytes += size_bytes;
-    archiver->bytes_since_sweep += size_bytes;
-    archiver->head = *next;
-    archiver->next_number++;
-    archiver->written_ms = began_ms;
-    archiver->begins_line = false;
-    archiver->is_writing = true;
-    return true;
+    archiver->status.state = ARCHIVER_VERIFYING;
+    archiver->takes_over = takes_over;
+    reset_feed(archiver, FEED_RESUME, &archiver->archive->newest.position);
 }
 
-static bool is_file_due(const struct archiver *archiver, const struct follower_news *news)
+static void give_way(struct archiver *archiver)
 {
-    const struct archive_position *position = &news->position;
-    uint64_t passed_ms = steady_ms() - archiver->written_ms;
-    if (position->revision == 0) return false;
-    if (archiver->begins_line) return true;
-    bool has_changes = !is_up_to_date(archiver, position);
-    if (news->broken != LINE_FIRST) return has_changes || position->good_ms > archiver->head.position.good_ms;
-    if (archiver->has_copy && position->revision >= archiver->copier.copy.revision) return true;
-    if (passed_ms < WRITE_INTERVAL_MS) return false;
-    if (has_changes) return true;
-    /* An archiver that has lost the cluster writes nothing, so that another one takes over. */
-    if (position->good_ms <= archiver->head.position.good_ms) return false;
-    /* The pauses grow with the time since the last change. During a copy, the files show others that it is being made. */
-    return !archiver->is_writing || archiver->copier.is_running || passed_ms >= ARCHIVER_IDLE_MS ||
-           passed_ms >= archiver->written_ms - archiver->changed_ms;
+    logger_info(archiver->logger, "another archiver writes; standing by", "target=%s", archiver->options->place);
+    archiver->status.is_writer = archiver->has_copy = archiver->may_expire = false;
+    archiver->missing_count = 0;
+    note_success(&archiver->copier.retry);
+    buffer_free(&archiver->write.pack);
+    begin_verifying(archiver, false);
 }
 
-/* Continues the archive after the newest file that was found, until the archiver stops or it is another one's turn. */
-static void write_files(struct archiver *archiver)
+/* The file that was built last has been read back as the archive's newest one. */
+static void note_written(struct archiver *archiver)
 {
-    const struct change_head *head = &archiver->head;
-    archiver->next_number = archiver->archive->last_number + 1;
-    archiver->begins_line = false;
-    archiver->written_ms = archiver->changed_ms = 0;
-    if (head->number == 0 || head->number != archiver->archive->last_number) {
-        begin_line(archiver, head->number == 0 ? LINE_FIRST : LINE_DAMAGE);
+    const struct change_head *head = &archiver->write.head;
+    const struct archive_copy *copy = catalog_newest(&archiver->archive->catalog);
+    if (!archiver->status.is_writer) {
+        logger_info(archiver->logger, "writing the archive", "timeline=%" PRIu64 " file=%" PRIu64 " revision=%" PRIu64,
+                    head->timeline, head->number, head->position.revision);
+    }
+    if (archiver->write.lists_copy) {
+        logger_info(archiver->logger, "made a full copy", "revision=%" PRIu64 " bytes=%" PRIu64, copy->revision,
+                    copy->size_bytes);
+    }
+    if (!archiver->status.is_writer || archiver->write.lists_copy || archiver->write.expires) archiver->audit_at_ms = 0;
+    archiver->status.size_bytes += archiver->write.pack.size;
+    archiver->status.is_writer = true;
+    archiver->write.lists_copy = archiver->write.expires = archiver->begins_line = false;
+    buffer_free(&archiver->write.pack);
+}
+
+static void step_opening(struct archiver *archiver)
+{
+    struct archive *archive = archiver->archive;
+    const struct change_head before = archiver->verified;
+    const struct retention *retention = &archiver->options->retention;
+    uint64_t started_ms = archiver->now.steady_ms;
+    archiver->intact_copy = archiver->broken_copy = archiver->boundary = 0;
+    archiver->has_copy = archiver->may_expire = archiver->begins_line = false;
+    forget_safe_point(archiver, BACKUP_REPORT_VERIFYING);
+
+    enum error error = archive_scan(archive);
+    if (error == ERR_DAMAGED) error = ERR_CONFIG;
+    if (error != ERR_OK) {
+        archive->newest.number = 0;
+        if (archiver->generation == 0 && is_permanent(error)) {
+            fail_for_good(archiver, "%s", archive->text);
+        } else {
+            note_target_failure(archiver, "the archive can't be read", error);
+        }
+        return;
+    }
+    if (retention->released_timeline >= MAX(MAX(archive->newest.timeline, 1), archiver->options->new_timeline) &&
+        archiver->generation == 0) {
+        fail_for_good(archiver,
+                      "--expire-timeline=%" PRIu64
+                      " must name a timeline that has ended; `coracle archive check` lists them",
+                      retention->released_timeline);
+        return;
+    }
+
+    note_success(&archiver->retry);
+    note_head(archiver);
+    archiver->read_back_ms = started_ms;
+    archiver->audit_at_ms = archiver->maintainer.retry.at_ms = 0;
+    archiver->verified = (struct change_head){0};
+    bool is_same = before.archive_id == 0 || before.archive_id == archive->identity.archive_id;
+    if (!is_same || archive->newest.number < before.number) {
+        archiver->status.error_count++;
+        logger_warn(archiver->logger,
+                    "files that were in the archive are gone; the target was emptied, replaced or mounted over",
+                    "target=%s", archiver->options->place);
+        forget_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
+    }
+
+    bool is_first = archiver->generation++ == 0;
+    if (archive->newest.number == 0) {
+        begin_line(archiver, LINE_FIRST);
+    } else if (has_written_head(archiver)) {
+        note_written(archiver);
+        begin_verifying(archiver, true);
+    } else if (is_first || !is_same || archive->newest.number <= before.number) {
+        archiver->status.is_writer = false;
+        begin_verifying(archiver, true);
     } else {
-        follower_follow(archiver->follower, &head->position);
+        give_way(archiver);
     }
-    for (bool stops = false; !stops; usleep(TICK_MS * 1000)) {
-        stops = archiver->stops;
-        do_chores(archiver);
-        struct follower_news news = follower_take(archiver->follower, NULL);
-        bool is_last = stops && archiver->is_writing && news.position.revision != 0;
-        if (is_last || is_file_due(archiver, &news)) {
-            if (!write_file(archiver, is_last)) break;
-        } else if (news.broken != LINE_FIRST) {
-            begin_line(archiver, news.broken);
-        }
-        publish(archiver, &news.position);
-        if (!archiver->is_writing || archiver->marked_number == head->number) continue;
-        uint64_t now_ms = steady_ms();
-        if (stops || now_ms - archiver->marked_ms >= END_MARK_INTERVAL_MS ||
-            now_ms - archiver->written_ms >= UNCHECKED_MS_MAX) {
-            archiver->marked_number = head->number;
-            mark_end(archiver);
-            look_for_copy(archiver);
-        }
+}
+
+/* Reads the files that other archivers have added. Returns false if the caller can't go on. */
+static bool follow_archive(struct archiver *archiver)
+{
+    struct archive *archive = archiver->archive;
+    uint64_t number = archive->newest.number, started_ms = archiver->now.steady_ms;
+    enum error error = archive_follow(archive);
+    if (archive->newest.number != number) note_head(archiver);
+    if (error == ERR_OK) {
+        archiver->read_back_ms = started_ms;
+    } else if (error == ERR_PRECONDITION) {
+        reopen(archiver);
+    } else {
+        note_target_failure(archiver, "the archive can't be read", error);
     }
-    archiver->is_writing = false;
-    follower_follow(archiver->follower, NULL);
+    return error == ERR_OK;
+}
+
+static void begin_writing(struct archiver *archiver)
+{
+    const struct archive *archive = archiver->archive;
+    const struct change_head *head = &archive->newest;
+    uint64_t wall_ms = archiver->now.wall_ms;
+    archiver->status.state = ARCHIVER_WRITING;
+    archiver->begins_line = false;
+    if (archive->last_number != head->number) {
+        begin_line(archiver, LINE_CORRUPTION);
+    } else if (wall_ms + ARCHIVE_UNSEEN_MS_MAX < head->position.cut_ms || archiver->has_clock_step) {
+        begin_line(archiver, LINE_CLOCK);
+    } else if (wall_ms > head->position.cut_ms + head->heartbeat_ms + DOWNTIME_MS_MAX) {
+        begin_line(archiver, LINE_DOWNTIME);
+    }
+}
+
+static void step_verifying(struct archiver *archiver, const struct feed_status *feed)
+{
+    const struct change_head *head = &archiver->archive->newest;
+    if (feed->state == FEED_COMPACTED || feed->state == FEED_OTHER_HISTORY) archiver->status.state = ARCHIVER_CONTESTED;
+    if (feed->state != FEED_FOLLOWING) return;
+
+    archiver->verified = *head;
+    archiver->verified_ms = archiver->now.steady_ms;
+    archiver->contest_count = 0;
+    if (archiver->options->new_timeline > head->timeline && !archiver->has_unused_timeline) {
+        archiver->has_unused_timeline = true;
+        logger_warn(archiver->logger, "--new-timeline is ignored, since the archive is this cluster's; remove the flag",
+                    "timeline=%" PRIu64, head->timeline);
+    }
+    if (archiver->takes_over) {
+        begin_writing(archiver);
+    } else {
+        archiver->status.state = ARCHIVER_STANDING_BY;
+        reset_feed(archiver, FEED_IDLE, NULL);
+    }
+}
+
+static void reject_cluster(struct archiver *archiver, const struct feed_status *feed, bool is_being_written)
+{
+    const struct change_head *head = &archiver->archive->newest;
+    char other[80] = "which was restored or wiped since";
+    if (feed->cluster.id != head->position.cluster_id)
+        snprintf(other, sizeof other, "but the endpoints are cluster %016" PRIx64, feed->cluster.id);
+    if (is_being_written) {
+        fail_for_good(archiver,
+                      "%.200s is being written by an archiver of another cluster (%016" PRIx64
+                      "); give this cluster a target of its own, or stop that archiver first",
+                      archiver->options->place, head->position.cluster_id);
+    } else {
+        fail_for_good(archiver,
+                      "%.200s is the archive of cluster %016" PRIx64
+                      ", %s. Give this cluster a target of its own. If it replaces that "
+                      "cluster for good, continue the archive with --new-timeline=%" PRIu64
+                      "; the old timeline stays restorable",
+                      archiver->options->place, head->position.cluster_id, other, head->timeline + 1);
+    }
+}
+
+/* Two live clusters may have the same id, so even a compaction is believed only if nobody else continues the archive. */
+static void step_contested(struct archiver *archiver, const struct feed_status *feed)
+{
+    const struct change_head *head = &archiver->archive->newest;
+    uint64_t number = head->number, timeline = head->timeline, now_ms = archiver->now.steady_ms;
+    bool is_other = feed->state == FEED_OTHER_HISTORY;
+    if (is_other) forget_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
+    archiver->verified = (struct change_head){0};
+    if (!follow_archive(archiver)) return;
+    note_success(&archiver->retry);
+
+    bool is_allowed = !is_other || (archiver->options->new_timeline == timeline + 1 && !archiver->has_unused_timeline);
+    bool is_idle = head->is_last || has_written_head(archiver) ||
+                   now_ms >= archiver->head_seen_ms + head->heartbeat_ms + OVERDUE_MS;
+    if (head->number != number) {
+        bool may_fit =
+            head->timeline != timeline || head->is_last || (!is_other && ++archiver->contest_count < CONTESTS_MAX);
+        if (may_fit) {
+            give_way(archiver);
+        } else {
+            reject_cluster(archiver, feed, true);
+        }
+    } else if (!is_allowed) {
+        reject_cluster(archiver, feed, false);
+    } else if (is_idle) {
+        begin_line(archiver, is_other ? LINE_OTHER_CLUSTER : LINE_COMPACTED);
+    } else {
+        if (now_ms < archiver->head_seen_ms + head->interval_ms) {
+            logger_info(archiver->logger, "waiting to see whether another archiver still writes", "seconds=%" PRIu64,
+                        (head->heartbeat_ms + OVERDUE_MS) / 1000);
+        }
+        archiver->retry.at_ms = now_ms + head->interval_ms;
+    }
 }
 
 /* ---- standing by ---- */
 
-static enum error look(struct archiver *archiver)
+static void step_standing_by(struct archiver *archiver, const struct feed_status *feed)
 {
-    enum error error = archive_find_newest(archiver->archive);
-    if (error == ERR_OK) archiver->head = archiver->archive->newest;
+    const struct archive *archive = archiver->archive;
+    const struct change_head *head = &archive->newest;
+    uint64_t now_ms = archiver->now.steady_ms, period_ms = intervals_ms(archiver, STANDBY_INTERVALS);
+    bool is_owed = head->is_last || feed->cluster.id != head->position.cluster_id ||
+                   feed->cluster.revision != head->position.revision ||
+                   !covers(&head->position, feed->cluster.revision, feed->cluster.users) || wants_copy(archiver) ||
+                   archive->last_number != head->number || now_ms - archiver->head_seen_ms > head->heartbeat_ms;
+    if (!is_owed) archiver->owed_since_ms = now_ms;
+    if (now_ms - archiver->read_back_ms < (is_owed ? head->interval_ms : period_ms) || !follow_archive(archiver))
+        return;
+    note_success(&archiver->retry);
+
+    bool sees_cluster = feed->cluster.steady_ms + OVERDUE_MS > now_ms;
+    if (sees_cluster && (head->is_last || now_ms >= archiver->owed_since_ms + head->interval_ms + OVERDUE_MS)) {
+        begin_verifying(archiver, true);
+    } else if (archiver->verified.number != head->number && now_ms - archiver->verified_ms >= period_ms) {
+        begin_verifying(archiver, false);
+    }
+}
+
+/* ---- writing ---- */
+
+/* A little less than the time, which leaves the rest for the write itself. */
+static bool is_almost_over(const struct archiver *archiver, uint64_t since_ms, uint64_t duration_ms)
+{
+    return archiver->now.steady_ms - since_ms + archiver->options->interval_ms / 10 >= duration_ms;
+}
+
+static bool must_end_line(const struct archiver *archiver, const struct feed_status *feed)
+{
+    return feed->state == FEED_COMPACTED || feed->state == FEED_OTHER_HISTORY || archiver->has_clock_step;
+}
+
+static bool is_file_due(const struct archiver *archiver, const struct feed_status *feed)
+{
+    const struct change_head *head = &archiver->archive->newest;
+    const struct archive_position *position = &feed->position;
+    if (archiver->begins_line) return feed->state == FEED_FOLLOWING && !archiver->has_clock_step;
+
+    bool has_changes = !covers(&head->position, position->revision, position->users);
+    bool has_news = has_changes || position->good_ms > head->position.good_ms;
+    if (must_end_line(archiver, feed))
+        return has_news || (feed->state == FEED_OTHER_HISTORY && archiver->status.is_writer && !head->is_last);
+    if (archiver->is_stopping) return archiver->status.is_writer && !head->is_last;
+    if (archiver->has_copy && position->revision >= archiver->copier.job.copy.revision) return true;
+    /* An archiver that has lost the cluster writes nothing, so that another one takes over. */
+    if (!has_news) return false;
+    if (!archiver->status.is_writer || feed->record_bytes >= EARLY_WRITE_BYTES) return true;
+
+    /* During a copy, the files show others that it is being made. */
+    bool is_busy = has_changes || archiver->copier.is_running;
+    return is_almost_over(archiver, archiver->head_seen_ms,
+                          is_busy ? archiver->options->interval_ms : head->heartbeat_ms);
+}
+
+/* Lists the copier's result once the changes have reached it. Drops it if it has come too late. */
+static bool list_copy(struct archiver *archiver, const struct change_head *head, struct catalog *catalog)
+{
+    if (!archiver->has_copy) return false;
+    struct archive_copy *copy = &archiver->copier.job.copy;
+    const struct archive_copy *newest = catalog_newest(catalog);
+    archiver->has_copy = copy->line == head->line && catalog->count < CATALOG_COPIES_MAX &&
+                         (newest == NULL || newest->first_file < copy->first_file);
+    if (!archiver->has_copy || head->position.revision < copy->revision) return false;
+
+    copy->listed_ms = head->position.cut_ms;
+    copy->listed_revision = head->position.revision;
+    copy->listed_uptime_ms = head->uptime_ms;
+    catalog_add(catalog, copy);
+    return true;
+}
+
+static void build_file(struct archiver *archiver)
+{
+    const struct archive *archive = archiver->archive;
+    const struct change_head *previous = &archive->newest;
+    struct buffer records = {0}, content = {0};
+    struct feed_status feed = archiver->port->take_feed(archiver->port, &records);
+    read_clocks(archiver);
+    uint64_t now_ms = archiver->now.steady_ms, interval_ms = archiver->options->interval_ms;
+    if (records.size > 0 || archiver->has_copy || !archiver->status.is_writer) archiver->changed_ms = now_ms;
+
+    struct change_head *head = &archiver->write.head;
+    *head = (struct change_head){
+        .number = archive->last_number + 1,
+        .line = archiver->begins_line ? archive->last_number + 1 : previous->line,
+        .cause = archiver->begins_line ? archiver->cause : previous->cause,
+        .is_last = archiver->is_stopping || feed.state == FEED_OTHER_HISTORY,
+        .revision_before = feed.revision_before,
+        .position = feed.position,
+        .archive_id = archive->identity.archive_id,
+        .timeline = MAX(previous->timeline, 1) + (archiver->begins_line && archiver->cause == LINE_OTHER_CLUSTER),
+        .uptime_ms = archive_uptime_ms(archiver),
+        .interval_ms = interval_ms,
+        /* The pauses grow with the time since the last change. */
+        .heartbeat_ms = MAX(interval_ms, MIN(now_ms - archiver->changed_ms, ARCHIVE_HEARTBEAT_MS)),
+    };
+    if (previous->number == archive->last_number) memcpy(head->previous, previous->checksum, sizeof head->previous);
+
+    struct catalog catalog = {0};
+    catalog_assign(&catalog, &archive->catalog);
+    if (archiver->begins_line) {
+        catalog_end_line(&catalog, previous->line, MAX(previous->position.good_ms, 1), previous->position.revision);
+    }
+    archiver->write.expires = archiver->may_expire && retention_apply(&archiver->options->retention, head->uptime_ms,
+                                                                      archiver->boundary, &catalog);
+    archiver->write.lists_copy = list_copy(archiver, head, &catalog);
+    archiver->write.has_records = records.size > 0;
+    archiver->write.built_ms = now_ms;
+    archiver->write.built_uptime_ms = archiver->uptime_ms;
+
+    change_file_encode(head, &catalog, buffer_bytes(&records), &content);
+    buffer_free(&records);
+    change_pack_encode(buffer_bytes(&content), &archiver->write.pack);
+    buffer_free(&content);
+    catalog_free(&catalog);
+}
+
+static enum error create_marker(struct archive *archive, const char *name, struct archive_marker marker)
+{
+    struct buffer content = {0};
+    archive_marker_encode(&marker, &content);
+    enum error error = target_create(archive->target, name, buffer_bytes(&content), archive->text);
+    buffer_free(&content);
     return error;
 }
 
-/* Returns when no other archiver does its work, right after a look at the archive. */
-static void stand_by(struct archiver *archiver)
+/* Pins the target. Returns ERR_PRECONDITION unless it is still as it was when the head was read. */
+static enum error pin_known_archive(struct archive *archive)
 {
-    const struct change_head *head = &archiver->head;
-    uint64_t looked_ms = 0, file_ms = steady_ms(), owed_ms = file_ms, number = 0;
-    logger_info(archiver->logger, "another archiver writes; standing by", "target=%s", archiver->options->place);
-    for (; !archiver->stops; usleep(TICK_MS * 1000)) {
-        struct archive_position cluster = follower_take(archiver->follower, NULL).cluster;
-        uint64_t now_ms = steady_ms();
-        do_chores(archiver);
-        publish(archiver, &cluster);
-        bool is_owed = !is_up_to_date(archiver, &cluster) || cluster.revision != head->position.revision ||
-                       wants_copy(archiver, head) || now_ms - file_ms > ARCHIVER_IDLE_MS;
-        if (!is_owed) owed_ms = now_ms;
-        if (now_ms - looked_ms < (is_owed ? LOOK_BEHIND_MS : LOOK_INTERVAL_MS)) continue;
-        looked_ms = now_ms;
-        if (look(archiver) != ERR_OK) {
-            note_failure(archiver, "the archive can't be read");
-            continue;
+    enum error error = target_pin(archive->target, archive->text);
+    if (error != ERR_OK) return error;
+    if (archive->newest.number != 0) return archive_confirm(archive);
+
+    uint64_t archive_id = archive->identity.archive_id;
+    error = archive_scan(archive);
+    if (error == ERR_OK && archive->newest.number == 0 && archive->identity.archive_id == archive_id) return ERR_OK;
+    return ERR_PRECONDITION;
+}
+
+/* Gives a new archive, or one of release 0.4, its id; or writes a lost id again. */
+static void create_identity(struct archiver *archiver)
+{
+    struct archive *archive = archiver->archive;
+    struct archive_marker identity = archive->identity;
+    if (identity.archive_id == 0) {
+        identity = (struct archive_marker){archiver->port->random(archiver->port) | 1, 0, archive->newest.number != 0};
+    }
+    enum error error = pin_known_archive(archive);
+    if (error == ERR_OK && archive->id_marker == ID_MARKER_CORRUPT)
+        error = target_remove(archive->target, ARCHIVE_ID_NAME, archive->text);
+    if (error == ERR_OK) error = create_marker(archive, ARCHIVE_ID_NAME, identity);
+    target_unpin(archive->target);
+
+    if (error == ERR_OK) {
+        archive->identity = identity;
+        archive->id_marker = ID_MARKER_INTACT;
+    } else if (error == ERR_EXISTS || error == ERR_PRECONDITION) {
+        reopen(archiver);
+    } else {
+        note_target_failure(archiver, "changes can't be written, and wait", error);
+    }
+}
+
+/* Lets readers notice if the newest files are removed. The archive is complete without it. */
+static void mark_end(struct archiver *archiver)
+{
+    struct archive *archive = archiver->archive;
+    const struct change_head *head = &archiver->write.head;
+    bool is_due = head->is_last ||
+                  archiver->now.steady_ms - archiver->marked_ms >= intervals_ms(archiver, END_MARK_INTERVALS) ||
+                  head->heartbeat_ms >= intervals_ms(archiver, 2);
+    if (!is_due) return;
+
+    char name[TARGET_NAME_BYTES];
+    archiver->marked_ms = archiver->now.steady_ms;
+    archive_object_name(archive_object_of(OBJECT_END, head->number), name);
+    enum error error = create_marker(archive, name, (struct archive_marker){head->archive_id, head->number, false});
+    if (error == ERR_OK || error == ERR_EXISTS) return;
+    archiver->status.error_count++;
+    logger_warn(archiver->logger, "the end of the archive can't be marked", "reason=\"%s\"", archive->text);
+}
+
+/* After an error, the file may have been created all the same. So each attempt has the same bytes, and reading back
+   tells whose file has won. */
+static void write_file(struct archiver *archiver)
+{
+    struct archive *archive = archiver->archive;
+    char name[TARGET_NAME_BYTES];
+    archive_object_name(archive_object_of(OBJECT_CHANGES, archiver->write.head.number), name);
+    enum error error = pin_known_archive(archive);
+    if (error == ERR_OK)
+        error = target_create(archive->target, name, buffer_bytes(&archiver->write.pack), archive->text);
+    if (error == ERR_OK) mark_end(archiver);
+    target_unpin(archive->target);
+    if (error == ERR_PRECONDITION) {
+        reopen(archiver);
+        return;
+    }
+    if (error != ERR_OK && error != ERR_EXISTS) {
+        if (error == ERR_NO_SPACE && archiver->retry.error != ERR_NO_SPACE) archiver->audit_at_ms = 0;
+        note_target_failure(archiver, "changes can't be written, and wait", error);
+        return;
+    }
+
+    if (!follow_archive(archiver)) return;
+    if (archive->newest.number < archiver->write.head.number) {
+        snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but doesn't list it", archive->place,
+                 name);
+        note_target_failure(archiver, "changes can't be written, and wait", ERR_IO);
+        return;
+    }
+    note_success(&archiver->retry);
+    if (!has_written_head(archiver)) {
+        give_way(archiver);
+        return;
+    }
+    if (archiver->write.lists_copy) {
+        archiver->intact_copy = archiver->copier.job.copy.first_file;
+        archiver->has_copy = false;
+    }
+    archiver->verified = archive->newest;
+    note_written(archiver);
+}
+
+static void step_writing(struct archiver *archiver, const struct feed_status *feed)
+{
+    const struct archive *archive = archiver->archive;
+    if (archiver->write.pack.size == 0 && is_file_due(archiver, feed)) {
+        if (archive->id_marker != ID_MARKER_INTACT) create_identity(archiver);
+        if (archive->id_marker != ID_MARKER_INTACT || archiver->status.state != ARCHIVER_WRITING) return;
+        build_file(archiver);
+    }
+
+    if (archiver->write.pack.size > 0) {
+        write_file(archiver);
+    } else if (archiver->is_stopping) {
+        archiver->status.state = ARCHIVER_STOPPED;
+    } else if (must_end_line(archiver, feed) && archive->newest.number == 0) {
+        begin_line(archiver, LINE_FIRST);
+    } else if (feed->state == FEED_COMPACTED || feed->state == FEED_OTHER_HISTORY) {
+        archiver->status.state = ARCHIVER_CONTESTED;
+    } else if (archiver->has_clock_step) {
+        begin_line(archiver, archiver->begins_line ? archiver->cause : LINE_CLOCK);
+    } else if (archive->newest.number != 0 &&
+               archiver->now.steady_ms - archiver->read_back_ms >= intervals_ms(archiver, READ_BACK_INTERVALS)) {
+        uint64_t number = archive->newest.number;
+        if (!follow_archive(archiver)) return;
+        note_success(&archiver->retry);
+        if (archive->newest.number != number) give_way(archiver);
+    }
+}
+
+/* ---- the interface ---- */
+
+static bool has_ended(const struct archiver *archiver)
+{
+    return archiver->status.state == ARCHIVER_STOPPED || archiver->status.state == ARCHIVER_FAILED;
+}
+
+const struct archiver_status *archiver_step(struct archiver *archiver)
+{
+    struct archiver_status *status = &archiver->status;
+    if (has_ended(archiver)) return status;
+    read_clocks(archiver);
+    if (has_finished(&archiver->maintainer)) finish_maintenance(archiver);
+    if (has_finished(&archiver->copier)) finish_copy(archiver);
+    /* An archiver that has just written must still find out whether its file has won. */
+    bool has_work = status->state == ARCHIVER_WRITING || (status->is_writer && status->state != ARCHIVER_CONTESTED);
+    if (archiver->is_stopping && !has_work && !has_ended(archiver)) status->state = ARCHIVER_STOPPED;
+
+    struct feed_status feed = archiver->port->take_feed(archiver->port, NULL);
+    if (archiver->now.steady_ms >= archiver->retry.at_ms) {
+        switch (status->state) {
+        case ARCHIVER_OPENING:
+            step_opening(archiver);
+            break;
+        case ARCHIVER_VERIFYING:
+            step_verifying(archiver, &feed);
+            break;
+        case ARCHIVER_CONTESTED:
+            step_contested(archiver, &feed);
+            break;
+        case ARCHIVER_WRITING:
+            step_writing(archiver, &feed);
+            break;
+        case ARCHIVER_STANDING_BY:
+            step_standing_by(archiver, &feed);
+            break;
+        case ARCHIVER_STOPPED:
+        case ARCHIVER_FAILED:
+            break;
         }
-        if (archiver->archive->last_number != number) file_ms = owed_ms = now_ms;
-        number = archiver->archive->last_number;
-        bool sees_cluster = cluster.good_ms + TAKE_OVER_MS > archive_now_ms();
-        if (sees_cluster && (head->is_last || now_ms - owed_ms >= TAKE_OVER_MS)) return;
     }
+    if (status->state == ARCHIVER_FAILED) return status;
+
+    if (status->state == ARCHIVER_OPENING) {
+        forget_safe_point(archiver, BACKUP_REPORT_VERIFYING);
+    } else {
+        update_safe_point(archiver, &feed);
+    }
+    update_problem(archiver);
+    if (!has_ended(archiver)) start_due_jobs(archiver);
+    return status;
 }
 
-static void *archiver_write(void *user)
+void archiver_stop(struct archiver *archiver)
 {
-    struct archiver *archiver = user;
-    enum error error;
-    while ((error = look(archiver)) == ERR_NETWORK || error == ERR_IO || error == ERR_NO_SPACE) {
-        note_failure(archiver, "the archive can't be read");
-        if (archiver->stops) break;
-        usleep(RETRY_PAUSE_MS * 1000);
-    }
-    archiver->has_failed = error != ERR_OK;
-    while (!archiver->has_failed && !archiver->stops) {
-        write_files(archiver);
-        if (!archiver->stops) stand_by(archiver);
-    }
-    archiver->has_ended = true;
-    return NULL;
+    archiver->is_stopping = true;
 }
 
-/* ---- the main thread ---- */
-
-static void write_metrics(struct archiver *archiver, uint64_t started_ms, uint64_t errors)
+static void log_archive_warning(void *logger, const char *text)
 {
-    uint64_t now_ms = archive_now_ms(), safe_ms = archiver->safe_ms, since_ms = safe_ms != 0 ? safe_ms : started_ms;
-    const struct {
-        const char *name, *help;
-        double value;
-    } rows[] = {
-        {"safe_age_seconds", "Age of the newest moment that can be restored.",
-         now_ms > since_ms ? (double)(now_ms - since_ms) / 1000 : 0},
-        {"safe_timestamp_seconds", "That moment, since 1970; 0 if there is none.", (double)safe_ms / 1000},
-        {"safe_revision", "The newest revision that can be restored.", (double)archiver->revision},
-        {"copy_timestamp_seconds", "When the newest full copy was made.", (double)archiver->copy_ms / 1000},
-        {"size_bytes", "Size of all files; known while this archiver writes.", (double)archiver->size_bytes},
-        {"writing", "1 if this archiver writes, 0 if it stands by.", archiver->is_writing},
-        {"errors_total", "Failed calls to the cluster and the target.", (double)errors},
-    };
-    const char *path = archiver->options->metrics_file;
-    char unfinished[4096];
-    snprintf(unfinished, sizeof unfinished, "%s.tmp", path);
-    FILE *file = fopen(unfinished, "we");
-    for (size_t i = 0; file != NULL && i < ARRAY_COUNT(rows); i++) {
-        const char *name = rows[i].name, *type = strstr(name, "_total") != NULL ? "counter" : "gauge";
-        fprintf(file, "# HELP coracle_archive_%s %s\n# TYPE coracle_archive_%s %s\ncoracle_archive_%s %.16g\n", name,
-                rows[i].help, name, type, name, rows[i].value);
-    }
-    if (file == NULL || fclose(file) != 0 || rename(unfinished, path) != 0) {
-        logger_warn(archiver->logger, "the metrics can't be written", "file=%s reason=\"%s\"", path, strerror(errno));
-    }
+    logger_warn(logger, "the target has unexpected files", "reason=\"%s\"", text);
 }
 
-/* Follows the cluster until the writer has ended. After a signal, the writer has some time for its last file. */
-static bool follow(struct archiver *archiver, struct session *session, bool *must_exit, char *text)
-{
-    pthread_t writer;
-    if (!os_thread_start("writer", archiver_write, archiver, &writer)) {
-        snprintf(text, ERROR_TEXT_BYTES, OS_THREADS_REFUSED);
-        return false;
-    }
-    uint64_t started_ms = archive_now_ms();
-    time_ns stop_at = TIME_NS_NEVER, metrics_at = 0;
-    while (!archiver->has_ended && clock_now() < stop_at) {
-        session_wait(session, session_now(session) + 5 * TICK_MS * TIME_NS_PER_MS);
-        if (session_signal(session) != 0 && !archiver->stops) stop_at = clock_now() + STOP_TIME;
-        if (session_signal(session) != 0) archiver->stops = true;
-        session_forget_signal(session);
-        uint64_t errors = archiver->error_count + archiver->copier.error_count + archiver->sweeper.error_count +
-                          follower_take(archiver->follower, NULL).error_count;
-        follower_report(archiver->follower, archiver->safe_ms, archiver->size_bytes, errors);
-        if (archiver->options->metrics_file == NULL || clock_now() < metrics_at) continue;
-        metrics_at = clock_now() + METRICS_INTERVAL;
-        write_metrics(archiver, started_ms, errors);
-    }
-    if (!archiver->has_ended) {
-        snprintf(text, ERROR_TEXT_BYTES, "the last changes couldn't be written; the next archiver reads them again");
-        *must_exit = true;
-        return false;
-    }
-    pthread_join(writer, NULL);
-    snprintf(text, ERROR_TEXT_BYTES, "%s", archiver->archive->text);
-    bool copies = chore_abandon(&archiver->copier), sweeps = chore_abandon(&archiver->sweeper);
-    *must_exit = copies || sweeps; /* harmless at any moment */
-    return !archiver->has_failed;
-}
-
-bool archiver_run(const struct archiver_options *options, struct session *session, struct session *copy_session,
-                  bool *must_exit, char text[static ERROR_TEXT_BYTES])
+struct archiver *archiver_new(const struct archiver_options *options, struct archiver_targets targets,
+                              struct archiver_port *port, struct logger *logger)
 {
     struct archiver *archiver = mem_alloc_zero(sizeof *archiver);
-    struct archive **archives[] = {&archiver->archive, &archiver->copier.archive, &archiver->sweeper.archive};
-    struct target_options target = {.key_file = options->key_file, .writes = true};
     archiver->options = options;
-    archiver->logger = os_logger_new(&(struct os_logger_options){.level = LOGGER_LEVEL_INFO, .fd = STDERR_FILENO});
-    archiver->copier.logger = archiver->sweeper.logger = archiver->logger;
-    archiver->copier.session = copy_session;
-    archiver->follower = follower_new(session, archiver->logger);
-    bool good = true;
-    for (size_t i = 0; good && i < ARRAY_COUNT(archives); i++) {
-        good = (*archives[i] = archive_open(options->place, &target, text)) != NULL;
+    archiver->port = port;
+    archiver->logger = logger;
+    archiver->observer = (struct observer){.warn = log_archive_warning, .user = logger};
+    archiver->archive = archive_new(options->place, targets.changes, &archiver->observer);
+    archiver->status.safety = BACKUP_REPORT_VERIFYING;
+
+    struct archive_job *jobs[] = {[JOB_COPY] = &archiver->copier.job, [JOB_MAINTENANCE] = &archiver->maintainer.job};
+    for (enum job_kind kind = JOB_COPY; kind <= JOB_MAINTENANCE; kind++) {
+        jobs[kind]->kind = kind;
+        jobs[kind]->options = options;
+        jobs[kind]->port = port;
+        jobs[kind]->logger = logger;
+        jobs[kind]->archive =
+            archive_new(options->place, kind == JOB_COPY ? targets.copies : targets.maintenance, NULL);
     }
-    *must_exit = false;
-    good = good && follow(archiver, session, must_exit, text);
-    if (*must_exit) return good;
-    for (size_t i = 0; i < ARRAY_COUNT(archives); i++) archive_close(*archives[i]);
-    follower_free(archiver->follower);
-    os_logger_free(archiver->logger);
+    return archiver;
+}
+
+void archiver_free(struct archiver *archiver)
+{
+    archive_close(archiver->archive);
+    archive_close(archiver->copier.job.archive);
+    archive_close(archiver->maintainer.job.archive);
+    catalog_free(&archiver->copier.job.catalog);
+    catalog_free(&archiver->maintainer.job.catalog);
+    buffer_free(&archiver->write.pack);
     mem_free(archiver);
-    return good;
 }

@@ -1,19 +1,19 @@
 #include "backup/archive/change_file.h"
 
-#include <inttypes.h>
 #include <nettle/sha2.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <sys/param.h>
+#include <zstd.h>
 
 #include "base/calendar.h"
+#include "base/check.h"
+#include "base/mem.h"
 
-#define MAGIC 0x43524143u /* "CARC" */
-#define VERSION 1u
-#define NAME_DIGITS 12
-#define FILE_NUMBER_MAX UINT64_C(999999999999)
+#define FILE_MAGIC 0x43524143u   /* "CARC" */
+#define PACK_MAGIC 0x5a524143u   /* "CARZ" */
+#define MARKER_MAGIC 0x4d524143u /* "CARM" */
+#define VERSION 2u
+#define VERSION_0_4 1u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)
-/* Leaves room for the leap of a restore. */
-#define REVISION_MAX ((uint64_t)1 << 62)
 /* The longest that etcd grants. */
 #define LEASE_TTL_S_MAX UINT64_C(9000000000)
 
@@ -21,74 +21,69 @@ const char change_file_unknown[] = "this version of Coracle doesn't know its for
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3 };
 
-/* The numbers of a struct in the order of the file, each with its largest value. */
+/* The numbers of a struct in the order of the file, each with its largest value. Version 2 added the later ones. */
 struct number {
     size_t offset;
     uint64_t max;
 };
 #define HEAD(field) offsetof(struct change_head, field)
 static const struct number head_numbers[] = {
-    {HEAD(number), FILE_NUMBER_MAX},
-    {HEAD(oldest), FILE_NUMBER_MAX},
-    {HEAD(line), FILE_NUMBER_MAX},
+    {HEAD(line), ARCHIVE_NUMBER_MAX},
     {HEAD(cause), LINE_CAUSE_COUNT - 1},
     {HEAD(is_last), 1},
-    {HEAD(revision_before), REVISION_MAX},
+    {HEAD(revision_before), ARCHIVE_REVISION_MAX},
     {HEAD(position.cluster_id), UINT64_MAX},
-    {HEAD(position.revision), REVISION_MAX},
+    {HEAD(position.revision), ARCHIVE_REVISION_MAX},
     {HEAD(position.digest), UINT32_MAX},
     {HEAD(position.users), UINT64_MAX},
     {HEAD(position.good_ms), TIME_MS_MAX},
     {HEAD(position.cut_ms), TIME_MS_MAX},
+    {HEAD(archive_id), UINT64_MAX},
+    {HEAD(timeline), ARCHIVE_NUMBER_MAX},
+    {HEAD(uptime_ms), TIME_MS_MAX},
+    {HEAD(interval_ms), ARCHIVE_INTERVAL_MS_MAX},
+    {HEAD(heartbeat_ms), ARCHIVE_INTERVAL_MS_MAX},
 };
 #define COPY(field) offsetof(struct archive_copy, field)
 static const struct number copy_numbers[] = {
     {COPY(id), UINT64_MAX},
-    {COPY(line), FILE_NUMBER_MAX},
-    {COPY(first_file), FILE_NUMBER_MAX},
-    {COPY(revision), REVISION_MAX},
+    {COPY(line), ARCHIVE_NUMBER_MAX},
+    {COPY(first_file), ARCHIVE_NUMBER_MAX},
+    {COPY(revision), ARCHIVE_REVISION_MAX},
     {COPY(users), UINT64_MAX},
-    {COPY(size_bytes), UINT64_MAX},
+    {COPY(size_bytes), INT64_MAX},
     {COPY(began_ms), TIME_MS_MAX},
     {COPY(made_ms), TIME_MS_MAX},
     {COPY(listed_ms), TIME_MS_MAX},
-    {COPY(listed_revision), REVISION_MAX},
+    {COPY(listed_revision), ARCHIVE_REVISION_MAX},
+    {COPY(plain_bytes), INT64_MAX},
+    {COPY(timeline), ARCHIVE_NUMBER_MAX},
+    {COPY(cluster_id), UINT64_MAX},
+    {COPY(listed_uptime_ms), TIME_MS_MAX},
+    {COPY(kept_from), ARCHIVE_NUMBER_MAX},
+    {COPY(kept_to), ARCHIVE_NUMBER_MAX},
+    {COPY(until_ms), TIME_MS_MAX},
+    {COPY(until_revision), ARCHIVE_REVISION_MAX},
 };
-#define NUMBERS(table) (table), sizeof(table) / sizeof(table)[0]
-
-/* ---- names ---- */
-
-const char *archive_name(const char *kind, uint64_t number, char out[static TARGET_NAME_BYTES])
-{
-    snprintf(out, TARGET_NAME_BYTES, "%s%0*" PRIu64, kind, NAME_DIGITS, number);
-    return out;
-}
-
-const char *archive_copy_name(const struct archive_copy *copy, char out[static TARGET_NAME_BYTES])
-{
-    snprintf(out, TARGET_NAME_BYTES, ARCHIVE_COPY "%0*" PRIu64 "-%016" PRIx64, NAME_DIGITS, copy->first_file, copy->id);
-    return out;
-}
-
-uint64_t archive_name_number(const char *kind, const char *name)
-{
-    if (strncmp(name, kind, strlen(kind)) != 0) return 0;
-    const char *digits = name + strlen(kind), *rest = digits + strspn(digits, "0123456789");
-    if (rest - digits != NAME_DIGITS) return 0;
-    bool has_id = rest[0] == '-' && strlen(rest) == 17 && strspn(rest + 1, "0123456789abcdef") == 16;
-    return (strcmp(kind, ARCHIVE_COPY) == 0 ? has_id : rest[0] == '\0') ? strtoull(digits, NULL, 10) : 0;
-}
+#define NUMBER_COUNT_0_4 10u /* of either table */
+#define NUMBERS(table, is_0_4) (table), (is_0_4) ? NUMBER_COUNT_0_4 : sizeof(table) / sizeof(table)[0]
 
 const char *line_cause_text(enum line_cause cause)
 {
     static const char *const texts[LINE_CAUSE_COUNT] = {
         [LINE_FIRST] = "the archive was empty",
         [LINE_COMPACTED] = "the history was compacted before an archiver had read it",
-        [LINE_OTHER_CLUSTER] = "the cluster was restored, or is another one",
-        [LINE_DAMAGE] = "the newest file of the archive was damaged or missing",
-        [LINE_CLOCK] = "the archiver's clock went back, so earlier times may be wrong",
+        [LINE_OTHER_CLUSTER] = "a new timeline began: the cluster was restored or replaced",
+        [LINE_CORRUPTION] = "the newest change file was corrupt or missing",
+        [LINE_CLOCK] = "the archiver's clock was stepped, so the times before or after that are wrong",
+        [LINE_DOWNTIME] = "no archiver was running, or its clock was stepped meanwhile",
     };
     return texts[cause];
+}
+
+bool change_head_continues_revisions(const struct change_head *head)
+{
+    return head->archive_id != 0 && (head->cause == LINE_CLOCK || head->cause == LINE_DOWNTIME);
 }
 
 /* ---- records ---- */
@@ -162,12 +157,32 @@ bool change_next_lease(struct protobuf_reader *records, uint64_t *id, uint64_t *
 
 /* ---- files ---- */
 
-static void sum_up(struct bytes bytes, uint8_t out[static ARCHIVE_CHECKSUM_BYTES])
+static void compute_checksum(struct bytes bytes, uint8_t out[static ARCHIVE_CHECKSUM_BYTES])
 {
     struct sha256_ctx sha;
     sha256_init(&sha);
     sha256_update(&sha, bytes.size, bytes.data);
     sha256_digest(&sha, ARCHIVE_CHECKSUM_BYTES, out);
+}
+
+/* Appends the checksum of everything from `start` on. */
+static void append_checksum(struct buffer *out, size_t start)
+{
+    uint8_t checksum[ARCHIVE_CHECKSUM_BYTES];
+    compute_checksum(bytes_of(out->data + start, out->size - start), checksum);
+    buffer_append(out, checksum, sizeof checksum);
+}
+
+/* Verifies the trailing checksum, and returns a reader for the bytes before it. */
+static const char *verify_checksum(struct bytes data, struct reader *out)
+{
+    uint8_t checksum[ARCHIVE_CHECKSUM_BYTES];
+    if (data.size < sizeof checksum) return "it is truncated";
+    data.size -= sizeof checksum;
+    compute_checksum(data, checksum);
+    *out = reader_of(data);
+    bool matches = memcmp(checksum, data.data + data.size, sizeof checksum) == 0;
+    return matches ? NULL : "it is truncated or corrupt: its SHA-256 doesn't match";
 }
 
 static void write_numbers(const struct number *numbers, size_t count, const void *from, const uint8_t *checksum,
@@ -188,19 +203,30 @@ static void read_numbers(const struct number *numbers, size_t count, void *to, u
     if (!reader->failed) memcpy(checksum, sum.data, sum.size);
 }
 
-void change_file_encode(struct change_head *head, struct bytes records, struct buffer *out)
+void change_file_encode(struct change_head *head, const struct catalog *catalog, struct bytes records,
+                        struct buffer *out)
 {
-    buffer_clear(out);
-    buffer_append_u32(out, MAGIC);
+    buffer_append_u32(out, 0);
+    size_t start = out->size;
+    buffer_append_u32(out, FILE_MAGIC);
     buffer_append_u32(out, VERSION);
-    write_numbers(NUMBERS(head_numbers), head, head->previous, out);
-    buffer_append_u32(out, head->copy_count);
-    for (uint32_t i = 0; i < head->copy_count; i++) {
-        write_numbers(NUMBERS(copy_numbers), &head->copies[i], head->copies[i].checksum, out);
+    buffer_append_u64(out, head->number);
+    write_numbers(NUMBERS(head_numbers, false), head, head->previous, out);
+    buffer_append_u32(out, (uint32_t)catalog->count);
+    for (size_t i = 0; i < catalog->count; i++) {
+        write_numbers(NUMBERS(copy_numbers, false), &catalog->copies[i], catalog->copies[i].checksum, out);
     }
     buffer_append(out, records.data, records.size);
-    sum_up(buffer_bytes(out), head->checksum);
-    buffer_append(out, head->checksum, ARCHIVE_CHECKSUM_BYTES);
+    append_checksum(out, start);
+
+    put_u32(out->data + start - sizeof(uint32_t), (uint32_t)(out->size - start));
+    memcpy(head->checksum, out->data + out->size - ARCHIVE_CHECKSUM_BYTES, ARCHIVE_CHECKSUM_BYTES);
+}
+
+void change_file_append(const struct change_file *file, struct buffer *out)
+{
+    buffer_append_u32(out, (uint32_t)file->all.size);
+    buffer_append(out, file->all.data, file->all.size);
 }
 
 static const char *check_records(const struct change_head *head, struct bytes records)
@@ -217,26 +243,150 @@ static const char *check_records(const struct change_head *head, struct bytes re
     return reader.failed || revision != head->position.revision ? "its changes can't be read" : NULL;
 }
 
-const char *change_file_decode(struct bytes file, struct change_head *head, struct bytes *records)
+/* Skips the catalog, and returns false if it breaks the invariants that its users rely on. */
+static bool check_catalog(struct reader *reader, struct change_file *file)
 {
-    if (file.size < ARCHIVE_CHECKSUM_BYTES) return "it was cut";
-    file.size -= ARCHIVE_CHECKSUM_BYTES;
-    sum_up(file, head->checksum);
-    if (memcmp(head->checksum, file.data + file.size, ARCHIVE_CHECKSUM_BYTES) != 0) {
-        return "it was cut or changed: its SHA-256 doesn't match";
+    bool is_0_4 = file->oldest_0_4 != 0;
+    uint32_t count = reader_u32(reader);
+    const uint8_t *start = reader->at;
+    struct archive_copy copy = {0}, previous = {0};
+    for (uint32_t i = 0; i < count && !reader->failed; i++, previous = copy) {
+        read_numbers(NUMBERS(copy_numbers, is_0_4), &copy, copy.checksum, reader);
+        if (copy.first_file <= previous.first_file || copy.first_file > file->head.number) return false;
+        if (copy.line == 0 || copy.line > copy.first_file) return false;
+        if (is_0_4) continue;
+        if (copy.first_file <= previous.kept_to || copy.kept_from > copy.first_file) return false;
+        if (copy.kept_to < copy.first_file) return false;
     }
-    struct reader reader = reader_of(file);
-    if (reader_u32(&reader) != MAGIC || reader_u32(&reader) != VERSION) return change_file_unknown;
-    read_numbers(NUMBERS(head_numbers), head, head->previous, &reader);
-    head->copy_count = reader_u32(&reader);
-    bool good = head->copy_count <= ARCHIVE_COPIES_MAX && head->oldest > 0 && head->oldest <= head->number &&
-                head->line > 0 && head->line <= head->number;
-    for (uint32_t i = 0; good && i < head->copy_count; i++) {
-        struct archive_copy *copy = &head->copies[i];
-        read_numbers(NUMBERS(copy_numbers), copy, copy->checksum, &reader);
-        good = copy->first_file > 0 && copy->first_file <= head->number;
+    if (!reader->failed) file->catalog = bytes_of(start, (size_t)(reader->at - start));
+    bool keeps_newest = is_0_4 || count == 0 || (copy.kept_from != 0 && copy.kept_to == ARCHIVE_NUMBER_MAX);
+    return !reader->failed && count <= CATALOG_COPIES_MAX && keeps_newest;
+}
+
+const char *change_file_decode(struct reader *content, struct change_file *out)
+{
+    struct reader reader;
+    struct change_head *head = &out->head;
+    uint32_t size = reader_u32(content);
+    *out = (struct change_file){.all = reader_bytes(content, size)};
+    const char *problem = verify_checksum(out->all, &reader);
+    if (problem != NULL) return problem;
+
+    uint32_t magic = reader_u32(&reader), version = reader_u32(&reader);
+    bool is_0_4 = version == VERSION_0_4;
+    if (magic != FILE_MAGIC) return "it isn't a change file";
+    if (version != VERSION && !is_0_4) return change_file_unknown;
+
+    memcpy(head->checksum, reader.end, ARCHIVE_CHECKSUM_BYTES);
+    head->number = reader_u64(&reader);
+    if (is_0_4) out->oldest_0_4 = reader_u64(&reader);
+    read_numbers(NUMBERS(head_numbers, is_0_4), head, head->previous, &reader);
+    if (is_0_4) {
+        head->timeline = head->cause == LINE_OTHER_CLUSTER ? 2 : 1;
+        head->interval_ms = 1000;
+        head->heartbeat_ms = ARCHIVE_HEARTBEAT_MS;
     }
-    if (!good || reader.failed) return "its head can't be read";
-    *records = reader_bytes(&reader, reader_left(&reader));
-    return check_records(head, *records);
+    bool is_valid = head->number <= ARCHIVE_NUMBER_MAX && head->line > 0 && head->line <= head->number &&
+                    head->timeline > 0 && head->position.revision > 0 &&
+                    (is_0_4 ? out->oldest_0_4 > 0 && out->oldest_0_4 <= head->number : head->archive_id != 0);
+    if (!is_valid || !check_catalog(&reader, out)) return "its header is invalid";
+
+    out->records = reader_bytes(&reader, reader_left(&reader));
+    return check_records(head, out->records);
+}
+
+/* Derives what release 0.4 didn't record. A line ended at the latest where the next one began. */
+static void complete_catalog_0_4(const struct change_file *file, struct catalog *catalog)
+{
+    const struct change_head *head = &file->head;
+    for (size_t i = catalog->count; i > 0; i--) {
+        struct archive_copy *copy = &catalog->copies[i - 1];
+        const struct archive_copy *next = i < catalog->count ? copy + 1 : NULL;
+        bool is_current = copy->line == head->line;
+        copy->timeline = is_current ? head->timeline : 1;
+        copy->cluster_id = is_current ? head->position.cluster_id : 0;
+        copy->kept_from = next == NULL || copy->first_file >= file->oldest_0_4 ? copy->first_file : 0;
+        copy->kept_to = next == NULL ? ARCHIVE_NUMBER_MAX : next->first_file - 1;
+        if (is_current) continue;
+
+        bool ends_line = next == NULL || next->line != copy->line;
+        uint64_t next_ms = next == NULL ? head->position.cut_ms : next->began_ms;
+        copy->until_ms = ends_line ? MAX(next_ms, copy->listed_ms) : next->until_ms;
+        copy->until_revision = ARCHIVE_REVISION_MAX;
+    }
+}
+
+void change_file_read_catalog(const struct change_file *file, struct catalog *out)
+{
+    bool is_0_4 = file->oldest_0_4 != 0;
+    struct reader reader = reader_of(file->catalog);
+    for (out->count = 0; reader_left(&reader) > 0; out->count++) {
+        MEM_GROW(out->copies, out->count, out->capacity);
+        struct archive_copy *copy = &out->copies[out->count];
+        *copy = (struct archive_copy){0};
+        read_numbers(NUMBERS(copy_numbers, is_0_4), copy, copy->checksum, &reader);
+    }
+    if (is_0_4) complete_catalog_0_4(file, out);
+}
+
+/* ---- packs and markers ---- */
+
+void change_pack_encode(struct bytes content, struct buffer *out)
+{
+    size_t start = out->size, bound = ZSTD_compressBound(content.size);
+    buffer_append_u32(out, PACK_MAGIC);
+    buffer_append_u32(out, VERSION);
+    buffer_reserve(out, bound + ARCHIVE_CHECKSUM_BYTES);
+    size_t size = ZSTD_compress(out->data + out->size, bound, content.data, content.size, ZSTD_CLEVEL_DEFAULT);
+    CHECK(!ZSTD_isError(size));
+    out->size += size;
+    append_checksum(out, start);
+}
+
+const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffer *content)
+{
+    struct reader reader;
+    buffer_clear(content);
+    if (pack.size >= sizeof(uint32_t) && get_u32(pack.data) == FILE_MAGIC) {
+        change_file_append(&(struct change_file){.all = pack}, content);
+        return NULL;
+    }
+    const char *problem = verify_checksum(pack, &reader);
+    if (problem != NULL) return problem;
+    if (reader_u32(&reader) != PACK_MAGIC) return "it isn't a change file";
+    if (reader_u32(&reader) != VERSION) return change_file_unknown;
+
+    /* The values for an unknown size and for an error are above every limit. */
+    struct bytes frame = reader_bytes(&reader, reader_left(&reader));
+    unsigned long long size = ZSTD_getFrameContentSize(frame.data, frame.size);
+    if (size == 0 || size > bytes_max) return "its uncompressed size is invalid";
+    buffer_reserve(content, (size_t)size);
+    if (ZSTD_decompress(content->data, (size_t)size, frame.data, frame.size) != size) return "it can't be decompressed";
+    content->size = (size_t)size;
+    return NULL;
+}
+
+void archive_marker_encode(const struct archive_marker *marker, struct buffer *out)
+{
+    size_t start = out->size;
+    buffer_append_u32(out, MARKER_MAGIC);
+    buffer_append_u32(out, VERSION);
+    buffer_append_u64(out, marker->archive_id);
+    buffer_append_u64(out, marker->number);
+    buffer_append_u64(out, marker->has_0_4_files);
+    append_checksum(out, start);
+}
+
+const char *archive_marker_decode(struct bytes data, struct archive_marker *out)
+{
+    struct reader reader;
+    const char *problem = verify_checksum(data, &reader);
+    if (problem != NULL) return problem;
+    if (reader_u32(&reader) != MARKER_MAGIC) return "it isn't a marker";
+    if (reader_u32(&reader) != VERSION) return change_file_unknown;
+
+    out->archive_id = reader_u64(&reader);
+    out->number = reader_u64(&reader);
+    out->has_0_4_files = reader_u64(&reader);
+    return reader.failed || out->archive_id == 0 ? "it isn't a marker" : NULL;
 }

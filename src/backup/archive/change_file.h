@@ -1,80 +1,99 @@
 /*
- * change_file.h - the files of an archive that hold changes, and the names of all its files. Pure.
+ * change_file.h - the encoding of change files and markers (layout.h). Pure. Integers are little-endian.
  *
- * These files have consecutive numbers, and each has the checksum of the one before. A
- * *line* is a run of files that has every revision of one cluster, without a gap. Each file has whole revisions only,
- * and the list of all full copies. So the newest file describes the archive.
+ * A change file:
  *
- *          0  4    magic "CARC"
- *          4  4    format version
- *          8  96   the numbers of struct change_head and its position, u64 each, in their order
- *        104  32   SHA-256 of the file before
- *        136  4    number of full copies
- *        140  …    for each: the ten numbers of struct archive_copy, and the SHA-256 of its file
- *          …  …    records, as the fields of a protobuf message:
- *                      1  times of the events that follow: {1: made after, 2: seen at}
- *                      2  an mvccpb.Event, as the watch has sent it
- *                      3  a lease: {1: id, 2: granted TTL in seconds}
- *          …  32   SHA-256 of all bytes before
+ *     4    magic "CARC"
+ *     4    format version: 2, or 1 if release 0.4 wrote it
+ *     …    the numbers of struct change_head, u64 each
+ *     32   SHA-256 of the previous change file
+ *     4    number of full copies
+ *     …    for each: the numbers of struct archive_copy, and the SHA-256 of its object
+ *     …    records, as the fields of a protobuf message:
+ *              1  times of the events that follow: {1: made after, 2: seen at}
+ *              2  an mvccpb.Event, as the watch has sent it
+ *              3  a lease: {1: id, 2: granted TTL in seconds}
+ *     32   SHA-256 of all bytes before
  *
- * A file is valid if and only if its checksum matches, its numbers are within their limits, and its events have each
+ * It is valid if and only if its checksum matches, its numbers are within their limits, and its events have each
  * revision after revision_before, up to position.revision, in order.
  *
- * A full copy is the unchanged answer of Maintenance.Snapshot. Times are milliseconds since 1970, by the archiver's clock.
+ * An object changes-N or merged-N-M is a *pack*: the magic "CARZ", the version, a zstd frame (RFC 8878), and the SHA-256
+ * of all that. The frame has change files, each after its size as u32. Release 0.4 stored a bare change file, and rejects
+ * a pack as a newer format.
+ *
+ * A marker is the magic "CARM", the version, the numbers of struct archive_marker, and the SHA-256 of all that.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
 #define CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
 
-#include "backup/storage/target.h"
+#include "backup/archive/catalog.h"
 #include "base/protobuf.h"
 
-#define ARCHIVE_CHECKSUM_BYTES 32u
-#define ARCHIVE_COPIES_MAX 256u
 /* A file holds at most the changes that may wait to be written, plus one message of the largest size. */
 #define CHANGE_FILE_BYTES_MAX ((size_t)1280 << 20)
 
-/* The beginnings of names. A number follows. An end mark is an empty file; it says that a file of changes exists. */
-#define ARCHIVE_CHANGES "changes-"
-#define ARCHIVE_COPY "copy-"
-#define ARCHIVE_END "end-"
+/* Leaves headroom for the leap of a restore. */
+#define ARCHIVE_REVISION_MAX ((uint64_t)1 << 62)
 
-/* Why a line began. */
-enum line_cause { LINE_FIRST, LINE_COMPACTED, LINE_OTHER_CLUSTER, LINE_DAMAGE, LINE_CLOCK, LINE_CAUSE_COUNT };
+/* The longest time between two change files while nothing changes, unless --interval is longer. */
+#define ARCHIVE_HEARTBEAT_MS 60000u
+#define ARCHIVE_INTERVAL_MS_MAX 3600000u
+
+/* Why a line began. The values are stored. */
+enum line_cause {
+    LINE_FIRST,
+    LINE_COMPACTED,
+    LINE_OTHER_CLUSTER, /* it also begins a timeline */
+    LINE_CORRUPTION,
+    LINE_CLOCK,
+    LINE_DOWNTIME,
+    LINE_CAUSE_COUNT
+};
 
 /* How far the archiver has followed a cluster. */
 struct archive_position {
     uint64_t cluster_id;
     uint64_t revision;
-    uint64_t digest;  /* CRC-32C of that revision's events; 0 if unknown */
+    uint64_t digest;  /* CRC-32C of that revision's puts, or else its deletions; 0 if unknown */
     uint64_t users;   /* changes with each change of users or roles; 0 if unknown */
     uint64_t good_ms; /* each change that was made before this time has `revision` or a lower one */
     uint64_t cut_ms;  /* later revisions were seen at this time or later */
 };
 
-struct archive_copy {
-    uint64_t id;
-    uint64_t line;
-    uint64_t first_file; /* no earlier file has changes that the copy lacks */
-    uint64_t revision;
-    uint64_t users;
-    uint64_t size_bytes;
-    uint64_t began_ms, made_ms;          /* the copy shows a moment between these times */
-    uint64_t listed_ms, listed_revision; /* of the first file that lists the copy */
-    uint8_t checksum[ARCHIVE_CHECKSUM_BYTES];
-};
-
 struct change_head {
     uint64_t number;
-    uint64_t oldest;          /* the files before this one were removed on purpose */
     uint64_t line;            /* the number of the line's first file */
     uint64_t cause;           /* enum line_cause */
-    uint64_t is_last;         /* the archiver was stopped after this file */
+    uint64_t is_last;         /* the archiver stopped after this file */
     uint64_t revision_before; /* the file's changes follow this revision */
     struct archive_position position;
-    uint8_t previous[ARCHIVE_CHECKSUM_BYTES]; /* zeros if the file before is unknown */
+
+    uint64_t archive_id; /* 0 in a file of release 0.4 */
+    uint64_t timeline;   /* from 1 on */
+    /* For how long archivers have been running since the archive began. This is the only time that retention uses: it
+       can fall behind the true time, but no wrong clock makes it run ahead. */
+    uint64_t uptime_ms;
+    uint64_t interval_ms;  /* the writer stores a change within this time */
+    uint64_t heartbeat_ms; /* and writes its next file within this time in any case, if it can reach the cluster */
+
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES]; /* zeros if the previous file is unknown */
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* of this file; set by encoding and decoding */
-    uint32_t copy_count;
-    struct archive_copy copies[ARCHIVE_COPIES_MAX]; /* the oldest first */
+};
+
+/* A decoded change file. The views point into the input. */
+struct change_file {
+    struct change_head head;
+    struct bytes all, records;
+    struct bytes catalog; /* for change_file_read_catalog */
+    uint64_t oldest_0_4;  /* in version 1, the first file that is kept; otherwise 0 */
+};
+
+/* The content of archive-id and end-N. */
+struct archive_marker {
+    uint64_t archive_id;
+    uint64_t number;        /* N; 0 in archive-id */
+    uint64_t has_0_4_files; /* only in archive-id */
 };
 
 /* A put or a deletion. The views are borrowed. */
@@ -85,14 +104,11 @@ struct archive_change {
     uint64_t after_ms, seen_ms; /* the change was made between these times */
 };
 
-/* Writes the name of a file of changes, or of an end mark. Returns `out`. */
-const char *archive_name(const char *kind, uint64_t number, char out[static TARGET_NAME_BYTES]);
-const char *archive_copy_name(const struct archive_copy *copy, char out[static TARGET_NAME_BYTES]);
-/* Returns the number in a name of this kind, or 0 for any other name. A copy's number is its first_file. */
-uint64_t archive_name_number(const char *kind, const char *name);
-
 /* Returns the end of a sentence, such as "the history was compacted while no archiver followed it". */
 const char *line_cause_text(enum line_cause cause);
+
+/* Returns true if the file's changes continue those of the line before it, so that only its times are a new start. */
+bool change_head_continues_revisions(const struct change_head *head);
 
 /* Reads an mvccpb.Event, and leaves the times alone. Returns false if it is malformed. */
 bool change_read_event(struct bytes event, struct archive_change *out);
@@ -102,12 +118,28 @@ void change_append_times(struct buffer *records, uint64_t after_ms, uint64_t see
 void change_append_event(struct buffer *records, struct bytes event);
 void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s);
 
-/* Replaces the content of `out`. */
-void change_file_encode(struct change_head *head, struct bytes records, struct buffer *out);
-/* Checks all of the file. Returns NULL, or what is wrong with it. `records` points into the file. */
-const char *change_file_decode(struct bytes file, struct change_head *head, struct bytes *records);
-/* The result for a whole file in another format. */
+/*
+ * Encoders append to `out`. Decoders return NULL, or a static text that says what is wrong; that is change_file_unknown
+ * for intact data in a newer format.
+ */
 extern const char change_file_unknown[];
+
+/* Appends the file to the uncompressed content of a pack, and sets head->checksum. */
+void change_file_encode(struct change_head *head, const struct catalog *catalog, struct bytes records,
+                        struct buffer *out);
+/* Appends a decoded file in the same way. */
+void change_file_append(const struct change_file *file, struct buffer *out);
+/* Decodes and validates the next file of a pack's content. */
+const char *change_file_decode(struct reader *content, struct change_file *out);
+/* Replaces the content of `out`. */
+void change_file_read_catalog(const struct change_file *file, struct catalog *out);
+
+void change_pack_encode(struct bytes content, struct buffer *out);
+/* Replaces `content` by the uncompressed content, which may have up to `bytes_max`. */
+const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffer *content);
+
+void archive_marker_encode(const struct archive_marker *marker, struct buffer *out);
+const char *archive_marker_decode(struct bytes data, struct archive_marker *out);
 
 /* These walk through records that were decoded, each with a reader of its own. `change` must be the same for all calls,
    since it keeps the times. */

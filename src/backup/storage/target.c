@@ -105,11 +105,11 @@ enum error target_list(struct target *target, const char *prefix, const char *af
     return explain(target->place, "list", NULL, error, text);
 }
 
-/* Where a file's content goes: to `buffer`, or to `fd` if that is NULL. */
+/* Where a file's content goes: to `buffer`, or to `next` if that is NULL. */
 struct download {
     struct storage_sink sink;
     struct buffer *buffer;
-    int fd;
+    struct storage_sink *next;
     uint64_t size_bytes, bytes_max;
     bool lacks_key;
     uint8_t start[ENCRYPTED_MAGIC_BYTES];
@@ -127,12 +127,9 @@ static enum error download_write(struct storage_sink *sink, struct bytes piece, 
     if (piece.size > download->bytes_max - download->size_bytes) {
         return storage_fail(text, ERR_DAMAGED, "the file is larger than such a file can be; it was replaced");
     }
-    if (download->buffer != NULL) {
-        buffer_append(download->buffer, piece.data, piece.size);
-    } else if (!storage_write_at(download->fd, download->size_bytes, piece)) {
-        return storage_fail_system(text, "writing the local copy");
-    }
     download->size_bytes += piece.size;
+    if (download->buffer == NULL) return download->next->write(download->next, piece, text);
+    buffer_append(download->buffer, piece.data, piece.size);
     return ERR_OK;
 }
 
@@ -191,12 +188,11 @@ void target_read_all(struct target *target, struct target_read *reads, size_t co
     for (size_t i = 0; i < started; i++) CHECK(pthread_join(threads[i], NULL) == 0);
 }
 
-enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])
+enum error target_read_to_sink(struct target *target, const char *name, uint64_t bytes_max, struct storage_sink *sink,
+                               char text[static ERROR_TEXT_BYTES])
 {
-    struct download download = {.sink = {download_write}, .fd = fd, .bytes_max = UINT64_MAX};
-    enum error error = ftruncate(fd, 0) == 0 ? read_file(target, name, &download, text)
-                                             : storage_fail_system(text, "emptying the local copy");
-    return explain(target->place, "read", name, error, text);
+    struct download download = {.sink = {download_write}, .next = sink, .bytes_max = bytes_max};
+    return explain(target->place, "read", name, read_file(target, name, &download, text), text);
 }
 
 /* A source that is a local file. */

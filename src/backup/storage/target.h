@@ -30,6 +30,7 @@
     "AWS_REGION, AWS_ENDPOINT_URL, AWS_CA_BUNDLE and AWS_S3_ADDRESSING_STYLE describe the server.\n"
 
 struct storage;
+struct storage_sink;
 struct target;
 
 struct target_options {
@@ -67,9 +68,10 @@ enum error target_list(struct target *target, const char *prefix, const char *af
  */
 enum error target_read(struct target *target, const char *name, size_t bytes_max, struct buffer *out,
                        char text[static ERROR_TEXT_BYTES]);
-/* Does the same for a file of any size. Replaces the content of the regular file `fd`, and leaves its offset alone.
-   After an error, that content means nothing. */
-enum error target_read_to_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES]);
+/* Does the same for a file of any size, which goes to `sink` (storage.h) piece by piece. After an error, the pieces
+   mean nothing. */
+enum error target_read_to_sink(struct target *target, const char *name, uint64_t bytes_max, struct storage_sink *sink,
+                               char text[static ERROR_TEXT_BYTES]);
 
 /* One file of target_read_all. The caller sets the first two fields, and frees `content`. */
 struct target_read {

@@ -1,14 +1,16 @@
 /*
  * archive_command.c - the flags and the help of `coracle archive` and `coracle archive check`.
  */
-#include "backup/archive/archive.h"
-#include "backup/archive/archiver.h"
+#include <unistd.h>
+
+#include "backup/archive/archiver_service.h"
 #include "base/mem.h"
-#include "cli/backup/archive_check.h"
+#include "cli/backup/archive_check_command.h"
 #include "cli/backup/archive_drill.h"
+#include "cli/backup/archive_load.h"
 #include "cli/commands.h"
 #include "cli/online/remote.h"
-#include <unistd.h>
+#include "os/logger.h"
 
 /* Returns `rows`, and after them those of `unlisted` with other names, which --help doesn't show. The caller frees the
    result. */
@@ -47,7 +49,7 @@ static int check_command(int argument_count, char **arguments, const struct opti
         .usage = "coracle archive check TARGET [flags]",
         .description =
             "Reads every file of an archive, and says from when to when it can be restored. Names each gap,\n"
-            "and each file that was cut, changed or removed. Exit code 1: there is such a file, or nothing\n"
+            "and each file that is corrupt or missing. Exit code 1: there is such a file, or nothing\n"
             "can be restored.\n\n" ARCHIVE_DRILL_HELP,
         .examples = "  coracle archive check /backup/coracle\n"
                     "  coracle archive check s3://backups/coracle --restore --endpoints=10.0.0.1:7777\n",
@@ -60,20 +62,51 @@ static int check_command(int argument_count, char **arguments, const struct opti
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &place, NULL);
     mem_free(rows);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    return is_drill ? archive_drill(place, key_file, &remote) : archive_check(place, key_file, remote.json);
+    return is_drill ? archive_drill(place, key_file, &remote) : archive_check_command(place, key_file, remote.json);
+}
+
+static int run_archiver(struct archiver_service_options *options, const struct remote_options *remote)
+{
+    struct session_options cluster;
+    if (!remote_resolve(remote, &cluster)) return CLI_USAGE;
+
+    struct archiver_outcome outcome;
+    options->cluster = &cluster;
+    options->logger = os_logger_new(&(struct os_logger_options){.level = LOGGER_LEVEL_INFO, .fd = STDERR_FILENO});
+    archiver_service_run(options, &outcome);
+    if (!outcome.must_exit) os_logger_free(options->logger);
+    int exit_code = outcome.has_failed ? cli_fail(CLI_FAILED, "%s", outcome.text) : CLI_OK;
+    if (outcome.must_exit) _exit(exit_code);
+    return exit_code;
 }
 
 int archive_command(int argument_count, char **arguments)
 {
-    struct archiver_options options = {0};
+    struct archiver_service_options options = {.archiver.merge_file_count = ARCHIVE_MERGED_FILES_MAX};
+    struct archiver_options *archiver = &options.archiver;
     struct remote_options remote = remote_options_default();
-    const char *keep = "7d,4w", *copy_every = "1d";
+    const char *keep = "7d,4w", *copy_every = "1d", *interval = "1s";
     const struct option_row rows[] = {
-        OPT_TEXT("keep", &keep, "TIME,…",
-                 "Keep every moment of the first time. For each further one, keep one full copy of each unit: 4w is "
-                 "one of each of four weeks. The units are s, m, h, d and w. The newest full copy always stays."),
+        OPT_TEXT(
+            "keep", &keep, "TIME,…",
+            "Keep every point in time of the first span. For each further one, keep one full copy per unit: 4w is one "
+            "for each of four weeks. The units are s, m, h, d and w. Only time in which an archiver runs counts, and "
+            "the "
+            "newest full copy always stays."),
         OPT_TEXT("copy-every", &copy_every, "TIME",
                  "Make a full copy this often. A restore reads all changes since the last one."),
+        OPT_TEXT(
+            "interval", &interval, "TIME",
+            "Write changes this often, from 1s to 1h. That much can be lost; all requests to the target become rarer "
+            "by the same factor."),
+        OPT_NUMBER(
+            "new-timeline", &archiver->new_timeline, "N",
+            "Let a restored cluster continue the archive of the cluster that it replaces, as timeline N. The archiver "
+            "names N when it rejects the cluster.",
+            .low = 2, .high = ARCHIVE_NUMBER_MAX),
+        OPT_NUMBER("expire-timeline", &archiver->retention.released_timeline, "N",
+                   "Let --keep apply to timelines up to N. Without this, a timeline that has ended is kept for ever.",
+                   .low = 1, .high = ARCHIVE_NUMBER_MAX),
         ARCHIVE_KEY_ROW(&options.key_file),
         OPT_TEXT("metrics-file", &options.metrics_file, "PATH",
                  "Write metrics to this file each second, for the textfile collector of Prometheus's node exporter."),
@@ -88,8 +121,9 @@ int archive_command(int argument_count, char **arguments)
             "Keeps a backup that loses seconds: a full copy each day, and each second the changes since.\n"
             "TARGET is a directory or s3://BUCKET/PREFIX. The cluster may also be an etcd.\n\n"
             "Runs until it is stopped, and goes on where it was after any crash. If several archivers have\n"
-            "the same TARGET, one writes and the others stand by. With authentication, the user needs the\n"
-            "role root. A full copy passes through $TMPDIR or /var/tmp.\n\n"
+            "the same TARGET, one writes and the others stand by. An archive belongs to one cluster; another\n"
+            "one is rejected. After an error that retrying can't fix, the exit code is 1. With authentication,\n"
+            "the user needs the role root. A full copy passes through $TMPDIR or /var/tmp.\n\n"
             "To encrypt a new archive, make a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
             "give --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
             "`coracle archive check TARGET` says what can be restored, and `coracle restore TARGET` does it.\n",
@@ -101,27 +135,18 @@ int archive_command(int argument_count, char **arguments)
         .positional_max = 1,
         .environment = TARGET_HELP "\n" REMOTE_FLAGS_TEXT,
     };
-    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &options.place, NULL);
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &archiver->place, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
-    struct keep interval;
-    if (!keep_read(keep, &options.keep)) {
-        return cli_fail(CLI_USAGE, "--keep: \"%s\" isn't a list of up to four times, such as 7d,4w", keep);
-    }
-    if (!keep_read(copy_every, &interval) || interval.span_count != 1) {
+
+    char problem[ERROR_TEXT_BYTES];
+    archiver->copy_interval_ms = retention_parse_duration_ms(copy_every);
+    archiver->interval_ms = retention_parse_duration_ms(interval);
+    if (archiver->copy_interval_ms == 0)
         return cli_fail(CLI_USAGE, "--copy-every: \"%s\" isn't a time such as 6h or 1d", copy_every);
+    if (archiver->interval_ms == 0 || archiver->interval_ms > ARCHIVE_INTERVAL_MS_MAX) {
+        return cli_fail(CLI_USAGE, "--interval: \"%s\" isn't a time from 1s to 1h, such as 10s", interval);
     }
-    options.copy_interval_ms = interval.spans[0].count * interval.spans[0].unit_ms;
-    struct session *session = remote_connect(&remote, true);
-    struct session *copy_session = session != NULL ? remote_connect(&remote, false) : NULL;
-    char text[ERROR_TEXT_BYTES];
-    bool must_exit = false;
-    int exit_code = CLI_USAGE;
-    if (copy_session != NULL) {
-        bool good = archiver_run(&options, session, copy_session, &must_exit, text);
-        exit_code = good ? CLI_OK : cli_fail(CLI_FAILED, "%s", text);
-    }
-    if (must_exit) _exit(exit_code);
-    session_free(copy_session);
-    session_free(session);
-    return exit_code;
+    if (!retention_parse(keep, archiver->copy_interval_ms, &archiver->retention, problem))
+        return cli_fail(CLI_USAGE, "--keep: %s", problem);
+    return run_archiver(&options, &remote);
 }

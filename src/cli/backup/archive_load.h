@@ -5,6 +5,10 @@
 #define CORACLE_CLI_BACKUP_ARCHIVE_LOAD_H
 
 #include "backup/archive/archive_state.h"
+#include "base/options.h"
+
+#define ARCHIVE_KEY_ROW(key_file)                                                                                      \
+    OPT_TEXT("key-file", (key_file), "PATH", "The key with which the archive is encrypted.")
 
 /* `key_file` may be NULL. Both functions return NULL after printing the reason. */
 struct archive *cli_archive_open(const char *place, const char *key_file);

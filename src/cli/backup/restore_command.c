@@ -36,6 +36,8 @@ static const char usage[] =
     "      " MOMENT_EXAMPLES ".\n"
     "  --revision=N\n"
     "      Restore an archive with the changes up to this revision.\n"
+    "  --timeline=N\n"
+    "      Restore this timeline of an archive that has had several clusters; `coracle archive check` lists them.\n"
     "  --key-file=PATH\n"
     "      The key with which the archive is encrypted. Beside the node's --cert-file, call it --archive-key-file.\n"
     "  --keep-revisions\n"
@@ -79,7 +81,7 @@ int restore_node(const char *file, unsigned what, const struct config *config, c
 
 /* The flags for an archive; NULL if they aren't given. */
 struct archive_flags {
-    const char *at, *revision, *key_file;
+    const char *at, *revision, *timeline, *key_file;
 };
 
 static void read_moment(const struct archive_flags *flags, struct archive_moment *out, struct buffer *problems)
@@ -92,6 +94,9 @@ static void read_moment(const struct archive_flags *flags, struct archive_moment
     } else if (flags->revision != NULL &&
                (!options_read_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
         buffer_append_format(problems, "--revision: \"%s\" isn't a number above 0\n", flags->revision);
+    }
+    if (flags->timeline != NULL && (!options_read_number(flags->timeline, &out->timeline) || out->timeline == 0)) {
+        buffer_append_format(problems, "--timeline: \"%s\" isn't a number above 0\n", flags->timeline);
     }
     out->has_time = flags->at != NULL;
     out->revision = (store_revision)revision;
@@ -109,17 +114,20 @@ static int restore_archive(const char *place, const char *key_file, struct archi
         return cli_fail(CLI_FAILED, "nothing was restored; --revision=N or --at=TIME names another moment");
     store_revision revision = archive_state_revision(state);
     uint64_t time_ms = archive_state_time_ms(state);
+    char timeline[48] = "";
+    if (archive_state_newest_timeline(state) > 1)
+        snprintf(timeline, sizeof timeline, " --timeline=%" PRIu64, archive_state_timeline(state));
     archive_state_warn(state, cli_observer());
     int exit_code = restore_from(place, state, what, config, cluster);
     archive_state_free(state);
     if (exit_code != CLI_OK) return exit_code;
     char text[CALENDAR_TEXT_BYTES];
     printf("  it has the archive's changes up to revision %" PRId64 ", and all from before %s\n", revision,
-           archive_time(time_ms, text));
+           moment_format((int64_t)(time_ms / 1000), text));
     if (cluster->count > 1 && moment.has_time) {
-        printf("  restore the other members with --at=%s\n", calendar_format(moment.time_s, text));
+        printf("  restore the other members with --at=%s%s\n", calendar_format(moment.time_s, text), timeline);
     } else if (cluster->count > 1) {
-        printf("  restore the other members with --revision=%" PRId64 "\n", revision);
+        printf("  restore the other members with --revision=%" PRId64 "%s\n", revision, timeline);
     }
     return CLI_OK;
 }
@@ -179,8 +187,9 @@ int restore_command(int argument_count, char **arguments)
     struct archive_moment moment = {0};
     flags.at = take_value("--at", &argument_count, arguments);
     flags.revision = take_value("--revision", &argument_count, arguments);
+    flags.timeline = take_value("--timeline", &argument_count, arguments);
     flags.key_file = take_value("--archive-key-file", &argument_count, arguments);
-    bool is_archive = flags.at != NULL || flags.revision != NULL || flags.key_file != NULL ||
+    bool is_archive = flags.at != NULL || flags.revision != NULL || flags.timeline != NULL || flags.key_file != NULL ||
                       (argument_count > 0 && archive_is_at(arguments[0]));
     bool has_certificate = false; /* then --key-file is the node's */
     for (int i = 0; i < argument_count; i++) has_certificate |= strncmp(arguments[i], "--cert-file", 11) == 0;

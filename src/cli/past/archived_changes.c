@@ -28,7 +28,7 @@ static void append_change(const struct archive_change *change, struct buffer *ou
 /* Appends the changes of the file that was read last. Returns false if it has none. */
 static bool append_file(const struct archived_changes *query, struct buffer *out)
 {
-    struct protobuf_reader reader = protobuf_reader_of(query->archive->records);
+    struct protobuf_reader reader = protobuf_reader_of(query->archive->file.records);
     struct archive_change change = {0}, *found = NULL;
     size_t count = 0, capacity = 0;
     while (change_next(&reader, &change) && change.seen_ms < query->before_ms) {
@@ -51,8 +51,16 @@ static bool begin(struct call_run *run, struct archived_changes *query)
     query->before_ms = (uint64_t)second * 1000;
     query->archive = cli_archive_open(query->from->place, query->from->key_file);
     if (query->archive == NULL) run->exit_code = CLI_FAILED;
-    if (query->archive != NULL) query->number = query->archive->last_number;
-    return query->archive != NULL;
+    if (query->archive == NULL) return false;
+
+    /* A timeline's files end where the next one's first line begins. */
+    const struct catalog *catalog = &query->archive->catalog;
+    uint64_t timeline = query->from->timeline;
+    query->number = query->archive->last_number;
+    for (size_t i = catalog->count; timeline != 0 && i > 0 && catalog->copies[i - 1].timeline > timeline; i--) {
+        query->number = catalog_previous_kept(catalog, catalog->copies[i - 1].line - 1);
+    }
+    return true;
 }
 
 const struct json_value *archived_changes_next(struct call_run *run, struct archived_changes *query,
@@ -62,21 +70,27 @@ const struct json_value *archived_changes_next(struct call_run *run, struct arch
     struct archive *archive = query->archive;
     struct buffer out = {0};
     json_append_format(&out, "{'changes':[");
-    for (bool found = false; !found && query->number >= archive->newest.oldest; query->number--) {
+    for (bool found = false; !found && query->number != 0;) {
         enum error error = archive_read(archive, query->number, NULL);
-        if (error == ERR_DAMAGED && query->damage_count == 0 && archive_has_expired(archive)) {
+        query->number = catalog_previous_kept(&archive->catalog, query->number - 1);
+        if (error == ERR_DAMAGED && query->corrupt_count == 0 && archive_has_expired(archive)) {
             query->number = 0;
             break;
         }
         if (error != ERR_OK) run->exit_code = cli_fail(CLI_FAILED, "%s", archive->text);
-        if (error != ERR_OK && (error != ERR_DAMAGED || ++query->damage_count > ARCHIVE_DAMAGE_MAX)) {
+        if (error != ERR_OK && (error != ERR_DAMAGED || ++query->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX)) {
             buffer_free(&out);
             return NULL;
         }
-        found = error == ERR_OK && append_file(query, &out);
+        if (error != ERR_OK) continue;
+
+        /* Revisions of different timelines would be mixed up, so only one is listed. */
+        const struct change_head *head = &archive->file.head;
+        if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
+        found = append_file(query, &out);
+        if (head->line == head->number && head->cause == LINE_OTHER_CLUSTER) query->number = 0;
     }
-    json_append_format(&out, "],'archive':%s,'next':%s}", archive->place,
-                       query->number >= archive->newest.oldest ? "more" : "");
+    json_append_format(&out, "],'archive':%s,'next':%s}", archive->place, query->number != 0 ? "more" : "");
     struct bytes text = bytes_of(memcpy(arena_alloc(arena, out.size), out.data, out.size), out.size);
     buffer_free(&out);
     return json_parse(text, arena, NULL);

@@ -15,12 +15,12 @@ struct archived_changes {
 
     struct archive *archive; /* the caller closes it */
     uint64_t before_ms;
-    uint64_t number; /* of the next file */
-    uint32_t damage_count;
+    uint64_t number; /* of the next file; 0 at the end */
+    uint32_t corrupt_count;
 };
 
 /* Returns the next page, newest first, which is in `arena`. Returns NULL after printing why there is none. A change that
-   the archiver has caught up on has "made_after" and "made_before" in place of "time". A damaged file is named and left
+   the archiver has caught up on has "made_after" and "made_before" in place of "time". A corrupt file is named and left
    out, and the command's exit code is then 1. */
 const struct json_value *archived_changes_next(struct call_run *run, struct archived_changes *query,
                                                struct arena *arena);

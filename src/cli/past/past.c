@@ -61,7 +61,7 @@ const struct json_value *past_ask_at(struct call_run *run, struct bytes key, con
 struct archive_state *past_load(struct call_run *run, const struct past_archive *archive, const char *at,
                                 store_revision revision)
 {
-    struct archive_moment moment = {.revision = revision};
+    struct archive_moment moment = {.revision = revision, .timeline = archive->timeline};
     if (at != NULL && run->problem.size == 0 && moment_read(at, time(NULL), &moment.time_s, &run->problem)) {
         moment.has_time = true;
     }

@@ -5,9 +5,8 @@
 #ifndef CORACLE_CLI_PAST_PAST_H
 #define CORACLE_CLI_PAST_PAST_H
 
-#include "backup/archive/archive.h"
-#include "backup/archive/archive_state.h"
 #include "backup/moment.h"
+#include "cli/backup/archive_load.h"
 #include "cli/calls/call.h"
 #include "json/json_tree.h"
 
@@ -23,10 +22,14 @@ const struct json_value *past_ask_at(struct call_run *run, struct bytes key, con
 /* The flags for a past that the cluster has forgotten. */
 struct past_archive {
     const char *place, *key_file; /* NULL if the flag isn't given */
+    uint64_t timeline;            /* 0 if it isn't given */
 };
 #define PAST_ARCHIVE_ROWS(archive)                                                                                     \
     OPT_TEXT("archive", &(archive)->place, "TARGET",                                                                   \
              "Read the past from what `coracle archive TARGET` has kept, and not from the cluster."),                  \
+        OPT_NUMBER("timeline", &(archive)->timeline, "N",                                                              \
+                   "Read this timeline of the archive; `coracle archive check` lists them.", .low = 1,                 \
+                   .high = ARCHIVE_NUMBER_MAX),                                                                        \
         ARCHIVE_KEY_ROW(&(archive)->key_file)
 /* Opens the session, which uses no network yet. Returns the archive's state at the time `at` if that isn't NULL, else at
    the revision if that isn't 0, else its newest one. Returns NULL after printing why there is none. */

@@ -208,6 +208,27 @@ static void check_arguments(struct call_run *run)
     }
 }
 
+/* Keys of another cluster are put into this one only on request. */
+static int check_origin(struct call_run *run, const struct archive_state *state)
+{
+    if (archive.timeline != 0) return CLI_OK;
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    const Etcdserverpb__StatusResponse *status = session_ask(run->session, ETCD_STATUS, &request.base, 0);
+    if (status == NULL) return remote_fail(run->session, NULL);
+
+    uint64_t live_id = status->header != NULL ? status->header->cluster_id : 0,
+             archived_id = archive_state_cluster_id(state);
+    uint64_t timeline = archive_state_timeline(state);
+    if ((archived_id == live_id || archived_id == 0) && timeline == archive_state_newest_timeline(state)) return CLI_OK;
+    return cli_fail_with(run->remote.json, ERR_WRONG_CLUSTER,
+                         "nothing was changed: at that point, %s has %s cluster %016" PRIx64
+                         ", and the endpoints are cluster %016" PRIx64
+                         ". Check --archive and --endpoints. If you do want that cluster's keys, as after a restore, "
+                         "add --timeline=%" PRIu64,
+                         archive.place, archived_id == live_id ? "an earlier history of" : "the keys of", archived_id,
+                         live_id, timeline);
+}
+
 static int undo(struct call_run *run)
 {
     check_arguments(run);
@@ -221,6 +242,10 @@ static int undo(struct call_run *run)
         plan.archived = past_load(run, &archive, to, plan.then);
         if (plan.archived == NULL) return run->exit_code;
         plan.then = archive_state_revision(plan.archived);
+        if ((run->exit_code = check_origin(run, plan.archived)) != CLI_OK) {
+            archive_state_free(plan.archived);
+            return run->exit_code;
+        }
     } else if (to != NULL) {
         page = past_ask_at(run, all ? bytes_of("", 1) : plan.prefix, to);
         if (page == NULL) return run->exit_code;

@@ -2,6 +2,7 @@
  * recover.c - `coracle recover`: judges what is left of a cluster (survey.h), and prints or runs the way back (steps.h).
  */
 #define _GNU_SOURCE 1
+#include "cli/backup/archive_load.h"
 #include "cli/calls/call.h"
 
 #include <errno.h>

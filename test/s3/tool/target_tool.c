@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/storage/storage.h"
 #include "backup/storage/target.h"
 #include "base/check.h"
 #include "base/mem.h"
@@ -49,12 +50,29 @@ static enum error repeat(struct target *target, char *text)
     return ERR_OK;
 }
 
+struct file_sink {
+    struct storage_sink sink;
+    int fd;
+    uint64_t size_bytes;
+};
+
+static enum error write_piece(struct storage_sink *sink, struct bytes piece, char *text)
+{
+    struct file_sink *file = (struct file_sink *)sink;
+    if (!storage_write_at(file->fd, file->size_bytes, piece)) return storage_fail_system(text, "write");
+    file->size_bytes += piece.size;
+    return ERR_OK;
+}
+
 static enum error call(struct target *target, const char *verb, const char *first, const char *second, char *text)
 {
     if (strcmp(verb, "create") == 0) return target_create_from_fd(target, first, open(second, O_RDONLY), text);
-    if (strcmp(verb, "read") == 0) return target_read_to_fd(target, first, open(second, O_RDWR | O_CREAT, 0600), text);
     if (strcmp(verb, "read_all") == 0) return read_all(target, first, text);
     if (strcmp(verb, "repeat") == 0) return repeat(target, text);
+    if (strcmp(verb, "read") == 0) {
+        struct file_sink file = {{write_piece}, open(second, O_WRONLY | O_CREAT | O_TRUNC, 0600), 0};
+        return target_read_to_sink(target, first, UINT64_MAX, &file.sink, text);
+    }
     if (strcmp(verb, "remove") == 0) return target_remove(target, first, text);
     struct target_listing listing;
     enum error error = target_list(target, first, second, &listing, text);

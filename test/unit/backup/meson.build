@@ -2,7 +2,7 @@ backup_tests = [
     'aws',
     'drill_budget',
     'etcd_data',
-    'keep',
+    'retention',
     'moment',
     'target',
 ]

@@ -15,6 +15,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "backup/storage/storage.h"
 #include "backup/storage/target.h"
 #include "base/mem.h"
 #include "base/types.h"
@@ -102,6 +103,20 @@ static void assert_listing(struct target *target, const char *prefix, const char
     mem_free(listing.files);
 }
 
+struct file_sink {
+    struct storage_sink sink;
+    FILE *file;
+};
+
+static enum error write_to_file(struct storage_sink *sink, struct bytes piece, char *reason)
+{
+    (void)reason;
+    FILE *file = ((struct file_sink *)sink)->file;
+    if (piece.size > 0) assert_int_equal(fwrite(piece.data, 1, piece.size, file), piece.size);
+    assert_int_equal(fflush(file), 0);
+    return ERR_OK;
+}
+
 static void files_of_all_sizes_come_back(void **state)
 {
     (void)state;
@@ -112,7 +127,8 @@ static void files_of_all_sizes_come_back(void **state)
         FILE *local = tmpfile();
         struct buffer out = {0};
         create(target, "one", size);
-        assert_int_equal(target_read_to_fd(target, "one", fileno(local), text), ERR_OK);
+        struct file_sink sink = {{write_to_file}, local};
+        assert_int_equal(target_read_to_sink(target, "one", size, &sink.sink, text), ERR_OK);
         assert_int_equal(target_create_from_fd(target, "two", fileno(local), text), ERR_OK);
         if (size > 0) assert_int_equal(target_read(target, "two", size - 1, &out, text), ERR_DAMAGED);
         assert_int_equal(target_read(target, "two", size, &out, text), ERR_OK);

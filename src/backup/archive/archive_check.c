@@ -1,0 +1,195 @@
+#include "backup/archive/archive_check.h"
+
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "backup/archive/full_copy.h"
+#include "base/mem.h"
+
+#define ATTEMPTS_MAX 8u
+
+struct checker {
+    struct archive *archive;
+    struct archive_check *result;
+    const struct observer *observer;
+    uint64_t total_bytes;
+    size_t next_copy; /* the first one that wasn't read yet */
+    /* What the next change file adds to. After a step of the clock, changes go on, but have no usable times. */
+    enum { EXTENDS_NOTHING, EXTENDS_SPAN, EXTENDS_UNTIMED } extends;
+};
+
+static struct archive_span *append_span(struct archive_spans *spans, struct archive_span span)
+{
+    MEM_GROW(spans->items, spans->count, spans->capacity);
+    spans->items[spans->count] = span;
+    return &spans->items[spans->count++];
+}
+
+static struct archive_span *last_span(struct archive_spans *spans)
+{
+    return spans->count > 0 ? &spans->items[spans->count - 1] : NULL;
+}
+
+static void report_progress(const struct checker *checker, uint64_t more_bytes)
+{
+    uint64_t done_bytes = MIN(checker->archive->read_bytes + more_bytes, checker->total_bytes);
+    observer_progress(checker->observer, "checking", PROGRESS_BYTES, done_bytes, checker->total_bytes);
+}
+
+/* Folds the phases of each full copy into the one bar of the whole check. */
+static void report_copy_progress(void *user, const struct progress *progress)
+{
+    report_progress(user, strcmp(progress->phase, "downloading") == 0 ? progress->done : 0);
+}
+
+/* Returns the error, unless it is corruption. Returns ERR_COMPACTED if the check must start again. */
+static enum error note_corruption(struct checker *checker, enum error error)
+{
+    struct archive_check *result = checker->result;
+    if (error != ERR_DAMAGED) return error;
+    if (checker->archive->has_changed && result->corrupt_count < ATTEMPTS_MAX && archive_has_expired(checker->archive))
+        return ERR_COMPACTED;
+    if (result->corrupt_count++ < ARCHIVE_CORRUPT_FILES_MAX)
+        buffer_append_format(&result->corruption, "%s\n", checker->archive->text);
+    return ERR_OK;
+}
+
+static void end_span(struct checker *checker, const char *gap)
+{
+    if (checker->extends == EXTENDS_SPAN) checker->result->gap_after = gap;
+    checker->extends = EXTENDS_NOTHING;
+}
+
+/* Reads the copies whose changes begin with this file, or before it. */
+static enum error check_copies(struct checker *checker, uint64_t number)
+{
+    const struct catalog *catalog = &checker->archive->catalog;
+    struct archive_check *result = checker->result;
+    for (; checker->next_copy < catalog->count && catalog->copies[checker->next_copy].first_file <= number;
+         checker->next_copy++) {
+        const struct archive_copy *copy = &catalog->copies[checker->next_copy];
+        enum error error = full_copy_load(checker->archive, copy, NULL, NULL);
+        if (error != ERR_OK) {
+            if ((error = note_corruption(checker, error)) != ERR_OK) return error;
+            continue;
+        }
+        result->file_count++;
+        if (checker->extends == EXTENDS_SPAN) continue;
+
+        const struct archive_span *previous = last_span(&result->spans);
+        const char *gap = previous != NULL && previous->timeline != copy->timeline ? line_cause_text(LINE_OTHER_CLUSTER)
+                                                                                   : result->gap_after;
+        uint64_t from_ms = (copy->made_ms / 1000 + 1) * 1000;
+        append_span(&result->spans, (struct archive_span){copy->timeline, copy->cluster_id, copy->revision,
+                                                          copy->revision, from_ms, from_ms, gap});
+        result->gap_after = NULL;
+        checker->extends = EXTENDS_SPAN;
+        if (copy->kept_from == 0) end_span(checker, "the changes are older than --keep says");
+    }
+    return ERR_OK;
+}
+
+static void collect_untimed(struct checker *checker, const struct change_file *file)
+{
+    struct archive_spans *untimed = &checker->result->untimed;
+    const struct archive_span *span = last_span(&checker->result->spans);
+    struct protobuf_reader reader = protobuf_reader_of(file->records);
+    for (struct archive_change change = {0}; change_next(&reader, &change);) {
+        if (checker->extends == EXTENDS_SPAN && change.seen_ms - change.after_ms <= ARCHIVE_UNSEEN_MS_MAX) continue;
+        if (change.revision <= span->first_revision) continue;
+
+        struct archive_span *last = last_span(untimed);
+        if (last == NULL || last->timeline != span->timeline || last->last_revision + 1 < change.revision) {
+            uint64_t from_ms = checker->extends == EXTENDS_SPAN && change.after_ms != 0 ? change.after_ms : span->to_ms;
+            last = append_span(
+                untimed, (struct archive_span){span->timeline, span->cluster_id, change.revision, .from_ms = from_ms});
+        }
+        last->last_revision = change.revision;
+        last->to_ms = change.seen_ms;
+    }
+}
+
+static void extend_span(struct checker *checker, const struct change_file *file)
+{
+    const struct change_head *head = &file->head;
+    if (head->line == head->number) {
+        bool continues = checker->extends != EXTENDS_NOTHING && change_head_continues_revisions(head);
+        end_span(checker, line_cause_text((enum line_cause)head->cause));
+        if (continues) checker->extends = EXTENDS_UNTIMED;
+    }
+    if (checker->extends != EXTENDS_NOTHING) collect_untimed(checker, file);
+    if (checker->extends != EXTENDS_SPAN) return;
+
+    struct archive_span *span = last_span(&checker->result->spans);
+    span->last_revision = MAX(span->last_revision, head->position.revision);
+    span->to_ms = MAX(span->to_ms, head->position.good_ms);
+}
+
+static enum error check_objects(struct checker *checker)
+{
+    struct archive *archive = checker->archive;
+    const struct catalog *catalog = &archive->catalog;
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
+    bool has_previous = false;
+    archive->read_ahead_to = archive->last_number;
+    for (uint64_t number = catalog->count > 0 ? 1 : archive->newest.line; number <= archive->last_number; number++) {
+        if (catalog_next_kept(catalog, number) != number) {
+            number = catalog_next_kept(catalog, number);
+            end_span(checker, "the changes are older than --keep says");
+            has_previous = false;
+        }
+        enum error error = check_copies(checker, number);
+        if (error == ERR_OK) error = archive_read(archive, number, has_previous ? previous : NULL);
+        report_progress(checker, 0);
+        has_previous = error == ERR_OK;
+        if ((error = note_corruption(checker, error)) != ERR_OK) return error;
+        if (has_previous) {
+            memcpy(previous, archive->file.head.checksum, sizeof previous);
+            checker->result->file_count++;
+            extend_span(checker, &archive->file);
+            continue;
+        }
+
+        /* Nothing can be restored before the next copy. So a corrupt merged object is named once, and a long gap isn't
+           walked through. */
+        end_span(checker, "a file is corrupt or missing");
+        uint64_t next_copy_file =
+            checker->next_copy < catalog->count ? catalog->copies[checker->next_copy].first_file : UINT64_MAX;
+        const struct listed_object *listed = archive_locate(archive, number);
+        if (listed != NULL) number = MIN(listed->object.last, next_copy_file - 1);
+        if (checker->result->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX) number = next_copy_file - 1;
+    }
+    return ERR_OK;
+}
+
+enum error archive_check_run(struct archive *archive, struct archive_check *out)
+{
+    const struct observer *observer = archive->observer;
+    enum error error = ERR_COMPACTED;
+    *out = (struct archive_check){0};
+    for (uint32_t attempt = 0; error == ERR_COMPACTED && attempt < ATTEMPTS_MAX; attempt++) {
+        struct checker checker = {.archive = archive, .result = out, .observer = observer};
+        struct observer copy_observer = {.progress = report_copy_progress, .user = &checker};
+        archive->observer = &copy_observer;
+        archive_check_free(out);
+        error = attempt == 0 ? ERR_OK : archive_scan(archive);
+        for (size_t i = 0; i < archive->listing_count; i++) checker.total_bytes += archive->listing[i].size_bytes;
+        if (error == ERR_OK) error = check_objects(&checker);
+        out->size_bytes = archive->read_bytes;
+        archive->observer = observer;
+    }
+    observer_progress_end(observer);
+    if (error == ERR_COMPACTED) {
+        snprintf(archive->text, sizeof archive->text,
+                 "%.200s: the archiver removes files before they are checked; let --keep keep more", archive->place);
+    }
+    return error;
+}
+
+void archive_check_free(struct archive_check *check)
+{
+    mem_free(check->spans.items);
+    mem_free(check->untimed.items);
+    buffer_free(&check->corruption);
+    *check = (struct archive_check){0};
+}

@@ -1,0 +1,343 @@
+#include "backup/archive/archiver_service.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/random.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "backup/archive/follower.h"
+#include "backup/archive/jobs.h"
+#include "backup/snapshot_download.h"
+#include "backup/storage/storage.h"
+#include "backup/target_name.h"
+#include "base/check.h"
+#include "base/mem.h"
+#include "os/thread.h"
+
+#define STEP_PAUSE_US 20000u
+#define WAIT_INTERVAL (100 * TIME_NS_PER_MS)
+#define METRICS_INTERVAL TIME_NS_PER_S
+/* After a signal, the core has this long for its last file. */
+#define STOP_TIME (5 * TIME_NS_PER_S)
+#define LAST_REPORT_TIMEOUT (2 * TIME_NS_PER_S)
+#define CLOCK_READING_MS_MAX 10u
+
+struct job_thread {
+    struct archive_job *job; /* NULL if no thread waits to be joined */
+    pthread_t thread;
+};
+
+struct service {
+    struct archiver_port port;
+    const struct archiver_service_options *options;
+    struct session *session, *copy_session;
+    struct follower *follower;
+    struct archiver *archiver;
+    struct job_thread jobs[JOB_MAINTENANCE + 1];
+    uint64_t started_ms;
+    char target_name[BACKUP_TARGET_BYTES];
+
+    atomic_bool must_stop, has_ended;
+    pthread_mutex_t status_lock;
+    struct archiver_status status;
+};
+
+/* ---- the port ---- */
+
+static struct archiver_clocks service_read_clocks(struct archiver_port *port)
+{
+    (void)port;
+    /* A pause between the two readings would look like a step of the clock. */
+    for (;;) {
+        struct timespec wall;
+        uint64_t steady_ms = follower_steady_ms();
+        clock_gettime(CLOCK_REALTIME, &wall);
+        if (follower_steady_ms() - steady_ms > CLOCK_READING_MS_MAX) continue;
+        uint64_t wall_ms = wall.tv_sec < 0 ? 0 : (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000;
+        return (struct archiver_clocks){wall_ms, steady_ms};
+    }
+}
+
+static enum error fail_for_session(struct session *session, const char *reason, char *text)
+{
+    return storage_fail(text, session_failed_permanently(session) ? ERR_NO_PERMISSION : ERR_NETWORK, "%s", reason);
+}
+
+/* The read also makes the node catch up. */
+static enum error check_cluster(struct session *session, uint64_t cluster_id, char *text)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = client_binary(bytes_of_string("any"));
+    request.count_only = true;
+    const Etcdserverpb__RangeResponse *response = session_ask(session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL) return fail_for_session(session, session_error_text(session), text);
+    if (response->header->cluster_id == cluster_id) return ERR_OK;
+    session_use_next_node(session);
+    return storage_fail(text, ERR_WRONG_CLUSTER, "%s belongs to another cluster", session_endpoint(session));
+}
+
+struct scratch_writer {
+    struct scratch_file *file;
+    char *text;
+};
+
+static bool append_to_scratch(void *user, struct bytes piece)
+{
+    struct scratch_writer *writer = user;
+    return scratch_file_append(writer->file, piece, writer->text) == ERR_OK;
+}
+
+static enum error service_download_snapshot(struct archiver_port *port, uint64_t cluster_id, struct scratch_file *out,
+                                            char text[static ERROR_TEXT_BYTES])
+{
+    struct session *session = ((struct service *)port)->copy_session;
+    struct scratch_writer writer = {out, text};
+    struct snapshot_download download = {.write = append_to_scratch, .user = &writer};
+    enum error error = check_cluster(session, cluster_id, text);
+    if (error != ERR_OK) return error;
+
+    if (snapshot_download(session, &download) != ERR_OK) {
+        return download.text[0] != '\0' ? fail_for_session(session, download.text, text) : ERR_IO;
+    }
+    /* The client may have moved to another endpoint in between. */
+    return check_cluster(session, cluster_id, text);
+}
+
+static uint64_t service_random(struct archiver_port *port)
+{
+    (void)port;
+    uint64_t number;
+    CHECK(getrandom(&number, sizeof number, 0) == sizeof number);
+    return number;
+}
+
+static void service_reset_feed(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position)
+{
+    follower_reset(((struct service *)port)->follower, mode, position);
+}
+
+static void service_set_clock_offset(struct archiver_port *port, int64_t offset_ms)
+{
+    follower_set_clock_offset(((struct service *)port)->follower, offset_ms);
+}
+
+static struct feed_status service_take_feed(struct archiver_port *port, struct buffer *records)
+{
+    return follower_take(((struct service *)port)->follower, records);
+}
+
+static void *run_job_thread(void *job)
+{
+    archive_job_run(job);
+    return NULL;
+}
+
+static bool service_start_job(struct archiver_port *port, struct archive_job *job)
+{
+    struct job_thread *slot = &((struct service *)port)->jobs[job->kind];
+    if (slot->job != NULL) pthread_join(slot->thread, NULL);
+    bool has_started =
+        os_thread_start(job->kind == JOB_COPY ? "copy" : "maintenance", run_job_thread, job, &slot->thread);
+    slot->job = has_started ? job : NULL;
+    return has_started;
+}
+
+static void *run_core_thread(void *user)
+{
+    struct service *service = user;
+    for (;; usleep(STEP_PAUSE_US)) {
+        if (service->must_stop) archiver_stop(service->archiver);
+        const struct archiver_status *status = archiver_step(service->archiver);
+        pthread_mutex_lock(&service->status_lock);
+        service->status = *status;
+        pthread_mutex_unlock(&service->status_lock);
+        if (status->state == ARCHIVER_STOPPED || status->state == ARCHIVER_FAILED) break;
+    }
+    service->has_ended = true;
+    return NULL;
+}
+
+/* ---- publishing ---- */
+
+static struct archiver_status current_status(struct service *service)
+{
+    pthread_mutex_lock(&service->status_lock);
+    struct archiver_status status = service->status;
+    pthread_mutex_unlock(&service->status_lock);
+    status.error_count += follower_error_count(service->follower);
+    return status;
+}
+
+/* Without a safe point, the age counts from the start, so that one alert covers both cases. */
+static uint64_t safe_age_ms(const struct service *service, const struct archiver_status *status, uint64_t steady_ms)
+{
+    int64_t since_ms = status->safe_revision != 0 ? status->safe_steady_ms : (int64_t)service->started_ms;
+    return (int64_t)steady_ms > since_ms ? (uint64_t)((int64_t)steady_ms - since_ms) : 0;
+}
+
+static struct backup_report report_of(const struct service *service, const struct archiver_status *status)
+{
+    struct backup_report report = {
+        .kind = status->safety,
+        .is_writer = status->is_writer,
+        .safe_age_ms = safe_age_ms(service, status, follower_steady_ms()),
+        .safe_revision = status->safe_revision,
+        .interval_ms = service->options->archiver.interval_ms,
+        .size_bytes = status->size_bytes,
+        .error_count = status->error_count,
+    };
+    memcpy(report.target, service->target_name, sizeof report.target);
+    snprintf(report.problem, sizeof report.problem, "%.*s", (int)sizeof report.problem - 1, status->problem);
+    return report;
+}
+
+static void write_metrics(struct service *service, const struct archiver_status *status)
+{
+    struct archiver_clocks now = service_read_clocks(&service->port);
+    double age_s = (double)safe_age_ms(service, status, now.steady_ms) / 1000;
+    const struct {
+        const char *name, *help;
+        double value;
+    } rows[] = {
+        {"safe_age_seconds", "Age of the newest point in time that can be restored.", age_s},
+        {"safe_timestamp_seconds", "That point, since 1970; 0 if there is none.",
+         status->safe_revision != 0 ? (double)now.wall_ms / 1000 - age_s : 0},
+        {"safe_revision", "The newest revision that can be restored; 0 if there is none.",
+         (double)status->safe_revision},
+        {"copy_timestamp_seconds", "When the full copy for that revision was made.", (double)status->copy_ms / 1000},
+        {"size_bytes", "Size of all files.", (double)status->size_bytes},
+        {"writing", "1 if this archiver writes, 0 if it stands by.", status->is_writer},
+        {"errors_total", "Failed calls to the cluster and the target.", (double)status->error_count},
+    };
+    const char *path = service->options->metrics_file;
+    char unfinished[4096];
+    snprintf(unfinished, sizeof unfinished, "%s.tmp", path);
+    FILE *file = fopen(unfinished, "we");
+    for (size_t i = 0; file != NULL && i < ARRAY_COUNT(rows); i++) {
+        const char *name = rows[i].name, *type = strstr(name, "_total") != NULL ? "counter" : "gauge";
+        fprintf(file, "# HELP coracle_archive_%s %s\n# TYPE coracle_archive_%s %s\ncoracle_archive_%s %.16g\n", name,
+                rows[i].help, name, type, name, rows[i].value);
+    }
+    if (file == NULL || fclose(file) != 0 || rename(unfinished, path) != 0) {
+        logger_warn(service->options->logger, "the metrics can't be written", "file=%s reason=\"%s\"", path,
+                    strerror(errno));
+    }
+}
+
+/* Neither the cluster nor the file of metrics may keep saying "safe" after the process has failed. */
+static void publish_failure(struct service *service, const struct archiver_status *status)
+{
+    if (service->options->metrics_file != NULL) write_metrics(service, status);
+
+    struct backup_report report = report_of(service, status);
+    follower_report_now(service->follower, &report, LAST_REPORT_TIMEOUT);
+}
+
+/* ---- the main thread ---- */
+
+static void follow_cluster(struct service *service, struct archiver_outcome *out)
+{
+    struct session *session = service->session;
+    time_ns stop_at = TIME_NS_NEVER, metrics_at = 0;
+    while (!service->has_ended && session_now(session) < stop_at) {
+        struct archiver_status status = current_status(service);
+        struct backup_report report = report_of(service, &status);
+        follower_report(service->follower, &report);
+        if (service->options->metrics_file != NULL && session_now(session) >= metrics_at) {
+            metrics_at = session_now(session) + METRICS_INTERVAL;
+            write_metrics(service, &status);
+        }
+
+        session_wait(session, session_now(session) + WAIT_INTERVAL);
+        out->has_failed = out->has_failed || follower_has_failed(service->follower, out->text);
+        if ((session_signal(session) != 0 || out->has_failed) && !service->must_stop) {
+            stop_at = session_now(session) + STOP_TIME;
+            service->must_stop = true;
+        }
+        session_forget_signal(session);
+    }
+}
+
+static void run_threads(struct service *service, struct archiver_outcome *out)
+{
+    pthread_t core;
+    if (!os_thread_start("archiver", run_core_thread, service, &core)) {
+        *out = (struct archiver_outcome){.has_failed = true, .text = OS_THREADS_REFUSED};
+        return;
+    }
+    follow_cluster(service, out);
+
+    if (!service->has_ended) {
+        pthread_detach(core);
+        if (!out->has_failed)
+            snprintf(out->text, sizeof out->text,
+                     "the last changes couldn't be written; the next archiver reads them again");
+        out->has_failed = out->must_exit = true;
+        return;
+    }
+    pthread_join(core, NULL);
+    for (struct job_thread *slot = service->jobs; slot < service->jobs + ARRAY_COUNT(service->jobs); slot++) {
+        if (slot->job == NULL) continue;
+        bool is_done = slot->job->is_done;
+        is_done ? pthread_join(slot->thread, NULL) : pthread_detach(slot->thread);
+        out->must_exit |= !is_done;
+    }
+
+    struct archiver_status status = current_status(service);
+    if (status.state != ARCHIVER_FAILED) return;
+    out->has_failed = true;
+    memcpy(out->text, status.problem, sizeof out->text);
+    publish_failure(service, &status);
+}
+
+static bool open_targets(const struct archiver_service_options *options, struct archiver_targets *out, char *text)
+{
+    const struct target_options target = {.key_file = options->key_file, .writes = true};
+    const char *place = options->archiver.place;
+    *out = (struct archiver_targets){0};
+    if (target_open(place, &target, &out->changes, text) == ERR_OK &&
+        target_open(place, &target, &out->copies, text) == ERR_OK &&
+        target_open(place, &target, &out->maintenance, text) == ERR_OK) {
+        return true;
+    }
+    target_close(out->changes);
+    target_close(out->copies);
+    return false;
+}
+
+void archiver_service_run(const struct archiver_service_options *options, struct archiver_outcome *out)
+{
+    *out = (struct archiver_outcome){0};
+    struct service *service = mem_alloc(sizeof *service);
+    *service = (struct service){
+        .port = {.read_clocks = service_read_clocks,
+                 .download_snapshot = service_download_snapshot,
+                 .random = service_random,
+                 .reset_feed = service_reset_feed,
+                 .set_clock_offset = service_set_clock_offset,
+                 .take_feed = service_take_feed,
+                 .start_job = service_start_job},
+        .options = options,
+        .session = session_new(options->cluster, true, out->text),
+        .started_ms = follower_steady_ms(),
+        .status_lock = PTHREAD_MUTEX_INITIALIZER,
+        .status.safety = BACKUP_REPORT_VERIFYING,
+    };
+    backup_target_name(options->archiver.place, service->target_name);
+    if (service->session != NULL) service->copy_session = session_new(options->cluster, false, out->text);
+
+    struct archiver_targets targets;
+    out->has_failed = service->copy_session == NULL || !open_targets(options, &targets, out->text);
+    if (!out->has_failed) {
+        service->follower = follower_new(service->session, options->logger);
+        service->archiver = archiver_new(&options->archiver, targets, &service->port, options->logger);
+        run_threads(service, out);
+        if (out->must_exit) return;
+        archiver_free(service->archiver);
+        follower_free(service->follower);
+    }
+    session_free(service->copy_session);
+    session_free(service->session);
+    mem_free(service);
+}

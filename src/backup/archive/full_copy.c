@@ -1,0 +1,206 @@
+#define _GNU_SOURCE 1
+#include "backup/archive/full_copy.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <nettle/sha2.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
+#include <zstd.h>
+
+#include "backup/restore/snapshot_file.h"
+#include "backup/storage/storage.h"
+#include "base/check.h"
+
+#define SCRATCH_ADVICE "set TMPDIR to a directory with free space for a full copy"
+
+enum error scratch_file_open(struct scratch_file *file, char text[static ERROR_TEXT_BYTES])
+{
+    char name[4096];
+    const char *directory = getenv("TMPDIR");
+    if (directory == NULL || directory[0] == '\0') directory = "/var/tmp";
+    snprintf(name, sizeof name, "%s/coracle-copy-XXXXXX", directory);
+    *file = (struct scratch_file){.fd = mkostemp(name, O_CLOEXEC)};
+    if (file->fd < 0) return storage_fail(text, ERR_IO, "%.300s: %s; " SCRATCH_ADVICE, directory, strerror(errno));
+
+    unlink(name);
+    snprintf(file->path, sizeof file->path, "/proc/self/fd/%d", file->fd);
+    if (access(file->path, R_OK | W_OK) == 0) return ERR_OK;
+    storage_fail(text, ERR_IO, "%s: %s; full copies need /proc, so mount it", file->path, strerror(errno));
+    close(file->fd);
+    return ERR_IO;
+}
+
+enum error scratch_file_append(struct scratch_file *file, struct bytes data, char text[static ERROR_TEXT_BYTES])
+{
+    if (!storage_write_at(file->fd, file->size_bytes, data)) {
+        return storage_fail(text, ERR_IO, "can't write a temporary file: %s; " SCRATCH_ADVICE, strerror(errno));
+    }
+    file->size_bytes += data.size;
+    return ERR_OK;
+}
+
+/* ---- fetching ---- */
+
+struct download {
+    struct storage_sink sink;
+    struct archive *archive;
+    const struct archive_copy *copy;
+    struct scratch_file *snapshot; /* NULL if the content is only hashed */
+    ZSTD_DCtx *decompressor;       /* NULL if nothing is decompressed */
+    struct sha256_ctx sha;
+    uint64_t size_bytes;
+};
+
+static enum error decompress_piece(struct download *download, struct bytes piece, char *text)
+{
+    uint8_t plain[STORAGE_PIECE_BYTES];
+    ZSTD_inBuffer in = {piece.data, piece.size, 0};
+    for (bool is_full = false; in.pos < in.size || is_full;) {
+        ZSTD_outBuffer out = {plain, sizeof plain, 0};
+        if (ZSTD_isError(ZSTD_decompressStream(download->decompressor, &out, &in)) ||
+            out.pos > download->copy->plain_bytes - download->snapshot->size_bytes) {
+            return storage_fail(text, ERR_DAMAGED, "it is corrupt, and can't be decompressed");
+        }
+        enum error error = scratch_file_append(download->snapshot, bytes_of(plain, out.pos), text);
+        if (error != ERR_OK) return error;
+        is_full = out.pos == out.size;
+    }
+    return ERR_OK;
+}
+
+static enum error download_piece(struct storage_sink *sink, struct bytes piece, char *text)
+{
+    struct download *download = (struct download *)sink;
+    if (piece.size == 0) return ERR_OK;
+    sha256_update(&download->sha, piece.size, piece.data);
+    download->size_bytes += piece.size;
+    observer_progress(download->archive->observer, "downloading", PROGRESS_BYTES, download->size_bytes,
+                      download->copy->size_bytes);
+    if (download->snapshot == NULL) return ERR_OK;
+    return download->decompressor != NULL ? decompress_piece(download, piece, text)
+                                          : scratch_file_append(download->snapshot, piece, text);
+}
+
+static enum error download_copy(struct archive *archive, const struct archive_copy *copy, struct scratch_file *snapshot)
+{
+    struct download download = {.sink = {download_piece}, .archive = archive, .copy = copy, .snapshot = snapshot};
+    struct archive_object object = archive_copy_object(copy);
+    char name[TARGET_NAME_BYTES];
+    sha256_init(&download.sha);
+    if (snapshot != NULL && copy->plain_bytes != 0) {
+        download.decompressor = ZSTD_createDCtx();
+        CHECK(download.decompressor != NULL);
+    }
+    archive->missing = (struct archive_object){0};
+    enum error error = target_read_to_sink(archive->target, archive_object_name(object, name), copy->size_bytes,
+                                           &download.sink, archive->text);
+    ZSTD_freeDCtx(download.decompressor);
+    archive->read_bytes += download.size_bytes;
+    archive->has_changed |= error == ERR_NO_FILE;
+    if (error != ERR_OK) return error == ERR_NO_FILE ? archive_fail_missing(archive, object) : error;
+
+    uint8_t checksum[ARCHIVE_CHECKSUM_BYTES];
+    sha256_digest(&download.sha, sizeof checksum, checksum);
+    if (memcmp(checksum, copy->checksum, sizeof checksum) == 0) return ERR_OK;
+    return archive_fail_object(archive, object,
+                               download.size_bytes < copy->size_bytes ? "it is truncated"
+                                                                      : "it is corrupt: its SHA-256 doesn't match");
+}
+
+enum error full_copy_verify(struct archive *archive, const struct archive_copy *copy)
+{
+    return download_copy(archive, copy, NULL);
+}
+
+struct load {
+    const struct observer *observer;
+    snapshot_taker *take;
+    void *user;
+    uint64_t done_bytes, total_bytes;
+};
+
+static bool load_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+{
+    struct load *load = user;
+    load->done_bytes = MIN(load->done_bytes + chunk->payload.size, load->total_bytes);
+    observer_progress(load->observer, "loading", PROGRESS_BYTES, load->done_bytes, load->total_bytes);
+    return load->take == NULL || load->take(load->user, header, chunk);
+}
+
+enum error full_copy_load(struct archive *archive, const struct archive_copy *copy, snapshot_taker *take, void *user)
+{
+    struct scratch_file snapshot;
+    enum error error = scratch_file_open(&snapshot, archive->text);
+    if (error != ERR_OK) return error;
+
+    error = download_copy(archive, copy, &snapshot);
+    struct load load = {archive->observer, take, user, 0, snapshot.size_bytes};
+    struct snapshot_summary summary;
+    char text[ERROR_TEXT_BYTES];
+    if (error == ERR_OK && snapshot_file_read(snapshot.path, load_chunk, &load, &summary, text) != ERR_OK) {
+        error = archive_fail_object(archive, archive_copy_object(copy),
+                                    text[0] != '\0' ? text : "its keys or leases can't be loaded");
+    }
+    close(snapshot.fd);
+    return error;
+}
+
+/* ---- storing ---- */
+
+static enum error compress_snapshot(const struct scratch_file *snapshot, struct scratch_file *compressed,
+                                    uint8_t checksum[static ARCHIVE_CHECKSUM_BYTES], char *text)
+{
+    ZSTD_CCtx *compressor = ZSTD_createCCtx();
+    CHECK(compressor != NULL);
+    ZSTD_CCtx_setPledgedSrcSize(compressor, snapshot->size_bytes);
+    struct sha256_ctx sha;
+    sha256_init(&sha);
+
+    enum error error = ERR_OK;
+    for (uint64_t offset = 0; error == ERR_OK && offset < snapshot->size_bytes;) {
+        uint8_t plain[STORAGE_PIECE_BYTES], packed[STORAGE_PIECE_BYTES];
+        ssize_t size = pread(snapshot->fd, plain, MIN(sizeof plain, snapshot->size_bytes - offset), (off_t)offset);
+        if (size <= 0) {
+            error = storage_fail(text, ERR_IO, "can't read a temporary file; check the disk of $TMPDIR or /var/tmp");
+            break;
+        }
+        offset += (uint64_t)size;
+        ZSTD_inBuffer in = {plain, (size_t)size, 0};
+        ZSTD_EndDirective directive = offset == snapshot->size_bytes ? ZSTD_e_end : ZSTD_e_continue;
+        for (size_t unflushed = 1; error == ERR_OK && (directive == ZSTD_e_end ? unflushed > 0 : in.pos < in.size);) {
+            ZSTD_outBuffer out = {packed, sizeof packed, 0};
+            unflushed = ZSTD_compressStream2(compressor, &out, &in, directive);
+            CHECK(!ZSTD_isError(unflushed));
+            sha256_update(&sha, out.pos, packed);
+            error = scratch_file_append(compressed, bytes_of(packed, out.pos), text);
+        }
+    }
+    sha256_digest(&sha, ARCHIVE_CHECKSUM_BYTES, checksum);
+    ZSTD_freeCCtx(compressor);
+    return error;
+}
+
+enum error full_copy_store(struct archive *archive, const struct scratch_file *snapshot, struct archive_copy *copy)
+{
+    struct scratch_file compressed;
+    enum error error = scratch_file_open(&compressed, archive->text);
+    if (error != ERR_OK) return error;
+
+    error = compress_snapshot(snapshot, &compressed, copy->checksum, archive->text);
+    copy->id = archive_copy_id(archive->identity.archive_id, get_u32(copy->checksum));
+    copy->plain_bytes = snapshot->size_bytes;
+    copy->size_bytes = compressed.size_bytes;
+    char name[TARGET_NAME_BYTES], ignored[ERROR_TEXT_BYTES];
+    archive_object_name(archive_copy_object(copy), name);
+    if (error == ERR_OK) error = target_create_from_fd(archive->target, name, compressed.fd, archive->text);
+    close(compressed.fd);
+    if (error != ERR_OK && error != ERR_EXISTS) return error;
+
+    /* The next attempt may have the same content, and so the same name. */
+    error = full_copy_verify(archive, copy);
+    if (error == ERR_DAMAGED) target_remove(archive->target, name, ignored);
+    return error;
+}

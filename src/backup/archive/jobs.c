@@ -1,0 +1,370 @@
+#include "backup/archive/jobs.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "backup/restore/snapshot_file.h"
+#include "backup/storage/storage.h"
+#include "base/mem.h"
+
+/* Change files are merged once they are this fraction of merge_file_count behind the newest one. So an archiver that
+   stands by finds the file that it has seen last. */
+#define UNMERGED_TAIL_DIVISOR 8u
+#define MERGED_BYTES_TARGET (32u << 20)
+/* These bound one run, so that audits go on during a backlog. */
+#define MERGES_PER_RUN_MAX 32u
+#define REMOVALS_PER_RUN_MAX 4096u
+
+/* ---- a full copy ---- */
+
+static uint64_t line_time_ms(const struct archive_job *job)
+{
+    int64_t time_ms = (int64_t)job->port->read_clocks(job->port).steady_ms + job->clock_offset_ms;
+    return time_ms > 0 ? (uint64_t)time_ms : 0;
+}
+
+static enum error fetch_snapshot(struct archive_job *job, struct scratch_file *snapshot)
+{
+    const struct change_head *head = &job->head;
+    char *text = job->archive->text;
+    job->copy = (struct archive_copy){
+        .line = head->line,
+        .timeline = head->timeline,
+        .cluster_id = head->position.cluster_id,
+        .first_file = head->number + 1,
+        .users = head->position.users,
+        .began_ms = line_time_ms(job),
+    };
+    enum error error = job->port->download_snapshot(job->port, head->position.cluster_id, snapshot, text);
+    job->copy.made_ms = line_time_ms(job);
+    if (error != ERR_OK) return error;
+
+    struct snapshot_summary summary;
+    if (snapshot_file_read(snapshot->path, NULL, NULL, &summary, text) != ERR_OK) return ERR_IO;
+    if (summary.lacks_users) {
+        logger_warn(job->logger, "the full copy has no users and roles", "remedy=\"give the archiver the role root\"");
+    }
+    job->copy.revision = (uint64_t)summary.header.position;
+    return job->copy.revision < head->position.revision ? storage_fail(text, ERR_NOT_READY, "the node is behind")
+                                                        : ERR_OK;
+}
+
+/* Scans the pinned target. Returns ERR_PRECONDITION unless the core's newest file is part of the archive there. */
+static enum error scan_own_archive(struct archive_job *job)
+{
+    struct archive *archive = job->archive;
+    enum error error = target_pin(archive->target, archive->text);
+    if (error == ERR_OK) error = archive_scan(archive);
+    if (error != ERR_OK && error != ERR_DAMAGED) return error;
+
+    bool is_own = error == ERR_OK && archive->identity.archive_id == job->identity.archive_id &&
+                  archive->newest.number >= job->head.number;
+    if (is_own && !catalog_is_obsolete(&archive->catalog, archive_object_of(OBJECT_CHANGES, job->head.number))) {
+        error = archive_read(archive, job->head.number, NULL);
+        if (error != ERR_OK && error != ERR_DAMAGED) return error;
+        /* A corrupt file is the scrub's business. */
+        is_own =
+            error != ERR_OK || memcmp(archive->file.head.checksum, job->head.checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
+    }
+    return is_own ? ERR_OK : storage_fail(archive->text, ERR_PRECONDITION, "the target no longer has the same archive");
+}
+
+static enum error make_copy(struct archive_job *job)
+{
+    struct scratch_file snapshot;
+    enum error error = scratch_file_open(&snapshot, job->archive->text);
+    if (error != ERR_OK) return error;
+
+    error = fetch_snapshot(job, &snapshot);
+    if (error == ERR_OK) error = scan_own_archive(job);
+    if (error == ERR_OK) error = full_copy_store(job->archive, &snapshot, &job->copy);
+    close(snapshot.fd);
+    return error;
+}
+
+/* ---- audit and scrub ---- */
+
+static bool is_copy_listed(const struct archive *archive, const struct archive_copy *copy)
+{
+    for (size_t i = archive_listed_from(archive, OBJECT_COPY, copy->first_file); i < archive->listing_count; i++) {
+        const struct listed_object *listed = &archive->listing[i];
+        if (listed->object.kind != OBJECT_COPY || listed->object.first != copy->first_file) break;
+        if (listed->object.copy_id == copy->id) return listed->size_bytes == copy->size_bytes;
+    }
+    return false;
+}
+
+/* Counts the missing change files from `first` to `last`, up to a limit. */
+static uint64_t count_unlisted(const struct archive *archive, uint64_t first, uint64_t last)
+{
+    uint64_t count = 0;
+    for (uint64_t number = first; number <= last && count < ARCHIVE_CORRUPT_FILES_MAX; number++) {
+        const struct listed_object *listed = archive_locate(archive, number);
+        count += listed == NULL || listed->size_bytes == 0;
+        if (listed != NULL) number = listed->object.last;
+    }
+    return count;
+}
+
+static enum error scrub_newest(struct archive_job *job, const struct archive_copy *copy, uint64_t last)
+{
+    struct archive *archive = job->archive;
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
+    enum error error = full_copy_verify(archive, copy);
+    archive->read_ahead_to = last;
+    for (uint64_t number = copy->first_file; number <= last && error == ERR_OK; number++) {
+        error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
+        if (error != ERR_OK) break;
+        memcpy(previous, archive->file.head.checksum, sizeof previous);
+        if (archive->file.head.line != copy->line) break;
+    }
+    job->maintenance.scrub_bytes = archive->read_bytes;
+    job->maintenance.scrub_object_count = archive->read_count;
+    return error;
+}
+
+static enum error audit_archive(struct archive_job *job)
+{
+    struct archive *archive = job->archive;
+    enum error error = scan_own_archive(job);
+    bool is_unexpected = error == ERR_OK && job->maintenance.is_writer &&
+                         (archive->last_number != archive->newest.number || archive->id_marker != ID_MARKER_INTACT);
+    if (error == ERR_PRECONDITION || is_unexpected) {
+        job->maintenance.audit = AUDIT_OTHER_STATE;
+        return ERR_OK;
+    }
+    if (error != ERR_OK) return error;
+
+    job->maintenance.object_count = archive->listing_count;
+    job->maintenance.size_bytes = 0;
+    for (size_t i = 0; i < archive->listing_count; i++) job->maintenance.size_bytes += archive->listing[i].size_bytes;
+
+    const struct archive_copy *copy = catalog_newest(&job->catalog);
+    uint64_t last = job->head.number;
+    if (copy == NULL || (!job->maintenance.scrubs && is_copy_listed(archive, copy) &&
+                         count_unlisted(archive, copy->first_file, last) == 0)) {
+        job->maintenance.audit = AUDIT_LISTED;
+        return ERR_OK;
+    }
+    error = scrub_newest(job, copy, last);
+    if (error == ERR_OK) job->maintenance.audit = AUDIT_INTACT;
+    if (error != ERR_DAMAGED) return error;
+    if (!archive_has_expired(archive)) job->maintenance.audit = AUDIT_BROKEN;
+    return ERR_OK;
+}
+
+/* Uses the scanned catalog, which has each expiry that preceded the listing. */
+static uint64_t count_missing(const struct archive *archive, const struct catalog *expected)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i + 1 < archive->catalog.count; i++) {
+        const struct archive_copy *copy = &archive->catalog.copies[i];
+        const struct archive_copy *own = catalog_find(expected, copy->first_file);
+        if (own == NULL) continue;
+        count += !is_copy_listed(archive, copy);
+        if (copy->kept_from != 0 && own->kept_from != 0)
+            count += count_unlisted(archive, copy->first_file, copy->kept_to);
+    }
+    return count;
+}
+
+/* ---- expire and sweep ---- */
+
+static bool is_known_corrupt(const struct archive_job *job, const struct archive_copy *copy)
+{
+    for (uint32_t i = 0; i < MIN(job->maintenance.corrupt_copy_count, JOB_CORRUPT_COPIES_MAX); i++) {
+        if (job->maintenance.corrupt_copies[i] == copy->first_file) return true;
+    }
+    return false;
+}
+
+static enum error find_boundary(struct archive_job *job)
+{
+    const struct archive_copy *copy;
+    for (uint64_t below = UINT64_MAX;; below = copy->first_file) {
+        copy = retention_boundary(&job->options->retention, &job->catalog, job->maintenance.uptime_ms, below);
+        if (copy == NULL || copy->first_file <= job->maintenance.boundary) return ERR_OK;
+        if (is_known_corrupt(job, copy)) continue;
+
+        enum error error = full_copy_verify(job->archive, copy);
+        if (error == ERR_OK) job->maintenance.boundary = copy->first_file;
+        if (error != ERR_DAMAGED) return error;
+        logger_warn(job->logger, "a full copy is corrupt, so an older one is kept", "reason=\"%s\"",
+                    job->archive->text);
+        job->maintenance.corrupt_copies[job->maintenance.corrupt_copy_count++ % JOB_CORRUPT_COPIES_MAX] =
+            copy->first_file;
+    }
+}
+
+static enum error remove_object(struct archive *archive, struct archive_object object)
+{
+    char name[TARGET_NAME_BYTES];
+    return target_remove(archive->target, archive_object_name(object, name), archive->text);
+}
+
+static bool is_obsolete(const struct archive_job *job, struct archive_object object)
+{
+    const struct archive_marker *identity = &job->identity;
+    if (object.kind == OBJECT_END) return object.first < job->archive->end_mark;
+    if (object.kind == OBJECT_COPY && !identity->has_0_4_files &&
+        !archive_owns_copy_id(identity->archive_id, object.copy_id)) {
+        return false;
+    }
+    return catalog_is_obsolete(&job->catalog, object);
+}
+
+static enum error sweep_obsolete(struct archive_job *job)
+{
+    struct archive *archive = job->archive;
+    enum error error = ERR_OK;
+    uint64_t removed_count = 0;
+    for (size_t i = 0; i < archive->listing_count && error == ERR_OK; i++) {
+        const struct listed_object *listed = &archive->listing[i];
+        if (!is_obsolete(job, listed->object)) continue;
+        if (removed_count == REMOVALS_PER_RUN_MAX) {
+            job->maintenance.has_more_work = true;
+            break;
+        }
+        if ((error = remove_object(archive, listed->object)) != ERR_OK) break;
+        job->maintenance.size_bytes -= MIN(listed->size_bytes, job->maintenance.size_bytes);
+        removed_count += listed->object.kind != OBJECT_END;
+    }
+    if (removed_count > 0) logger_info(job->logger, "removed old files", "count=%" PRIu64, removed_count);
+    return error;
+}
+
+/* ---- merge ---- */
+
+/* Removes the single files that a merged object replaces, once it has been read and found intact. */
+static enum error remove_merged_singles(struct archive_job *job, struct archive_object merged)
+{
+    struct archive *archive = job->archive;
+    enum error error = archive_read_object(archive, merged);
+    if (error == ERR_DAMAGED) {
+        logger_warn(job->logger, "a merged file is corrupt, so the single files are kept", "reason=\"%s\"",
+                    archive->text);
+        return ERR_OK;
+    }
+    for (size_t i = archive_listed_from(archive, OBJECT_CHANGES, merged.first);
+         error == ERR_OK && i < archive->listing_count; i++) {
+        struct archive_object single = archive->listing[i].object;
+        if (single.kind != OBJECT_CHANGES || single.first > merged.last) break;
+        error = remove_object(archive, single);
+    }
+    return error;
+}
+
+/* Collects intact single files from merged->first on, and sets merged->last; that is below merged->first if there is none. */
+static enum error collect_singles(struct archive_job *job, uint64_t last, struct archive_object *merged,
+                                  struct buffer *content)
+{
+    struct archive *archive = job->archive;
+    uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
+    archive->read_ahead_to = last;
+    for (merged->last = merged->first - 1; merged->last < last; merged->last++) {
+        const struct listed_object *listed = archive_locate(archive, merged->last + 1);
+        if (listed == NULL || listed->object.kind != OBJECT_CHANGES) break;
+
+        enum error error = archive_read(archive, merged->last + 1, content->size > 0 ? previous : NULL);
+        if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_OK : error;
+        if (content->size > 0 && content->size + archive->file.all.size > MERGED_BYTES_TARGET) break;
+        change_file_append(&archive->file, content);
+        memcpy(previous, archive->file.head.checksum, sizeof previous);
+    }
+    return ERR_OK;
+}
+
+/* If another archiver has merged one of these files meanwhile, what was read under its name may have come from a third
+   one that was paused (archive_locate). */
+static enum error check_not_merged(struct archive *archive, struct archive_object merged)
+{
+    struct target_listing listing;
+    char after[TARGET_NAME_BYTES];
+    uint64_t lowest = merged.first - MIN(merged.first, ARCHIVE_MERGED_FILES_MAX);
+    archive_object_name(archive_object_of(OBJECT_MERGED, lowest), after);
+    enum error error = target_list(archive->target, ARCHIVE_MERGED_PREFIX, after, &listing, archive->text);
+    for (size_t i = 0; i < listing.count; i++) {
+        struct archive_object other = archive_object_parse(listing.files[i].name);
+        if (other.first <= merged.last && other.last >= merged.first) error = ERR_EXISTS;
+    }
+    mem_free(listing.files);
+    return error;
+}
+
+/* Merges files from `first` on. Sets *next to the first file that is left. */
+static enum error merge_run(struct archive_job *job, uint64_t first, uint64_t last, uint64_t *next)
+{
+    struct archive *archive = job->archive;
+    struct archive_object merged = {.kind = OBJECT_MERGED, .first = first};
+    struct buffer content = {0}, pack = {0};
+    char name[TARGET_NAME_BYTES];
+    enum error error = collect_singles(job, last, &merged, &content);
+    *next = MAX(merged.last, first) + 1;
+    if (error == ERR_OK && content.size > 0) {
+        change_pack_encode(buffer_bytes(&content), &pack);
+        error = check_not_merged(archive, merged);
+        archive_object_name(merged, name);
+        if (error == ERR_OK) error = target_create(archive->target, name, buffer_bytes(&pack), archive->text);
+        if (error == ERR_OK) error = remove_merged_singles(job, merged);
+    }
+    buffer_free(&content);
+    buffer_free(&pack);
+    return error == ERR_EXISTS ? ERR_OK : error;
+}
+
+static enum error merge_changes(struct archive_job *job)
+{
+    struct archive *archive = job->archive;
+    uint64_t file_count = job->options->merge_file_count, tail = 1 + file_count / UNMERGED_TAIL_DIVISOR;
+    enum error error = ERR_OK;
+    uint32_t merge_count = 0;
+    for (uint64_t next = 1; error == ERR_OK;) {
+        size_t i = archive_listed_from(archive, OBJECT_CHANGES, catalog_next_kept(&job->catalog, next));
+        if (i == archive->listing_count || archive->listing[i].object.kind != OBJECT_CHANGES) break;
+        uint64_t first = archive->listing[i].object.first;
+        next = first + 1;
+        if (catalog_next_kept(&job->catalog, first) != first) continue;
+
+        /* A merged object with this file is left from a run that was interrupted. */
+        struct archive_object located = archive_locate(archive, first)->object;
+        if (located.kind == OBJECT_MERGED && located.last < job->head.number) {
+            next = located.last + 1;
+            error = remove_merged_singles(job, located);
+        } else if (first + file_count + tail > job->head.number + 1) {
+            break;
+        } else if (merge_count++ == MERGES_PER_RUN_MAX) {
+            job->maintenance.has_more_work = true;
+            break;
+        } else {
+            error = merge_run(job, first, first + file_count - 1, &next);
+        }
+    }
+    return error;
+}
+
+static enum error maintain_archive(struct archive_job *job)
+{
+    job->maintenance.audit = AUDIT_INCONCLUSIVE;
+    job->maintenance.has_more_work = false;
+    enum error error = audit_archive(job);
+    bool is_good = job->maintenance.audit == AUDIT_LISTED || job->maintenance.audit == AUDIT_INTACT;
+    if (!is_good || !job->maintenance.is_writer) return error;
+
+    error = find_boundary(job);
+    if (job->maintenance.frees_space) {
+        retention_apply(&job->options->retention, job->maintenance.uptime_ms, job->maintenance.boundary, &job->catalog);
+    }
+    job->maintenance.missing_count = count_missing(job->archive, &job->catalog);
+    if (error == ERR_OK) error = sweep_obsolete(job);
+    if (error == ERR_OK && !job->maintenance.frees_space) error = merge_changes(job);
+    return error;
+}
+
+void archive_job_run(struct archive_job *job)
+{
+    job->error = job->kind == JOB_COPY ? make_copy(job) : maintain_archive(job);
+    target_unpin(job->archive->target);
+    job->is_done = true;
+}

@@ -1,0 +1,136 @@
+#include "backup/archive/retention.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define COUNT_DIGITS_MAX 6u
+#define MINUTE_MS UINT64_C(60000)
+#define HOUR_MS (60 * MINUTE_MS)
+/* How the catalog is shared: copies at any rate, then spaced copies, and those of the further spans. The rest is for
+   timelines that have ended. */
+#define UNSPACED_COPIES_MAX (CATALOG_COPIES_MAX / 4)
+#define SPACED_COPIES_MAX (CATALOG_COPIES_MAX / 4)
+#define SPAN_COPIES_MAX (CATALOG_COPIES_MAX / 4)
+
+/* Returns what follows the span, or NULL. */
+static const char *parse_span(const char *text, struct retention_span *out)
+{
+    static const char units[] = "smhdw";
+    static const uint64_t unit_ms[] = {1000, MINUTE_MS, HOUR_MS, 24 * HOUR_MS, 7 * 24 * HOUR_MS};
+    size_t digits = strspn(text, "0123456789");
+    const char *unit = memchr(units, text[digits], sizeof units - 1);
+    if (digits == 0 || digits > COUNT_DIGITS_MAX || unit == NULL) return NULL;
+
+    *out = (struct retention_span){.count = strtoull(text, NULL, 10), .unit_ms = unit_ms[unit - units]};
+    return out->count > 0 ? text + digits + 1 : NULL;
+}
+
+static uint64_t span_ms(const struct retention_span *span)
+{
+    return span->count * span->unit_ms;
+}
+
+uint64_t retention_parse_duration_ms(const char *text)
+{
+    struct retention_span span;
+    const char *rest = parse_span(text, &span);
+    return rest != NULL && rest[0] == '\0' ? span_ms(&span) : 0;
+}
+
+static const char *find_problem(const char *text, uint64_t copy_interval_ms, struct retention *out)
+{
+    uint64_t copy_count = 0;
+    for (out->span_count = 0; out->span_count < RETENTION_SPANS_MAX; text++) {
+        struct retention_span *span = &out->spans[out->span_count++];
+        text = parse_span(text, span);
+        if (text == NULL || (text[0] != ',' && text[0] != '\0')) break;
+
+        if (span->unit_ms == MINUTE_MS && copy_interval_ms >= HOUR_MS) {
+            return "has the unit m, which means minutes, but full copies are hours apart; for six months, write 26w";
+        }
+        if (out->span_count > 1 && span_ms(span) <= span_ms(span - 1)) {
+            return "has a time that isn't longer than the one before it, and so would keep nothing. The first time "
+                   "keeps every change; put the shortest first, as in 7d,4w";
+        }
+        if (out->span_count > 1 && (copy_count += span->count) > SPAN_COPIES_MAX) {
+            return "asks for more than 1024 full copies; use a larger unit";
+        }
+        if (text[0] == '\0') return NULL;
+    }
+    return "isn't a list of up to four times with the units s, m, h, d or w, such as 7d,4w";
+}
+
+bool retention_parse(const char *text, uint64_t copy_interval_ms, struct retention *out,
+                     char problem[static ERROR_TEXT_BYTES])
+{
+    const char *found = find_problem(text, copy_interval_ms, out);
+    if (found != NULL) snprintf(problem, ERROR_TEXT_BYTES, "\"%.100s\" %s", text, found);
+    return found == NULL;
+}
+
+static bool is_older_than(const struct archive_copy *copy, uint64_t uptime_ms, uint64_t age_ms)
+{
+    return copy->listed_uptime_ms + age_ms <= uptime_ms;
+}
+
+static bool is_exempt(const struct retention *retention, const struct catalog *catalog, const struct archive_copy *copy)
+{
+    return copy->timeline != catalog_newest(catalog)->timeline && copy->timeline > retention->released_timeline;
+}
+
+const struct archive_copy *retention_boundary(const struct retention *retention, const struct catalog *catalog,
+                                              uint64_t uptime_ms, uint64_t below_file)
+{
+    const struct archive_copy *boundary = NULL;
+    bool has_earlier_changes = false;
+    for (size_t i = 0; i < catalog->count && catalog->copies[i].first_file < below_file; i++) {
+        const struct archive_copy *copy = &catalog->copies[i];
+        if (copy->kept_from == 0 || is_exempt(retention, catalog, copy)) continue;
+        if (!is_older_than(copy, uptime_ms, span_ms(&retention->spans[0]))) break;
+
+        if (has_earlier_changes) boundary = copy;
+        has_earlier_changes = true;
+    }
+    return boundary;
+}
+
+/* Returns true if the copy is the first one of a day, a week or so that is still kept. Release 0.4 has thinned out its
+   copies already, and their age counts from the upgrade. */
+static bool represents_unit(const struct retention *retention, const struct archive_copy *copy,
+                            const struct archive_copy *previous, uint64_t uptime_ms)
+{
+    for (uint32_t i = 1; i < retention->span_count; i++) {
+        const struct retention_span *span = &retention->spans[i];
+        bool is_first = previous == NULL || previous->timeline != copy->timeline || copy->plain_bytes == 0 ||
+                        previous->listed_uptime_ms / span->unit_ms != copy->listed_uptime_ms / span->unit_ms;
+        if (is_first && !is_older_than(copy, uptime_ms, span_ms(span))) return true;
+    }
+    return false;
+}
+
+bool retention_apply(const struct retention *retention, uint64_t uptime_ms, uint64_t boundary, struct catalog *catalog)
+{
+    bool has_changed = false;
+    size_t kept = 0;
+    for (size_t i = 0; i < catalog->count; i++) {
+        struct archive_copy copy = catalog->copies[i];
+        if (i + 1 < catalog->count && !is_exempt(retention, catalog, &copy)) {
+            if (copy.kept_from != 0 && copy.first_file < boundary) {
+                copy.kept_from = 0;
+                has_changed = true;
+            }
+            const struct archive_copy *previous = kept > 0 ? &catalog->copies[kept - 1] : NULL;
+            bool is_expired = copy.kept_from == 0 && is_older_than(&copy, uptime_ms, span_ms(&retention->spans[0]));
+            if (is_expired && !represents_unit(retention, &copy, previous, uptime_ms)) continue;
+        }
+        catalog->copies[kept++] = copy;
+    }
+    has_changed |= kept < catalog->count;
+    catalog->count = kept;
+    return has_changed;
+}
+
+uint64_t retention_copy_spacing_ms(const struct retention *retention, const struct catalog *catalog)
+{
+    return catalog->count < UNSPACED_COPIES_MAX ? 0 : span_ms(&retention->spans[0]) / SPACED_COPIES_MAX;
+}

@@ -1,0 +1,205 @@
+#!/usr/bin/env python3
+"""Tests that `coracle archive` claims only what a restore finds: with other clusters, other archives and wrong clocks. The simulator
+(test/sim/archive) has the many variants; these are the same situations with real processes and files."""
+# needs: libfaketime
+
+import shutil
+import time
+import unittest
+
+import archiver
+import cluster as e2e
+from archiver import Archiver, Clock, contents, next_second, put
+
+DAY_S = 86400
+
+
+class SafetyTest(archiver.TestCase):
+    def setUp(self):
+        self.target = self.directory() / "archive"
+        self.node = self.new_node()
+
+    def new_node(self):
+        nodes = self.cluster(1).start()
+        nodes.wait_until_writable()
+        return nodes.nodes[0]
+
+    def archiver(self, *flags, node=None, target=None, **more):
+        return Archiver(self, target or self.target, (node or self.node).endpoint(), *flags, **more)
+
+    def save(self, writer, key, value="value", node=None):
+        revision = put(node or self.node, key, value)
+        writer.wait_until(lambda: writer.metric("safe_revision") >= revision, f"{key} is safe")
+        return revision
+
+    def read(self, key, *flags):
+        return e2e.coracle("get", key, f"--archive={self.target}", *flags)
+
+    def assert_restores_the_cluster(self):
+        self.assertEqual(contents(self.restored(self.target)), contents(self.node))
+
+    def test_a_second_live_cluster_is_rejected(self):
+        first, other = self.archiver(), self.new_node()
+        self.save(first, "production")
+        self.assertIn("a target of its own", self.archiver(node=other).wait_for_failure())
+        self.assertEqual(e2e.coracle("doctor", f"--endpoints={other.endpoint()}").returncode, 1)
+
+        told = self.archiver("--new-timeline=2", node=other)
+        told.wait_until(lambda: put(self.node, "busy") and told.process.poll() is not None, "it exits")
+        self.assertIn("is being written", told.wait_for_failure())
+        self.save(first, "later")
+        self.assert_restores_the_cluster()
+
+    def test_a_restored_cluster_continues_as_a_new_timeline(self):
+        writer = self.archiver().wait_for_copies(1)
+        self.save(writer, "app/key", "good")
+        good = self.save(writer, "other")
+        self.save(writer, "app/key", "mistake")
+        writer.stop()
+        original, self.node = self.node, self.restored(self.target, f"--revision={good}")
+        self.assertIn("--new-timeline=2", self.archiver().wait_for_failure())
+        self.assertIn("has ended", self.archiver("--expire-timeline=1").wait_for_failure())
+
+        quickly = ("--new-timeline=2", "--keep=1s", "--copy-every=1s")
+        writer = self.archiver(*quickly)
+        writer.wait_until(lambda: "removed old files" in writer.log(), "the new timeline's files expire").wait_until_safe().stop()
+        self.assert_restores_the_cluster()
+        self.assertEqual(contents(self.restored(self.target, "--timeline=1")), contents(original))
+        self.assertIn("--expire-timeline=1", self.succeeds("archive", "check", self.target))
+        self.assertEqual(len(self.succeeds("history", "app/key", f"--archive={self.target}", "--timeline=1", "--json").splitlines()), 2)
+
+        # The flag has done its work, and lets no other cluster in.
+        self.assertIn("--new-timeline=3", self.archiver("--new-timeline=2", node=original).wait_for_failure())
+
+        undo = ("undo", "app/", f"--rev={good + 1}", "--yes", f"--archive={self.target}", f"--endpoints={self.node.endpoint()}")
+        self.assertIn("nothing was changed", e2e.coracle(*undo).stderr)
+        self.assertIn("1 overwritten", self.succeeds(*undo, "--timeline=1"))
+
+        writer = self.archiver(*quickly, "--expire-timeline=1")
+        writer.wait_until(lambda: not (self.target / "changes-000000000002").exists(), "the old timeline expires").stop()
+        self.assertEqual({span["timeline"] for span in self.check(self.target)["spans"]}, {2})
+
+    def test_files_of_another_archive_with_the_same_key_are_noticed(self):
+        key, theirs, other = self.directory() / "key", self.directory() / "theirs", self.new_node()
+        key.touch(0o600)
+        key.write_text("5a" * 32)
+        flag = f"--key-file={key}"
+        ours, writer = self.archiver(flag), self.archiver(flag, node=other, target=theirs)
+        revision = self.save(ours, "whose", "ours")
+        ours.stop()
+        while len(list(theirs.glob("changes-*"))) <= len(list(self.target.glob("changes-*"))):
+            self.save(writer, "whose", "theirs", node=other)
+        writer.stop()
+
+        for file in (max(theirs.glob("changes-*")), theirs / "changes-000000000002", theirs / "archive-id"):
+            with self.subTest(file=file.name):
+                mixed = shutil.copytree(self.target, self.directory() / "mixed")
+                shutil.copy(file, mixed)
+                self.assertIn("another archive", self.refused(mixed, flag))
+        done = e2e.coracle("undo", "whose", f"--rev={revision}", "--yes", f"--archive={self.target}", flag, f"--endpoints={other.endpoint()}")
+        self.assertIn("has the keys of cluster", done.stderr)
+
+    def test_stray_files_hide_nothing(self):
+        self.archiver().wait_for_copies(1).stop()
+        for name in ("end-999999999999", "changes-000000777777", "merged-000000000900-000000000901", f"copy-000000888888-{'0' * 16}"):
+            (self.target / name).touch()
+        self.save(self.archiver(), "key")
+        self.assert_restores_the_cluster()
+        self.assertIn("no part of this archive", self.read("key").stderr)
+        self.assertEqual(len(self.check(self.target)["spans"]), 1)
+
+    def test_a_share_that_is_mounted_late_gets_the_changes(self):
+        share, below = self.directory(), self.directory()
+
+        def mount(directory):
+            self.target.with_name("new").symlink_to(directory)
+            self.target.with_name("new").rename(self.target)
+
+        mount(share)
+        writer = self.archiver()
+        first = self.save(writer, "before the reboot")
+        writer.stop()
+        mount(below)
+        writer = self.archiver()
+        self.save(writer, "booted")
+        mount(share)
+        last = self.save(writer, "mounted")
+        writer.stop()
+        self.assert_restores_the_cluster()
+        (span,) = self.check(self.target)["spans"]
+        self.assertTrue(span["first_revision"] <= first and span["last_revision"] == last, span)
+
+    def test_a_corrupt_file_is_found_by_reading_back(self):
+        writer = self.archiver().wait_for_copies(1)
+        self.save(writer, "first")
+        rotten = max(self.target.glob("changes-*"))
+        self.save(writer, "second")
+        rotten.write_bytes(bytes(rotten.stat().st_size))
+        writer.wait_for_copies(2).wait_until_safe().stop()
+        self.assertIn(rotten.name, writer.log())
+        self.assert_restores_the_cluster()
+
+    def test_old_change_files_are_merged(self):
+        writer = self.archiver()
+        early = self.save(writer, "key", "early")
+        writer.stop()
+        archiver.append_idle_files(self.target, 1000)
+        writer = self.archiver()
+        self.save(writer, "key", "late")
+        writer.wait_until(lambda: len(list(self.target.glob("changes-*"))) < 150, "the files are merged").stop()
+        self.assertGreater(self.check(self.target)["files"], 1000)
+        self.assertEqual(self.read("key", f"--rev={early}").stdout, "early\n")
+        self.assert_restores_the_cluster()
+
+        merged = sorted(self.target.glob("merged-*"))[1]
+        merged.write_bytes(merged.read_bytes()[:-1])
+        self.assertEqual([merged.name in line for line in self.check(self.target, 1)["damage"]], [True])
+
+    @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
+    def test_wrong_clocks_remove_nothing_and_give_no_wrong_state(self):
+        clock = Clock(self)
+        writer = self.archiver(environment=clock.environment).wait_for_copies(1)
+        self.save(writer, "key", "first")
+        right = next_second()
+        time.sleep(1)
+        self.save(writer, "other")
+        files = list(self.target.glob("c*"))
+
+        clock.set(-400 * DAY_S)
+        writer.wait_for_copies(2)
+        time.sleep(archiver.UNSEEN_S_MAX)
+        before_the_mistake = next_second()
+        mistake = self.save(writer, "key", "mistake")
+        for copies, offset_s in enumerate((400 * DAY_S, 0), start=3):
+            clock.set(offset_s)
+            writer.wait_for_copies(copies)
+        writer.wait_until_safe().stop()
+
+        self.assertEqual([file for file in files if not file.exists()], [])
+        self.assertEqual(self.read("key", f"--at={right}").stdout, "first\n")
+        self.assertIn("has a gap", self.read("key", f"--at={before_the_mistake}").stderr)
+        self.assertEqual(self.read("key", f"--rev={mistake - 1}").stdout, "first\n")
+        self.assertIn("clock was stepped", self.check(self.target)["spans"][1]["gap_before"])
+
+    @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
+    def test_a_time_that_the_clock_showed_twice_is_ambiguous(self):
+        clock = Clock(self)
+        writer = self.archiver(environment=clock.environment).wait_for_copies(1)
+        started = time.time()
+        time.sleep(3)
+        twice = next_second()
+        time.sleep(1)
+        self.save(writer, "key")
+        clock.set(int(started - time.time()) - 3)
+        writer.wait_for_copies(2)
+        writer.wait_until(lambda: "ambiguous" in self.read("key", f"--at={twice}").stderr, "the time has come again")
+
+    def test_an_error_that_retrying_cant_fix_ends_the_archiver(self):
+        writer = self.archiver().wait_for_copies(1)
+        for command in (("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
+            self.succeeds(*command, f"--endpoints={self.node.endpoint()}")
+        self.assertIn("check the archiver's user", writer.wait_for_failure())
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -54,8 +54,8 @@ static void hostile_xml_is_rejected(void **state)
         "<!DOCTYPE E SYSTEM 'file:///etc/passwd'><E><Code>a</Code></E>",
         "<E><Code>too long</Code></E>",
         "<E><Code>a</Code></F>",
-        "<a><a><a><a><a><a><a><a><a><a><a><a><a><a><a><a><Code>a</Code>"
-        "</a></a></a></a></a></a></a></a></a></a></a></a></a></a></a></a>",
+        ("<a><a><a><a><a><a><a><a><a><a><a><a><a><a><a><a><Code>a</Code>"
+         "</a></a></a></a></a></a></a></a></a></a></a></a></a></a></a></a>"),
     };
     for (size_t i = 0; i < ARRAY_COUNT(documents); i++) {
         assert_false(s3_xml_text(bytes_of_string(documents[i]), "Code", code, sizeof code));

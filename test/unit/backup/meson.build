@@ -3,6 +3,7 @@ backup_tests = [
     'drill_budget',
     'etcd_data',
     'retention',
+    'mirror_position',
     'moment',
     'target',
 ]

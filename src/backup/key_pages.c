@@ -35,16 +35,26 @@ static void choose_limit(struct key_pages *pages, size_t count, size_t bytes)
     size_t limit = count * PAGE_BYTES_WANTED / (bytes + 1);
     if (limit > count * PAGE_GROWTH_MAX) limit = count * PAGE_GROWTH_MAX;
     if (limit > PAGE_KEYS_MAX) limit = PAGE_KEYS_MAX;
-    pages->limit = limit < PAGE_KEYS_MIN || pages->suspect_count > 0 ? PAGE_KEYS_MIN : limit;
+    if (pages->suspect_count > 0) {
+        limit = pages->limit;
+    } else if (limit < PAGE_KEYS_MIN) {
+        limit = count > 0 && limit == 0 ? 1 : PAGE_KEYS_MIN; /* values larger than a page are read one by one */
+    }
+    pages->limit = limit;
+}
+
+static bool may_be_too_large(const struct key_pages *pages)
+{
+    if (pages->archived != NULL || pages->limit == 1) return false;
+    return session_error(pages->session) == ERR_TIMEOUT || session_error(pages->session) == ERR_TOO_LARGE;
 }
 
 static void ask_for_page(struct key_pages *pages)
 {
     const Etcdserverpb__RangeResponse *answer = ask(pages);
-    bool timed_out = answer == NULL && pages->archived == NULL && session_error(pages->session) == ERR_TIMEOUT;
-    if (timed_out && pages->limit > PAGE_KEYS_MIN) { /* large values may follow small ones */
+    while (answer == NULL && may_be_too_large(pages)) { /* large values may follow small ones */
         pages->suspect_count = pages->limit;
-        pages->limit = PAGE_KEYS_MIN;
+        pages->limit = pages->limit > PAGE_KEYS_MIN ? PAGE_KEYS_MIN : 1;
         answer = ask(pages);
     }
     pages->failed = answer == NULL;

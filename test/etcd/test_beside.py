@@ -204,7 +204,7 @@ class Beside(e2e.TestCase):
         self.assertEqual(self.succeed("coracle get precious --print-value-only --endpoints=127.0.0.1:7777").strip(), "1")
 
         self.token = None
-        self.write(put("new", "1"))
+        self.write(put("new", "1"), put("other", "1"))
         self.mirror(re.search(r"--accept-source=\w+", mirror.said())[0])
         self.assert_same_contents()
 
@@ -247,6 +247,22 @@ class Beside(e2e.TestCase):
         self.delete("large")
         self.mirror("--copy-again")
         self.assert_same_contents()
+
+    def test_an_etcd_takes_less_than_it_can_store(self):
+        """Its limit has no capacity for a condition around the largest value."""
+        etcd = self.new_etcd(self.home / "second")
+        largest = "head -c 1572825 /dev/zero | coracle put large"
+        self.succeed(f"export CORACLE_ENDPOINTS=127.0.0.1:7777; coracle put a 1; {largest}")
+        mirror = self.shell(f"coracle mirror {etcd.endpoint} --endpoints=127.0.0.1:7777")
+        self.assertEqual(mirror.returncode, 1)
+        self.assertIn('"large": its value is too large', mirror.stderr)
+
+        there = f"export CORACLE_ENDPOINTS={etcd.endpoint};"
+        written = json.loads(self.succeed(f"{there} {largest} >/dev/null; coracle put later 1 -w json"))["header"]["revision"]
+        undo = self.shell(f"{there} coracle del l --prefix; coracle undo l --rev={written} --yes")
+        self.assertEqual(undo.returncode, 1)
+        self.assertRegex(undo.stdout, r"leave +large  \(too large")
+        self.assertIn("Done: 1 put back", undo.stdout)
 
     def test_large_values_are_read_in_small_pages(self):
         """An etcd builds a whole page in memory, and goes on with that after the mirror's request has timed out."""

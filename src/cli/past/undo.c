@@ -28,7 +28,7 @@ static const struct {
     [UNDO_PUT_BACK] = {"put back", "put_back"},  [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
     [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_ENDED] = {"leave", "lease_ended"},
     [UNDO_LEASE_HELD] = {"leave", "lease_held"}, [UNDO_LEASE_RELEASED] = {"leave", "lease_released"},
-    [UNDO_CONFLICT] = {"leave", "conflict"},
+    [UNDO_CONFLICT] = {"leave", "conflict"},     [UNDO_TOO_LARGE] = {"leave", "too_large"},
 };
 
 /* ---- printing ---- */
@@ -60,6 +60,8 @@ static void append_step(const struct undo_step *step, struct buffer *out)
     } else if (step->action == UNDO_LEASE_RELEASED) {
         buffer_append_format(out, "  (had lease %016" PRIx64 "; may be a lock that was released)",
                              (uint64_t)step->lease);
+    } else if (step->action == UNDO_TOO_LARGE) {
+        buffer_append_string(out, "  (too large for a transaction; raise the cluster's --max-request-bytes)");
     } else if (step->action == UNDO_CONFLICT) {
         buffer_append_string(out, "  (somebody has changed it after the plan was made)");
     }

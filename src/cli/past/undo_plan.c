@@ -204,6 +204,10 @@ static bool carry_out(struct undo_plan *plan, struct session *session, struct un
         return carry_out(plan, session, steps, count / 2) &&
                carry_out(plan, session, steps + count / 2, count - count / 2);
     }
+    if (error == ERR_TOO_LARGE) { /* without its condition it might fit, but could overwrite a newer value */
+        steps[0]->action = UNDO_TOO_LARGE;
+        return true;
+    }
     if (error != ERR_LEASE_NOT_FOUND) return error == ERR_PRECONDITION && check_conflict(session, steps[0]);
     note_ended_lease(plan, steps[0]);
     return !is_change(steps[0]) || carry_out(plan, session, steps, 1);

@@ -23,6 +23,7 @@ enum undo_action {
     UNDO_LEASE_HELD,     /* the present version has a lease, so the key is left as it is */
     UNDO_LEASE_RELEASED, /* the old version may be a lock that was released, so the key is left as it is */
     UNDO_CONFLICT,       /* somebody changed the key after the plan was made, so it is left as it is */
+    UNDO_TOO_LARGE,      /* the cluster rejects the old value together with the step's condition */
     UNDO_ACTION_COUNT
 };
 

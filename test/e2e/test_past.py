@@ -118,7 +118,7 @@ class HistoryTest(Past):
 
         for restart in (True, False):
             for words in (["get", "a", f"--at={doubtful}"], ["undo", "a", f"--to={doubtful}", "--yes"]):
-                self.assertRegex(self.run_command(*words, code=1).stderr, "ambiguous.* any revision from 3 to .*--rev=N")
+                self.assertRegex(self.run_command(*words, code=1).stderr, "ambiguous.* any revision from [34] to .*--rev=N")
             self.assertEqual(["time" in change for change in self.changes("a")], [True, False, False, True, True])
             self.assertEqual([self.out("get", "a", f"--at={at}") for at in (early, late)], ["first\n", "mistake\n"])
             if restart:

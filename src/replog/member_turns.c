@@ -419,6 +419,32 @@ void member_end_turn(struct member *member)
 
 /* ---- time ---- */
 
+/* A crash prolongs the wait of an upgrade by at most this time, or by a 32nd of the wait if that is less. */
+#define UPGRADE_SAVE_INTERVAL_S 60
+
+static uint32_t upgrade_waited_s(const struct member *member)
+{
+    time_ns seconds = replog_upgrade_waited(member->log) / TIME_NS_PER_S;
+    return seconds < RAFT_STATE_UPGRADE_SECONDS ? (uint32_t)seconds : RAFT_STATE_UPGRADE_SECONDS - 1;
+}
+
+static void note_upgrade_wait(struct member *member)
+{
+    uint32_t waited_s = member->state.upgrade_waited_s = upgrade_waited_s(member);
+    member->state.upgrade_release =
+        waited_s > 0 ? replog_settings(member->log)->release % RAFT_STATE_UPGRADE_RELEASES : 0;
+}
+
+static void save_upgrade_wait_if_due(struct member *member)
+{
+    time_ns unsaved_s = (time_ns)upgrade_waited_s(member) - member->state.upgrade_waited_s;
+    bool is_due = unsaved_s < 0 || unsaved_s >= UPGRADE_SAVE_INTERVAL_S ||
+                  unsaved_s * TIME_NS_PER_S > member->config->upgrade_wait / 32;
+    if (!is_due) return;
+    note_upgrade_wait(member);
+    member_step(member, &(struct replog_event){.type = REPLOG_SAVE_STATE});
+}
+
 void member_tick(struct member *member)
 {
     time_ns now = member_now(member);
@@ -438,6 +464,7 @@ void member_tick(struct member *member)
     membership_report_leader(&member->membership, member->log, member->peers, now);
     struct replog_event tick = {.type = REPLOG_TICK};
     member_step(member, &tick);
+    save_upgrade_wait_if_due(member);
 }
 
 time_ns member_deadline(const struct member *member)
@@ -609,6 +636,7 @@ bool member_is_closed(struct member *member)
     if (member->state.stopped || member->log == NULL) return true;
     member->state.stopped = true;
     member->state.removed = member->removed;
+    note_upgrade_wait(member);
     member->save_began = member_now(member);
     state_file_save(member->bootstrap.state_file, &member->state, SAVE_OF_STOP);
     return false;

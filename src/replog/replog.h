@@ -187,7 +187,8 @@ struct replog_config {
     uint32_t release; /* of this member's program (base/release.h) */
     /* How long all members must have run this release before the leader finishes the upgrade; 0: an operator has to. */
     time_ns upgrade_wait;
-    bool lenient; /* treat all changes as forced */
+    time_ns upgrade_waited; /* the part of it that has passed; see replog_upgrade_waited */
+    bool lenient;           /* treat all changes as forced */
     /* The quorum that remains after a change must consist of members that have been connected for at least this
        long. */
     time_ns steady_time;
@@ -375,6 +376,8 @@ void replog_identity(const struct replog *log, uint64_t *cluster_id, member_id *
  * copy, and its commands would count as repeats.
  */
 uint64_t replog_incarnation(const struct replog *log);
+/* Returns how much of upgrade_wait has passed. The host saves it now and then, for the config of the next start. */
+time_ns replog_upgrade_waited(const struct replog *log);
 /* These work like raft_own_life and raft_peer_life. */
 struct life replog_own_life(const struct replog *log);
 struct life replog_peer_life(const struct replog *log, member_id peer);

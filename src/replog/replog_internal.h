@@ -131,12 +131,12 @@ struct replog {
     struct replog_moment moment;
     struct sessions sessions;
 
-    time_ns awake_at;     /* time of the last event */
-    uint64_t apply_left;  /* work that may still be applied until the next tick (apply_committed.c) */
-    bool apply_waits;     /* committed entries wait for the next tick */
-    bool snapshot_waits;  /* a snapshot is due, and begins once everything that is applied is durable */
-    raft_index announced; /* commit index that was sent to all connected members */
-    time_ns upgraded_at;  /* since when all members have been known to run this member's release; 0 if they don't */
+    time_ns awake_at;           /* time of the last event */
+    uint64_t apply_left;        /* work that may still be applied until the next tick (apply_committed.c) */
+    bool apply_waits;           /* committed entries wait for the next tick */
+    bool snapshot_waits;        /* a snapshot is due, and begins once everything that is applied is durable */
+    raft_index announced;       /* commit index that was sent to all connected members */
+    time_ns upgrade_counted_at; /* when config.upgrade_waited last grew; 0 if it doesn't grow */
     uint32_t applied_chain;
     uint64_t apply_hash;
     struct hash_point hashes[HASH_RING];

@@ -179,7 +179,6 @@ static void tick(struct replog *log, struct replog_effects *effects)
     reads_expire(log);
     log->functions->tick(log->machine, effects);
     promotion_continue(log, effects);
-    finish_upgrade(log, effects);
     leadership_leave_disk(log, effects);
     witness_supply(log, effects);
     leadership_follow_priority(log, effects);
@@ -397,8 +396,8 @@ void replog_step(struct replog *log, const struct replog_event *event, struct re
     if (status.members_version != log->members_version) {
         replog_follow_members(log);
         promotion_continue(log, effects);
-        finish_upgrade(log, effects);
     }
+    finish_upgrade(log, effects); /* not only in ticks, which a follower doesn't need */
     follow_leader(log, status.leader, event->type == REPLOG_PEER_CONNECTED ? event->peer : 0, effects);
     leadership_settle(log);
 }

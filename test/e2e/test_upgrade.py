@@ -5,6 +5,7 @@ downgraded, and upgraded for good, under load and with kills. Clients must not n
 import os
 import random
 import re
+import time
 
 import cluster as e2e
 from test_members import UNDER_FIRE, Clients, Machines
@@ -100,6 +101,25 @@ class UpgradeTest(e2e.TestCase):
         self.set_program(last, new)
         e2e.wait_until_writable(last)
         e2e.wait_until(lambda: all(node.cluster()["cluster_release"] == NEXT_RELEASE for node in nodes), "the upgrade is finished")
+
+    def test_the_wait_outlasts_restarts(self):
+        """No process lives for as long as the wait."""
+        machines = Machines(self, 3)
+        nodes = machines.found(3)
+        for node in nodes:
+            node.environment["CORACLE_UPGRADE_WAIT"] = "4000"
+            self.set_program(node, e2e.BINARY_NEXT)
+
+        def is_finished_before_the_next_kill():
+            time.sleep(2.5)
+            for node in nodes:
+                node.kill()
+            for node in nodes:
+                node.start()
+            e2e.wait_until_writable(nodes[0])
+            return nodes[0].cluster()["cluster_release"] == NEXT_RELEASE
+
+        e2e.wait_until(is_finished_before_the_next_kill, "the upgrade is finished")
 
 
 if __name__ == "__main__":

@@ -1,18 +1,47 @@
 /*
  * finish_upgrade.c - raises the cluster's release (configuration.h) once all members have run this one for long enough.
- * A member that is away for a while doesn't begin the wait anew, but a member that goes back does.
+ *
+ * Each member adds up the time for which it has seen all members run the new release, so the wait goes on under any
+ * leader. The host saves this sum in the raft state, since the log may have only what the old release can read. The wall
+ * clock isn't used. A member that is away for a while doesn't restart the wait, but a member that goes back does.
  */
 #include "replog/cluster/membership_change.h"
 #include "replog/replog_internal.h"
 
+/* Events come much more often. A longer gap means that the process was paused, or that its clock has jumped. */
+#define STEP_MAX (5 * TIME_NS_PER_S)
+
+static bool has_older_member(struct replog *log)
+{
+    const struct configuration *members = raft_members(log->raft);
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct peer_view *view = replog_peer_view(log, members->items[i].id);
+        if (view != NULL && view->release != 0 && view->release < log->config.release) return true;
+    }
+    return false;
+}
+
+time_ns replog_upgrade_waited(const struct replog *log)
+{
+    return log->config.upgrade_waited;
+}
+
 void finish_upgrade(struct replog *log, struct replog_effects *effects)
 {
-    if (raft_members(log->raft)->release >= log->config.release || !release_is_read_by_all(log, log->config.release)) {
-        log->upgraded_at = 0;
+    time_ns step = log->upgrade_counted_at != 0 ? log->moment.now - log->upgrade_counted_at : 0;
+    log->upgrade_counted_at = 0;
+    bool is_finished = raft_members(log->raft)->release >= log->config.release;
+    if (is_finished || log->config.upgrade_wait == 0 || has_older_member(log)) {
+        log->config.upgrade_waited = 0;
         return;
     }
-    if (log->upgraded_at == 0) log->upgraded_at = log->moment.now;
-    bool due = log->config.upgrade_wait > 0 && log->moment.now >= log->upgraded_at + log->config.upgrade_wait;
+    if (!release_is_read_by_all(log, log->config.release)) return; /* some members haven't connected since the start */
+
+    log->upgrade_counted_at = log->moment.now;
+    if (log->config.upgrade_waited < log->config.upgrade_wait) {
+        log->config.upgrade_waited += step < STEP_MAX ? step : STEP_MAX;
+    }
+    bool due = log->config.upgrade_waited >= log->config.upgrade_wait;
     if (!due || !raft_may_change_members(log->raft) || !release_may_rise(log, log->config.release)) return;
     struct member_change raise = {.kind = MEMBERS_RAISE_RELEASE, .release = log->config.release};
     if (replog_propose_own(log, member_change_entry(&raise), effects) != ERR_OK) return;

@@ -79,6 +79,7 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     payload[65] = state->stopped;
     payload[66] = state->removed;
     payload[67] = state->spent_settings;
+    put_u32(payload + 68, state->upgrade_release * RAFT_STATE_UPGRADE_SECONDS + state->upgrade_waited_s);
     payload[72] = (uint8_t)id_bytes;
     memcpy(payload + FIXED_BYTES, state->node_id, id_bytes);
     buffer_append(out, payload, FIXED_BYTES + id_bytes);
@@ -142,7 +143,9 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->no_vote_before_term = reader_u64(&reader);
     uint8_t recovering = reader_u8(&reader), stopped = reader_u8(&reader), removed = reader_u8(&reader);
     out->spent_settings = reader_u8(&reader);
-    reader_bytes(&reader, 4);
+    uint32_t upgrade = reader_u32(&reader);
+    out->upgrade_waited_s = upgrade % RAFT_STATE_UPGRADE_SECONDS;
+    out->upgrade_release = upgrade / RAFT_STATE_UPGRADE_SECONDS;
     struct bytes id = reader_bytes(&reader, reader_u8(&reader));
     if (reader.failed || recovering > 1 || stopped > 1 || removed > 1 || out->member == 0) return false;
     if (!take_text(id, NODE_ID_BYTES_MAX, out->node_id)) return false;

@@ -17,7 +17,8 @@
  *         65     1  stopped: 1 if that life ended in order, so that these files have everything it said
  *         66     1  removed: 1 if the member has left the cluster, for good
  *         67     1  spent one-time settings (replog/recovery/forced_start.h): 1 force_start, 2 force_new_cluster
- *         68     4  zero
+ *         68     4  the wait of an unfinished upgrade (replog/cluster/finish_upgrade.c): the seconds that have passed in
+ *                   the low 25 bits, and above them the new release, modulo 128; zero if there is none
  *         72     1  node id's length, then the node id (at most 255 bytes)
  *
  * Then the newest configuration that is known to be committed (replog/cluster/configuration.h). Each member has one
@@ -54,6 +55,9 @@
    it. */
 #define RAFT_STATE_OTHERS_MAX (MEMBERS_MAX + 4u)
 
+#define RAFT_STATE_UPGRADE_SECONDS (1u << 25) /* more than a year */
+#define RAFT_STATE_UPGRADE_RELEASES (1u << 7)
+
 enum { SPENT_FORCE_START = 1, SPENT_FORCE_NEW_CLUSTER = 2 };
 
 struct raft_state {
@@ -68,7 +72,9 @@ struct raft_state {
     bool recovering;
     bool stopped;
     bool removed;
-    uint8_t spent_settings; /* SPENT_… bits */
+    uint8_t spent_settings;    /* SPENT_… bits */
+    uint32_t upgrade_waited_s; /* below RAFT_STATE_UPGRADE_SECONDS */
+    uint32_t upgrade_release;  /* modulo RAFT_STATE_UPGRADE_RELEASES, so that the next upgrade starts its own wait */
     char node_id[NODE_ID_BYTES_MAX + 1];
     struct configuration members; /* empty before the founding; the file keeps the first peer URL of each */
     struct known_life {

@@ -351,6 +351,9 @@ static struct replog *new_log(const struct bootstrap *bootstrap, const struct ra
     settings->learners_max = config->learners_max;
     settings->release = member_config_release(config);
     settings->upgrade_wait = config->upgrade_wait;
+    if (state->upgrade_release == settings->release % RAFT_STATE_UPGRADE_RELEASES) {
+        settings->upgrade_waited = state->upgrade_waited_s * TIME_NS_PER_S;
+    }
     settings->lenient = config->lenient;
     settings->steady_time = config->steady_time;
     settings->requests_max = REPLOG_REQUESTS_LIMIT;

@@ -79,6 +79,31 @@ static void test_it_waits_for_a_member_of_the_old_release(void **state)
     requests_end(harness);
 }
 
+/* The host passes the time that has been waited on to the next start. A member that goes back makes it void. */
+static void test_it_goes_on_after_restarts(void **state)
+{
+    (void)state;
+    for (int goes_back = 0; goes_back <= 1; goes_back++) {
+        struct harness *harness = begin(WAIT);
+        harness_elect(harness);
+        harness_run(harness, WAIT / 10 * 7);
+        for (member_id id = 1; id <= 3; id++) {
+            harness->members[id].config.upgrade_waited = replog_upgrade_waited(harness->members[id].replog);
+            harness_crash(harness, id, false);
+        }
+        if (goes_back) harness->members[2].config.release = OLD;
+        for (member_id id = 1; id <= 3; id++) harness_start(harness, id);
+        harness_elect(harness);
+        harness_crash(harness, 2, false);
+        harness->members[2].config.release = NEW;
+        if (goes_back) harness->members[2].config.upgrade_waited = 0;
+        harness_start(harness, 2);
+        harness_run(harness, WAIT / 10 * 6);
+        assert_release(harness, goes_back ? OLD : NEW);
+        requests_end(harness);
+    }
+}
+
 static void test_it_waits_for_an_operator(void **state)
 {
     (void)state;
@@ -95,6 +120,7 @@ int main(void)
         cmocka_unit_test(test_it_finishes_by_itself),
         cmocka_unit_test(test_it_waits_for_a_member_that_is_away),
         cmocka_unit_test(test_it_waits_for_a_member_of_the_old_release),
+        cmocka_unit_test(test_it_goes_on_after_restarts),
         cmocka_unit_test(test_it_waits_for_an_operator),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -423,6 +423,32 @@ paths:
         '403': {$ref: '#/components/responses/Error'}
         5XX: {$ref: '#/components/responses/Error'}
 
+  /v1/backups:
+    get:
+      operationId: listBackups
+      summary: Lists the archives and the last backup that the cluster remembers
+      responses:
+        '200': {$ref: '#/components/responses/Backups'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: forgetBackup
+      summary: Forgets an archive or the last backup, which ends its alarms. No file is deleted
+      description: Give exactly one of the parameters. With authentication, the user needs the role root.
+      parameters:
+        - {name: target, in: query, description: The name of an archive, schema: {type: string}}
+        - {name: last_backup, in: query, schema: {type: boolean}}
+      responses:
+        '200': {$ref: '#/components/responses/Backups'}
+        '400': {$ref: '#/components/responses/Error'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        5XX: {$ref: '#/components/responses/Error'}
+
   /v1/cluster/upgrade:
     post:
       operationId: finishUpgrade
@@ -889,6 +915,39 @@ components:
             code: {type: string, pattern: '^[a-z_]+$'}
             message: {type: string, minLength: 1}
   responses:
+    Backups:
+      description: What the cluster remembers. An age is null if its record is dated in the future
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [archives]
+            additionalProperties: false
+            properties:
+              archives:
+                type: array
+                items:
+                  type: object
+                  required: [target, state, size_bytes]
+                  additionalProperties: false
+                  properties:
+                    target: {type: string}
+                    state: {type: string, enum: [safe, behind, unrestorable, verifying, no_archiver]}
+                    size_bytes: {type: integer}
+                    problem: {type: string, description: What an archiver has reported}
+                    safe_age_seconds: {type: [integer, 'null'], description: Of the newest point in time that can be restored}
+                    drill:
+                      type: object
+                      required: [passed, age_seconds]
+                      properties:
+                        passed: {type: boolean}
+                        age_seconds: {type: [integer, 'null']}
+                        problem: {type: string}
+              last_backup:
+                type: object
+                required: [age_seconds]
+                properties:
+                  age_seconds: {type: [integer, 'null']}
     Unauthorized:
       description: Authentication is on, and the request has no credentials or wrong ones
       headers:

@@ -5,6 +5,7 @@ fuzz_targets = {
     'api': [sim_dep, nghttp2],
     'archive': [backup_dep],
     'aws_config': [backup_dep],
+    'backup_report': [api_dep],
     'certificate': [os_dep, json_dep],
     'client': [sim_dep, cli_dep, nghttp2],
     'credentials': [api_dep],

@@ -36,6 +36,7 @@ if get_option('unit_tests')
             'as_etcd',
             'audit',
             'auth',
+            'backup_alarms',
             'budgets',
             'catching_up',
             'cert',

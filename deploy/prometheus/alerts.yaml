@@ -125,3 +125,53 @@ groups:
         annotations:
           summary: "Files of {{ $labels.instance }} are damaged, and haven't been repaired."
           description: "The other members have the missing data: make sure that this member can reach them. Then check the disk, which may be failing."
+
+      # Every member reports on archives and backups, and the worst report counts. The cluster remembers them until
+      # `coracle archive forget`.
+      - alert: CoracleArchiveBehind
+        expr: max by (job, target) (coracle_archive_target_behind) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive {{ $labels.target }} lacks the recent changes of {{ $labels.job }}."
+          description: "Its archiver isn't running, or can't write: look at its log. If the archive is no longer in use, run `coracle archive forget`."
+
+      - alert: CoracleArchiveProblem
+        expr: max by (job, target) (coracle_archive_target_problem) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "An archiver reports a problem with the archive {{ $labels.target }}: a restore may fail."
+          description: "`coracle archive list` shows what the archiver has said."
+
+      - alert: CoracleArchiveNotMonitored
+        expr: max by (job) (coracle_archive_targets_overflowed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has more archives than it can remember."
+          description: "Run `coracle archive forget` for those in `coracle archive list` that are no longer in use."
+
+      - alert: CoracleRestoreDrillFailed
+        expr: min by (job, target) (coracle_archive_drill_passed) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The last restore drill of the archive {{ $labels.target }} failed."
+          description: "`coracle archive list` shows why. The alert ends when `coracle archive check --restore` passes."
+
+      - alert: CoracleRestoreDrillOverdue
+        expr: max by (job, target) (coracle_archive_drill_age_seconds) >= 15 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last restore drill of the archive {{ $labels.target }} was {{ $value | humanizeDuration }} ago."
+          description: "Check the timer that runs `coracle archive check --restore`. An age of +Inf means that a member's clock is or was wrong."
+
+      - alert: CoracleBackupOverdue
+        expr: max by (job) (coracle_backup_age_seconds) >= 2 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old."
+          description: "Check the timer that runs `coracle backup`. If you rely on an archive instead, run `coracle archive forget --last-backup`."

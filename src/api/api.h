@@ -9,6 +9,7 @@
 #ifndef CORACLE_API_API_H
 #define CORACLE_API_API_H
 
+#include "api/backup_status.h"
 #include "api/member_report.h"
 #include "base/duration_histogram.h"
 #include "base/shares.h"
@@ -78,9 +79,8 @@ struct api_host {
     const struct member_urls *client_urls; /* where clients find this member, by its own settings; NULL if unknown */
     struct api_encryption encryption[API_PORT_COUNT];
     uint64_t open_connections;
-    uint64_t machine;    /* the same for all processes of one machine; 0 if unknown */
-    time_ns last_backup; /* when a client had fetched a whole snapshot, since 1970; 0 if never */
-    struct archive_report archive;
+    uint64_t machine; /* the same for all processes of one machine; 0 if unknown */
+    struct safe_points safe_points;
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
     uint64_t thread_room; /* the threads that the process may still start, plus 1; 0 if there is no limit */
     double cpu_seconds;

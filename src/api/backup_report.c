@@ -1,8 +1,10 @@
 #include "api/backup_report.h"
 
 #include "base/protobuf.h"
+#include "kv/backup_registry.h"
 
-/* Release 0.4 used the fields 1000 to 1002 of the request. */
+/* Release 0.4 sends these. The age is in seconds, plus 2; 1 means that nothing can be restored yet. */
+enum { REQUEST_OLD_AGE = 1000, REQUEST_OLD_SIZE, REQUEST_OLD_ERROR_COUNT };
 enum { REQUEST_REPORT = 1003 };
 enum {
     REPORT_KIND = 1,
@@ -30,4 +32,59 @@ void backup_report_encode(const struct backup_report *report, struct buffer *req
     protobuf_append_number(&fields, REPORT_ERROR_COUNT, report->error_count);
     protobuf_append_bytes(request, REQUEST_REPORT, buffer_bytes(&fields));
     buffer_free(&fields);
+}
+
+_Static_assert(BACKUP_PROBLEM_BYTES == BACKUP_TARGET_BYTES, "one function escapes both");
+
+void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES])
+{
+    static const char digits[] = "0123456789ABCDEF";
+    size_t size = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t byte = text.data[i];
+        bool is_printable = byte >= ' ' && byte <= '~';
+        if (size + (is_printable ? 1 : 3) >= BACKUP_TARGET_BYTES) break;
+        if (is_printable) {
+            out[size++] = (char)byte;
+        } else {
+            out[size++] = '%';
+            out[size++] = digits[byte >> 4];
+            out[size++] = digits[byte & 15];
+        }
+    }
+    out[size] = '\0';
+}
+
+static enum error decode_old_report(struct bytes request, struct backup_report *out)
+{
+    uint64_t age = protobuf_number_in(request, REQUEST_OLD_AGE);
+    if (age == 0) return ERR_NOT_FOUND;
+    uint64_t age_s = age == 1 ? 0 : age - 2;
+    *out = (struct backup_report){.kind = age == 1 ? BACKUP_REPORT_VERIFYING : BACKUP_REPORT_SAFE,
+                                  .target = BACKUP_UNNAMED_TARGET,
+                                  .is_writer = true,
+                                  .safe_age_ms = age_s <= UINT64_MAX / 1000 ? age_s * 1000 : UINT64_MAX,
+                                  .size_bytes = protobuf_number_in(request, REQUEST_OLD_SIZE),
+                                  .error_count = protobuf_number_in(request, REQUEST_OLD_ERROR_COUNT)};
+    return ERR_OK;
+}
+
+enum error backup_report_decode(struct bytes request, struct backup_report *out)
+{
+    struct bytes fields = protobuf_bytes_in(request, REQUEST_REPORT);
+    if (fields.size == 0) return decode_old_report(request, out);
+    if (!protobuf_is_valid(fields)) return ERR_BAD_REQUEST;
+
+    uint64_t kind = protobuf_number_in(fields, REPORT_KIND);
+    if (kind > BACKUP_REPORT_DRILL_FAILED) return ERR_NOT_FOUND;
+    *out = (struct backup_report){.kind = (enum backup_report_kind)kind,
+                                  .is_writer = protobuf_number_in(fields, REPORT_IS_WRITER) != 0,
+                                  .safe_age_ms = protobuf_number_in(fields, REPORT_SAFE_AGE),
+                                  .safe_revision = protobuf_number_in(fields, REPORT_SAFE_REVISION),
+                                  .interval_ms = protobuf_number_in(fields, REPORT_INTERVAL),
+                                  .size_bytes = protobuf_number_in(fields, REPORT_SIZE),
+                                  .error_count = protobuf_number_in(fields, REPORT_ERROR_COUNT)};
+    backup_report_escape(protobuf_bytes_in(fields, REPORT_TARGET), out->target);
+    backup_report_escape(protobuf_bytes_in(fields, REPORT_PROBLEM), out->problem);
+    return kind != 0 && out->target[0] != '\0' ? ERR_OK : ERR_BAD_REQUEST;
 }

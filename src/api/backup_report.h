@@ -8,6 +8,7 @@
 #define CORACLE_API_BACKUP_REPORT_H
 
 #include "base/bytes.h"
+#include "base/error.h"
 
 #define BACKUP_TARGET_BYTES 256u
 #define BACKUP_PROBLEM_BYTES 256u
@@ -34,5 +35,15 @@ struct backup_report {
 
 /* Appends the report to an encoded AuthStatusRequest. */
 void backup_report_encode(const struct backup_report *report, struct buffer *request);
+
+/*
+ * Reads the report of an AuthStatusRequest, and escapes its texts. A report of release 0.4 gets the target
+ * BACKUP_UNNAMED_TARGET (kv/backup_registry.h). Errors: ERR_NOT_FOUND if there is no report, or one of a kind that this
+ * release doesn't know; ERR_BAD_REQUEST if it is malformed.
+ */
+enum error backup_report_decode(struct bytes request, struct backup_report *out);
+
+/* Copies as much of a text as fits, with %XX for each byte that isn't printable ASCII. */
+void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES]);
 
 #endif

@@ -89,6 +89,11 @@ static bool has_other_secret(const struct api_host *host)
     return !public_key_is_none(own) && !public_key_is_none(replicated) && !public_key_is(own, replicated);
 }
 
+static struct backup_clock clock_of(const struct api *api)
+{
+    return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_moment(api->replog)->now};
+}
+
 static struct member_report own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
@@ -115,11 +120,9 @@ static struct member_report own_report(const struct api *api)
         .unguarded_ports = (host->encryption[API_CLIENT_PORT].is_unguarded ? 1u : 0u) |
                            (host->encryption[API_MEMBER_PORT].is_unguarded ? 2u : 0u),
         .early_compactions = status.early_compactions,
-        .backup_s = (uint64_t)(host->last_backup / TIME_NS_PER_S),
         .audit_lines_missing = audit.sink.lines_missing,
         .audit_gap_count = audit.sink.gap_count,
         .audit_level = audit.level,
-        .archive = host->archive,
         .is_recovering = host->log.raft.recovering,
         .is_disk_full = host->log.disk_full,
         .has_other_secret = has_other_secret(host),
@@ -127,6 +130,7 @@ static struct member_report own_report(const struct api *api)
         .serves_as_learner = host->serves_as_learner,
         .durable_index = host->log.raft.durable_index,
     };
+    safe_points_report(&host->safe_points, clock_of(api), &report);
     if (host->log.raft.role == RAFT_LEADER) report_progress(host, report.progress);
     return report;
 }
@@ -172,6 +176,35 @@ void api_compare_audit_levels(struct api *api)
     }
 }
 
+/* ---- archives and backups ---- */
+
+bool api_has_backup_registry(const struct api *api)
+{
+    uint32_t release = api_log(api)->members->release;
+    return release == 0 || release >= BACKUP_REGISTRY_RELEASE;
+}
+
+struct backup_clock api_backup_clock(const struct api *api)
+{
+    api->refresh_member(api->user);
+    return clock_of(api);
+}
+
+uint64_t api_backup_time_s(const struct api *api)
+{
+    time_ns wall = api_backup_clock(api).wall;
+    return wall >= TIME_NS_PER_S ? (uint64_t)(wall / TIME_NS_PER_S) : 1;
+}
+
+void api_backup_status(const struct api *api, struct backup_status *out)
+{
+    const struct configuration *members = api_log(api)->members;
+    struct member_report reports[MEMBERS_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < members->count; i++) count += api_find_report(api, members->items[i].id, &reports[count]);
+    backup_status_make(kv_backups(api->kv), reports, count, api->host->wall_clock, out);
+}
+
 /* ---- GET /v1/findings ---- */
 
 static void describe(struct api *api, struct cluster_state *state, struct member_report *reports)
@@ -188,6 +221,7 @@ static void describe(struct api *api, struct cluster_state *state, struct member
         .report_interval_ms = (uint64_t)(api->host->member_config->rpc_timeout / 2 / TIME_NS_PER_MS),
         .now_ms = api->host->wall_clock / TIME_NS_PER_MS,
     };
+    api_backup_status(api, &state->backups);
     for (uint32_t i = 0; i < state->member_count; i++) {
         const struct configured_member *member = &log->members->items[i];
         const struct peer_figures *peer = api_find_peer(api->host, member->id);

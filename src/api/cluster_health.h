@@ -33,6 +33,14 @@ bool api_find_report(const struct api *api, member_id id, struct member_report *
    leader, or if it hasn't reported since it was elected. */
 bool api_find_progress(const struct api *api, member_id id, struct member_progress *out);
 
+/* Returns false until the cluster's release has the backup registry. No event may be proposed before. */
+bool api_has_backup_registry(const struct api *api);
+/* Returns the clocks for a report, and the timestamp for an event. Both call api.refresh_member. */
+struct backup_clock api_backup_clock(const struct api *api);
+uint64_t api_backup_time_s(const struct api *api);
+/* *out is valid until the next step of the log. Call api.refresh_member before. */
+void api_backup_status(const struct api *api, struct backup_status *out);
+
 /* Tells api->audit what the other data members log. Needs an audit log and a replog. */
 void api_compare_audit_levels(struct api *api);
 

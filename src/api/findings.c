@@ -13,10 +13,6 @@
 #define THREADS_NEEDED 8u
 /* Leases and certificates depend on clocks that agree. */
 #define CLOCK_DIFFERENCE_MS 5000
-/* An archiver that is restarted, or replaced by another one, catches up sooner. */
-#define ARCHIVE_BEHIND_S 60u
-/* After this silence of all archivers, the finding about the last backup takes over. */
-#define ARCHIVE_GIVEN_UP_S (2 * 86400u)
 
 static void write_text(char *out, size_t size, const char *format, va_list arguments)
 {
@@ -332,58 +328,107 @@ static void check_machines(const struct cluster_state *cluster, struct findings 
     }
 }
 
-/* Returns true if the archive is good, so that no other backup is needed. */
-static bool check_archive(const struct cluster_state *cluster, struct findings *out)
+/* ---- rules for archives and backups ---- */
+
+#define FORGET_ADVICE "If this archive is no longer in use, run `coracle archive forget` with its name."
+#define FUTURE_ADVICE "The clock of this member, or of the one that recorded it, is or was wrong."
+
+static void check_archive(const struct archive_status *archive, struct findings *out)
 {
-    struct archive_report archive = {0};
-    for (uint32_t i = 0; i < cluster->member_count; i++) {
-        const struct member_report *report = cluster->members[i].report;
-        if (report == NULL) continue;
-        if (report->archive.heard_s > archive.heard_s) {
-            archive.heard_s = report->archive.heard_s;
-            archive.error_count = report->archive.error_count;
-            if (report->archive.size_bytes > 0) archive.size_bytes = report->archive.size_bytes;
-        }
-        if (report->archive.safe_s > archive.safe_s) archive.safe_s = report->archive.safe_s;
-    }
-    uint64_t now_s = (uint64_t)cluster->now_ms / 1000;
-    uint64_t silent_s = now_s > archive.heard_s ? now_s - archive.heard_s : 0;
-    unsigned long long age_s = now_s > archive.safe_s ? now_s - archive.safe_s : 0, errors = archive.error_count;
-    if (archive.heard_s == 0 || silent_s > ARCHIVE_GIVEN_UP_S) return false;
-    bool is_good = archive.safe_s != 0 && age_s < ARCHIVE_BEHIND_S;
+    const struct archive_record *record = archive->record;
+    const char *target = record->target;
+    unsigned long long age_s = archive->safe_age_s;
     struct finding *finding;
-    if (is_good) {
-        finding = add(out, FINDING_NOTE, "The archive has all changes up to %llu s ago", age_s);
-    } else if (archive.safe_s == 0) {
-        finding = add(out, errors > 0 ? FINDING_WARNING : FINDING_NOTE, "The archive has no full copy yet");
+    if (record->state == ARCHIVE_UNRESTORABLE) {
+        finding = add(out, FINDING_WARNING, "The archive can't restore this cluster (%s)", target);
+    } else if (record->state == ARCHIVE_UNVERIFIED) {
+        bool is_trouble = archive->is_behind || archive->problem[0] != '\0';
+        finding =
+            add(out, is_trouble ? FINDING_WARNING : FINDING_NOTE, "The archive has no full copy yet (%s)", target);
+    } else if (age_s == BACKUP_AGE_UNKNOWN) {
+        finding = add(out, FINDING_WARNING, "The last report of the archive is dated in the future (%s)", target);
+    } else if (archive->is_behind) {
+        finding =
+            add(out, FINDING_WARNING, "The archive lacks the changes of the last %llu min (%s)", age_s / 60, target);
+    } else if (archive->problem[0] != '\0') {
+        finding = add(out, FINDING_WARNING, "The archiver reports a problem with the archive (%s)", target);
     } else {
-        finding = add(out, FINDING_WARNING, "The archive lacks the changes of the last %llu min", age_s / 60);
+        finding = add(out, FINDING_NOTE, "The archive has all changes up to %llu s ago (%s)", age_s, target);
+    }
+
+    if (finding->level != FINDING_NOTE) COMMAND(finding, "journalctl -u coracle-archive");
+    if (archive->problem[0] != '\0') {
+        WHY(finding, "Its archiver says: \"%s\". %s", archive->problem,
+            archive->is_silent ? "No archiver writes to it now. " FORGET_ADVICE : "Its log has the details.");
+        return;
     }
     WHY(finding, "Its size is %llu MB. Errors of the archiver since its start: %llu. %s",
-        (unsigned long long)(archive.size_bytes / 1000000), errors,
-        is_good                        ? "Try once to restore it."
-        : silent_s >= ARCHIVE_BEHIND_S ? "No archiver reaches the cluster; start one."
-                                       : "Its log says what is in the way.");
-    if (!is_good) COMMAND(finding, "journalctl -u coracle-archive");
-    return is_good;
+        (unsigned long long)(record->size_bytes / 1000000), (unsigned long long)record->error_count,
+        finding->level == FINDING_NOTE
+            ? record->drill_s == 0 ? "Try once to restore it." : "It has had a restore drill."
+        : age_s == BACKUP_AGE_UNKNOWN ? FUTURE_ADVICE " Check that its archiver runs."
+        : archive->is_silent          ? "No archiver reaches the cluster; start one. " FORGET_ADVICE
+                                      : "Its log says what is in the way.");
 }
 
-static void check_backup(const struct cluster_state *cluster, struct findings *out)
+static void check_drill(const struct archive_status *archive, struct findings *out)
 {
-    uint64_t last_s = 0;
-    for (uint32_t i = 0; i < cluster->member_count; i++) {
-        const struct member_report *report = cluster->members[i].report;
-        if (report != NULL && report->backup_s > last_s) last_s = report->backup_s;
+    const struct archive_record *record = archive->record;
+    struct finding *finding;
+    if (record->drill_failed) {
+        finding = add(out, FINDING_WARNING, "The last restore drill of the archive failed (%s)", record->target);
+        WHY(finding, "The drill says: \"%s\". This warning stays until `coracle archive check --restore` passes. %s",
+            record->drill_problem[0] != '\0' ? record->drill_problem : "failed", FORGET_ADVICE);
+    } else if (archive->drill_age_s == BACKUP_AGE_UNKNOWN) {
+        finding =
+            add(out, FINDING_NOTE, "The last restore drill of the archive is dated in the future (%s)", record->target);
+        WHY(finding, FUTURE_ADVICE " Run `coracle archive check --restore` again.");
+    } else if (archive->drill_age_s >= ARCHIVE_DRILL_OVERDUE_S) {
+        finding = add(out, FINDING_NOTE, "The last restore drill of the archive was %llu days ago (%s)",
+                      (unsigned long long)(archive->drill_age_s / 86400), record->target);
+        WHY(finding, "Check the timer that runs `coracle archive check --restore`. " FORGET_ADVICE);
     }
-    uint64_t now_s = (uint64_t)cluster->now_ms / 1000;
-    uint64_t age_days = now_s > last_s ? (now_s - last_s) / 86400 : 0; /* the other member's clock may be ahead */
-    if (last_s != 0 && age_days < 2) return;
-    struct finding *finding =
-        last_s == 0 ? add(out, FINDING_NOTE, "Nobody has made a backup since the members started")
-                    : add(out, FINDING_WARNING, "The last backup is %llu days old", (unsigned long long)age_days);
-    WHY(finding, "Make one each night, and try once to restore it.");
+}
+
+/* Each archive and the last backup are judged on their own, so that a good one never hides a bad one. */
+static void check_backups(const struct backup_status *backups, struct findings *out)
+{
+    const struct backup_registry *registry = backups->registry;
+    bool has_good_archive = false;
+    for (uint32_t i = 0; i < registry->count; i++) {
+        const struct archive_status *archive = &backups->archives[i];
+        if (archive->record->state != ARCHIVE_ONLY_DRILLED) check_archive(archive, out);
+        if (archive->record->drill_s != 0) check_drill(archive, out);
+        has_good_archive |= archive->record->state == ARCHIVE_SAFE && !archive->is_behind;
+    }
+
+    struct finding *finding;
+    if (registry->has_overflowed) {
+        finding = add(out, FINDING_WARNING, "An archive isn't monitored, since the cluster remembers at most %u",
+                      BACKUP_REGISTRY_TARGETS_MAX);
+        WHY(finding, "Run `coracle archive forget` for those that are no longer in use.");
+        COMMAND(finding, "coracle archive list");
+    }
+
+    if (registry->backup_s == 0) {
+        if (has_good_archive) return;
+        finding = add(out, FINDING_NOTE, "Nobody has made a backup of this cluster");
+        WHY(finding, "Make one each night, and try once to restore it.");
+    } else if (backups->backup_age_s == BACKUP_AGE_UNKNOWN) {
+        finding = add(out, FINDING_WARNING, "The last backup is dated in the future");
+        WHY(finding, FUTURE_ADVICE " Make a new backup.");
+    } else if (backups->backup_age_s >= BACKUP_OVERDUE_S) {
+        finding = add(out, FINDING_WARNING, "The last backup is %llu days old",
+                      (unsigned long long)(backups->backup_age_s / 86400));
+        WHY(finding, "Make one each night, and try once to restore it. If you rely on an archive instead, run "
+                     "`coracle archive forget --last-backup`.");
+    } else {
+        return;
+    }
     COMMAND(finding, "coracle backup today.snap");
 }
+
+/* ---- alarms ---- */
 
 static void check_alarms(const struct cluster_state *cluster, struct findings *out)
 {
@@ -506,7 +551,7 @@ void findings_make(const struct cluster_state *cluster, struct findings *out)
     check_versions(cluster, out);
     check_size(cluster, out);
     check_machines(cluster, out);
-    if (!check_archive(cluster, out)) check_backup(cluster, out);
+    check_backups(&cluster->backups, out);
     summarize(cluster, out);
 }
 

@@ -3,11 +3,12 @@
  * GET /v1/findings show the same list.
  *
  * The rules look at what the members report about themselves (member_report.h), and at what this member knows of the
- * others. They judge a moment: nothing is remembered.
+ * others. They remember nothing themselves; what is known about backups comes from backup_status.h.
  */
 #ifndef CORACLE_API_FINDINGS_H
 #define CORACLE_API_FINDINGS_H
 
+#include "api/backup_status.h"
 #include "api/member_report.h"
 #include "base/bytes.h"
 #include "replog/running_member.h"
@@ -21,7 +22,7 @@ enum finding_level {
 struct finding {
     enum finding_level level;
     char what[160];    /* a sentence without its full stop */
-    char why[320];     /* what it means, and what to do */
+    char why[480];     /* what it means, and what to do */
     char command[160]; /* the command that helps; "" if there is none */
 };
 
@@ -53,6 +54,7 @@ struct cluster_state {
     bool trusts_addresses;       /* the admission policy is ADMISSION_ADDRESSES */
     uint64_t report_interval_ms; /* a clock in a report seems behind by up to this time */
     int64_t now_ms;              /* this member's clock, in milliseconds since 1970 */
+    struct backup_status backups;
 };
 
 void findings_make(const struct cluster_state *state, struct findings *out);

@@ -32,6 +32,7 @@ api_handler api_members, api_member_add;              /* rest/members.c: /v1/clu
 api_handler api_member_change;                        /* the same for all that is below that path */
 api_handler api_upgrade;                              /* the same for /v1/cluster/upgrade */
 api_handler api_snapshot;                             /* rest/snapshot.c */
+api_handler api_backups, api_backups_forget;          /* rest/backups.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
 api_handler api_findings;                             /* cluster_health.c */
 api_handler api_usage;                                /* usage.c */

@@ -17,15 +17,12 @@ struct member_progress {
     uint64_t round_trip_us;  /* from the leader and back; 0 if unknown */
 };
 
-/* What `coracle archive` has told a member last. All zero if none has. */
-struct archive_report {
-    uint64_t heard_s; /* since 1970 */
-    uint64_t safe_s;  /* the newest moment that can be restored, by the member's clock; 0 if there is none */
-    uint64_t size_bytes, error_count;
+/* How far an archive is behind, as its writer has told the member (backup_status.h). */
+struct archive_lag {
+    uint32_t version; /* of the archive's record in the backup registry; 0 if the slot is unused */
+    uint32_t age_s;   /* of the newest point in time that can be restored */
 };
-/* An archiver adds these fields to its AuthStatusRequest, where an etcd ignores them. The age is that of the newest
-   moment that can be restored, in seconds, plus 2; 1 if there is none. */
-enum { ARCHIVE_REPORT_AGE = 1000, ARCHIVE_REPORT_SIZE = 1001, ARCHIVE_REPORT_ERRORS = 1002 };
+#define MEMBER_REPORT_LAGS_MAX 5u
 
 struct member_report {
     uint64_t clock_ms;          /* the member's clock, since 1970 */
@@ -43,7 +40,6 @@ struct member_report {
     uint64_t exposed_ports;     /* ports that others can reach without TLS: bit 0 clients, bit 1 members */
     uint64_t unguarded_ports;   /* ports where others need neither a certificate nor the secret; the same bits */
     uint64_t early_compactions; /* how often the history was compacted early, since the start */
-    uint64_t backup_s;          /* when a client last fetched a whole snapshot here, since 1970; 0 if never */
     uint64_t durable_index;     /* the last entry of the log that is on the disk */
     uint64_t is_recovering;     /* doesn't count for a quorum */
     uint64_t is_disk_full;
@@ -53,7 +49,7 @@ struct member_report {
     uint64_t audit_lines_missing; /* since the start */
     uint64_t audit_gap_count;     /* gaps of unknown size, since the start */
     uint64_t audit_level;         /* enum audit_level */
-    struct archive_report archive;
+    struct archive_lag lags[MEMBER_REPORT_LAGS_MAX];
     struct member_progress progress[MEMBERS_MAX]; /* only a leader fills it in */
 };
 

@@ -433,6 +433,80 @@ static void write_audit(struct buffer *body, const struct audit *audit)
             status.refusals_left_out);
 }
 
+/* An unknown age exceeds every limit of an alert. */
+static void append_value(struct buffer *out, uint64_t value)
+{
+    if (value == BACKUP_AGE_UNKNOWN) {
+        buffer_append_string(out, " +Inf\n");
+    } else {
+        buffer_append_format(out, " %" PRIu64 "\n", value);
+    }
+}
+
+static void write_archives(struct buffer *out, const struct backup_status *status, uint64_t now_s)
+{
+    static const struct {
+        const char *name, *help;
+    } metrics[] = {
+        {"coracle_archive_target_restorable", "1 if the archiver has last found that a restore would work."},
+        {"coracle_archive_target_behind",
+         "1 if the archive lacks more than a minute beyond its interval, or its first copy is overdue."},
+        {"coracle_archive_target_problem", "1 if an archiver reports a problem, or that a restore would fail."},
+        {"coracle_archive_target_safe_age_seconds", "Age of the newest point in time that can be restored."},
+        {"coracle_archive_target_safe_timestamp_seconds", "The newest point in time that can be restored."},
+        {"coracle_archive_drill_passed", "1 if the last restore drill has passed, 0 if it has failed."},
+        {"coracle_archive_drill_age_seconds", "Time since the last restore drill."},
+        {"coracle_archive_drill_timestamp_seconds", "When the last restore drill ran."},
+    };
+    for (size_t metric = 0; metric < ARRAY_COUNT(metrics); metric++) {
+        describe(out, metrics[metric].name, "gauge", metrics[metric].help);
+        for (uint32_t i = 0; i < status->registry->count; i++) {
+            const struct archive_status *archive = &status->archives[i];
+            const struct archive_record *record = archive->record;
+            bool has_archiver = record->state != ARCHIVE_ONLY_DRILLED, is_safe = record->state == ARCHIVE_SAFE;
+            bool has_drill = record->drill_s != 0;
+            const struct {
+                bool exists;
+                uint64_t value;
+            } samples[ARRAY_COUNT(metrics)] = {
+                {has_archiver, is_safe},
+                {has_archiver, archive->is_behind},
+                {has_archiver, archive->problem[0] != '\0' || record->state == ARCHIVE_UNRESTORABLE},
+                {is_safe, archive->safe_age_s},
+                {is_safe && archive->safe_age_s <= now_s, now_s - archive->safe_age_s},
+                {has_drill, !record->drill_failed},
+                {has_drill, archive->drill_age_s},
+                {has_drill, record->drill_s},
+            };
+            if (!samples[metric].exists) continue;
+
+            buffer_append_format(out, "%s{target=\"", metrics[metric].name);
+            for (const char *at = record->target; *at != '\0'; at++) {
+                if (*at == '"' || *at == '\\') buffer_append_byte(out, '\\');
+                buffer_append_byte(out, (uint8_t)*at);
+            }
+            buffer_append_string(out, "\"}");
+            append_value(out, samples[metric].value);
+        }
+    }
+}
+
+static void write_backups(struct buffer *out, const struct api *api)
+{
+    struct backup_status status;
+    api_backup_status(api, &status);
+    write_archives(out, &status, (uint64_t)(api->host->wall_clock / TIME_NS_PER_S));
+    gauge(out, "coracle_archive_targets_overflowed", "1 if an archive isn't monitored, since there are too many.",
+          status.registry->has_overflowed);
+    if (status.registry->backup_s == 0) return;
+
+    gauge(out, "coracle_backup_timestamp_seconds", "When a client last fetched a complete snapshot.",
+          status.registry->backup_s);
+    describe(out, "coracle_backup_age_seconds", "gauge", "Time since a client last fetched a complete snapshot.");
+    buffer_append_string(out, "coracle_backup_age_seconds");
+    append_value(out, status.backup_age_s);
+}
+
 enum api_wait api_metrics(struct api_call *call, const struct http1_request *request)
 {
     const struct api *api = call->api;
@@ -454,6 +528,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
         kv_status(api->kv, &kv);
         write_limits(&body, &kv, api->host);
         write_watches(&body, api);
+        write_backups(&body, api);
     } else {
         write_has_leader(&body, false);
     }

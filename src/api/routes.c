@@ -50,6 +50,8 @@ static const struct route {
     {"/v1/usage", READS, api_usage, MAY_WAIT, {"prefix", "separator", "limit"}},
     {"/v1/audit", READS, api_audit, 0, {"from_revision", "to_revision"}},
     {"/v1/snapshot", METHOD(HTTP1_POST), api_snapshot, MAY_WAIT, {NULL}},
+    {"/v1/backups", READS, api_backups, MAY_WAIT, {NULL}},
+    {"/v1/backups", METHOD(HTTP1_DELETE), api_backups_forget, MAY_WAIT, {"target", "last_backup"}},
     {"/v1/cluster", READS, api_cluster, IS_STATUS, {NULL}},
     {"/v1/findings", READS, api_findings, IS_STATUS, {NULL}},
     {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, 0, {NULL}},

@@ -16,6 +16,7 @@
  *     POST   /v1/snapshot        makes a snapshot on this node now; once it is complete -> {"index":9,"revision":7}
  *     GET    /v1/cluster         members, leader, term, indexes, who is reachable
  *     /v1/cluster/members        GET, POST; /{member}: PUT, DELETE; /{member}/promote: POST
+ *     /v1/backups                GET: the archives and the last backup; DELETE: forgets one (?target, ?last_backup)
  *     /v1/cluster/upgrade        POST: the cluster's release becomes this member's
  *     GET    /health             linearizable (?serializable=true: local) -> {"health":"true","reason":""} or 503
  *     GET    /livez, /readyz     (?verbose, ?exclude=NAME; /livez/NAME)

@@ -3,6 +3,7 @@ cli_sources = files(
     'backup/archive_command.c',
     'backup/archive_drill.c',
     'backup/archive_load.c',
+    'backup/archive_registry.c',
     'backup/backup.c',
     'backup/debug.c',
     'backup/debug_print.c',

@@ -164,6 +164,9 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
     case COMMAND_ALARM:
         apply_alarm(kv, command->alarm_change.alarm, command->alarm_change.raised, result);
         break;
+    case COMMAND_BACKUP_EVENT:
+        result->error = backup_registry_apply(&kv->backups, &command->backup_event);
+        break;
     case COMMAND_USERS:
         result->error = users_change(kv->users, &command->users);
         break;

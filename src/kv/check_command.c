@@ -9,7 +9,7 @@ enum error alarms_check(const struct alarms *alarms, const struct command *comma
     if (alarms->count == 0) return ERR_OK;
     bool changes = command->kind != COMMAND_ALARM && command->kind != COMMAND_LEASE_CHECKPOINT &&
                    command->kind != COMMAND_HISTORY_BUDGET && command->kind != COMMAND_CLOCK &&
-                   command->kind != COMMAND_USERS;
+                   command->kind != COMMAND_USERS && command->kind != COMMAND_BACKUP_EVENT;
     if (changes && alarms_any(alarms, ALARM_CORRUPT)) return ERR_CORRUPT;
     return command_may_grow(command) && alarms_any(alarms, ALARM_NO_SPACE) ? ERR_QUOTA : ERR_OK;
 }
@@ -100,6 +100,9 @@ enum error users_check(struct users *users, const struct store *store, const str
     case COMMAND_COMPACT:
     case COMMAND_ALARM:
         return users_check_admin(users, caller);
+    case COMMAND_BACKUP_EVENT: /* whoever could make a backup may report one */
+        return backup_event_forgets(&command->backup_event) ? users_check_admin(users, caller)
+                                                            : users_check_read_all(users, caller);
     case COMMAND_USERS: /* any login may bring the secret */
         return command->users.kind == USERS_SECRET ? ERR_OK : users_check_admin(users, caller);
     case COMMAND_HISTORY_BUDGET:

@@ -51,6 +51,8 @@ const char *command_kind_name(enum command_kind kind)
         return "lease_checkpoint";
     case COMMAND_ALARM:
         return "alarm";
+    case COMMAND_BACKUP_EVENT:
+        return "backup_event";
     case COMMAND_USERS:
         return "users";
     }
@@ -81,8 +83,8 @@ static struct entry *make_entry(enum command_kind kind, uint64_t user, const str
     return entry;
 }
 
-/* Returns the parts of the command's payload. The values of a transaction and of a change of users aren't included,
-   because they are written by their own formats. */
+/* Returns the parts of the command's payload. The values of a transaction, a backup event and a change of users aren't
+   included, because they are written by their own formats. */
 static struct parts parts_of(const struct command *command, uint8_t numbers[static ALARM_BYTES])
 {
     const struct put_request *put = &command->put;
@@ -119,6 +121,8 @@ static struct parts parts_of(const struct command *command, uint8_t numbers[stat
         put_u64(numbers, command->alarm_change.alarm.type);
         put_u64(numbers + 8, command->alarm_change.raised);
         return (struct parts){.argument = command->alarm_change.alarm.member, .value = bytes_of(numbers, ALARM_BYTES)};
+    case COMMAND_BACKUP_EVENT:
+        return (struct parts){.argument = command->backup_event.kind, .key = command->backup_event.target};
     case COMMAND_USERS:
         return (struct parts){.argument = command->users.kind, .key = command->users.name};
     }
@@ -144,10 +148,9 @@ struct entry *command_encode(const struct command *command)
         return entry;
     }
     struct buffer change = {0};
-    if (command->kind == COMMAND_USERS) {
-        users_change_encode(&command->users, &change);
-        parts.value = buffer_bytes(&change);
-    }
+    if (command->kind == COMMAND_USERS) users_change_encode(&command->users, &change);
+    if (command->kind == COMMAND_BACKUP_EVENT) backup_event_encode(&command->backup_event, &change);
+    if (change.size > 0) parts.value = buffer_bytes(&change);
     struct entry *entry = make_entry(command->kind, command->user, &parts, parts.value.size);
     uint8_t *at = entry_payload(entry) + COMMAND_HEADER_BYTES;
     if (parts.key.size > 0) memcpy(at, parts.key.data, parts.key.size);
@@ -249,6 +252,9 @@ static enum error decode_parts(const struct parts *parts, struct arena *arena, s
         uint64_t raised = get_u64(parts->value.data + 8);
         out->alarm_change.raised = raised == 1;
         return good_if(raised <= 1);
+    case COMMAND_BACKUP_EVENT:
+        if (parts->flags != 0) return ERR_DAMAGED;
+        return backup_event_decode(parts->argument, parts->key, parts->value, &out->backup_event);
     case COMMAND_USERS:
         if (parts->flags != 0 || parts->argument < USERS_ENABLE || parts->argument > USERS_SECRET) return ERR_DAMAGED;
         out->users = (struct users_change){.kind = (enum users_change_kind)parts->argument, .name = parts->key};

@@ -8,7 +8,7 @@
  * The payload of an ENTRY_COMMAND, little-endian:
  *
  *          0  24  identity (replog/log/entry.h)
- *         24  1   kind (enum command_kind); 64 and above: leases; 96: alarms; 128: users
+ *         24  1   kind (enum command_kind); 64 and above: leases; 96: alarms; 97: backups; 128: users
  *         25  1   flags: 1 want_previous, 2 keep_value, 4 keep_lease; 8 key_bound (grants only),
  *                 16 CLOCK_RESTARTED (clocks only, from 0.5 on), 128 has a user
  *         26  2   zero
@@ -27,6 +27,7 @@
  *     LEASE_REVOKE      id         none  none
  *     LEASE_CHECKPOINT  0          none  for each lease: u64 id, i64 remaining seconds, 0 or more
  *     ALARM             member     none  u64 type, u64 1 to raise it, 0 to disarm it
+ *     BACKUP_EVENT      kind       target  the rest of the event (backup_registry.h)
  *     USERS             kind       name  the rest of the change (users.h)
  *
  * Every member skips a command that is malformed, or whose kind it doesn't know. All members must do the same. So a new
@@ -38,6 +39,7 @@
 
 #include "base/arena.h"
 #include "kv/alarms.h"
+#include "kv/backup_registry.h"
 #include "kv/revision_times.h"
 #include "kv/users.h"
 #include "replog/log/entry.h"
@@ -56,6 +58,7 @@ enum command_kind {
     COMMAND_LEASE_REVOKE = 65, /* from a client, or proposed by the leader if the lease has expired */
     COMMAND_LEASE_CHECKPOINT = 66,
     COMMAND_ALARM = 96, /* from a client, or proposed by the leader if the store is over its quota */
+    COMMAND_BACKUP_EVENT = 97,
     COMMAND_USERS = 128,
 };
 
@@ -85,6 +88,7 @@ struct command {
             struct alarm alarm;
             bool raised;
         } alarm_change;
+        struct backup_event backup_event;
         struct users_change users;
     };
 };

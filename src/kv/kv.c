@@ -74,6 +74,11 @@ const struct alarms *kv_alarms(const struct kv *kv)
     return &kv->alarms;
 }
 
+const struct backup_registry *kv_backups(const struct kv *kv)
+{
+    return &kv->backups;
+}
+
 struct users *kv_users(const struct kv *kv)
 {
     return kv->users;

@@ -150,6 +150,7 @@ void kv_view_close(struct kv *kv, const struct kv_view *view);
 /* Judges the times of revisions by this member's present `wall_clock`. The result is valid until the next step of the log. */
 void kv_timeline(const struct kv *kv, time_ns wall_clock, struct timeline *out);
 const struct alarms *kv_alarms(const struct kv *kv);
+const struct backup_registry *kv_backups(const struct kv *kv);
 /* Read-only for callers, except that rights.c notes denials there. Borrowed until the next step of the log. */
 struct users *kv_users(const struct kv *kv);
 /* Checks whether the caller may propose this entry, and notes the caller's user in it, which may replace *entry. Sets

@@ -126,6 +126,7 @@ struct kv {
     raft_index alarm_index; /* of the last alarm that this member proposed */
     uint64_t disarmed_at;   /* the store's change count when NO_SPACE was last disarmed; UINT64_MAX if it never was */
     struct users *users;
+    struct backup_registry backups;
 
     /* Times */
     struct revision_times times;
@@ -148,12 +149,13 @@ struct kv {
 
     /* Snapshots */
     struct store_snapshot_writer snapshot_writer;
-    struct buffer snapshot_leases; /* the leases at the snapshot's index, as far as they aren't written yet */
-    struct buffer snapshot_scrub;  /* the scrub's state at the snapshot's index */
-    struct buffer snapshot_alarms; /* the alarms at that index */
-    struct buffer snapshot_users;  /* the users at that index, as far as they aren't written yet */
-    struct buffer snapshot_times;  /* likewise */
-    struct buffer snapshot_secret; /* the token secret at that index */
+    struct buffer snapshot_leases;  /* the leases at the snapshot's index, as far as they aren't written yet */
+    struct buffer snapshot_scrub;   /* the scrub's state at the snapshot's index */
+    struct buffer snapshot_alarms;  /* the alarms at that index */
+    struct buffer snapshot_users;   /* the users at that index, as far as they aren't written yet */
+    struct buffer snapshot_times;   /* likewise */
+    struct buffer snapshot_backups; /* the backup registry at that index */
+    struct buffer snapshot_secret;  /* the token secret at that index */
     struct buffer snapshot_scratch;
 
     /* A snapshot that is being loaded, while the old state still serves */
@@ -164,6 +166,7 @@ struct kv {
     struct alarms load_alarms;
     struct buffer load_users_chunks;
     struct revision_times load_times;
+    struct backup_registry load_backups;
     struct buffer load_secret;
     struct users *load_users;
 };

@@ -20,6 +20,8 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
     if (kv->users->revision > 1) users_encode(kv->users, &kv->snapshot_users);
     buffer_clear(&kv->snapshot_times);
     revision_times_encode(&kv->times, &kv->snapshot_times);
+    buffer_clear(&kv->snapshot_backups);
+    backup_registry_encode(&kv->backups, &kv->snapshot_backups);
     buffer_clear(&kv->snapshot_secret);
     buffer_append(&kv->snapshot_secret, kv->users->secret.data, kv->users->secret.size);
     store_snapshot_begin(kv->store, &kv->snapshot_writer);
@@ -41,6 +43,7 @@ static bool write_leases(struct kv *kv, struct snapshot_writer *writer, struct b
 }
 
 _Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARK_BYTES == 0, "no mark is split");
+_Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, "the registry is one chunk");
 
 /* Writes the next slice of `left`, and removes it there. Returns false if nothing is left. */
 static bool write_slice(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left, struct buffer *out)
@@ -59,6 +62,7 @@ void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buff
     write_slice(writer, KV_CHUNK_ALARMS, &kv->snapshot_alarms, out);
     if (write_slice(writer, KV_CHUNK_USERS, &kv->snapshot_users, out)) return;
     if (write_slice(writer, KV_CHUNK_TIMES, &kv->snapshot_times, out)) return;
+    write_slice(writer, KV_CHUNK_BACKUPS, &kv->snapshot_backups, out);
     if (kv->snapshot_scrub.size > 0) {
         snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&kv->snapshot_scrub), out);
         buffer_clear(&kv->snapshot_scrub);
@@ -89,6 +93,7 @@ void kv_snapshot_end(void *machine)
     buffer_free(&kv->snapshot_alarms);
     buffer_free(&kv->snapshot_users);
     buffer_free(&kv->snapshot_times);
+    buffer_free(&kv->snapshot_backups);
     buffer_free(&kv->snapshot_secret);
 }
 
@@ -100,6 +105,7 @@ void kv_load_begin(void *machine, const struct snapshot_header *header)
     kv->load_scrub_seen = false;
     content_scrub_init(&kv->load_scrub, &(struct content_scrub_limits){.interval = 0});
     kv->load_alarms = (struct alarms){.count = 0};
+    memset(&kv->load_backups, 0, sizeof kv->load_backups);
     kv->load_store = store_new_seeded(kv_hash_seed(kv));
     kv->loader = store_loader_new(kv->load_store, header->position, header->floor);
 }
@@ -120,6 +126,7 @@ enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload)
     if (type == KV_CHUNK_LEASES) return store_leases_decode(kv->load_store, payload);
     if (type == KV_CHUNK_ALARMS) return alarms_decode(&kv->load_alarms, payload);
     if (type == KV_CHUNK_TIMES) return revision_times_decode(&kv->load_times, payload);
+    if (type == KV_CHUNK_BACKUPS) return backup_registry_decode(&kv->load_backups, payload);
     if (type == KV_CHUNK_KEYS) return store_loader_feed(kv->loader, payload);
     if (type == KV_CHUNK_USERS) {
         buffer_append(&kv->load_users_chunks, payload.data, payload.size);
@@ -186,6 +193,7 @@ void kv_load_take(void *machine)
     kv->users = kv->load_users;
     kv->load_users = NULL;
     log_clock_forget(kv);
+    kv->backups = kv->load_backups;
     watch_hub_store_replaced(kv->watch_hub, kv->store);
     kv->compaction_pending = true; /* the snapshot may have versions that are compacted already */
 }

@@ -3,6 +3,7 @@ kv_sources = files(
     'alarms.c',
     'apply_command.c',
     'backup_chunks.c',
+    'backup_registry.c',
     'check_command.c',
     'command.c',
     'content_scrub.c',

@@ -21,6 +21,7 @@ import threading
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(REPOSITORY / "test/e2e"))
 
+import backup_reports as reports  # noqa: E402
 import cluster as e2e  # noqa: E402
 
 DEPLOY = REPOSITORY / "deploy/prometheus"
@@ -83,13 +84,14 @@ class Recording:
         values = self.series.setdefault(key, [])
         values += ["_"] * (self.minutes - len(values)) + [repr(value)]
 
-    def minute(self):
+    def minute(self, days_later=0):
+        """`days_later` is added to the ages that the nodes report."""
         for node in self.nodes:
             found = metrics_of(node)
             self.note("up", node, 0 if found is None else 1)
             for series, value in (found or {}).items():
                 if series.partition("{")[0] in METRICS:
-                    self.note(series, node, value)
+                    self.note(series, node, value + days_later * 86400 * ("_age_seconds" in series))
         self.minutes += 1
 
     def judge(self, selector, alerts):
@@ -131,6 +133,12 @@ class AlertsTest(e2e.TestCase):
         """Puts a key over gRPC."""
         return e2e.coracle("put", key, value, f"--endpoints={node.endpoint()}").returncode
 
+    def back_up(self, node):
+        """Makes a backup, and reports a healthy archive that has passed its drill."""
+        self.assertEqual(e2e.coracle("backup", self.directory() / "today.snap", f"--endpoints={node.endpoint()}").returncode, 0)
+        self.assertTrue(reports.report(node, reports.SAFE, "s3://good"))
+        self.assertTrue(reports.report(node, reports.DRILL_PASSED, "s3://good"))
+
     def test_files(self):
         for command in (["check", "rules", "alerts.yaml"], ["check", "config", "prometheus.yaml"]):
             subprocess.run([PROMTOOL, *command], cwd=DEPLOY, check=True, capture_output=True)
@@ -146,6 +154,8 @@ class AlertsTest(e2e.TestCase):
         recording = Recording(cluster.nodes)
         stopped = cluster.followers()[0]
         for minute in range(40):
+            if minute % 10 == 0:
+                self.back_up(cluster.wait_for_leader())
             if minute == 20:
                 stopped.stop()
             if minute == 22:
@@ -182,6 +192,7 @@ class AlertsTest(e2e.TestCase):
         cluster = self.started(3)
         recording = Recording(cluster.nodes)
         away = cluster.followers()[0]
+        self.back_up(away)
         for minute in range(15):
             if minute == 3:
                 away.stop()
@@ -193,6 +204,30 @@ class AlertsTest(e2e.TestCase):
         present = [{"labels": "{}", "value": 1}]
         expressions = [query.replace("$job", JOB).replace("$__rate_interval", "5m") for query in queries]
         self.assertEqual(recording.evaluate({f"count({expression}) > bool 0": present for expression in expressions}), "")
+
+    def test_archives_in_trouble(self):
+        """The healthy archives hide nothing."""
+        (node,) = self.started(1).nodes
+        self.back_up(node)
+        self.assertTrue(reports.report(node, reports.SAFE, 'host:/a "dead" \\ one', age_s=600))
+        self.assertTrue(reports.report(node, reports.UNRESTORABLE, "s3://taken"))
+        self.assertTrue(reports.report(node, reports.DRILL_FAILED, "s3://drilled"))
+        for number in range(16):
+            self.assertTrue(reports.report(node, reports.SAFE, f"s3://{number}"))
+        recording = Recording([node])
+        for _ in range(8):
+            recording.minute()
+        self.assert_fire(
+            recording, "CoracleArchiveBehind", "CoracleArchiveProblem", "CoracleRestoreDrillFailed", "CoracleArchiveNotMonitored"
+        )
+
+    def test_timers_that_have_stopped(self):
+        (node,) = self.started(1).nodes
+        self.back_up(node)
+        recording = Recording([node])
+        for _ in range(8):
+            recording.minute(days_later=15)
+        self.assert_fire(recording, "CoracleBackupOverdue", "CoracleRestoreDrillOverdue")
 
     def test_leaders_that_change(self):
         cluster = self.started(3)

@@ -295,7 +295,7 @@ class OperationsTest(e2e.TestCase):
         commands = re.findall(r"^  ([a-z-]+) +[a-z]", e2e.coracle("help", "--all").stdout, re.MULTILINE)
         self.assertGreater(len(commands), 20)
         helped = "".join(e2e.coracle(command, "--help").stdout for command in commands)
-        parts = {"member": ["add", "remove"], "cert": ["init", "node", "show"], "user": ["add"]}
+        parts = {"archive": ["check"], "member": ["add", "remove"], "cert": ["init", "node", "show"], "user": ["add"]}
         helped += "".join(e2e.coracle(command, part, "--help").stdout for command in parts for part in parts[command])
         named = set(re.findall(r"`(--[a-z-]+)[`=]", self.text))
         self.assertGreater(len(named), 10)

@@ -10,6 +10,7 @@ import re
 import socket
 import struct
 
+import backup_reports
 import cluster as e2e
 
 PAGE = e2e.REPOSITORY / "SECURITY.md"
@@ -292,8 +293,8 @@ class RightsTest(e2e.TestCase):
     def http_requests(self):
         """A name's second word is the target, in which KEY, PREFIX and MEMBER are replaced. The value is the body."""
         reads = """/v1/data/KEY /v1/data?prefix=PREFIX /v1/history?key=KEY /v1/watch?prefix=PREFIX /v1/usage?prefix=PREFIX /v1/usage
-            /v1/audit /v1/cluster /v1/cluster/members /v1/findings /metrics?folders=true /metrics /health /livez /livez/serializable_read
-            /readyz /readyz/serializable_read /version /console/ /console /"""
+            /v1/audit /v1/cluster /v1/cluster/members /v1/findings /v1/backups /metrics?folders=true /metrics /health /livez
+            /livez/serializable_read /readyz /readyz/serializable_read /version /console/ /console /"""
         return {f"GET {target}": None for target in reads.split()} | {
             "PUT /v1/data/KEY": VALUE,
             "POST /v1/data": {"k": KEY, "v": VALUE},
@@ -302,6 +303,7 @@ class RightsTest(e2e.TestCase):
             "POST /v1/txn that compares": {"if": [{"k": KEY, "v": "a"}]},
             "POST /v1/txn that writes": {"then": [{"op": "put", "k": KEY, "v": VALUE}]},
             "POST /v1/snapshot": None,
+            "DELETE /v1/backups?target=unused": None,
             "POST /v1/cluster/upgrade": None,
             "POST /v1/cluster/members": {"peer_urls": ["http://127.0.0.9:3"], "learner": True},
             "PUT /v1/cluster/members/MEMBER": {"peer_urls": ["http://127.0.0.9:2"]},
@@ -311,6 +313,8 @@ class RightsTest(e2e.TestCase):
 
     def http_target(self, name):
         target = name.split()[1].replace("KEY", self.key()).replace("PREFIX", APP["key"])
+        if "target=unused" in target:
+            self.assertTrue(backup_reports.report(self.node, backup_reports.DRILL_PASSED, "unused", token=self.tokens["root"]))
         self.room_for_learner()
         return target.replace("MEMBER", f"{self.learner():016x}") if "MEMBER" in target else target
 

@@ -176,6 +176,8 @@ const char *audit_action_of(const struct command *command)
         return command_kind_name(command->kind);
     case COMMAND_ALARM:
         return command->alarm_change.raised ? "alarm_raise" : "alarm_disarm";
+    case COMMAND_BACKUP_EVENT:
+        return backup_event_forgets(&command->backup_event) ? "backup_forget" : NULL;
     case COMMAND_USERS:
         return (size_t)command->users.kind < ARRAY_COUNT(of_users) ? of_users[command->users.kind] : NULL;
     default:
@@ -224,6 +226,9 @@ void audit_append_command(struct buffer *out, const struct command *command)
         append_id(out, "member", alarm.member);
         break;
     }
+    case COMMAND_BACKUP_EVENT:
+        if (command->backup_event.target.size > 0) audit_append_text(out, "name", command->backup_event.target);
+        break;
     case COMMAND_USERS:
         append_users_change(out, &command->users);
         break;

@@ -4,6 +4,7 @@
  * A password never gets into the log. The host hashes it first, or compares it with its hash, outside the core thread
  * (API_HASH_PASSWORD, API_CHECK_PASSWORD).
  */
+#include "api/cluster_health.h"
 #include "api/etcd/etcd.h"
 #include "api/handlers.h"
 #include "base/protobuf.h"
@@ -222,35 +223,57 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
 
 /* ---- reading ---- */
 
-/* Accepts a report only from a caller who could make an archive. If several report, the most advanced one counts. */
-static void take_archive_report(struct etcd_call *call)
+/*
+ * Takes the report that an AuthStatusRequest may carry (backup_report.h). Runs after the read barrier, and again after
+ * the proposal if there was one. Returns false if the call has failed, or waits for the log.
+ *
+ * An archiver repeats its report, and needs the response also if the cluster can't write. A drill reports once, so its
+ * call succeeds only if the result is durable.
+ */
+static bool take_backup_report(struct etcd_call *call, enum error proposal_error)
 {
-    struct bytes message = buffer_bytes(&call->message);
+    struct api *api = call->api;
+    struct backup_report report;
+    enum error error = backup_report_decode(buffer_bytes(&call->message), &report);
+    if (error == ERR_NOT_FOUND) return true;
+    if (error != ERR_OK) {
+        etcd_fail_with(call, GRPC_INVALID_ARGUMENT, "coracle: the backup report is malformed");
+        return false;
+    }
+
+    bool is_drill = report.kind == BACKUP_REPORT_DRILL_PASSED || report.kind == BACKUP_REPORT_DRILL_FAILED;
     struct caller caller = call->awaited_request.caller;
-    struct api_host *host = call->api->host;
-    uint64_t age = protobuf_number_in(message, ARCHIVE_REPORT_AGE);
-    uint64_t size_bytes = protobuf_number_in(message, ARCHIVE_REPORT_SIZE);
-    caller.quiet = true;
-    if (age == 0 || users_check_read_all(kv_users(call->api->kv), &caller) != ERR_OK) return;
-    call->api->refresh_member(call->api->user);
-    uint64_t now_s = (uint64_t)(host->wall_clock / TIME_NS_PER_S);
-    uint64_t safe_s = age >= 2 && age - 2 < now_s ? now_s - (age - 2) : 0;
-    if (safe_s > host->archive.safe_s) host->archive.safe_s = safe_s;
-    if (size_bytes > 0) host->archive.size_bytes = size_bytes;
-    host->archive.heard_s = now_s;
-    host->archive.error_count = protobuf_number_in(message, ARCHIVE_REPORT_ERRORS);
+    caller.quiet = !is_drill;
+    error = users_check_read_all(kv_users(api->kv), &caller);
+    if (error == ERR_OK && !api_has_backup_registry(api)) error = ERR_NOT_READY;
+    if (error != ERR_OK && !is_drill) return true;
+    if (error == ERR_OK && is_drill) error = proposal_error;
+    if (error == ERR_QUOTA) {
+        etcd_fail_with(call, GRPC_RESOURCE_EXHAUSTED,
+                       "coracle: the cluster remembers too many archives; see `coracle archive forget --help`");
+    } else if (error != ERR_OK) {
+        etcd_fail(call, etcd_error_of(error));
+    }
+    if (error != ERR_OK) return false;
+
+    struct backup_clock now = api_backup_clock(api);
+    struct backup_event event = backup_event_of(&report, now);
+    safe_points_note(&api->host->safe_points, kv_backups(api->kv), &event, now);
+    if (call->awaited_request.wait == API_PROPOSE || !backup_event_is_due(kv_backups(api->kv), &event)) return true;
+    call->next = api_propose(&call->awaited_request, &(struct command){COMMAND_BACKUP_EVENT, .backup_event = event});
+    call->ignores_error = true;
+    return false;
 }
 
 static void auth_status_finish(struct etcd_call *call, const struct kv_result *result)
 {
-    (void)result;
     const struct users *users = kv_users(call->api->kv);
     enum error problem = call->awaited_request.caller.problem;
     if (problem != ERR_OK) { /* the method needs no user, but bad credentials are refused */
         etcd_fail(call, etcd_error_of(problem));
         return;
     }
-    take_archive_report(call);
+    if (!take_backup_report(call, result->error)) return;
     etcd_append_header_now(call);
     protobuf_append_number(call->out, 2, users->enabled);
     protobuf_append_number(call->out, 3, users->revision);

@@ -180,6 +180,7 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     call->status = GRPC_OK;
     call->text = "";
     call->too_large = false;
+    call->ignores_error = false;
     buffer_clear(&call->problem);
     audit_note_message(call->awaited_request.caller.audit, method->request, message);
     if (api->host->is_witness && !method->for_witnesses) return etcd_fail(call, ETCD_ERROR_LEARNER);
@@ -211,7 +212,8 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
     call->out = out;
     if (call->begins_late) return begin_late(call);
     call->next = API_DONE;
-    bool good = result->error == ERR_OK || (method->finish_missing_lease && result->error == ERR_LEASE_NOT_FOUND);
+    bool good = result->error == ERR_OK || call->ignores_error ||
+                (method->finish_missing_lease && result->error == ERR_LEASE_NOT_FOUND);
     /* The answer to a read shows the present state, so the users in this state decide who may see it. */
     bool reads = call->awaited_request.wait == API_READ || call->awaited_request.wait == API_LEASE_TIME;
     enum error refused = good && reads ? etcd_check_caller(call->api, method, &call->awaited_request.caller) : ERR_OK;

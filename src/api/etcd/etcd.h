@@ -81,6 +81,7 @@ struct etcd_call {
     int64_t number;                         /* for the method's own use */
     /* Set by the host if enough answers wait for the client: larger answers are then sent in parts, if possible. */
     bool small_only;
+    bool ignores_error;      /* `finish` is called also if what the call waits for has failed */
     bool begins_late;        /* waits for a read barrier, and begins then */
     bool too_large;          /* the answer is too large to be made at once */
     enum grpc_status status; /* the answer's status; the message in `out` is valid only with GRPC_OK */

@@ -6,9 +6,13 @@
  * 256 KiB, or one larger value. The snapshot's file stays on the disk meanwhile, beside newer ones. So the call ends if
  * the client reads less than TAKEN_BYTES_PER_SECOND_MIN on average.
  */
+#include "api/cluster_health.h"
 #include "api/etcd/stream.h"
 #include "api/handlers.h"
 #include "base/protobuf.h"
+
+/* Fields of SnapshotRequest. An archiver's base backups must not hide that the nightly `coracle backup` has stopped. */
+enum { SNAPSHOT_REQUEST_OWN_FORMAT = 1000, SNAPSHOT_REQUEST_FOR_ARCHIVE = 1001 };
 
 /* The same size as etcd's. */
 #define PIECE_BYTES (32u * 1024)
@@ -22,13 +26,16 @@ struct snapshot_call {
     struct snapshot_copy *copy;
     struct api_snapshot_kind kind;
     bool is_whole; /* only the SHA-256 is left */
+    bool is_for_archive;
     uint64_t sent_bytes;
     time_ns began; /* 0 if the speed wasn't checked yet */
 };
 
 static void snapshot_on_message(struct etcd_stream *stream, struct bytes message)
 {
-    ((struct snapshot_call *)stream)->kind.own_format = protobuf_number_in(message, 1000) != 0;
+    struct snapshot_call *call = (struct snapshot_call *)stream;
+    call->kind.own_format = protobuf_number_in(message, SNAPSHOT_REQUEST_OWN_FORMAT) != 0;
+    call->is_for_archive = protobuf_number_in(message, SNAPSHOT_REQUEST_FOR_ARCHIVE) != 0;
     etcd_stream_submit(stream, &(struct awaited_request){.wait = API_SNAPSHOT});
 }
 
@@ -39,6 +46,15 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     protobuf_append_bytes(out, 3, piece);
     protobuf_append_bytes(out, 4, bytes_of_string(API_ETCD_STORAGE_VERSION));
     etcd_stream_sent(&call->stream);
+}
+
+/* Nobody waits for the result: a backup must succeed also if the cluster can't write any more. */
+static void record_backup(struct etcd_stream *stream)
+{
+    if (!api_has_backup_registry(stream->api)) return;
+    struct backup_event event = {.kind = BACKUP_EVENT_BACKUP_MADE, .time_s = api_backup_time_s(stream->api)};
+    struct entry *command = command_encode(&(struct command){COMMAND_BACKUP_EVENT, .backup_event = event});
+    etcd_stream_submit(stream, &(struct awaited_request){.wait = API_PROPOSE, .command = command});
 }
 
 static void snapshot_on_read(void *user, enum error error, struct bytes data, uint64_t left_bytes)
@@ -53,8 +69,7 @@ static void snapshot_on_read(void *user, enum error error, struct bytes data, ui
     }
     if (call->is_whole) {
         send_piece(call, data, 0);
-        stream->api->refresh_member(stream->api->user);
-        stream->api->host->last_backup = stream->api->host->wall_clock;
+        if (!call->is_for_archive) record_backup(stream);
         etcd_stream_finish(stream, GRPC_OK, "");
         return;
     }

@@ -180,6 +180,8 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
         return true;
     } else if (chunk->type == KV_CHUNK_TIMES && (restore->request->what & RESTORE_HISTORY) == 0) {
         return true;
+    } else if (chunk->type == KV_CHUNK_BACKUPS) { /* the old cluster's archives and backups don't protect this one */
+        return true;
     } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) { /* the one in a member's own file belongs to the old cluster */
         snapshot_write_chunk(&restore->writer, chunk->type, chunk->payload, &restore->encoded);
     }

@@ -8,6 +8,7 @@
 #include "cli/backup/archive_check_command.h"
 #include "cli/backup/archive_drill.h"
 #include "cli/backup/archive_load.h"
+#include "cli/backup/archive_registry.h"
 #include "cli/commands.h"
 #include "cli/online/remote.h"
 #include "os/logger.h"
@@ -82,6 +83,11 @@ static int run_archiver(struct archiver_service_options *options, const struct r
 
 int archive_command(int argument_count, char **arguments)
 {
+    if (argument_count > 0 && strcmp(arguments[0], "list") == 0)
+        return archive_list_command(argument_count - 1, arguments + 1);
+    if (argument_count > 0 && strcmp(arguments[0], "forget") == 0)
+        return archive_forget_command(argument_count - 1, arguments + 1);
+
     struct archiver_service_options options = {.archiver.merge_file_count = ARCHIVE_MERGED_FILES_MAX};
     struct archiver_options *archiver = &options.archiver;
     struct remote_options remote = remote_options_default();
@@ -126,7 +132,8 @@ int archive_command(int argument_count, char **arguments)
             "the user needs the role root. A full copy passes through $TMPDIR or /var/tmp.\n\n"
             "To encrypt a new archive, make a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
             "give --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
-            "`coracle archive check TARGET` says what can be restored, and `coracle restore TARGET` does it.\n",
+            "`coracle archive check TARGET` says what can be restored, and `coracle restore TARGET` does it.\n"
+            "`coracle archive list` shows what the cluster remembers, until `coracle archive forget TARGET`.\n",
         .examples = "  coracle archive /backup/coracle\n"
                     "  coracle archive s3://backups/coracle --keep=2d,14d,8w --endpoints=10.0.0.1:7777,10.0.0.2:7777\n",
         .rows = rows,

@@ -354,6 +354,8 @@ static const char *chunk_type_name(uint8_t type)
         return "alarms";
     case KV_CHUNK_TIMES:
         return "times";
+    case KV_CHUNK_BACKUPS:
+        return "backups";
     case KV_CHUNK_KEYS:
         return "keys";
     case KV_CHUNK_CONTENT_SCRUB:

@@ -17,6 +17,7 @@ struct scene {
     struct cluster_state cluster;
     struct configured_member members[MEMBERS_MAX];
     struct member_report reports[MEMBERS_MAX];
+    struct backup_registry backups;
     struct findings findings;
 };
 
@@ -25,9 +26,11 @@ static struct scene *scene_new(uint32_t count)
 {
     static struct scene scene;
     scene = (struct scene){.cluster = {.member_count = count, .has_leader = true, .now_ms = NOW_MS}};
+    scene.backups.backup_s = NOW_MS / 1000 - 60;
+    backup_status_make(&scene.backups, NULL, 0, NOW_MS * TIME_NS_PER_MS, &scene.cluster.backups);
     for (uint32_t i = 0; i < count; i++) {
         snprintf(scene.members[i].node_id, sizeof scene.members[i].node_id, "node-%u", i + 1);
-        scene.reports[i] = (struct member_report){.clock_ms = NOW_MS, .machine = i + 1, .backup_s = NOW_MS / 1000 - 60};
+        scene.reports[i] = (struct member_report){.clock_ms = NOW_MS, .machine = i + 1};
         scene.cluster.members[i] = (struct member_state){
             .member = &scene.members[i], .is_reachable = true, .version = "0.4.0", .report = &scene.reports[i]};
     }
@@ -115,7 +118,6 @@ static void test_one_problem_each(void **state)
         CASE(clock_ms, NOW_MS + 7000, WARNING, "The clock of node-2 is 7 s ahead of the one here"),
         CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind the one here"),
         CASE(clock_ms, UINT64_C(1) << 63, WARNING, "The clock of node-2 is 9223370236854775 s ahead of the one here"),
-        CASE(backup_s, NOW_MS / 1000 + 1, NOTE, ""),
         CASE(machine, 1, NOTE, "node-1 and node-2 run on one machine"),
         CASE(log_sync_us, 150000, WARNING, "The disk of node-2 is slow: a sync takes 150 ms"),
         CASE(certificate_days, 10, WARNING, "A certificate of node-2 ends in 9 days"),
@@ -169,26 +171,6 @@ static void test_limits(void **state)
     scene = scene_new(2);
     scene->cluster.members[1].version = "0.5.0";
     assert_finds(scene, "All 2 members serve.", FINDING_NOTE, "The members run 0.4.0 and 0.5.0");
-    scene->reports[0].backup_s = scene->reports[1].backup_s = NOW_MS / 1000 - 3 * 86400;
-    assert_finds(scene, "All 2 members serve.", FINDING_WARNING, "The last backup is 3 days old");
-}
-
-static void test_archive(void **state)
-{
-    (void)state;
-    const uint64_t now_s = NOW_MS / 1000;
-    const char *sentence = "All 3 members serve.";
-    struct scene *scene = scene_new(3);
-    scene->reports[0].backup_s = scene->reports[1].backup_s = scene->reports[2].backup_s = 0;
-    scene->reports[0].archive = (struct archive_report){.heard_s = now_s - 600, .safe_s = now_s - 601};
-    assert_finds(scene, sentence, FINDING_WARNING, "The archive lacks the changes of the last 10 min");
-    assert_non_null(strstr(scene->findings.items[0].why, "No archiver reaches the cluster"));
-    scene->reports[1].archive = (struct archive_report){now_s, now_s - 2, .size_bytes = 5000000, .error_count = 3};
-    assert_finds(scene, sentence, FINDING_NOTE, "The archive has all changes up to 2 s ago");
-    assert_non_null(strstr(scene->findings.items[0].why, "5 MB. Errors of the archiver since its start: 3."));
-    assert_int_equal(scene->findings.count, 1);
-    scene->reports[0].archive.safe_s = scene->reports[1].archive.safe_s = 0;
-    assert_finds(scene, sentence, FINDING_WARNING, "The archive has no full copy yet");
 }
 
 /* The worst come first. If there are too many, the least bad ones are left out. */
@@ -242,7 +224,6 @@ int main(void)
         cmocka_unit_test(test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it),
         cmocka_unit_test(test_one_problem_each),
         cmocka_unit_test(test_limits),
-        cmocka_unit_test(test_archive),
         cmocka_unit_test(test_order),
         cmocka_unit_test(test_reports),
         cmocka_unit_test(test_a_witness),

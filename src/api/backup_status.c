@@ -1,0 +1,164 @@
+#include "api/backup_status.h"
+
+/* A timestamp that is up to this far in the future counts as the present. */
+#define CLOCK_SKEW_S 30u
+/* The text of a problem may differ in every report. A standby has to repeat its problem before that expires. */
+#define PROBLEM_REPEAT_S (BACKUP_STANDBY_PROBLEM_S / 2)
+/* A longer interval can't be meant, and would turn the alarm off. */
+#define INTERVAL_S_MAX 86400u
+
+_Static_assert(BACKUP_TARGET_BYTES <= BACKUP_TEXT_BYTES && BACKUP_PROBLEM_BYTES <= BACKUP_TEXT_BYTES,
+               "the texts of a report fit into a record");
+
+static uint64_t seconds_of(time_ns time)
+{
+    return time > 0 ? (uint64_t)(time / TIME_NS_PER_S) : 0;
+}
+
+/* ---- taking reports ---- */
+
+struct backup_event backup_event_of(const struct backup_report *report, struct backup_clock now)
+{
+    static const enum backup_event_kind kinds[] = {
+        [BACKUP_REPORT_VERIFYING] = BACKUP_EVENT_VERIFYING,
+        [BACKUP_REPORT_SAFE] = BACKUP_EVENT_SAFE,
+        [BACKUP_REPORT_UNRESTORABLE] = BACKUP_EVENT_UNRESTORABLE,
+        [BACKUP_REPORT_DRILL_PASSED] = BACKUP_EVENT_DRILL_PASSED,
+        [BACKUP_REPORT_DRILL_FAILED] = BACKUP_EVENT_DRILL_FAILED,
+    };
+    uint64_t now_s = seconds_of(now.wall), age_s = report->safe_age_ms / 1000, interval_s = report->interval_ms / 1000;
+    struct backup_event event = {.kind = kinds[report->kind],
+                                 .target = bytes_of_string(report->target),
+                                 .problem = bytes_of_string(report->problem),
+                                 .time_s = now_s > 0 ? now_s : 1,
+                                 .safe_s = age_s < now_s ? now_s - age_s : 0,
+                                 .revision = report->safe_revision,
+                                 .interval_s = interval_s < INTERVAL_S_MAX ? interval_s : INTERVAL_S_MAX,
+                                 .size_bytes = report->size_bytes,
+                                 .error_count = report->error_count};
+
+    bool is_drill = report->kind == BACKUP_REPORT_DRILL_PASSED || report->kind == BACKUP_REPORT_DRILL_FAILED;
+    if (is_drill || report->is_writer) return event;
+    event.kind = BACKUP_EVENT_STANDBY;
+    if (report->kind == BACKUP_REPORT_UNRESTORABLE && event.problem.size == 0) {
+        event.problem = bytes_of_string("a standby archiver can't restore from it");
+    }
+    return event;
+}
+
+static bool is_problem_due(const char *recorded, uint64_t recorded_s, const struct backup_event *event)
+{
+    if (event->problem.size == 0) return false;
+    return recorded[0] == '\0' || backup_seconds_between(event->time_s, recorded_s) >= PROBLEM_REPEAT_S;
+}
+
+static bool is_writer_event_due(const struct archive_record *record, const struct backup_event *event)
+{
+    if (backup_seconds_between(event->time_s, record->heard_s) >= BACKUP_HEARTBEAT_S) return true;
+    if ((event->error_count > 0 && record->error_count == 0) || (event->size_bytes > 0 && record->size_bytes == 0)) {
+        return true;
+    }
+    bool is_same_problem = bytes_equal(event->problem, bytes_of_string(record->problem));
+    if (!is_same_problem && is_problem_due(record->problem, record->heard_s, event)) return true;
+    if (event->kind == BACKUP_EVENT_VERIFYING) return false;
+
+    if (!is_same_problem && event->problem.size == 0) return true;
+    if (event->kind == BACKUP_EVENT_UNRESTORABLE) return record->state != ARCHIVE_UNRESTORABLE;
+
+    bool ends_standby_problem = record->standby_problem[0] != '\0' &&
+                                backup_seconds_between(event->time_s, record->standby_s) >= BACKUP_STANDBY_PROBLEM_S;
+    return record->state != ARCHIVE_SAFE || ends_standby_problem || event->interval_s != record->interval_s ||
+           backup_seconds_between(event->safe_s, record->safe_s) >= BACKUP_HEARTBEAT_S;
+}
+
+bool backup_event_is_due(const struct backup_registry *registry, const struct backup_event *event)
+{
+    if (event->kind == BACKUP_EVENT_DRILL_PASSED || event->kind == BACKUP_EVENT_DRILL_FAILED) return true;
+
+    const struct archive_record *record = backup_registry_find(registry, event->target);
+    if (record == NULL) return !registry->has_overflowed;
+    if (record->state == ARCHIVE_ONLY_DRILLED) return true;
+    if (event->kind == BACKUP_EVENT_STANDBY) return is_problem_due(record->standby_problem, record->standby_s, event);
+    return is_writer_event_due(record, event);
+}
+
+static bool has_version(const struct backup_registry *registry, uint32_t version)
+{
+    for (uint32_t i = 0; i < registry->count; i++) {
+        if (registry->records[i].version == version) return version != 0;
+    }
+    return false;
+}
+
+void safe_points_note(struct safe_points *points, const struct backup_registry *registry,
+                      const struct backup_event *event, struct backup_clock now)
+{
+    const struct archive_record *record = backup_registry_find(registry, event->target);
+    if (event->kind != BACKUP_EVENT_SAFE || record == NULL || record->state != ARCHIVE_SAFE) return;
+
+    struct safe_point *slot = NULL;
+    for (struct safe_point *point = points->items; point < points->items + ARRAY_COUNT(points->items); point++) {
+        if (!has_version(registry, point->version)) point->version = 0;
+        if (point->version == record->version || (point->version == 0 && slot == NULL)) slot = point;
+    }
+    /* Without a free slot, the heartbeats in the log have to do. */
+    if (slot != NULL) *slot = (struct safe_point){record->version, event->time_s - event->safe_s, now};
+}
+
+void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_report *out)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(points->items); i++) {
+        const struct safe_point *point = &points->items[i];
+        if (point->version == 0) continue;
+        /* The wall clock may be set back, and the monotonic one stands still while the machine is suspended. */
+        time_ns wall = now.wall - point->heard.wall, monotonic = now.monotonic - point->heard.monotonic;
+        uint64_t age_s = point->age_s + seconds_of(wall > monotonic ? wall : monotonic);
+        out->lags[i] = (struct archive_lag){point->version, age_s < UINT32_MAX ? (uint32_t)age_s : UINT32_MAX};
+    }
+}
+
+/* ---- judging ---- */
+
+static uint64_t age_of(uint64_t timestamp_s, uint64_t now_s)
+{
+    if (timestamp_s <= now_s) return now_s - timestamp_s;
+    return timestamp_s - now_s <= CLOCK_SKEW_S ? 0 : BACKUP_AGE_UNKNOWN;
+}
+
+static uint64_t safe_age_of(const struct archive_record *record, const struct member_report *reports,
+                            uint32_t report_count, uint64_t now_s)
+{
+    uint64_t age_s = BACKUP_AGE_UNKNOWN;
+    for (uint32_t i = 0; i < report_count; i++) {
+        for (size_t j = 0; j < MEMBER_REPORT_LAGS_MAX; j++) {
+            const struct archive_lag *lag = &reports[i].lags[j];
+            if (lag->version != 0 && lag->version == record->version && lag->age_s < age_s) age_s = lag->age_s;
+        }
+    }
+    return age_s != BACKUP_AGE_UNKNOWN ? age_s : age_of(record->safe_s, now_s);
+}
+
+void backup_status_make(const struct backup_registry *registry, const struct member_report *reports,
+                        uint32_t report_count, time_ns wall_clock, struct backup_status *out)
+{
+    uint64_t now_s = seconds_of(wall_clock);
+    *out = (struct backup_status){.registry = registry, .backup_age_s = age_of(registry->backup_s, now_s)};
+    for (uint32_t i = 0; i < registry->count; i++) {
+        const struct archive_record *record = &registry->records[i];
+        struct archive_status *archive = &out->archives[i];
+        *archive = (struct archive_status){
+            .record = record,
+            .drill_age_s = age_of(record->drill_s, now_s),
+            .is_silent = age_of(record->heard_s, now_s) >= ARCHIVE_BEHIND_S,
+            .problem = record->problem[0] != '\0' ? record->problem : record->standby_problem,
+        };
+
+        if (record->state == ARCHIVE_SAFE) {
+            archive->safe_age_s = safe_age_of(record, reports, report_count, now_s);
+            archive->is_behind = archive->safe_age_s >= ARCHIVE_BEHIND_S + record->interval_s;
+        } else if (record->state == ARCHIVE_UNVERIFIED) {
+            archive->is_behind =
+                archive->is_silent || record->error_count > 0 || age_of(record->first_s, now_s) >= ARCHIVE_FIRST_COPY_S;
+        }
+    }
+}

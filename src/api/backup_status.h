@@ -1,0 +1,76 @@
+/*
+ * backup_status.h - how the cluster's archives and its last backup are, for the diagnostics, the metrics and
+ * GET /v1/backups.
+ *
+ * The source is the replicated registry (kv/backup_registry.h). An archiver reports every two seconds, but a report goes
+ * into the log only if it changes the archive's state, or if the record is BACKUP_HEARTBEAT_S old. In between, the
+ * member that gets the reports keeps the safe point in memory, and tells the others its age (member_report.h). Such a
+ * lag belongs to one version of a record, so it can't hide what the writer has reported to the log since.
+ *
+ * An age from a running member doesn't depend on clocks that agree. A timestamp from the log does. If it lies in the
+ * future, its age is BACKUP_AGE_UNKNOWN, which is older than every limit.
+ */
+#ifndef CORACLE_API_BACKUP_STATUS_H
+#define CORACLE_API_BACKUP_STATUS_H
+
+#include "api/backup_report.h"
+#include "api/member_report.h"
+#include "kv/backup_registry.h"
+
+/* Half of ARCHIVE_BEHIND_S, so that the log alone shows a healthy archive as healthy. */
+#define BACKUP_HEARTBEAT_S 30u
+/* Added to the archiver's interval. An archiver that is restarted, or replaced by a standby, catches up sooner. */
+#define ARCHIVE_BEHIND_S 60u
+#define ARCHIVE_FIRST_COPY_S 3600u
+#define ARCHIVE_DRILL_OVERDUE_S (15 * 86400u)
+#define BACKUP_OVERDUE_S (2 * 86400u)
+#define BACKUP_AGE_UNKNOWN UINT64_MAX
+
+/* This member's clocks. */
+struct backup_clock {
+    time_ns wall, monotonic;
+};
+
+/* ---- taking reports ---- */
+
+/* The safe points that writers have reported to this member. All zero means that there are none. */
+struct safe_points {
+    struct safe_point {
+        uint32_t version; /* of the archive_record; 0 if the slot is free */
+        uint64_t age_s;   /* at `heard` */
+        struct backup_clock heard;
+    } items[MEMBER_REPORT_LAGS_MAX];
+};
+
+/* Returns the event for a report. Its views point into the report. */
+struct backup_event backup_event_of(const struct backup_report *report, struct backup_clock now);
+/* Returns true if the event has to go into the log. */
+bool backup_event_is_due(const struct backup_registry *registry, const struct backup_event *event);
+
+/* Keeps the safe point of a writer's SAFE event, if the registry has the archive as safe. Ignores all other events. */
+void safe_points_note(struct safe_points *points, const struct backup_registry *registry,
+                      const struct backup_event *event, struct backup_clock now);
+void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_report *out);
+
+/* ---- judging ---- */
+
+struct archive_status {
+    const struct archive_record *record;
+    uint64_t safe_age_s;  /* only with ARCHIVE_SAFE */
+    uint64_t drill_age_s; /* only if a drill has run */
+    bool is_silent;       /* no writer has reported for ARCHIVE_BEHIND_S */
+    bool is_behind;       /* the safe point is too old, or there should be one by now */
+    const char *problem;  /* the writer's, or else a standby's; "" if there is none */
+};
+
+struct backup_status {
+    const struct backup_registry *registry;
+    uint64_t backup_age_s;                                       /* only if registry->backup_s isn't 0 */
+    struct archive_status archives[BACKUP_REGISTRY_TARGETS_MAX]; /* registry->count of them */
+};
+
+/* `reports` are those of the members that can be reached, this one included. *out borrows the registry. */
+void backup_status_make(const struct backup_registry *registry, const struct member_report *reports,
+                        uint32_t report_count, time_ns wall_clock, struct backup_status *out);
+
+#endif

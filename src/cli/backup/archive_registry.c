@@ -1,0 +1,157 @@
+#include "cli/backup/archive_registry.h"
+
+#include "backup/target_name.h"
+#include "base/arena.h"
+#include "cli/online/remote.h"
+#include "json/json_tree.h"
+
+#define BACKUPS_PATH "/v1/backups"
+
+static void append_age(struct buffer *out, const struct json_value *age)
+{
+    int64_t seconds;
+    if (!json_to_integer(age, &seconds)) {
+        buffer_append_string(out, "at a time in the future; check the members' clocks");
+    } else if (seconds < 120) {
+        buffer_append_format(out, "%lld s ago", (long long)seconds);
+    } else if (seconds < 2 * 3600) {
+        buffer_append_format(out, "%lld min ago", (long long)(seconds / 60));
+    } else if (seconds < 2 * 86400) {
+        buffer_append_format(out, "%lld hours ago", (long long)(seconds / 3600));
+    } else {
+        buffer_append_format(out, "%lld days ago", (long long)(seconds / 86400));
+    }
+}
+
+static void append_problem(struct buffer *out, const struct json_value *object)
+{
+    const char *problem = json_get_text(object, "problem");
+    buffer_append_format(out, "%s%s\n", problem[0] != '\0' ? ": " : "", problem);
+}
+
+static void append_archive(struct buffer *out, const struct json_value *archive)
+{
+    buffer_append_format(out, "%s\n  state  %s", json_get_text(archive, "target"), json_get_text(archive, "state"));
+    const struct json_value *age = json_get(archive, "safe_age_seconds"), *drill = json_get(archive, "drill");
+    if (age != NULL) {
+        buffer_append_string(out, ", last safe ");
+        append_age(out, age);
+    }
+    append_problem(out, archive);
+
+    if (drill == NULL) return;
+    buffer_append_format(out, "  drill  %s ", json_get_flag(drill, "passed") ? "passed" : "failed");
+    append_age(out, json_get(drill, "age_seconds"));
+    append_problem(out, drill);
+}
+
+static void print_backups(const struct json_value *root, bool json)
+{
+    struct buffer out = {0};
+    const struct json_value *first = json_get(root, "archives")->inside, *backup = json_get(root, "last_backup");
+    if (json) {
+        json_append_value(&out, root);
+    } else {
+        if (first == NULL) buffer_append_string(&out, "archives: none\n");
+        for (const struct json_value *archive = first; archive != NULL; archive = archive->next) {
+            append_archive(&out, archive);
+        }
+        buffer_append_string(&out, backup != NULL ? "last backup: " : "last backup: none");
+        if (backup != NULL) append_age(&out, json_get(backup, "age_seconds"));
+    }
+    buffer_append_byte(&out, '\n');
+    cli_print_and_free(&out);
+}
+
+/* Prints the response, or why there is none, and frees the session and the arena. Returns the exit code. */
+static int finish(struct session *session, struct arena *arena, const struct json_value *root, bool json)
+{
+    int exit_code = root != NULL ? CLI_OK : remote_fail(session, NULL);
+    if (root != NULL) print_backups(root, json);
+    arena_free(arena);
+    session_free(session);
+    return exit_code;
+}
+
+int archive_list_command(int argument_count, char **arguments)
+{
+    struct remote_options remote = remote_options_default();
+    const struct option_row rows[] = {REMOTE_ENDPOINTS_ROW(&remote), REMOTE_TIMEOUT_ROW(&remote),
+                                      REMOTE_JSON_ROW(&remote)};
+    const struct option_table table = {
+        .usage = "coracle archive list [flags]",
+        .description =
+            "Lists the archives that the cluster remembers, with their restore drills, and its last backup.\n",
+        .examples = "  coracle archive list\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+        .environment = REMOTE_FLAGS_TEXT,
+    };
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    struct session *session = remote_connect(&remote, false);
+    if (session == NULL) return CLI_USAGE;
+
+    struct arena arena = {0};
+    return finish(session, &arena, session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
+}
+
+/* `target` is a name from the list, or a directory as its archiver on this machine was given it. */
+static const struct json_value *forget_target(struct session *session, struct arena *arena, const char *target)
+{
+    const struct json_value *root = session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", arena);
+    if (root == NULL) return NULL;
+    char local[BACKUP_TARGET_BYTES];
+    const char *name = backup_target_name(target, local);
+    for (const struct json_value *item = json_get(root, "archives")->inside; item != NULL; item = item->next) {
+        if (strcmp(json_get_text(item, "target"), target) == 0) name = target;
+    }
+
+    struct buffer path = {0};
+    buffer_append_string(&path, BACKUPS_PATH "?target=");
+    buffer_append_for_url(&path, bytes_of_string(name));
+    buffer_append_byte(&path, '\0');
+    root = session_ask_json(session, "DELETE", (const char *)path.data, "", "archives", arena);
+    buffer_free(&path);
+    return root;
+}
+
+int archive_forget_command(int argument_count, char **arguments)
+{
+    struct remote_options remote = remote_options_default();
+    const char *target = NULL;
+    bool is_last_backup = false;
+    const struct option_row rows[] = {
+        OPT_SWITCH("last-backup", &is_last_backup, "Forget the last backup instead of an archive."),
+        REMOTE_ENDPOINTS_ROW(&remote),
+        REMOTE_TIMEOUT_ROW(&remote),
+        REMOTE_JSON_ROW(&remote),
+    };
+    const struct option_table table = {
+        .usage = "coracle archive forget [TARGET] [flags]",
+        .description =
+            "Makes the cluster forget an archive that is no longer in use, which ends its warnings and alerts.\n"
+            "No file is deleted. TARGET is a name from `coracle archive list`, or a directory on this machine.\n"
+            "Stop its archiver first, or it will report again. With authentication, this needs the role root.\n"
+            "Prints what the cluster still remembers.\n",
+        .examples = "  coracle archive forget s3://backups/coracle\n"
+                    "  coracle archive forget --last-backup\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+        .positional_max = 1,
+        .environment = REMOTE_FLAGS_TEXT,
+    };
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &target, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    if ((target != NULL) == is_last_backup || (target != NULL && target[0] == '\0')) {
+        return cli_fail(CLI_USAGE, "give either a TARGET from `coracle archive list`, or --last-backup");
+    }
+    struct session *session = remote_connect(&remote, false);
+    if (session == NULL) return CLI_USAGE;
+
+    struct arena arena = {0};
+    const struct json_value *root =
+        is_last_backup ? session_ask_json(session, "DELETE", BACKUPS_PATH "?last_backup=true", "", "archives", &arena)
+                       : forget_target(session, &arena, target);
+    return finish(session, &arena, root, remote.json);
+}

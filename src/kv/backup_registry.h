@@ -1,0 +1,116 @@
+/*
+ * backup_registry.h - what the cluster remembers about its archives, their restore drills, and its last backup.
+ *
+ * The registry is replicated state, so its alarms outlast restarts and replaced members. It changes no key and no
+ * revision. It only records events; api/backup_status.h decides which reports become events, and judges the records.
+ *
+ *   - Log order decides which event is the newest. A timestamp comes from the clock of the member that proposed the
+ *     event, and may be wrong.
+ *   - A target stays until it is forgotten. A full registry evicts nothing, and notes that it has overflowed.
+ *   - Only the writer's SAFE event ends an archive's trouble, and only a passed drill ends a failed one.
+ *   - A restored cluster starts with an empty registry.
+ *
+ * An event in a command: u64 time_s, safe_s, revision, interval_s, size_bytes, error_count; then the problem.
+ *
+ * The payload of KV_CHUNK_BACKUPS: u64 backup_s, u32 last_version, u8 has_overflowed. Then for each target: u8 state,
+ * u8 drill_failed, u32 version, the u64 fields of struct archive_record in their order, and its four texts, each after
+ * a u8 length. The chunk is left out if the registry has never changed.
+ */
+#ifndef CORACLE_KV_BACKUP_REGISTRY_H
+#define CORACLE_KV_BACKUP_REGISTRY_H
+
+#include "base/bytes.h"
+#include "base/error.h"
+
+/* The first release (base/release.h) that knows COMMAND_BACKUP_EVENT and KV_CHUNK_BACKUPS. */
+#define BACKUP_REGISTRY_RELEASE 5u
+#define BACKUP_REGISTRY_TARGETS_MAX 16u
+/* Names and problems are printable ASCII. The size includes the terminating zero. */
+#define BACKUP_TEXT_BYTES 256u
+/* The target of all archivers of release 0.4, which don't name theirs. It is dropped when an archiver with a name
+   starts, since that is probably the same one after its upgrade. If it isn't, its next report brings it back. */
+#define BACKUP_UNNAMED_TARGET "unnamed"
+/* The writer's SAFE event ends a standby's problem that wasn't repeated for this long. */
+#define BACKUP_STANDBY_PROBLEM_S 20u
+
+/* The numbers are in the log. */
+enum backup_event_kind {
+    BACKUP_EVENT_VERIFYING = 1, /* these three come from the archiver that writes */
+    BACKUP_EVENT_SAFE,
+    BACKUP_EVENT_UNRESTORABLE,
+    BACKUP_EVENT_STANDBY, /* from an archiver that doesn't write; only its problem counts */
+    BACKUP_EVENT_DRILL_PASSED,
+    BACKUP_EVENT_DRILL_FAILED,
+    BACKUP_EVENT_FORGET_TARGET,
+    BACKUP_EVENT_BACKUP_MADE, /* these two have no target */
+    BACKUP_EVENT_FORGET_BACKUP,
+};
+
+/* All timestamps are seconds since 1970. The views are borrowed. */
+struct backup_event {
+    enum backup_event_kind kind;
+    struct bytes target, problem;
+    uint64_t time_s;   /* above 0 */
+    uint64_t safe_s;   /* SAFE: the newest point in time that can be restored */
+    uint64_t revision; /* SAFE, DRILL_PASSED */
+    uint64_t interval_s, size_bytes, error_count;
+};
+
+/* The numbers are in snapshots. */
+enum archive_record_state {
+    ARCHIVE_ONLY_DRILLED, /* no archiver has reported this target */
+    ARCHIVE_UNVERIFIED,   /* no writer has read it back yet */
+    ARCHIVE_SAFE,
+    ARCHIVE_UNRESTORABLE,
+};
+
+struct archive_record {
+    enum archive_record_state state;
+    bool drill_failed;
+    uint32_t version; /* identifies the writer's last event among those of all targets; 0 if there is none */
+    uint64_t first_s; /* when an archiver first reported */
+    uint64_t heard_s; /* when the writer last reported, or else first_s */
+    uint64_t safe_s;  /* only with ARCHIVE_SAFE, as is safe_revision */
+    uint64_t safe_revision, interval_s, size_bytes, error_count;
+    uint64_t standby_s; /* when standby_problem was last reported */
+    uint64_t drill_s;   /* 0 if no drill has run */
+    char target[BACKUP_TEXT_BYTES];
+    char problem[BACKUP_TEXT_BYTES], standby_problem[BACKUP_TEXT_BYTES], drill_problem[BACKUP_TEXT_BYTES];
+};
+
+/* All zero is an empty registry. */
+struct backup_registry {
+    uint64_t backup_s; /* when a client last fetched a complete snapshot; 0 if never */
+    uint32_t last_version;
+    bool has_overflowed; /* a target was rejected since the last one was forgotten */
+    uint32_t count;
+    struct archive_record records[BACKUP_REGISTRY_TARGETS_MAX]; /* the oldest first */
+};
+
+/* Returns NULL if the target is unknown. */
+const struct archive_record *backup_registry_find(const struct backup_registry *registry, struct bytes target);
+/* Applies an event that backup_event_decode accepts. Errors: ERR_NOT_FOUND if there is nothing to forget, ERR_QUOTA if
+   the target is new and the registry is full. */
+enum error backup_registry_apply(struct backup_registry *registry, const struct backup_event *event);
+
+void backup_registry_encode(const struct backup_registry *registry, struct buffer *out);
+/* Replaces the registry. Returns ERR_DAMAGED if the payload is malformed. */
+enum error backup_registry_decode(struct backup_registry *registry, struct bytes payload);
+
+/* Appends all of the event but its kind and its target, which the command has elsewhere. */
+void backup_event_encode(const struct backup_event *event, struct buffer *out);
+/* The event's views point into `target` and `value`. Returns ERR_DAMAGED if the event is malformed. */
+enum error backup_event_decode(uint64_t kind, struct bytes target, struct bytes value, struct backup_event *out);
+
+static inline bool backup_event_forgets(const struct backup_event *event)
+{
+    return event->kind == BACKUP_EVENT_FORGET_TARGET || event->kind == BACKUP_EVENT_FORGET_BACKUP;
+}
+
+/* Returns the distance of two timestamps, whichever is later: they may come from different clocks. */
+static inline uint64_t backup_seconds_between(uint64_t a_s, uint64_t b_s)
+{
+    return a_s > b_s ? a_s - b_s : b_s - a_s;
+}
+
+#endif

@@ -1,0 +1,281 @@
+/*
+ * Stories of archivers, drills and backups. Reports take the way that they take in a node: the wire format, the decision
+ * to log, the command, the registry. What the doctor then says is checked.
+ */
+#include "api/findings.h"
+#include "base/protobuf.h"
+#include "kv/command.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define DAY_S 86400
+
+static struct story {
+    struct backup_registry registry;
+    struct safe_points points;
+    struct backup_clock now;
+    unsigned entry_count;
+    struct findings findings;
+} story;
+
+static int begin(void **state)
+{
+    (void)state;
+    memset(&story, 0, sizeof story);
+    story.now.wall = 1800000000 * TIME_NS_PER_S;
+    return 0;
+}
+
+static void pass(int64_t seconds)
+{
+    story.now.wall += seconds * TIME_NS_PER_S;
+    story.now.monotonic += seconds * TIME_NS_PER_S;
+}
+
+static enum error commit(struct backup_event event)
+{
+    event.time_s = (uint64_t)(story.now.wall / TIME_NS_PER_S);
+    struct command command = {COMMAND_BACKUP_EVENT, .backup_event = event};
+    struct entry *entry = command_encode(&command);
+    assert_int_equal(command_decode(entry, NULL, &command), ERR_OK);
+    enum error error = backup_registry_apply(&story.registry, &command.backup_event);
+    entry_unref(entry);
+    story.entry_count++;
+    return error;
+}
+
+static void receive(struct buffer *request)
+{
+    struct backup_report report;
+    assert_int_equal(backup_report_decode(buffer_bytes(request), &report), ERR_OK);
+    buffer_free(request);
+    struct backup_event event = backup_event_of(&report, story.now);
+    if (backup_event_is_due(&story.registry, &event)) commit(event);
+    safe_points_note(&story.points, &story.registry, &event, story.now);
+}
+
+static void send_report(const struct backup_report *report)
+{
+    struct buffer request = {0};
+    backup_report_encode(report, &request);
+    receive(&request);
+}
+#define WRITER(what, ...) send_report(&(struct backup_report){BACKUP_REPORT_##what, __VA_ARGS__, .is_writer = true})
+#define OTHER(what, ...) send_report(&(struct backup_report){BACKUP_REPORT_##what, __VA_ARGS__, .is_writer = false})
+
+/* Only what a snapshot has is left. */
+static void restart(void)
+{
+    struct buffer chunk = {0};
+    backup_registry_encode(&story.registry, &chunk);
+    assert_int_equal(backup_registry_decode(&story.registry, buffer_bytes(&chunk)), ERR_OK);
+    buffer_free(&chunk);
+    story.points = (struct safe_points){0};
+}
+
+/* Returns the diagnostics about backups of at least this level, separated by "; ". */
+static const char *diagnose(enum finding_level level)
+{
+    static char text[4096];
+    struct member_report report = {0};
+    struct cluster_state cluster = {.has_leader = true};
+    safe_points_report(&story.points, story.now, &report);
+    backup_status_make(&story.registry, &report, 1, story.now.wall, &cluster.backups);
+    findings_make(&cluster, &story.findings);
+    text[0] = '\0';
+    for (uint32_t i = 0; i < story.findings.count; i++) {
+        const struct finding *finding = &story.findings.items[i];
+        if (finding->level < level || (!strstr(finding->what, "archive") && !strstr(finding->what, "backup"))) continue;
+        snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", text[0] != '\0' ? "; " : "", finding->what);
+    }
+    return text;
+}
+#define assert_says(text) assert_string_equal(diagnose(FINDING_NOTE), text)
+#define assert_warns(text) assert_string_equal(diagnose(FINDING_WARNING), text)
+
+static void test_a_healthy_archiver_seldom_writes_to_the_log(void **state)
+{
+    (void)state;
+    assert_says("Nobody has made a backup of this cluster");
+    for (int i = 0; i < 300; i++, pass(2)) {
+        WRITER(SAFE, "a", .safe_age_ms = 1000);
+        OTHER(SAFE, "a");
+        assert_says("The archive has all changes up to 1 s ago (a)");
+        restart();
+        assert_warns("");
+    }
+    assert_int_equal(story.entry_count, 600 / BACKUP_HEARTBEAT_S);
+}
+
+static void test_a_dead_archive_warns_until_it_is_forgotten(void **state)
+{
+    (void)state;
+    WRITER(SAFE, "dead");
+    pass(100 * DAY_S);
+    restart();
+    WRITER(SAFE, "good");
+    commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
+    assert_warns("The archive lacks the changes of the last 144000 min (dead)");
+    WRITER(VERIFYING, "dead");
+    OTHER(SAFE, "dead");
+    assert_warns("The archive lacks the changes of the last 144000 min (dead)");
+
+    struct backup_event forget = {BACKUP_EVENT_FORGET_TARGET, .target = bytes_of_string("dead")};
+    assert_int_equal(commit(forget), ERR_OK);
+    assert_int_equal(commit(forget), ERR_NOT_FOUND);
+    assert_says("The archive has all changes up to 0 s ago (good)");
+}
+
+static void test_a_good_archive_does_not_hide_an_old_backup(void **state)
+{
+    (void)state;
+    commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
+    pass(3 * DAY_S);
+    restart();
+    WRITER(SAFE, "a");
+    assert_warns("The last backup is 3 days old");
+    commit((struct backup_event){.kind = BACKUP_EVENT_FORGET_BACKUP});
+    assert_warns("");
+}
+
+static void test_only_the_writer_ends_its_trouble(void **state)
+{
+    (void)state;
+    WRITER(SAFE, "a");
+    WRITER(UNRESTORABLE, "a", "it is\n\033gone");
+    WRITER(VERIFYING, "a");
+    OTHER(SAFE, "a");
+    OTHER(DRILL_PASSED, "a");
+    assert_warns("The archive can't restore this cluster (a)");
+    assert_non_null(strstr(story.findings.items[1].why, "it is%0A%1Bgone"));
+
+    WRITER(SAFE, "a", "the clock is implausible");
+    assert_warns("The archiver reports a problem with the archive (a)");
+    WRITER(SAFE, "a", .safe_age_ms = 300000);
+    assert_warns("The archive lacks the changes of the last 5 min (a)");
+    WRITER(SAFE, "a");
+    assert_warns("");
+}
+
+static void test_a_writer_does_not_hide_a_standbys_trouble(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 60; i++, pass(2)) {
+        OTHER(UNRESTORABLE, "a", "wrong key");
+        WRITER(SAFE, "a");
+        assert_warns("The archiver reports a problem with the archive (a)");
+    }
+    assert_in_range(story.entry_count, 2, 20);
+    pass(BACKUP_STANDBY_PROBLEM_S);
+    WRITER(SAFE, "a");
+    assert_warns("");
+}
+
+static void test_the_first_copy(void **state)
+{
+    (void)state;
+    WRITER(VERIFYING, "a");
+    assert_warns("");
+    pass(ARCHIVE_BEHIND_S);
+    assert_warns("The archive has no full copy yet (a)");
+    WRITER(VERIFYING, "a");
+    assert_warns("");
+    WRITER(VERIFYING, "a", .error_count = 1);
+    pass(BACKUP_HEARTBEAT_S);
+    WRITER(VERIFYING, "a");
+    assert_warns("The archive has no full copy yet (a)");
+}
+
+static void test_the_interval_counts(void **state)
+{
+    (void)state;
+    WRITER(SAFE, "a", .interval_ms = 300000);
+    pass(359);
+    assert_warns("");
+    pass(1);
+    assert_warns("The archive lacks the changes of the last 6 min (a)");
+}
+
+static void test_a_clock_that_was_ahead_silences_nothing(void **state)
+{
+    (void)state;
+    story.now.wall += 365 * DAY_S * TIME_NS_PER_S;
+    WRITER(SAFE, "a");
+    commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
+    story.now.wall -= 365 * DAY_S * TIME_NS_PER_S;
+    pass(120);
+    assert_warns("The archive lacks the changes of the last 2 min (a); The last backup is dated in the future");
+    restart();
+    assert_warns("The last report of the archive is dated in the future (a); The last backup is dated in the future");
+
+    WRITER(SAFE, "a");
+    commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
+    restart();
+    assert_warns("");
+}
+
+static void test_drills(void **state)
+{
+    (void)state;
+    commit((struct backup_event){.kind = BACKUP_EVENT_BACKUP_MADE});
+    OTHER(DRILL_FAILED, "a", "3 keys differ");
+    assert_says("The last restore drill of the archive failed (a)");
+    WRITER(SAFE, "a");
+    restart();
+    assert_warns("The last restore drill of the archive failed (a)");
+    OTHER(DRILL_PASSED, "a");
+    assert_warns("");
+    pass(20 * DAY_S);
+    assert_non_null(strstr(diagnose(FINDING_NOTE), "The last restore drill of the archive was 20 days ago (a)"));
+}
+
+static void test_a_full_registry_evicts_nothing(void **state)
+{
+    (void)state;
+    WRITER(UNRESTORABLE, "first");
+    for (unsigned i = 0; i < 100; i++) WRITER(SAFE, .target = {'t', (char)('0' + i / 10), (char)('0' + i % 10)});
+    assert_int_equal(story.entry_count, BACKUP_REGISTRY_TARGETS_MAX + 1);
+    restart();
+    assert_warns("The archive can't restore this cluster (first); "
+                 "An archive isn't monitored, since the cluster remembers at most 16");
+    commit((struct backup_event){BACKUP_EVENT_FORGET_TARGET, .target = bytes_of_string("t00")});
+    WRITER(UNRESTORABLE, "last");
+    assert_warns("The archive can't restore this cluster (first); The archive can't restore this cluster (last)");
+}
+
+static void test_an_archiver_of_release_0_4_is_upgraded(void **state)
+{
+    (void)state;
+    struct buffer request = {0};
+    protobuf_append_number(&request, 1000, 3 + 2);
+    receive(&request);
+    assert_says("The archive has all changes up to 3 s ago (unnamed)");
+    pass(600);
+    assert_warns("The archive lacks the changes of the last 10 min (unnamed)");
+    WRITER(SAFE, "a");
+    assert_says("The archive has all changes up to 0 s ago (a)");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_a_healthy_archiver_seldom_writes_to_the_log, begin),
+        cmocka_unit_test_setup(test_a_dead_archive_warns_until_it_is_forgotten, begin),
+        cmocka_unit_test_setup(test_a_good_archive_does_not_hide_an_old_backup, begin),
+        cmocka_unit_test_setup(test_only_the_writer_ends_its_trouble, begin),
+        cmocka_unit_test_setup(test_a_writer_does_not_hide_a_standbys_trouble, begin),
+        cmocka_unit_test_setup(test_the_first_copy, begin),
+        cmocka_unit_test_setup(test_the_interval_counts, begin),
+        cmocka_unit_test_setup(test_a_clock_that_was_ahead_silences_nothing, begin),
+        cmocka_unit_test_setup(test_drills, begin),
+        cmocka_unit_test_setup(test_a_full_registry_evicts_nothing, begin),
+        cmocka_unit_test_setup(test_an_archiver_of_release_0_4_is_upgraded, begin),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

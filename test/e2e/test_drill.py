@@ -166,6 +166,23 @@ class ComparisonTest(DrillCase):
         put(self.node, "not archived")
         self.assertIn("minutes behind", self.result("failed", "precondition_failed", environment=later)["error"]["message"])
 
+    def test_doctor_and_the_metrics_get_each_result(self):
+        def has_passed():
+            text = self.node.request("GET", "/metrics").body.decode()
+            (value,) = re.findall(rf'^coracle_archive_drill_passed{{target="[^"]*{self.target}"}} (\S+)$', text, re.M)
+            return float(value) == 1
+
+        def doctor():
+            return " ".join(e2e.coracle("doctor", f"--endpoints={self.node.endpoint()}").stdout.split())
+
+        self.archive()
+        self.result("incomplete", "no_space", environment={"TMPDIR": str(self.temporary / "missing")})
+        self.assertFalse(has_passed())
+        self.assertRegex(doctor(), "restore drill of the archive failed .*it couldn't run: .*TMPDIR")
+        self.result("passed")
+        self.assertTrue(has_passed())
+        self.assertNotIn("drill of the archive failed", doctor())
+
     def test_without_the_cluster_nothing_passes(self):
         self.archive()
         self.node.stop()

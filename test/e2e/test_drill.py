@@ -166,6 +166,10 @@ class ComparisonTest(DrillCase):
         put(self.node, "not archived")
         self.assertIn("minutes behind", self.result("failed", "precondition_failed", environment=later)["error"]["message"])
 
+        self.archive("--interval=30m")
+        put(self.node, "not due yet")
+        self.result("passed", environment=later)
+
     def test_doctor_and_the_metrics_get_each_result(self):
         def has_passed():
             text = self.node.request("GET", "/metrics").body.decode()

@@ -99,7 +99,8 @@ struct worker {
     time_ns progress_due_at;
     struct session *session;
     struct drill_result result;
-    uint64_t began_ms; /* since 1970; when result.cluster_revision was read */
+    uint64_t began_ms;    /* since 1970; when result.cluster_revision was read */
+    uint64_t interval_ms; /* the archiver's --interval */
     struct drill_directory directory;
     struct config config; /* of the node that is restored there */
     struct restore_result restored;
@@ -179,6 +180,8 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
         return NULL;
     }
 
+    worker->interval_ms = archive->newest.interval_ms;
+
     /* A later attempt reuses the memory of the first, which no longer counts as free. */
     struct archive_state *state = NULL;
     if (!is_first_attempt || worker_claim_resources(worker, archive_state_input_bytes(archive))) {
@@ -215,7 +218,8 @@ static bool worker_check_origin(struct worker *worker, const struct archive_stat
                           ": the cluster has lost data, or was rolled back",
                           result->revision, live->revision);
     }
-    if (result->revision < result->cluster_revision && result->time_ms + DRILL_LAG_MS_MAX < worker->began_ms) {
+    if (result->revision < result->cluster_revision &&
+        result->time_ms + worker->interval_ms + DRILL_LAG_MS_MAX < worker->began_ms) {
         return drill_stop(result, DRILL_FAILED, ERR_PRECONDITION,
                           "the archive is %" PRIu64 " minutes behind: it ends at revision %" PRId64
                           ", and the cluster is at %" PRId64 "; check that `coracle archive` is running",

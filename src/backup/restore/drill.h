@@ -18,7 +18,7 @@
 #include "backup/restore/drill_compare.h"
 #include "session/session.h"
 
-/* An archive fails the drill if it lacks changes of the cluster, and its newest state is older than this. */
+/* An archive fails the drill if it lacks changes of the cluster, and its newest state is older than --interval plus this. */
 #define DRILL_LAG_MS_MAX (15u * 60 * 1000)
 
 /* All pointers are borrowed for the call. */

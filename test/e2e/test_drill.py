@@ -204,7 +204,7 @@ class ComparisonTest(DrillCase):
         self.archive()
         flags = re.findall(r"^  (--[\w-]+)(=?)", self.succeeds("archive", "--help"), re.M)
         self.assertIn(("--keep", "="), flags)
-        self.result("passed", None, *[name + (equals and "=1") for name, equals in flags if name != "--key-file"])
+        self.result("passed", None, *[name + (equals and "=2") for name, equals in flags if name != "--key-file"])
 
 
 class SafetyTest(DrillCase):

@@ -41,6 +41,14 @@
 #define COPY_PAUSE_FACTOR 4u
 #define COPY_RETRY_MS_MAX 60000u
 
+/* Up to three are kept for each --interval. */
+#define PROBES_MAX 64u
+
+/* At this time, the cluster had no higher revision. */
+struct probe {
+    uint64_t steady_ms, cluster_id, revision;
+};
+
 /* A kind of operation that is retried. */
 struct retry {
     uint64_t at_ms, pause_ms;
@@ -73,12 +81,16 @@ struct archiver {
     bool has_clock_step;     /* the offset is out of date, and the line must end */
     uint64_t uptime_ms;      /* of this process */
 
+    struct probe probes[PROBES_MAX]; /* a ring */
+    uint64_t probe_count;
+
     /* What is known about the head. */
     uint64_t generation; /* counts the scans; what a job of an earlier one has found doesn't count */
     uint64_t head_seen_ms, head_seen_uptime_ms;
     uint64_t read_back_ms;
     struct change_head verified; /* the newest head that the cluster has confirmed */
     uint64_t verified_ms;
+    uint64_t complete_ms;              /* it has every change from before this time; 0 if unknown */
     uint64_t intact_copy, broken_copy; /* first_file of copies, with the changes after them; 0 for none */
 
     /* VERIFYING, CONTESTED and STANDING_BY. */
@@ -224,6 +236,32 @@ static bool covers(const struct archive_position *position, uint64_t revision, u
     return position->revision >= revision && (position->users == users || users == 0);
 }
 
+/* Keeps the feed's last probe, unless the previous one is less than `spacing_ms` older. */
+static void remember_probe(struct archiver *archiver, const struct feed_status *feed, uint64_t spacing_ms)
+{
+    if (feed->state == FEED_OTHER_HISTORY) return;
+    struct probe probe = {feed->cluster.steady_ms, feed->cluster.id, feed->cluster.revision};
+    struct probe *last = &archiver->probes[(archiver->probe_count - 1) % PROBES_MAX];
+    if (last->cluster_id == probe.cluster_id && last->revision == probe.revision) {
+        *last = probe;
+    } else if (probe.steady_ms >= last->steady_ms + spacing_ms) {
+        archiver->probes[archiver->probe_count++ % PROBES_MAX] = probe;
+    }
+}
+
+/* The cluster has confirmed the head. Its age comes from this process's probes, since its timestamps may be those of
+   another clock. */
+static void note_verified(struct archiver *archiver)
+{
+    const struct archive_position *position = &archiver->archive->newest.position;
+    archiver->verified = archiver->archive->newest;
+    archiver->complete_ms = 0;
+    for (const struct probe *probe = archiver->probes; probe < archiver->probes + PROBES_MAX; probe++) {
+        if (probe->cluster_id == position->cluster_id && probe->revision <= position->revision)
+            archiver->complete_ms = MAX(archiver->complete_ms, probe->steady_ms);
+    }
+}
+
 static void update_safe_point(struct archiver *archiver, const struct feed_status *feed)
 {
     struct archiver_status *status = &archiver->status;
@@ -236,17 +274,15 @@ static void update_safe_point(struct archiver *archiver, const struct feed_statu
         return;
     }
 
-    /* Another archiver's clock may be ahead. While nothing changes, the probes move the point on. */
-    int64_t safe_ms =
-        MIN((int64_t)verified->position.good_ms - archiver->clock_offset_ms, (int64_t)archiver->head_seen_ms);
-    if (verified->position.good_ms > archiver->now.wall_ms + ARCHIVE_UNSEEN_MS_MAX)
-        safe_ms = (int64_t)feed->cluster.steady_ms - DOWNTIME_MS_MAX;
+    /* While nothing changes, the probes move the point on. */
+    int64_t safe_ms = (int64_t)archiver->complete_ms;
     bool is_current = feed->cluster.id == verified->position.cluster_id &&
                       feed->cluster.revision == verified->position.revision &&
                       covers(&verified->position, feed->cluster.revision, feed->cluster.users);
     uint64_t trusted_until_ms =
         archiver->read_back_ms + intervals_ms(archiver, READ_BACK_INTERVALS + STANDBY_INTERVALS);
     if (is_current) safe_ms = MAX(safe_ms, (int64_t)MIN(feed->cluster.steady_ms, trusted_until_ms));
+    if (safe_ms == 0) return;
 
     if (status->safe_revision == 0 || safe_ms > status->safe_steady_ms) status->safe_steady_ms = safe_ms;
     status->safety = BACKUP_REPORT_SAFE;
@@ -598,7 +634,7 @@ static void step_verifying(struct archiver *archiver, const struct feed_status *
     if (feed->state == FEED_COMPACTED || feed->state == FEED_OTHER_HISTORY) archiver->status.state = ARCHIVER_CONTESTED;
     if (feed->state != FEED_FOLLOWING) return;
 
-    archiver->verified = *head;
+    note_verified(archiver);
     archiver->verified_ms = archiver->now.steady_ms;
     archiver->contest_count = 0;
     if (archiver->options->new_timeline > head->timeline && !archiver->has_unused_timeline) {
@@ -641,7 +677,6 @@ static void step_contested(struct archiver *archiver, const struct feed_status *
     const struct change_head *head = &archiver->archive->newest;
     uint64_t number = head->number, timeline = head->timeline, now_ms = archiver->now.steady_ms;
     bool is_other = feed->state == FEED_OTHER_HISTORY;
-    if (is_other) forget_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
     archiver->verified = (struct change_head){0};
     if (!follow_archive(archiver)) return;
     note_success(&archiver->retry);
@@ -752,6 +787,7 @@ static void build_file(struct archiver *archiver)
     const struct change_head *previous = &archive->newest;
     struct buffer records = {0}, content = {0};
     struct feed_status feed = archiver->port->take_feed(archiver->port, &records);
+    remember_probe(archiver, &feed, 0);
     read_clocks(archiver);
     uint64_t now_ms = archiver->now.steady_ms, interval_ms = archiver->options->interval_ms;
     if (records.size > 0 || archiver->has_copy || !archiver->status.is_writer) archiver->changed_ms = now_ms;
@@ -895,7 +931,7 @@ static void write_file(struct archiver *archiver)
         archiver->intact_copy = archiver->copier.job.copy.first_file;
         archiver->has_copy = false;
     }
-    archiver->verified = archive->newest;
+    note_verified(archiver);
     note_written(archiver);
 }
 
@@ -946,6 +982,7 @@ const struct archiver_status *archiver_step(struct archiver *archiver)
     if (archiver->is_stopping && !has_work && !has_ended(archiver)) status->state = ARCHIVER_STOPPED;
 
     struct feed_status feed = archiver->port->take_feed(archiver->port, NULL);
+    remember_probe(archiver, &feed, archiver->options->interval_ms / 2);
     if (archiver->now.steady_ms >= archiver->retry.at_ms) {
         switch (status->state) {
         case ARCHIVER_OPENING:
@@ -972,6 +1009,8 @@ const struct archiver_status *archiver_step(struct archiver *archiver)
 
     if (status->state == ARCHIVER_OPENING) {
         forget_safe_point(archiver, BACKUP_REPORT_VERIFYING);
+    } else if (feed.state == FEED_OTHER_HISTORY) {
+        forget_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
     } else {
         update_safe_point(archiver, &feed);
     }

@@ -21,6 +21,7 @@
  *   2. The cluster has confirmed that file's position as part of its own history.
  *   3. Since the last OPENING, a full copy of the same line and every change file after it have been read, and the
  *      regular audits and scrubs (jobs.h) have found nothing missing or corrupt.
+ *   4. Its age is known: one of this archiver's own probes has found the cluster at that revision or a lower one.
  *
  * The archiver never writes into an archive that it doesn't know: with the target pinned, it reads the previous file,
  * and only then creates the next one.

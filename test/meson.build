@@ -8,6 +8,7 @@ test_environment.set('MALLOC_PERTURB_', '0') # Meson's own choice would slow rea
 
 subdir('unit/harness')
 subdir('explore')
+subdir('sim/archive')
 
 if get_option('unit_tests')
     subdir('unit')
@@ -26,7 +27,7 @@ if get_option('unit_tests')
         'grpc': ['grpc'],
         's3': ['credentials', 'target'],
         's3-servers': ['moto', 'seaweedfs'],
-        'sim': ['mutants', 'runner', 'seeds', 'sweeps'],
+        'sim': ['archive', 'mutants', 'runner', 'seeds', 'sweeps'],
         'openapi': ['openapi'],
         'e2e': [
             'admission',
@@ -100,6 +101,7 @@ if get_option('unit_tests')
         's3': [coracle, target_tool],
         's3-servers': [coracle, target_tool],
         'sim': [coracle_sim, sim_sweeps_program],
+        'sim/archive': [archive_sim],
         'replays': [],
         'release': [],
     }
@@ -112,6 +114,7 @@ if get_option('unit_tests')
         'explore/bounds': 'release:test/explore/coracle-explore',
         'explore/mutants': 'sim:test/explore/coracle-explore',
         'sim': 'simulator:coracle-sim',
+        'sim/archive': 'binary:test/sim/archive/coracle-archive-sim binary:test/sim/archive/coracle-archive-sim-planted',
         'sim/runner': 'simulator:coracle-sim binary:coracle-sim',
         'sim/sweeps': 'simulator:sim_sweeps',
         'e2e/endurance': with_next_release,

@@ -59,6 +59,7 @@ class PageTest(unittest.TestCase):
                 function = re.search(rf"^cmd_{command}\(\) \{{.*?^\}}", read("dev"), re.MULTILINE | re.DOTALL)
                 self.assertTrue(function and evidence.patterns_of(row.command))
                 parser = function[0] + (read(parsers[command]) if command in parsers else "")
+                parser += read("test/sim/archive/main.c") if "--archive" in words else ""
                 for word in words:
                     if word.startswith("--"):
                         self.assertTrue(re.search(rf'(--|"){word[2:].partition("=")[0]}\b', parser), word)

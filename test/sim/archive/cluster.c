@@ -1,0 +1,264 @@
+#include "cluster.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "kv/kv_chunks.h"
+#include "store/store_snapshot.h"
+#include "world.h"
+
+#define PROBE_INTERVAL_MS 500u
+
+/* Fields of etcdserverpb.WatchResponse, mvccpb.Event and mvccpb.KeyValue. */
+enum { WATCH_HEADER = 1, WATCH_CANCELED = 4, WATCH_COMPACTED = 5, WATCH_EVENT = 11, HEADER_CLUSTER = 1 };
+enum { EVENT_TYPE = 1, EVENT_PAIR = 2 };
+enum { PAIR_KEY = 1, PAIR_CREATE_REVISION, PAIR_MOD_REVISION, PAIR_VERSION, PAIR_VALUE };
+
+struct site sites[SITE_COUNT];
+struct cluster clusters[CLUSTERS_MAX];
+size_t cluster_count;
+
+static struct bytes key_name(size_t key)
+{
+    static const char names[CLUSTER_KEY_COUNT + 1] = "abcdef";
+    return bytes_of(&names[key], 1);
+}
+
+static struct bytes key_value(const struct key_state *key)
+{
+    return bytes_of(&key->value, sizeof key->value);
+}
+
+static bool has_changed(const struct cluster *cluster, uint64_t revision, size_t key)
+{
+    return cluster->revisions[revision].keys[key].mod_revision !=
+           cluster->revisions[revision - 1].keys[key].mod_revision;
+}
+
+static void append_revision(struct cluster *cluster, const struct revision *next)
+{
+    cluster->revision++;
+    MEM_GROW(cluster->revisions, cluster->revision, cluster->capacity);
+    cluster->revisions[cluster->revision] = *next;
+    if (cluster->revision == 1) return;
+
+    const struct store_record *previous;
+    store_begin(cluster->store);
+    for (size_t key = 0; key < CLUSTER_KEY_COUNT; key++) {
+        if (!has_changed(cluster, cluster->revision, key)) continue;
+        if (next->keys[key].version == 0) {
+            store_delete(cluster->store, key_name(key), &previous);
+        } else {
+            store_put(cluster->store, key_name(key), key_value(&next->keys[key]), 0, &previous);
+        }
+    }
+    CHECK((uint64_t)store_end(cluster->store) == cluster->revision);
+}
+
+void cluster_start(enum site_name site, uint64_t id, const struct cluster *source, uint64_t revision)
+{
+    CHECK(cluster_count < CLUSTERS_MAX);
+    struct cluster *cluster = &clusters[cluster_count++];
+    *cluster = (struct cluster){
+        .id = id, .site = site, .began_ms = world.now_ms, .ended_ms = WORLD_NEVER, .users = 2, .store = store_new()};
+    append_revision(cluster, &(struct revision){0});
+    while (source != NULL && cluster->revision < revision) {
+        append_revision(cluster, &source->revisions[cluster->revision + 1]);
+    }
+
+    if (sites[site].cluster != NULL) sites[site].cluster->ended_ms = world.now_ms;
+    sites[site].cluster = cluster;
+    world_trace("cluster", "site %d now has cluster %016" PRIx64 " at revision %" PRIu64, site, id, cluster->revision);
+}
+
+void cluster_free_all(void)
+{
+    for (size_t i = 0; i < cluster_count; i++) {
+        store_free(clusters[i].store);
+        mem_free(clusters[i].revisions);
+    }
+}
+
+void cluster_write(struct cluster *cluster, bool must_put)
+{
+    struct revision next = cluster->revisions[cluster->revision];
+    uint64_t revision = cluster->revision + 1, first = world_between(0, CLUSTER_KEY_COUNT - 1);
+    next.made_ms = world.now_ms;
+    for (uint64_t i = 0, count = world_between(1, 3); i < count; i++) {
+        struct key_state *key = &next.keys[(first + i) % CLUSTER_KEY_COUNT];
+        if (key->version != 0 && !(must_put && i == 0) && world_chance(250)) {
+            *key = (struct key_state){0};
+        } else {
+            uint64_t create_revision = key->version == 0 ? revision : key->create_revision;
+            *key = (struct key_state){random_u64(&world.random), create_revision, revision, key->version + 1};
+        }
+    }
+    append_revision(cluster, &next);
+}
+
+void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out)
+{
+    store_compact(cluster->store, (store_revision)cluster->revision);
+    struct snapshot_header header = {
+        .snapshot_id = random_u64(&world.random) | 1,
+        .cluster_id = cluster->id,
+        .position = (int64_t)cluster->revision,
+        .floor = store_compacted_revision(cluster->store),
+    };
+    struct buffer keys = {0};
+    struct store_snapshot_writer items = {0};
+    store_snapshot_begin(cluster->store, &items);
+    while (!items.done) store_snapshot_next(cluster->store, &items, SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, &keys);
+    store_snapshot_end(cluster->store, &items);
+
+    struct snapshot_writer writer = {.snapshot_id = header.snapshot_id};
+    snapshot_write_header(&writer, &header, out);
+    snapshot_write_chunk(&writer, SNAPSHOT_CHUNK_SESSIONS, bytes_of("", 0), out);
+    if (keys.size > 0) snapshot_write_chunk(&writer, KV_CHUNK_KEYS, buffer_bytes(&keys), out);
+    snapshot_write_end(&writer, out);
+    buffer_free(&keys);
+}
+
+/* ---- the history ---- */
+
+bool cluster_shares_revision(const struct cluster *a, const struct cluster *b, uint64_t revision)
+{
+    return revision <= MIN(a->revision, b->revision) &&
+           memcmp(a->revisions[revision].keys, b->revisions[revision].keys, sizeof a->revisions->keys) == 0;
+}
+
+bool cluster_had_state(const struct cluster *cluster, struct archive_state *state)
+{
+    uint64_t revision = (uint64_t)archive_state_revision(state);
+    if (archive_state_cluster_id(state) != cluster->id || revision > cluster->revision) return false;
+
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = request.range_end = client_binary(bytes_of("", 1));
+    const Etcdserverpb__RangeResponse *response = archive_state_range(state, &request);
+    size_t count = 0;
+    for (size_t i = 0; i < CLUSTER_KEY_COUNT; i++) {
+        const struct key_state *key = &cluster->revisions[revision].keys[i];
+        if (key->version == 0) continue;
+        if (count == response->n_kvs) return false;
+
+        const Mvccpb__KeyValue *pair = response->kvs[count++];
+        if (!bytes_equal(client_bytes(pair->key), key_name(i)) ||
+            !bytes_equal(client_bytes(pair->value), key_value(key)) || (uint64_t)pair->version != key->version ||
+            (uint64_t)pair->create_revision != key->create_revision ||
+            (uint64_t)pair->mod_revision != key->mod_revision) {
+            return false;
+        }
+    }
+    return count == response->n_kvs;
+}
+
+uint64_t cluster_revision_before(const struct cluster *cluster, uint64_t time_ms)
+{
+    uint64_t revision = cluster->revision;
+    while (revision > 1 && cluster->revisions[revision].made_ms >= time_ms) revision--;
+    return revision;
+}
+
+uint64_t cluster_superseded_ms(const struct cluster *cluster, uint64_t revision)
+{
+    return revision < cluster->revision ? cluster->revisions[revision + 1].made_ms : WORLD_NEVER;
+}
+
+/* ---- the follower ---- */
+
+static void append_events(const struct cluster *cluster, uint64_t revision, bool omits_deletions, struct buffer *out)
+{
+    struct buffer pair = {0}, event = {0};
+    for (size_t i = 0; i < CLUSTER_KEY_COUNT; i++) {
+        const struct key_state *key = &cluster->revisions[revision].keys[i];
+        if (!has_changed(cluster, revision, i) || (key->version == 0 && omits_deletions)) continue;
+
+        buffer_clear(&pair);
+        protobuf_append_bytes(&pair, PAIR_KEY, key_name(i));
+        protobuf_append_number(&pair, PAIR_CREATE_REVISION, key->create_revision);
+        protobuf_append_number(&pair, PAIR_MOD_REVISION, revision);
+        protobuf_append_number(&pair, PAIR_VERSION, key->version);
+        if (key->version != 0) protobuf_append_bytes(&pair, PAIR_VALUE, key_value(key));
+
+        buffer_clear(&event);
+        protobuf_append_number(&event, EVENT_TYPE, key->version == 0);
+        protobuf_append_bytes(&event, EVENT_PAIR, buffer_bytes(&pair));
+        protobuf_append_bytes(out, WATCH_EVENT, buffer_bytes(&event));
+    }
+    buffer_free(&pair);
+    buffer_free(&event);
+}
+
+/* Sends the revisions up to `last`, or says that they are compacted. */
+static void send_watch_response(struct model_follower *follower, uint64_t last, uint64_t steady_ms)
+{
+    const struct cluster *cluster = follower->connected;
+    struct buffer response = {0};
+    protobuf_append_message_head(&response, WATCH_HEADER, protobuf_size_number(HEADER_CLUSTER, cluster->id));
+    protobuf_append_number(&response, HEADER_CLUSTER, cluster->id);
+    if (follower->watch_revision <= last && follower->watch_revision < cluster->compacted) {
+        protobuf_append_number(&response, WATCH_CANCELED, 1);
+        protobuf_append_number(&response, WATCH_COMPACTED, cluster->compacted);
+        last = 0;
+    }
+    for (; follower->watch_revision <= last; follower->watch_revision++) {
+        /* A compaction in etcd drops the deletions of its own revision. */
+        uint64_t revision = follower->watch_revision;
+        bool is_repeat = revision == follower->feed.status.position.revision;
+        append_events(cluster, revision, is_repeat && revision == cluster->compacted, &response);
+    }
+
+    enum feed_outcome outcome = change_feed_take_response(&follower->feed, buffer_bytes(&response), steady_ms);
+    CHECK(outcome == FEED_WATCH_CONTINUES || outcome == FEED_WATCH_ENDS);
+    if (outcome == FEED_WATCH_ENDS) model_follower_disconnect(follower);
+    buffer_free(&response);
+}
+
+void model_follower_disconnect(struct model_follower *follower)
+{
+    change_feed_end_watch(&follower->feed);
+    follower->connected = NULL;
+    follower->has_response = false;
+    follower->watch_revision = follower->probe_at_ms = 0;
+}
+
+static void exchange_probe(struct model_follower *follower, uint64_t steady_ms, bool lags)
+{
+    const struct cluster *cluster = follower->connected;
+    if (!follower->has_response && steady_ms >= follower->probe_at_ms) {
+        follower->probe_at_ms = steady_ms + PROBE_INTERVAL_MS;
+        follower->probe = change_feed_begin_probe(&follower->feed, steady_ms);
+        follower->probed_revision = cluster->revision;
+        follower->probed_users = cluster->users;
+        follower->has_response = true;
+    }
+    if (!follower->has_response || (lags && world_chance(200))) return;
+    follower->has_response = false;
+    change_feed_end_probe(&follower->feed, follower->probe, cluster->id, follower->probed_revision,
+                          follower->probed_users);
+}
+
+void model_follower_tick(struct model_follower *follower, uint64_t steady_ms, bool lags)
+{
+    const struct site *site = &sites[follower->site];
+    const struct cluster *cluster = world.now_ms < site->unreachable_until_ms ? NULL : site->cluster;
+    enum feed_state state = follower->feed.status.state;
+    bool has_ended = follower->feed.may_watch && (state == FEED_COMPACTED || state == FEED_OTHER_HISTORY);
+    if (follower->connected != cluster || has_ended || (lags && world_chance(5))) model_follower_disconnect(follower);
+    follower->connected = cluster;
+    if (cluster == NULL) return;
+
+    exchange_probe(follower, steady_ms, lags);
+    if (follower->feed.may_watch && follower->watch_revision == 0) {
+        follower->watch_revision = change_feed_begin_watch(&follower->feed);
+        send_watch_response(follower, 0, steady_ms);
+    }
+    if (follower->watch_revision == 0 || follower->watch_revision > cluster->revision) return;
+
+    /* The first response isn't late: change_feed.c takes a second of silence for a compaction at the position. */
+    uint64_t first = follower->watch_revision - !follower->feed.expects_repeat;
+    uint64_t last = lags && world_chance(300) ? world_between(first, cluster->revision) : cluster->revision;
+    if (last >= follower->watch_revision) send_watch_response(follower, last, steady_ms);
+}

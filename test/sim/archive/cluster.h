@@ -1,0 +1,81 @@
+/*
+ * cluster.h - models of clusters, which remember each revision and when it was made, and a follower that feeds an
+ * archiver from them as follower.c does.
+ *
+ * A *site* is a set of endpoints. A restore or a wipe puts another cluster behind them.
+ */
+#ifndef CORACLE_TEST_SIM_ARCHIVE_CLUSTER_H
+#define CORACLE_TEST_SIM_ARCHIVE_CLUSTER_H
+
+#include "backup/archive/archive_state.h"
+#include "backup/archive/change_feed.h"
+
+#define CLUSTER_KEY_COUNT 6u
+#define CLUSTERS_MAX 8u
+
+enum site_name { SITE_PRODUCTION, SITE_STAGING, SITE_COUNT };
+
+/* All zero if the key doesn't exist. */
+struct key_state {
+    uint64_t value, create_revision, mod_revision, version;
+};
+
+struct revision {
+    struct key_state keys[CLUSTER_KEY_COUNT];
+    uint64_t made_ms;
+};
+
+struct cluster {
+    uint64_t id;
+    enum site_name site;
+    uint64_t began_ms, ended_ms; /* when it was behind the site's endpoints */
+    uint64_t revision, compacted, users;
+    struct revision *revisions; /* indexed by revision */
+    size_t capacity;
+    struct store *store; /* only makes the snapshots */
+};
+
+struct site {
+    struct cluster *cluster; /* NULL until there is one */
+    uint64_t unreachable_until_ms;
+};
+
+extern struct site sites[SITE_COUNT];
+/* All clusters that there have been, the oldest first. */
+extern struct cluster clusters[CLUSTERS_MAX];
+extern size_t cluster_count;
+
+/* Puts a cluster behind the site that has the history of `source` up to `revision`. `source` is NULL for an empty one. */
+void cluster_start(enum site_name site, uint64_t id, const struct cluster *source, uint64_t revision);
+void cluster_free_all(void);
+
+/* Makes one revision. */
+void cluster_write(struct cluster *cluster, bool must_put);
+void cluster_encode_snapshot(struct cluster *cluster, struct buffer *out);
+
+/* Returns true if both clusters have this revision, with the same keys. */
+bool cluster_shares_revision(const struct cluster *a, const struct cluster *b, uint64_t revision);
+/* Returns true if the cluster had exactly this id, and these keys, values, revisions and versions. */
+bool cluster_had_state(const struct cluster *cluster, struct archive_state *state);
+/* Returns the newest revision that was made before this time. */
+uint64_t cluster_revision_before(const struct cluster *cluster, uint64_t time_ms);
+/* Returns when the next revision was made, or WORLD_NEVER. */
+uint64_t cluster_superseded_ms(const struct cluster *cluster, uint64_t revision);
+
+struct model_follower {
+    struct change_feed feed;
+    enum site_name site;
+    const struct cluster *connected; /* NULL if there is no connection */
+    uint64_t probe_at_ms;
+    bool has_response; /* to the probe; it is still on its way */
+    struct feed_probe probe;
+    uint64_t probed_revision, probed_users;
+    uint64_t watch_revision; /* the next one to send; 0 if there is no watch */
+};
+
+/* Cancels the watch and the probe. */
+void model_follower_disconnect(struct model_follower *follower);
+/* Exchanges the messages that are due. Some of them are late if `lags` is set. */
+void model_follower_tick(struct model_follower *follower, uint64_t steady_ms, bool lags);
+
+#endif

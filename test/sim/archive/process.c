@@ -1,0 +1,175 @@
+#include "process.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "backup/storage/storage.h"
+#include "base/mem.h"
+#include "world.h"
+
+static uint64_t steady_ms(const struct process *process)
+{
+    return world.now_ms - process->machine->booted_ms;
+}
+
+static struct archiver_clocks process_read_clocks(struct archiver_port *port)
+{
+    const struct process *process = (struct process *)port;
+    return (struct archiver_clocks){world.now_ms + (uint64_t)process->machine->clock_error_ms, steady_ms(process)};
+}
+
+static enum error process_download_snapshot(struct archiver_port *port, uint64_t cluster_id, struct scratch_file *out,
+                                            char text[static ERROR_TEXT_BYTES])
+{
+    struct process *process = (struct process *)port;
+    const struct site *site = &sites[process->follower.site];
+    if (!process->client.is_dead) world.block();
+    if (process->client.is_dead || world.now_ms < site->unreachable_until_ms) {
+        return storage_fail(text, ERR_NETWORK, "the cluster is unreachable");
+    }
+    if (site->cluster->id != cluster_id) return storage_fail(text, ERR_WRONG_CLUSTER, "it is another cluster");
+
+    struct buffer snapshot = {0};
+    cluster_encode_snapshot(site->cluster, &snapshot);
+    enum error error = scratch_file_append(out, buffer_bytes(&snapshot), text);
+    buffer_free(&snapshot);
+    world.block();
+    return error;
+}
+
+static uint64_t process_random(struct archiver_port *port)
+{
+    (void)port;
+    return random_u64(&world.random);
+}
+
+static void process_reset_feed(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position)
+{
+    struct model_follower *follower = &((struct process *)port)->follower;
+    change_feed_reset(&follower->feed, mode, position);
+    model_follower_disconnect(follower);
+}
+
+static void process_set_clock_offset(struct archiver_port *port, int64_t offset_ms)
+{
+    change_feed_set_clock_offset(&((struct process *)port)->follower.feed, offset_ms);
+}
+
+static struct feed_status process_take_feed(struct archiver_port *port, struct buffer *records)
+{
+    struct process *process = (struct process *)port;
+    return change_feed_take(&process->follower.feed, records, steady_ms(process));
+}
+
+static bool process_start_job(struct archiver_port *port, struct archive_job *job)
+{
+    struct process *process = (struct process *)port;
+    if (world_chance(volumes.error_rate)) {
+        process->client.troubled_ms = world.now_ms;
+        return false;
+    }
+    process->waiting_jobs[job->kind] = job;
+    if (job->kind == JOB_MAINTENANCE) process->maintenance = job;
+    return true;
+}
+
+static void process_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
+{
+    const struct process *process = (struct process *)((char *)logger - offsetof(struct process, logger));
+    if (process->client.is_dead) return;
+    if (strstr(event, "an older one is kept") != NULL) PROBE(CORRUPT_BOUNDARY);
+    world_trace(process->client.name, "%s: %s %s", logger_level_name(level), event, fields);
+}
+
+struct process *process_start(const char *name, const struct archiver_options *options, const struct machine *machine,
+                              enum site_name site)
+{
+    struct process *process = mem_alloc(sizeof *process);
+    *process = (struct process){
+        .port = {.read_clocks = process_read_clocks,
+                 .download_snapshot = process_download_snapshot,
+                 .random = process_random,
+                 .reset_feed = process_reset_feed,
+                 .set_clock_offset = process_set_clock_offset,
+                 .take_feed = process_take_feed,
+                 .start_job = process_start_job},
+        .logger = {LOGGER_LEVEL_INFO, process_log},
+        .options = *options,
+        .machine = machine,
+        .client.timeline_max = options->new_timeline,
+        .follower.site = site,
+        .started_ms = world.now_ms,
+    };
+    struct volume_client *client = &process->client;
+    snprintf(client->name, sizeof client->name, "%s", name);
+    struct archiver_targets targets = {volume_open(NULL, client), volume_open(NULL, client), volume_open(NULL, client)};
+    process->archiver = archiver_new(&process->options, targets, &process->port, &process->logger);
+    return process;
+}
+
+void process_free(struct process *process)
+{
+    archiver_free(process->archiver);
+    change_feed_free(&process->follower.feed);
+    mem_free(process);
+}
+
+bool process_is_busy(const struct process *process)
+{
+    return process->is_stepping || process->running_job_count > 0;
+}
+
+static bool can_run(struct process *process)
+{
+    if (world.now_ms < process->paused_until_ms) process->client.troubled_ms = world.now_ms;
+    return !process->client.is_dead && world.now_ms >= process->paused_until_ms;
+}
+
+static void trace_status(const struct process *process, const struct archiver_status *status)
+{
+    static const char *const states[] = {"opening",     "verifying", "contested", "writing",
+                                         "standing by", "stopped",   "failed"};
+    static const char *const safeties[] = {[BACKUP_REPORT_VERIFYING] = "unverified",
+                                           [BACKUP_REPORT_SAFE] = "safe",
+                                           [BACKUP_REPORT_UNRESTORABLE] = "unsafe"};
+    const struct archiver_status *before = &process->status;
+    if (status->state == before->state && status->safety == before->safety &&
+        status->safe_revision == before->safe_revision) {
+        return;
+    }
+    world_trace(process->client.name, "is %s; %s: timeline %" PRIu64 ", revision %" PRIu64 " %s", states[status->state],
+                safeties[status->safety], status->safe_timeline, status->safe_revision, status->problem);
+}
+
+bool process_step(struct process *process, bool has_faults)
+{
+    if (!can_run(process)) return false;
+    model_follower_tick(&process->follower, steady_ms(process), has_faults);
+    if (process->is_stepping) return false;
+
+    process->is_stepping = true;
+    const struct archiver_status *status = archiver_step(process->archiver);
+    process->is_stepping = false;
+    if (process->client.is_dead) return false;
+
+    if (status->is_writer && !process->status.is_writer && process->status.safety == BACKUP_REPORT_SAFE)
+        PROBE(TAKEOVER);
+    trace_status(process, status);
+    world_digest(status->safe_revision << 8 | status->state);
+    process->status = *status;
+    process->client.is_dead = status->state == ARCHIVER_STOPPED || status->state == ARCHIVER_FAILED;
+    return true;
+}
+
+void process_run_jobs(struct process *process, bool has_faults)
+{
+    for (enum job_kind kind = JOB_COPY; kind <= JOB_MAINTENANCE; kind++) {
+        struct archive_job *job = process->waiting_jobs[kind];
+        if (job == NULL || !can_run(process) || (has_faults && world_chance(400))) continue;
+
+        process->waiting_jobs[kind] = NULL;
+        process->running_job_count++;
+        archive_job_run(job);
+        process->running_job_count--;
+    }
+}

@@ -1,0 +1,89 @@
+/*
+ * world.h - true time, randomness, the trace and the coverage counters of one simulated run (docs/SIMULATION.md).
+ *
+ * Each seed runs in a process of its own with one thread, so the simulator's modules keep their state in globals.
+ */
+#ifndef CORACLE_TEST_SIM_ARCHIVE_WORLD_H
+#define CORACLE_TEST_SIM_ARCHIVE_WORLD_H
+
+#include <stddef.h>
+
+#include "base/random.h"
+
+#define WORLD_START_MS UINT64_C(1800000000000)
+#define WORLD_NEVER (UINT64_MAX / 2)
+#define WORLD_PLACE "/backup"
+
+/* X(NAME, "what was reached") */
+#define PROBES(X)                                                                                                      \
+    X(CLAIM_RESTORED, "a revision that was reported safe was restored")                                                \
+    X(STANDBY_CLAIM, "an archiver that stands by reported a revision as safe")                                         \
+    X(OLD_TIMELINE_RESTORED, "a revision of a timeline that has ended was restored, later than --keep")                \
+    X(RESTORED_BY_TIME, "a point in time was restored")                                                                \
+    X(RESTORED_BY_WRONG_CLOCK, "a point in time was restored after a clock had been wrong")                            \
+    X(TIME_AMBIGUOUS, "a point in time was rejected as ambiguous")                                                     \
+    X(RESTORE_BESIDE_REMOVAL, "a restore found that an object had been merged or expired under it")                    \
+    X(RESTORED_FROM_OLDER_COPY, "a restore skipped a corrupt full copy")                                               \
+    X(ARCHIVE_CHECKED, "`archive check` was compared with the claims")                                                 \
+    X(CLAIM_WITHDRAWN, "an archiver stopped claiming what was destroyed")                                              \
+    X(TAKEOVER, "an archiver that stood by began to write")                                                            \
+    X(LOST_RACE, "two archivers tried to create the same change file")                                                 \
+    X(STALE_FILE, "an archiver that was paused created a change file that was merged or expired")                      \
+    X(LATE_WRITE, "a write that had failed took effect later")                                                         \
+    X(DROPPED_WRITE, "the target acknowledged a write, and dropped or corrupted it")                                   \
+    X(KILLED_IN_CALL, "an archiver was killed inside a call to the target")                                            \
+    X(SWAPPED_WHILE_PINNED, "the target was swapped while it was pinned")                                              \
+    X(MERGED, "change files were merged")                                                                              \
+    X(COPY_EXPIRED, "a full copy was removed")                                                                         \
+    X(CORRUPT_BOUNDARY, "retention kept an older copy, because the boundary was corrupt")                              \
+    X(FULL_TARGET_FREED, "a lower --keep freed a full target")                                                         \
+    X(SETTLED, "after the faults, old files expired and the others were merged")                                       \
+    X(CLUSTER_REJECTED, "another cluster was rejected")                                                                \
+    X(SAME_ID_REJECTED, "another history with the same cluster id was rejected")                                       \
+    X(NEW_TIMELINE, "a new timeline began")                                                                            \
+    X(TIMELINE_RELEASED, "an archiver ran with --expire-timeline")                                                     \
+    X(LINE_AFTER_COMPACTION, "a line began after a compaction")                                                        \
+    X(LINE_AFTER_CORRUPTION, "a line began after a corrupt change file")                                               \
+    X(LINE_AFTER_CLOCK_STEP, "a line began after a step of the clock")                                                 \
+    X(LINE_AFTER_DOWNTIME, "a line began after a downtime")                                                            \
+    X(PERMANENT_ERROR, "an archiver exited after a permanent error")                                                   \
+    X(DAYS, "a run took more than a simulated day")
+
+#define PROBE_ENUM(name, text) PROBE_##name,
+enum probe { PROBES(PROBE_ENUM) PROBE_COUNT };
+#define PROBE(name) (world.result->probes[PROBE_##name]++)
+
+/* What a run leaves for the process that started it. */
+struct run_result {
+    uint64_t probes[PROBE_COUNT];
+    uint64_t digest; /* of everything that the archivers did */
+    uint64_t simulated_ms;
+};
+
+struct world {
+    uint64_t seed;
+    uint64_t now_ms;      /* true time since 1970 */
+    uint64_t interval_ms; /* the usual --interval, by which most durations are scaled */
+    struct random random;
+    bool traces;
+    struct run_result *result;
+
+    /* Called where an actor blocks. Other actors may run meanwhile, and faults may happen. Returns the time that
+       passed. */
+    uint64_t (*block)(void);
+};
+
+extern struct world world;
+
+bool world_chance(unsigned per_mille);
+/* Both bounds are included. */
+uint64_t world_between(uint64_t low, uint64_t high);
+/* Returns a duration between these multiples of world.interval_ms. */
+uint64_t world_intervals_ms(uint64_t low, uint64_t high);
+
+void world_digest(uint64_t value);
+void world_trace(const char *actor, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Prints the violation, and exits with status 1. */
+_Noreturn void world_fail(const char *invariant, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+#endif

@@ -1,0 +1,45 @@
+#!/usr/bin/env python3
+"""The archiver under simulation: its seeds are clean and reproducible, and each planted bug is found."""
+
+import os
+import pathlib
+import re
+import subprocess
+import unittest
+
+import simulator
+from archive import plant_bugs
+
+PROGRAM = "test/sim/archive/coracle-archive-sim"
+RELEASE = pathlib.Path(simulator.RELEASE).parent / PROGRAM
+CHECKED = pathlib.Path(simulator.CHECKED).parent / PROGRAM
+
+
+def run(program, *flags, bug=""):
+    environment = {**os.environ, **simulator.SANITIZERS, "PLANTED_BUG": bug}
+    return simulator.Outcome(subprocess.run([program, *flags], capture_output=True, text=True, env=environment))
+
+
+class Archiver(unittest.TestCase):
+    def test_seeds_are_clean(self):
+        flags = ["--seeds=150"] if simulator.QUICK else ["--seeds=10000", "--require-probes"]
+        outcome = run(RELEASE, *flags)
+        self.assertEqual(outcome.code, 0, outcome)
+
+    def test_seeds_are_reproducible_under_sanitizers(self):
+        outcome = run(CHECKED, "--first=1000000", f"--seeds={5 if simulator.QUICK else 200}", "--twice")
+        self.assertEqual(outcome.code, 0, outcome)
+
+    def test_each_planted_bug_is_found(self):
+        for bug in plant_bugs.BUGS:
+            with self.subTest(bug.name):
+                outcome = run(f"{RELEASE}-planted", "--seeds=2000", bug=bug.name)
+                found = re.search(r'^seed (\d+) violated "([^"]+)".*', outcome.out, re.MULTILINE)
+                self.assertIsNotNone(found, outcome)
+                print(f"{bug.name}: {found[0]}")
+                self.assertIn(found[2], bug.invariants)
+                self.assertEqual(run(f"{RELEASE}-planted", f"--first={found[1]}", "--seeds=1").code, 0)
+
+
+if __name__ == "__main__":
+    unittest.main()

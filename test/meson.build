@@ -25,7 +25,7 @@ if get_option('unit_tests')
         'etcd': ['archive', 'beside', 'differential', 'etcdctl', 'migration', 'place', 'suite', 'users', 'wire'],
         'explore': ['bounds', 'mutants'],
         'grpc': ['grpc'],
-        's3': ['credentials', 'target'],
+        's3': ['credentials', 'requests', 'target'],
         's3-servers': ['moto', 'seaweedfs'],
         'sim': ['archive', 'mutants', 'runner', 'seeds', 'sweeps'],
         'openapi': ['openapi'],

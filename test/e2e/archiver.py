@@ -86,7 +86,7 @@ def append_idle_files(target, count):
     """Continues a stopped, unencrypted archive with files that have no changes, as if a long time had passed."""
     file = unpack(max(target.glob("changes-*")).read_bytes())[0]
     (number,), (copy_count,) = struct.unpack_from("<Q", file, 8), struct.unpack_from("<I", file, 168)
-    head = bytearray(file[: 172 + 176 * copy_count])
+    head = bytearray(file[: 172 + 184 * copy_count])
     head[40:48] = head[56:64]  # the file begins at the revision at which it ends
     for number in range(number + 1, number + 1 + count):
         head[8:16], head[136:168] = struct.pack("<Q", number), file[-32:]

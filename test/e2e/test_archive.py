@@ -73,7 +73,7 @@ class ArchiveTest(archiver.TestCase):
         changes = [json.loads(line) for line in self.command("history", "app/old", "--json", archive).splitlines()]
         self.assertEqual([(c["revision"], c["op"]) for c in changes], [(revision + 1, "delete"), (revision, "change")])
         self.assertEqual(len(self.command("history", "app/", "--prefix", f"--at={moment}", "--limit=0", archive).splitlines()), 1 + 102)
-        self.assertIn("Done: 102 put back", self.command("undo", "app/", f"--to={moment}", "--yes", archive))
+        self.assertIn("Done: 102 put back", self.command("undo", "app/", f"--to={moment}", "--include-leased", "--yes", archive))
         values = [[(kv["key"], kv.get("value"), kv.get("lease")) for kv in kvs] for kvs in (contents(self.node)[:-1], before)]
         self.assertEqual(*values)
 

@@ -139,6 +139,16 @@ class SafetyTest(archiver.TestCase):
         self.assertIn(rotten.name, writer.log())
         self.assert_restores_the_cluster()
 
+    def test_nothing_is_safe_while_a_restore_cant_open_the_archive(self):
+        writer = self.archiver()
+        self.save(writer, "key")
+        blocker = self.target / "merged-000000900000-000000900001"
+        blocker.write_bytes(b"CORAENC1" + bytes(100))
+        self.assertIn(blocker.name, self.refused(self.target))
+        writer.wait_until(lambda: put(self.node, "busy") and writer.metric("safe_revision") == 0, "nothing is safe")
+        blocker.unlink()
+        self.save(writer, "again")
+
     def test_old_change_files_are_merged(self):
         writer = self.archiver()
         early = self.save(writer, "key", "early")
@@ -177,6 +187,7 @@ class SafetyTest(archiver.TestCase):
 
         self.assertEqual([file for file in files if not file.exists()], [])
         self.assertEqual(self.read("key", f"--at={right}").stdout, "first\n")
+        self.assertIn("clock was stepped", self.read("key", f"--at={right}").stderr)
         self.assertIn("has a gap", self.read("key", f"--at={before_the_mistake}").stderr)
         self.assertEqual(self.read("key", f"--rev={mistake - 1}").stdout, "first\n")
         self.assertIn("clock was stepped", self.check(self.target)["spans"][1]["gap_before"])

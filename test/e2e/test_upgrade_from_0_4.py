@@ -85,7 +85,6 @@ class Fixture:
 
     def test_an_archive_is_continued(self):
         self.use_data_directories()
-        self.members.start()
         self.assert_serves("now")
         flags = [f"--key-file={self.files}/archive.key"] if self.USER else []
         login = [f"--user={self.USER}"] if self.USER else []

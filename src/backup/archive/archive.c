@@ -113,6 +113,8 @@ enum error archive_relist(struct archive *archive)
     archive->listing_count = 0;
     for (size_t i = 0; i < listing.count; i++) {
         struct listed_object listed = {archive_object_parse(listing.files[i].name), listing.files[i].size_bytes};
+        if (listed.object.kind == OBJECT_MERGED && listed.size_bytes == 0)
+            continue; /* it would hide the single files */
         if (listed.object.kind != OBJECT_UNKNOWN) archive->listing[archive->listing_count++] = listed;
     }
     mem_free(listing.files);
@@ -397,7 +399,8 @@ static enum error find_end_mark(struct archive *archive, const struct target_lis
         struct archive_marker marker;
         enum error error = read_marker(archive, marks->files[i - 1].name, &marker);
         if (error == ERR_NO_FILE) continue;
-        if (error != ERR_OK && error != ERR_DAMAGED) return error;
+        /* Key and permissions have just served for the newest change file, so it is this object that doesn't belong. */
+        if (error != ERR_OK && error != ERR_DAMAGED && error != ERR_CONFIG && error != ERR_NO_PERMISSION) return error;
 
         bool is_authentic =
             marker.archive_id == 0
@@ -529,7 +532,8 @@ static enum error follow_listing(struct archive *archive, const struct target_li
         enum error error = archive_read_object(archive, object);
         if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_PRECONDITION : error;
         const struct change_head *head = &archive->file.head;
-        if (!follows(head, archive->newest.checksum) || head->archive_id != archive->identity.archive_id) {
+        bool has_unknown_id = archive->identity.archive_id == 0 && head->archive_id != 0;
+        if (!follows(head, archive->newest.checksum) || has_unknown_id) {
             return ERR_PRECONDITION;
         }
         take_newest(archive);

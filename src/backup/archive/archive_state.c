@@ -314,6 +314,15 @@ static bool choose_line_by_time(struct replay *replay, struct buffer *problem)
     if (chosen == NULL || is_ambiguous) return !is_ambiguous;
 
     replay->line = chosen->line;
+    if (chosen->ends_with_clock_step) {
+        char step[CALENDAR_TEXT_BYTES];
+        observer_warn(
+            archive->observer,
+            "the archiver's clock was stepped when it showed %s. If it was wrong until then, this is the state "
+            "of another time; check the result, or choose a revision",
+            time_text(chosen->until_ms, step));
+        return true;
+    }
     for (const struct archive_copy *earlier = copies; earlier->line != chosen->line; earlier++) {
         if (earlier->until_ms <= replay->before_ms + ARCHIVE_UNSEEN_MS_MAX) continue;
         observer_warn(archive->observer,
@@ -367,12 +376,13 @@ static bool judge_replay(const struct replay *replay, struct buffer *problem)
     } else if (by_time ? unseen_ms > ARCHIVE_UNSEEN_MS_MAX : by_revision && replay->end != REPLAY_REACHED) {
         buffer_append_format(problem, "%s has a gap at that point; `coracle archive check` lists what it has\n",
                              archive->place);
+    } else if (!by_time && replay->end == REPLAY_GAP) {
+        buffer_append_format(problem,
+                             "the newest changes in %s can't be restored, since they have no intact full copy\n",
+                             archive->place);
     } else {
         if (by_time && unseen_ms > ARCHIVE_EXACT_MS) {
             observer_warn(archive->observer, "no archiver saw the cluster after %s, so later changes may be missing",
-                          good);
-        } else if (!by_time && replay->end == REPLAY_GAP) {
-            observer_warn(archive->observer, "the changes after %s can't be restored, since their full copy is missing",
                           good);
         }
         return true;

@@ -10,12 +10,14 @@
 
 #define RETRY_PAUSE_MS 200u
 #define RETRY_PAUSE_MS_MAX 2000u
+/* More scans in a row, without a file that was read back in between, count as failures. */
+#define REOPENS_MAX 4u
 /* A change file is written before its time if this much is waiting. */
 #define EARLY_WRITE_BYTES (16u << 20)
 /* How long after its promised time another archiver's file counts as overdue. */
 #define OVERDUE_MS 2000u
-/* How often the cluster may have compacted the position of an archive that somebody else keeps writing. */
-#define CONTESTS_MAX 3u
+/* A cluster that is further ahead of its archive was restored with a bump; etcd's documentation suggests a billion. */
+#define REVISION_BUMP_MIN 500000000u
 
 /* A larger change of the wall clock against the steady one is a step. */
 #define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
@@ -32,6 +34,8 @@
 /* Audits and scrubs of a larger archive are rarer, so that their traffic stays the same. */
 #define AUDIT_OBJECTS_PER_PERIOD 250u
 #define AUDIT_PERIOD_MS_MAX 300000u
+/* If audits fail for this long, nothing counts as safe any more. */
+#define AUDIT_FAILURE_MS_MAX 10000u
 #define SCRUB_BYTES_PER_INTERVAL 16384u
 #define SCRUB_PERIOD_MS_MAX 86400000u
 
@@ -75,6 +79,8 @@ struct archiver {
     struct archiver_status status;
     bool is_stopping;
     struct retry retry;
+    struct retry reopen_retry;
+    uint32_t reopen_count; /* since a file was last read back */
 
     struct archiver_clocks now;
     int64_t clock_offset_ms; /* wall minus steady, as the feed has it */
@@ -95,7 +101,6 @@ struct archiver {
 
     /* VERIFYING, CONTESTED and STANDING_BY. */
     bool takes_over; /* VERIFYING leads to WRITING */
-    uint32_t contest_count;
     uint64_t owed_since_ms;
     bool has_unused_timeline; /* --new-timeline wasn't needed, and so doesn't count any more */
 
@@ -113,7 +118,8 @@ struct archiver {
     struct job_slot copier, maintainer;
     bool has_copy; /* the copier's result waits to be listed */
     uint64_t audit_at_ms, scrub_at_ms;
-    bool may_expire; /* maintenance has found the archive in order */
+    uint64_t audit_failing_since_ms; /* 0 if the last audit came to a result */
+    bool may_expire;                 /* maintenance has found the archive in order */
     uint64_t boundary, missing_count;
 };
 
@@ -294,7 +300,8 @@ static void update_safe_point(struct archiver *archiver, const struct feed_statu
 static void update_problem(struct archiver *archiver)
 {
     char *problem = archiver->status.problem;
-    const struct retry *retries[] = {&archiver->retry, &archiver->copier.retry, &archiver->maintainer.retry};
+    const struct retry *retries[] = {&archiver->retry, &archiver->reopen_retry, &archiver->copier.retry,
+                                     &archiver->maintainer.retry};
     for (size_t i = 0; i < ARRAY_COUNT(retries); i++) {
         /* A single failure is in the log, and is no reason to wake anybody. */
         if (retries[i]->error == ERR_OK || retries[i]->pause_ms < RETRY_PAUSE_MS_MAX) continue;
@@ -368,6 +375,12 @@ static void start_due_jobs(struct archiver *archiver)
         copy != NULL && (copy->first_file != archiver->intact_copy || now_ms >= archiver->scrub_at_ms);
     maintainer->job.maintenance.frees_space = frees_space;
     maintainer->job.maintenance.is_writer = frees_space || (is_writing && archiver->status.is_writer);
+    /* Only an archiver that has written every file since a copy began may list it. */
+    bool has_pending_copy = copier->is_running || archiver->has_copy;
+    maintainer->job.maintenance.first_pending_copy =
+        !has_written_head(archiver)
+            ? 0
+            : MIN(has_pending_copy ? copier->job.head.number : UINT64_MAX, archive->newest.number) + 1;
     maintainer->job.maintenance.uptime_ms = archive_uptime_ms(archiver);
     archiver->audit_at_ms = UINT64_MAX;
     start_job(archiver, maintainer);
@@ -386,6 +399,7 @@ static void finish_copy(struct archiver *archiver)
         note_failure(archiver, &slot->retry, COPY_RETRY_MS_MAX, "a full copy failed, and is tried again",
                      slot->job.error, slot->job.archive->text);
         fail_if_permanent(archiver, &slot->retry);
+        if (slot->job.error == ERR_NO_SPACE) archiver->audit_at_ms = 0;
     }
     slot->retry.at_ms =
         MAX(slot->retry.at_ms,
@@ -397,18 +411,41 @@ static void reopen(struct archiver *archiver)
     archiver->status.state = ARCHIVER_OPENING;
     buffer_free(&archiver->write.pack);
     reset_feed(archiver, FEED_IDLE, NULL);
+    if (++archiver->reopen_count <= REOPENS_MAX) return;
+
+    snprintf(archiver->archive->text, ERROR_TEXT_BYTES,
+             "%.200s doesn't show what is written to it, or rejects the names of removed files; "
+             "give the archiver a new target",
+             archiver->options->place);
+    note_failure(archiver, &archiver->reopen_retry, COPY_RETRY_MS_MAX, "changes can't be written, and wait", ERR_IO,
+                 archiver->archive->text);
+    archiver->retry.at_ms = archiver->reopen_retry.at_ms;
 }
 
 static void take_audit(struct archiver *archiver, const struct archive_job *job)
 {
     const struct archive_copy *copy = catalog_newest(&job->catalog);
     uint64_t now_ms = archiver->now.steady_ms;
-    switch (job->maintenance.audit) {
+    enum audit_result audit = job->maintenance.audit;
+
+    /* A restore fails in the same way, even if new files can still be written. */
+    bool has_failed = job->error != ERR_OK && (audit == AUDIT_INCONCLUSIVE || audit == AUDIT_UNREADABLE);
+    if (!has_failed) archiver->audit_failing_since_ms = 0;
+    if (has_failed && archiver->audit_failing_since_ms == 0) archiver->audit_failing_since_ms = now_ms;
+    bool keeps_failing = has_failed && now_ms - archiver->audit_failing_since_ms >= AUDIT_FAILURE_MS_MAX;
+    if (audit == AUDIT_UNREADABLE && !keeps_failing) return;
+
+    switch (audit) {
     case AUDIT_INCONCLUSIVE:
+        if (!keeps_failing) return;
+        archiver->intact_copy = 0;
+        archiver->may_expire = false;
+        forget_safe_point(archiver, BACKUP_REPORT_VERIFYING);
         return;
     case AUDIT_OTHER_STATE:
         reopen(archiver);
         return;
+    case AUDIT_UNREADABLE:
     case AUDIT_BROKEN:
         if (archiver->broken_copy != copy->first_file) {
             archiver->status.error_count++;
@@ -461,7 +498,8 @@ static void finish_maintenance(struct archiver *archiver)
     uint64_t scaled_ms = period_ms + period_ms * job->maintenance.object_count / AUDIT_OBJECTS_PER_PERIOD;
     period_ms = MAX(period_ms, MIN(scaled_ms, AUDIT_PERIOD_MS_MAX));
     if (job->maintenance.frees_space) period_ms = MIN(period_ms, RETRY_PAUSE_MS_MAX + period_ms / 10);
-    bool is_unfinished = job->maintenance.has_more_work || job->maintenance.audit == AUDIT_INCONCLUSIVE;
+    bool is_unfinished = job->maintenance.has_more_work || job->maintenance.audit == AUDIT_INCONCLUSIVE ||
+                         job->maintenance.audit == AUDIT_UNREADABLE;
     archiver->audit_at_ms = MIN(archiver->audit_at_ms, is_unfinished ? 0 : now_ms + period_ms);
     take_audit(archiver, job);
 }
@@ -512,6 +550,7 @@ static void give_way(struct archiver *archiver)
     logger_info(archiver->logger, "another archiver writes; standing by", "target=%s", archiver->options->place);
     archiver->status.is_writer = archiver->has_copy = archiver->may_expire = false;
     archiver->missing_count = 0;
+    archiver->copier.generation = 0; /* a copy that is being made won't be listed */
     note_success(&archiver->copier.retry);
     buffer_free(&archiver->write.pack);
     begin_verifying(archiver, false);
@@ -604,6 +643,8 @@ static bool follow_archive(struct archiver *archiver)
     if (archive->newest.number != number) note_head(archiver);
     if (error == ERR_OK) {
         archiver->read_back_ms = started_ms;
+        archiver->reopen_count = 0;
+        note_success(&archiver->reopen_retry);
     } else if (error == ERR_PRECONDITION) {
         reopen(archiver);
     } else {
@@ -636,7 +677,6 @@ static void step_verifying(struct archiver *archiver, const struct feed_status *
 
     note_verified(archiver);
     archiver->verified_ms = archiver->now.steady_ms;
-    archiver->contest_count = 0;
     if (archiver->options->new_timeline > head->timeline && !archiver->has_unused_timeline) {
         archiver->has_unused_timeline = true;
         logger_warn(archiver->logger, "--new-timeline is ignored, since the archive is this cluster's; remove the flag",
@@ -671,12 +711,20 @@ static void reject_cluster(struct archiver *archiver, const struct feed_status *
     }
 }
 
+/* `etcdutl snapshot restore --bump-revision --mark-compacted` keeps the cluster's id, and looks like a compaction. */
+static bool is_revision_bump(const struct archiver *archiver, const struct feed_status *feed)
+{
+    const struct archive_position *position = &archiver->archive->newest.position;
+    uint64_t missed = feed->cluster.revision - MIN(feed->cluster.revision, position->revision);
+    return missed >= REVISION_BUMP_MIN;
+}
+
 /* Two live clusters may have the same id, so even a compaction is believed only if nobody else continues the archive. */
 static void step_contested(struct archiver *archiver, const struct feed_status *feed)
 {
     const struct change_head *head = &archiver->archive->newest;
     uint64_t number = head->number, timeline = head->timeline, now_ms = archiver->now.steady_ms;
-    bool is_other = feed->state == FEED_OTHER_HISTORY;
+    bool is_other = feed->state == FEED_OTHER_HISTORY || is_revision_bump(archiver, feed);
     archiver->verified = (struct change_head){0};
     if (!follow_archive(archiver)) return;
     note_success(&archiver->retry);
@@ -685,8 +733,7 @@ static void step_contested(struct archiver *archiver, const struct feed_status *
     bool is_idle = head->is_last || has_written_head(archiver) ||
                    now_ms >= archiver->head_seen_ms + head->heartbeat_ms + OVERDUE_MS;
     if (head->number != number) {
-        bool may_fit =
-            head->timeline != timeline || head->is_last || (!is_other && ++archiver->contest_count < CONTESTS_MAX);
+        bool may_fit = !is_other || head->timeline != timeline || head->is_last;
         if (may_fit) {
             give_way(archiver);
         } else {
@@ -812,7 +859,8 @@ static void build_file(struct archiver *archiver)
     struct catalog catalog = {0};
     catalog_assign(&catalog, &archive->catalog);
     if (archiver->begins_line) {
-        catalog_end_line(&catalog, previous->line, MAX(previous->position.good_ms, 1), previous->position.revision);
+        catalog_end_line(&catalog, previous->line, MAX(previous->position.good_ms, 1), previous->position.revision,
+                         archiver->cause == LINE_CLOCK);
     }
     archiver->write.expires = archiver->may_expire && retention_apply(&archiver->options->retention, head->uptime_ms,
                                                                       archiver->boundary, &catalog);

@@ -225,13 +225,16 @@ static void write_metrics(struct service *service, const struct archiver_status 
     }
 }
 
-/* Neither the cluster nor the file of metrics may keep saying "safe" after the process has failed. */
-static void publish_failure(struct service *service, const struct archiver_status *status)
+/* The file of metrics outlives the process, and must not keep saying that the archive is seconds old. */
+static void publish_failure(struct service *service)
 {
-    if (service->options->metrics_file != NULL) write_metrics(service, status);
+    struct archiver_status status = current_status(service);
+    struct backup_report report = report_of(service, &status);
+    if (status.state == ARCHIVER_FAILED) follower_report_now(service->follower, &report, LAST_REPORT_TIMEOUT);
 
-    struct backup_report report = report_of(service, status);
-    follower_report_now(service->follower, &report, LAST_REPORT_TIMEOUT);
+    status.is_writer = false;
+    status.safe_revision = status.copy_ms = 0;
+    if (service->options->metrics_file != NULL) write_metrics(service, &status);
 }
 
 /* ---- the main thread ---- */
@@ -280,7 +283,11 @@ static void run_threads(struct service *service, struct archiver_outcome *out)
     for (struct job_thread *slot = service->jobs; slot < service->jobs + ARRAY_COUNT(service->jobs); slot++) {
         if (slot->job == NULL) continue;
         bool is_done = slot->job->is_done;
-        is_done ? pthread_join(slot->thread, NULL) : pthread_detach(slot->thread);
+        if (is_done) {
+            pthread_join(slot->thread, NULL);
+        } else {
+            pthread_detach(slot->thread);
+        }
         out->must_exit |= !is_done;
     }
 
@@ -288,7 +295,6 @@ static void run_threads(struct service *service, struct archiver_outcome *out)
     if (status.state != ARCHIVER_FAILED) return;
     out->has_failed = true;
     memcpy(out->text, status.problem, sizeof out->text);
-    publish_failure(service, &status);
 }
 
 static bool open_targets(const struct archiver_service_options *options, struct archiver_targets *out, char *text)
@@ -333,6 +339,7 @@ void archiver_service_run(const struct archiver_service_options *options, struct
         service->follower = follower_new(service->session, options->logger);
         service->archiver = archiver_new(&options->archiver, targets, &service->port, options->logger);
         run_threads(service, out);
+        if (out->has_failed) publish_failure(service);
         if (out->must_exit) return;
         archiver_free(service->archiver);
         follower_free(service->follower);

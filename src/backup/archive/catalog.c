@@ -44,11 +44,13 @@ void catalog_add(struct catalog *catalog, const struct archive_copy *copy)
     added[-1].kept_to = copy->first_file - 1;
 }
 
-void catalog_end_line(struct catalog *catalog, uint64_t line, uint64_t until_ms, uint64_t until_revision)
+void catalog_end_line(struct catalog *catalog, uint64_t line, uint64_t until_ms, uint64_t until_revision,
+                      bool by_clock_step)
 {
     for (size_t i = catalog->count; i > 0 && catalog->copies[i - 1].line == line; i--) {
         catalog->copies[i - 1].until_ms = until_ms;
         catalog->copies[i - 1].until_revision = until_revision;
+        catalog->copies[i - 1].ends_with_clock_step = by_clock_step;
     }
 }
 

@@ -30,6 +30,7 @@ struct archive_copy {
     uint64_t listed_uptime_ms;         /* see struct change_head */
     uint64_t kept_from, kept_to;       /* its change files; kept_from is 0 once they have expired */
     uint64_t until_ms, until_revision; /* where its line ends; both 0 while the line goes on */
+    uint64_t ends_with_clock_step;     /* so the line's times may be wrong */
 
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* SHA-256 of the stored object */
 };
@@ -52,7 +53,8 @@ const struct archive_copy *catalog_find(const struct catalog *catalog, uint64_t 
 /* Appends a copy whose first_file is above all others, and sets the kept ranges. */
 void catalog_add(struct catalog *catalog, const struct archive_copy *copy);
 /* Records where the newest line ends. */
-void catalog_end_line(struct catalog *catalog, uint64_t line, uint64_t until_ms, uint64_t until_revision);
+void catalog_end_line(struct catalog *catalog, uint64_t line, uint64_t until_ms, uint64_t until_revision,
+                      bool by_clock_step);
 
 /* Return the first kept change file from `number` on, and the last one up to `number` (0 if there is none). */
 uint64_t catalog_next_kept(const struct catalog *catalog, uint64_t number);

@@ -13,6 +13,10 @@
 #define MARKER_MAGIC 0x4d524143u /* "CARM" */
 #define VERSION 2u
 #define VERSION_0_4 1u
+/* Release 0.4 has no uptime, so a copy's age is the lower of two estimates: by the timestamps, and by the number of files
+   since, which it wrote at least 900 ms apart, with few exceptions. */
+#define UPTIME_MS_0_4 (UINT64_C(1) << 40)
+#define FILE_MS_MIN_0_4 500u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)
 /* The longest that etcd grants. */
 #define LEASE_TTL_S_MAX UINT64_C(9000000000)
@@ -64,6 +68,7 @@ static const struct number copy_numbers[] = {
     {COPY(kept_to), ARCHIVE_NUMBER_MAX},
     {COPY(until_ms), TIME_MS_MAX},
     {COPY(until_revision), ARCHIVE_REVISION_MAX},
+    {COPY(ends_with_clock_step), 1},
 };
 #define NUMBER_COUNT_0_4 10u /* of either table */
 #define NUMBERS(table, is_0_4) (table), (is_0_4) ? NUMBER_COUNT_0_4 : sizeof(table) / sizeof(table)[0]
@@ -283,6 +288,7 @@ const char *change_file_decode(struct reader *content, struct change_file *out)
     read_numbers(NUMBERS(head_numbers, is_0_4), head, head->previous, &reader);
     if (is_0_4) {
         head->timeline = head->cause == LINE_OTHER_CLUSTER ? 2 : 1;
+        head->uptime_ms = UPTIME_MS_0_4;
         head->interval_ms = 1000;
         head->heartbeat_ms = ARCHIVE_HEARTBEAT_MS;
     }
@@ -307,6 +313,9 @@ static void complete_catalog_0_4(const struct change_file *file, struct catalog 
         copy->cluster_id = is_current ? head->position.cluster_id : 0;
         copy->kept_from = next == NULL || copy->first_file >= file->oldest_0_4 ? copy->first_file : 0;
         copy->kept_to = next == NULL ? ARCHIVE_NUMBER_MAX : next->first_file - 1;
+        uint64_t age_ms = MIN(head->position.cut_ms - MIN(head->position.cut_ms, copy->listed_ms),
+                              (head->number - copy->first_file) * FILE_MS_MIN_0_4);
+        copy->listed_uptime_ms = UPTIME_MS_0_4 - MIN(age_ms, UPTIME_MS_0_4);
         if (is_current) continue;
 
         bool ends_line = next == NULL || next->line != copy->line;

@@ -129,7 +129,8 @@ static enum error audit_archive(struct archive_job *job)
 {
     struct archive *archive = job->archive;
     enum error error = scan_own_archive(job);
-    bool is_unexpected = error == ERR_OK && job->maintenance.is_writer &&
+    /* A full target may keep the core from repairing these, so they mustn't keep this job from freeing space. */
+    bool is_unexpected = error == ERR_OK && job->maintenance.is_writer && !job->maintenance.frees_space &&
                          (archive->last_number != archive->newest.number || archive->id_marker != ID_MARKER_INTACT);
     if (error == ERR_PRECONDITION || is_unexpected) {
         job->maintenance.audit = AUDIT_OTHER_STATE;
@@ -149,8 +150,10 @@ static enum error audit_archive(struct archive_job *job)
         return ERR_OK;
     }
     error = scrub_newest(job, copy, last);
-    if (error == ERR_OK) job->maintenance.audit = AUDIT_INTACT;
-    if (error != ERR_DAMAGED) return error;
+    if (error != ERR_DAMAGED) {
+        job->maintenance.audit = error == ERR_OK ? AUDIT_INTACT : AUDIT_UNREADABLE;
+        return error;
+    }
     if (!archive_has_expired(archive)) job->maintenance.audit = AUDIT_BROKEN;
     return ERR_OK;
 }
@@ -208,11 +211,14 @@ static bool is_obsolete(const struct archive_job *job, struct archive_object obj
 {
     const struct archive_marker *identity = &job->identity;
     if (object.kind == OBJECT_END) return object.first < job->archive->end_mark;
-    if (object.kind == OBJECT_COPY && !identity->has_0_4_files &&
-        !archive_owns_copy_id(identity->archive_id, object.copy_id)) {
-        return false;
-    }
-    return catalog_is_obsolete(&job->catalog, object);
+    if (object.kind != OBJECT_COPY) return catalog_is_obsolete(&job->catalog, object);
+
+    bool may_be_own = identity->archive_id == 0 || identity->has_0_4_files ||
+                      archive_owns_copy_id(identity->archive_id, object.copy_id);
+    const struct archive_copy *listed = catalog_find(&job->catalog, object.first);
+    bool is_abandoned =
+        object.first < job->maintenance.first_pending_copy && (listed == NULL || listed->id != object.copy_id);
+    return may_be_own && (is_abandoned || catalog_is_obsolete(&job->catalog, object));
 }
 
 static enum error sweep_obsolete(struct archive_job *job)

@@ -27,6 +27,7 @@ enum job_kind { JOB_COPY, JOB_MAINTENANCE };
 enum audit_result {
     AUDIT_INCONCLUSIVE, /* the target failed, or files expired meanwhile */
     AUDIT_OTHER_STATE,  /* the archive isn't as the core knows it: it was swapped, rolled back or truncated */
+    AUDIT_UNREADABLE,   /* the scan has worked, but the newest full copy or a change file after it can't be read */
     AUDIT_LISTED,
     AUDIT_INTACT, /* scrubbed */
     AUDIT_BROKEN, /* the newest full copy, or a change file after it, is missing or corrupt */
@@ -55,6 +56,8 @@ struct archive_job {
         bool scrubs, is_writer;
         bool frees_space; /* the target is full, so expired objects are removed before a change file says so */
         uint64_t uptime_ms;
+        /* No copy with a lower first_file will ever be listed, unless it is already. 0 if that isn't known. */
+        uint64_t first_pending_copy;
 
         enum audit_result audit;
         uint64_t size_bytes, object_count;

@@ -95,7 +95,7 @@ const struct archive_copy *retention_boundary(const struct retention *retention,
 }
 
 /* Returns true if the copy is the first one of a day, a week or so that is still kept. Release 0.4 has thinned out its
-   copies already, and their age counts from the upgrade. */
+   copies already. */
 static bool represents_unit(const struct retention *retention, const struct archive_copy *copy,
                             const struct archive_copy *previous, uint64_t uptime_ms)
 {

@@ -97,8 +97,7 @@ int archive_command(int argument_count, char **arguments)
             "keep", &keep, "TIME,…",
             "Keep every point in time of the first span. For each further one, keep one full copy per unit: 4w is one "
             "for each of four weeks. The units are s, m, h, d and w. Only time in which an archiver runs counts, and "
-            "the "
-            "newest full copy always stays."),
+            "the newest full copy always stays."),
         OPT_TEXT("copy-every", &copy_every, "TIME",
                  "Make a full copy this often. A restore reads all changes since the last one."),
         OPT_TEXT(
@@ -132,8 +131,10 @@ int archive_command(int argument_count, char **arguments)
             "the user needs the role root. A full copy passes through $TMPDIR or /var/tmp.\n\n"
             "To encrypt a new archive, make a key with `(umask 077; openssl rand -hex 32 >archive.key)`, and\n"
             "give --key-file=archive.key. Keep a copy of the key elsewhere: without it, nothing can be restored.\n\n"
-            "`coracle archive check TARGET` says what can be restored, and `coracle restore TARGET` does it.\n"
-            "`coracle archive list` shows what the cluster remembers, until `coracle archive forget TARGET`.\n",
+            "`coracle restore TARGET` restores it. Further commands, each with its own --help:\n"
+            "  check   say what can be restored, or rehearse a restore\n"
+            "  list    show the archives and backups that the cluster remembers\n"
+            "  forget  end the alarms about one of them\n",
         .examples = "  coracle archive /backup/coracle\n"
                     "  coracle archive s3://backups/coracle --keep=2d,14d,8w --endpoints=10.0.0.1:7777,10.0.0.2:7777\n",
         .rows = rows,

@@ -1,5 +1,6 @@
 #include "cli/past/archived_changes.h"
 
+#include <inttypes.h>
 #include <time.h>
 
 #include "base/mem.h"
@@ -56,6 +57,11 @@ static bool begin(struct call_run *run, struct archived_changes *query)
     /* A timeline's files end where the next one's first line begins. */
     const struct catalog *catalog = &query->archive->catalog;
     uint64_t timeline = query->from->timeline;
+    if (timeline > query->archive->newest.timeline) {
+        run->exit_code = cli_fail(CLI_FAILED, "%s has no timeline %" PRIu64 "; `coracle archive check` lists them",
+                                  query->from->place, timeline);
+        return false;
+    }
     query->number = query->archive->last_number;
     for (size_t i = catalog->count; timeline != 0 && i > 0 && catalog->copies[i - 1].timeline > timeline; i--) {
         query->number = catalog_previous_kept(catalog, catalog->copies[i - 1].line - 1);
@@ -88,7 +94,14 @@ const struct json_value *archived_changes_next(struct call_run *run, struct arch
         const struct change_head *head = &archive->file.head;
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
         found = append_file(query, &out);
-        if (head->line == head->number && head->cause == LINE_OTHER_CLUSTER) query->number = 0;
+        query->has_reached_time |= found || head->position.cut_ms < query->before_ms;
+        if (head->line != head->number || !query->has_reached_time || query->number == 0) continue;
+        if (head->cause == LINE_OTHER_CLUSTER) query->number = 0;
+        if (!change_head_continues_revisions(head)) {
+            observer_warn(archive->observer, "changes up to revision %" PRIu64 " %s: %s", head->revision_before,
+                          query->number == 0 ? "are listed only with --timeline" : "may be missing",
+                          line_cause_text((enum line_cause)head->cause));
+        }
     }
     json_append_format(&out, "],'archive':%s,'next':%s}", archive->place, query->number != 0 ? "more" : "");
     struct bytes text = bytes_of(memcpy(arena_alloc(arena, out.size), out.data, out.size), out.size);

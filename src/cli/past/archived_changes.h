@@ -17,6 +17,7 @@ struct archived_changes {
     uint64_t before_ms;
     uint64_t number; /* of the next file; 0 at the end */
     uint32_t corrupt_count;
+    bool has_reached_time; /* a file from before `at` was read */
 };
 
 /* Returns the next page, newest first, which is in `arena`. Returns NULL after printing why there is none. A change that

@@ -501,7 +501,7 @@ void oracle_restore_concurrently(void)
 {
     struct volume *volume = volumes.mounted;
     struct ledger *ledger = ledger_of(volume);
-    struct volume_client reader = {.name = "reader"};
+    struct volume_client reader = {.name = "reader", .is_reader = true};
     drop_expired_claims(ledger);
     if (world_chance(400)) {
         restore_some_time(volume, &reader);

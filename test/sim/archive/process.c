@@ -23,7 +23,7 @@ static enum error process_download_snapshot(struct archiver_port *port, uint64_t
 {
     struct process *process = (struct process *)port;
     const struct site *site = &sites[process->follower.site];
-    if (!process->client.is_dead) world.block();
+    if (!process->client.is_dead) world.block(false);
     if (process->client.is_dead || world.now_ms < site->unreachable_until_ms) {
         return storage_fail(text, ERR_NETWORK, "the cluster is unreachable");
     }
@@ -33,7 +33,7 @@ static enum error process_download_snapshot(struct archiver_port *port, uint64_t
     cluster_encode_snapshot(site->cluster, &snapshot);
     enum error error = scratch_file_append(out, buffer_bytes(&snapshot), text);
     buffer_free(&snapshot);
-    world.block();
+    world.block(false);
     return error;
 }
 

@@ -10,6 +10,7 @@
 
 #define HOST_COUNT 3u
 #define BLOCKED_ACTORS_MAX 3u
+#define READER_BLOCK_RATE 50u
 #define CLOCK_FAULTS_MAX 20u
 #define DAY_MS UINT64_C(86400000)
 /* Below the longest pause that still counts as uptime. */
@@ -80,7 +81,7 @@ static void choose_options(struct archiver_options *options)
 
 static void set_clock(struct host *host)
 {
-    static const uint64_t scales_ms[] = {1500, 12000, 400000, DAY_MS, 3650 * DAY_MS};
+    static const uint64_t scales_ms[] = {1500, 12000, 60000, 400000, DAY_MS, 3650 * DAY_MS};
     if (run.clock_fault_count++ >= CLOCK_FAULTS_MAX) return;
     int64_t error_ms = (int64_t)world_between(0, scales_ms[world_between(0, ARRAY_COUNT(scales_ms) - 1)]);
     host->machine.clock_error_ms = world_chance(300) ? 0 : world_chance(500) ? error_ms : -error_ms;
@@ -393,11 +394,12 @@ static void tick(void)
     }
 }
 
-static uint64_t block_actor(void)
+static uint64_t block_actor(bool is_reader)
 {
-    if (!run.has_faults || run.blocked_count == BLOCKED_ACTORS_MAX || !world_chance(run.block_rate)) return 0;
+    unsigned rate = is_reader ? READER_BLOCK_RATE : run.block_rate;
+    if (!run.has_faults || run.blocked_count == BLOCKED_ACTORS_MAX || !world_chance(rate)) return 0;
 
-    uint64_t began_ms = world.now_ms, until_ms = began_ms + (world_chance(700) ? 1 : fault_duration_ms() / 2);
+    uint64_t began_ms = world.now_ms, until_ms = began_ms + (world_chance(is_reader ? 200 : 700) ? 1 : fault_duration_ms() / 2);
     if (world_chance(100)) run.fault_at_ms = 0;
     world_trace("", "a call blocks");
     run.blocked_count++;
@@ -528,7 +530,7 @@ static void expect_repair(void)
 static void set_up(void)
 {
     static const uint64_t intervals_ms[] = {1000, 1000, 1000, 1000, 1000, 1000, 2000, 10000, 60000, 900000};
-    static const unsigned write_rates[] = {30, 150, 600}, block_rates[] = {0, 3, 10, 30};
+    static const unsigned write_rates[] = {30, 150, 600}, block_rates[] = {0, 5, 15, 40, 80};
     world.now_ms = WORLD_START_MS;
     world.interval_ms = intervals_ms[world_between(0, ARRAY_COUNT(intervals_ms) - 1)];
     world.block = block_actor;
@@ -536,8 +538,9 @@ static void set_up(void)
     run.block_rate = block_rates[world_between(0, ARRAY_COUNT(block_rates) - 1)];
     run.reuses_ids = world_chance(300);
     run.has_faults = true;
+    unsigned fault_rate = world_chance(500) ? 200 : 450;
     for (enum fault fault = 0; fault < FAULT_COUNT; fault++) {
-        if (!world_chance(350)) continue;
+        if (!world_chance(fault_rate)) continue;
         run.faults[run.fault_count++] = fault;
         run.has_wrong_clocks |= fault == FAULT_CLOCK;
     }

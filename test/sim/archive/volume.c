@@ -134,7 +134,7 @@ static enum error travel(struct handle *handle, char *text)
 {
     struct volume_client *client = handle->client;
     if (client->is_instant) return ERR_OK;
-    if (!client->is_dead && world.block() > 0) {
+    if (!client->is_dead && world.block(client->is_reader) > 0) {
         client->troubled_ms = world.now_ms;
         client->blocked_count++;
         if (client->is_dead) PROBE(KILLED_IN_CALL);

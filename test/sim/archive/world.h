@@ -69,8 +69,8 @@ struct world {
     struct run_result *result;
 
     /* Called where an actor blocks. Other actors may run meanwhile, and faults may happen. Returns the time that
-       passed. */
-    uint64_t (*block)(void);
+       passed. A reader blocks more often, since it makes few calls. */
+    uint64_t (*block)(bool is_reader);
 };
 
 extern struct world world;

@@ -138,6 +138,50 @@ bool oracle_restores_newest(const struct cluster *cluster, uint64_t revision)
     return is_state_of(&restored, cluster) && restored.revision >= revision;
 }
 
+/* ---- times ---- */
+
+/* Returns true if the state was a cluster's newest one at some time in this range. */
+static bool was_current(const struct restored *restored, uint64_t from_ms, uint64_t to_ms)
+{
+    for (const struct cluster *cluster = clusters; cluster < clusters + cluster_count; cluster++) {
+        if (is_state_of(restored, cluster) && cluster->revisions[restored->revision].made_ms < to_ms &&
+            from_ms <= cluster_superseded_ms(cluster, restored->revision)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An archive knows no other time than that of its archivers' clocks, so a time may mean what any of them showed. If one
+   archiver continues the line of another, a small difference of their clocks looks like a short downtime. Then a time
+   may also mean anything between the two readings. */
+static bool is_state_at(const struct restored *restored, uint64_t time_ms)
+{
+    uint64_t unseen_ms = restored->warning_count > 0 ? ARCHIVE_UNSEEN_MS_MAX : ARCHIVE_EXACT_MS;
+    int64_t skew_ms_max = SHORT_DOWNTIME_MS + 2 * (int64_t)world.interval_ms;
+    for (const int64_t *ahead = clock_errors_ms; ahead < clock_errors_ms + clock_count; ahead++) {
+        for (const int64_t *behind = clock_errors_ms; behind < clock_errors_ms + clock_count; behind++) {
+            if (*ahead >= *behind && *ahead - *behind <= skew_ms_max &&
+                was_current(restored, time_ms - (uint64_t)*ahead - unseen_ms, time_ms - (uint64_t)*behind)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static void check_time(const struct restored *restored, int64_t time_s)
+{
+    if (strstr(restored->problem, "ambiguous") != NULL) PROBE(TIME_AMBIGUOUS);
+    if (!restored->has_state) return;
+
+    if (!is_state_at(restored, (uint64_t)time_s * 1000)) {
+        world_fail("exact", "the time %" PRId64 " s restores revision %" PRIu64 " of timeline %" PRIu64,
+                   time_s - (int64_t)(WORLD_START_MS / 1000), restored->revision, restored->timeline);
+    }
+    clock_count > 1 ? PROBE(RESTORED_BY_WRONG_CLOCK) : PROBE(RESTORED_BY_TIME);
+}
+
 /* ---- claims ---- */
 
 /* A revision is inside --keep if it was the newest one at some time within it. */
@@ -334,6 +378,16 @@ static void check_new_claim(struct process *process)
     }
     if (claim.cluster == NULL) return;
 
+    /* Most people restore without naming a revision. */
+    bool is_newest_timeline = ledger_of(volumes.mounted)->head.timeline == claim.timeline;
+    if (is_newest_timeline && !process->is_misled && !volumes.mounted->is_tampered && world_chance(200)) {
+        restored = restore(volumes.mounted, &inspector, (struct archive_moment){0});
+        if (restored.revision < claim.revision) {
+            world_fail("safe",
+                       "%s reports revision %" PRIu64 " as safe, but the newest state is revision %" PRIu64 ": %s",
+                       process->client.name, claim.revision, restored.revision, restored.problem);
+        }
+    }
     PROBE(CLAIM_RESTORED);
     if (!process->status.is_writer) PROBE(STANDBY_CLAIM);
     record_claim(ledger_of(volumes.mounted), claim);
@@ -396,6 +450,34 @@ static bool has_span_with(const struct archive_spans *spans, const struct claim 
     return false;
 }
 
+static void check_listed_revision(struct volume *volume, uint64_t timeline, uint64_t revision)
+{
+    struct restored restored = restore(volume, &inspector, moment_of(&(struct claim){timeline, revision, NULL}));
+    if (restored.has_state) return;
+    world_fail("checked", "revision %" PRIu64 " of timeline %" PRIu64 " is listed, but: %s", revision, timeline,
+               restored.problem);
+}
+
+/* Restores a revision and a time of one span. Two lines may have the time, and changes that were caught up on have none. */
+static void check_some_span(struct volume *volume, const struct archive_spans *spans)
+{
+    const struct archive_span *span = &spans->items[world_between(0, spans->count - 1)];
+    uint64_t last = world_chance(500) ? span->first_revision : span->last_revision;
+    check_listed_revision(volume, span->timeline, world_between(span->first_revision, last));
+    if (span->from_ms == span->to_ms) return;
+
+    int64_t time_s = (int64_t)(world_between(span->from_ms, span->to_ms) / 1000);
+    struct archive_moment moment = {.time_s = time_s, .has_time = true, .timeline = span->timeline};
+    struct restored restored = restore(volume, &inspector, moment);
+    check_time(&restored, time_s);
+    if (restored.has_state || strstr(restored.problem, "ambiguous") != NULL ||
+        strstr(restored.problem, "but not their times") != NULL) {
+        return;
+    }
+    world_fail("checked", "the time %" PRId64 " s of timeline %" PRIu64 " is listed, but: %s",
+               time_s - (int64_t)(WORLD_START_MS / 1000), span->timeline, restored.problem);
+}
+
 static void run_archive_check(struct volume *volume)
 {
     const struct ledger *ledger = ledger_of(volume);
@@ -415,6 +497,7 @@ static void run_archive_check(struct volume *volume)
     if (check.corrupt_count > 0 && !volume->is_tampered && !volume->was_full) {
         world_fail("checked", "%.*s", (int)check.corruption.size, (const char *)check.corruption.data);
     }
+    check_some_span(volume, &check.spans);
     PROBE(ARCHIVE_CHECKED);
     archive_check_free(&check);
     archive_close(archive);
@@ -452,49 +535,12 @@ void oracle_check_all(void)
 
 /* ---- a restore beside the archivers ---- */
 
-/* Returns true if the state was a cluster's newest one at some time in this range. */
-static bool was_current(const struct restored *restored, uint64_t from_ms, uint64_t to_ms)
-{
-    for (const struct cluster *cluster = clusters; cluster < clusters + cluster_count; cluster++) {
-        if (is_state_of(restored, cluster) && cluster->revisions[restored->revision].made_ms < to_ms &&
-            from_ms <= cluster_superseded_ms(cluster, restored->revision)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* An archive knows no other time than that of its archivers' clocks, so a time may mean what any of them showed. If one
-   archiver continues the line of another, a small difference of their clocks looks like a short downtime. Then a time
-   may also mean anything between the two readings. */
-static bool is_state_at(const struct restored *restored, uint64_t time_ms)
-{
-    uint64_t unseen_ms = restored->warning_count > 0 ? ARCHIVE_UNSEEN_MS_MAX : ARCHIVE_EXACT_MS;
-    int64_t skew_ms_max = SHORT_DOWNTIME_MS + 2 * (int64_t)world.interval_ms;
-    for (const int64_t *ahead = clock_errors_ms; ahead < clock_errors_ms + clock_count; ahead++) {
-        for (const int64_t *behind = clock_errors_ms; behind < clock_errors_ms + clock_count; behind++) {
-            if (*ahead >= *behind && *ahead - *behind <= skew_ms_max &&
-                was_current(restored, time_ms - (uint64_t)*ahead - unseen_ms, time_ms - (uint64_t)*behind)) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
 static void restore_some_time(struct volume *volume, struct volume_client *reader)
 {
     uint64_t true_ms = world.now_ms - world_intervals_ms(0, world_chance(700) ? 15 : 100);
     int64_t time_s = ((int64_t)true_ms + clock_errors_ms[world_between(0, clock_count - 1)]) / 1000;
     struct restored restored = restore(volume, reader, (struct archive_moment){.time_s = time_s, .has_time = true});
-    if (strstr(restored.problem, "ambiguous") != NULL) PROBE(TIME_AMBIGUOUS);
-    if (!restored.has_state) return;
-
-    if (!is_state_at(&restored, (uint64_t)time_s * 1000)) {
-        world_fail("exact", "the time %" PRId64 " s restores revision %" PRIu64 " of timeline %" PRIu64,
-                   time_s - (int64_t)(WORLD_START_MS / 1000), restored.revision, restored.timeline);
-    }
-    clock_count > 1 ? PROBE(RESTORED_BY_WRONG_CLOCK) : PROBE(RESTORED_BY_TIME);
+    check_time(&restored, time_s);
 }
 
 void oracle_restore_concurrently(void)

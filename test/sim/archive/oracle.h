@@ -12,7 +12,8 @@
  *   one cluster A timeline has one history, and only an archiver with --new-timeline begins another one.
  *   exact       Whatever a restore returns, a cluster had it. It has the revision that was asked for, or the state at the
  *               time that was asked for, as read on one of the clocks that an archiver has had.
- *   checked     `archive check` lists each claim, and finds no corruption that the simulator hasn't caused.
+ *   checked     `archive check` lists each claim, and only what restores. It finds no corruption that the simulator
+ *               hasn't caused.
  */
 #ifndef CORACLE_TEST_SIM_ARCHIVE_ORACLE_H
 #define CORACLE_TEST_SIM_ARCHIVE_ORACLE_H

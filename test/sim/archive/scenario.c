@@ -11,6 +11,8 @@
 #define HOST_COUNT 3u
 #define BLOCKED_ACTORS_MAX 3u
 #define READER_BLOCK_RATE 50u
+/* One of this many seeds has a full catalog, which takes seconds. */
+#define FULL_CATALOG_SEEDS 500u
 #define CLOCK_FAULTS_MAX 20u
 #define DAY_MS UINT64_C(86400000)
 /* Below the longest pause that still counts as uptime. */
@@ -199,7 +201,7 @@ static void restore_cluster(enum site_name site)
     uint64_t id = run.reuses_ids && world_chance(700) ? source->id : random_u64(&world.random) | 1;
     cluster_start(site, id, world_chance(200) ? NULL : source, source->revision - lost);
 
-    sites[site].unreachable_until_ms = world.now_ms + world_intervals_ms(0, 3);
+    sites[site].unreachable_until_ms = world.now_ms + (world_chance(500) ? 0 : world_intervals_ms(0, 3));
     for (uint64_t count = world_chance(500) ? world_between(0, 2 * lost) : 0; count > 0; count--) {
         cluster_write(sites[site].cluster, run.reuses_ids);
     }
@@ -399,7 +401,8 @@ static uint64_t block_actor(bool is_reader)
     unsigned rate = is_reader ? READER_BLOCK_RATE : run.block_rate;
     if (!run.has_faults || run.blocked_count == BLOCKED_ACTORS_MAX || !world_chance(rate)) return 0;
 
-    uint64_t began_ms = world.now_ms, until_ms = began_ms + (world_chance(is_reader ? 200 : 700) ? 1 : fault_duration_ms() / 2);
+    uint64_t began_ms = world.now_ms,
+             until_ms = began_ms + (world_chance(is_reader ? 200 : 700) ? 1 : fault_duration_ms() / 2);
     if (world_chance(100)) run.fault_at_ms = 0;
     world_trace("", "a call blocks");
     run.blocked_count++;
@@ -525,6 +528,70 @@ static void expect_repair(void)
     expect_recovery("after the target was damaged");
 }
 
+/* ---- a full catalog ---- */
+
+static void put_encoded(const char *name, struct buffer *content)
+{
+    volume_put(volumes.mounted, name, buffer_bytes(content));
+    buffer_free(content);
+}
+
+/* Making thousands of copies would take minutes. So timeline 1 only has their entries, and timeline 2 has just begun. */
+static void forge_almost_full_catalog(void)
+{
+    struct catalog catalog = {0};
+    while (catalog.count < CATALOG_COPIES_MAX - 2) {
+        catalog_add(&catalog, &(struct archive_copy){
+                                  .line = 1, .first_file = catalog.count + 1, .timeline = 1, .plain_bytes = 1});
+    }
+    struct change_head head = {
+        .number = CATALOG_COPIES_MAX,
+        .line = CATALOG_COPIES_MAX,
+        .cause = LINE_OTHER_CLUSTER,
+        .is_last = true,
+        .revision_before = clusters[0].revision,
+        .position = {.cluster_id = clusters[0].id, .revision = clusters[0].revision, .cut_ms = world.now_ms},
+        .archive_id = 1,
+        .timeline = 2,
+    };
+    struct buffer content = {0}, encoded = {0};
+    char name[TARGET_NAME_BYTES];
+    change_file_encode(&head, &catalog, bytes_of("", 0), &content);
+    change_pack_encode(buffer_bytes(&content), &encoded);
+    put_encoded(archive_object_name(archive_object_of(OBJECT_CHANGES, head.number), name), &encoded);
+    archive_marker_encode(&(struct archive_marker){.archive_id = head.archive_id}, &encoded);
+    put_encoded(ARCHIVE_ID_NAME, &encoded);
+    volumes.mounted->is_tampered = true;
+    buffer_free(&content);
+    catalog_free(&catalog);
+}
+
+static void run_with_full_catalog(void)
+{
+    struct host *host = &hosts[0];
+    end_faults();
+    forge_almost_full_catalog();
+    hosts[1].start_at_ms = WORLD_NEVER;
+    host->options.interval_ms = world.interval_ms;
+    restart_all(world.interval_ms, 20 * world.interval_ms);
+    expect_recovery("with an almost full catalog");
+    for (uint64_t deadline_ms = recovery_deadline_ms(); !strstr(host->process->status.problem, "catalog is full");
+         tick()) {
+        if (world.now_ms > deadline_ms) world_fail("recovers", "the archiver doesn't say that the catalog is full");
+    }
+    expect_recovery("with a full catalog");
+    oracle_check_all();
+
+    /* A new line needs a full copy. */
+    host->machine.clock_error_ms = (int64_t)DAY_MS;
+    oracle_note_clock(host->machine.clock_error_ms);
+    run_for(world_intervals_ms(0, 3));
+    host->options.retention.released_timeline = 1;
+    restart_all(world.interval_ms, 5 * world.interval_ms);
+    expect_recovery("after a full catalog's old timeline was released");
+    PROBE(FULL_CATALOG);
+}
+
 /* ---- a run ---- */
 
 static void set_up(void)
@@ -565,9 +632,8 @@ static void set_up(void)
     hosts[2].site = SITE_STAGING;
 }
 
-void scenario_run(void)
+static void run_with_faults(void)
 {
-    set_up();
     run_for(world_intervals_ms(40, 160));
     oracle_check_all();
 
@@ -578,6 +644,16 @@ void scenario_run(void)
         expect_lower_keep_to_free_space();
     } else if (world_chance(250) && volumes.count < VOLUMES_MAX) {
         expect_repair();
+    }
+}
+
+void scenario_run(void)
+{
+    set_up();
+    if (world.seed % FULL_CATALOG_SEEDS == 0) {
+        run_with_full_catalog();
+    } else {
+        run_with_faults();
     }
     oracle_check_all();
 

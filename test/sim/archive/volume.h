@@ -30,8 +30,8 @@ struct volume {
 /* Whoever calls the target. */
 struct volume_client {
     char name[16];
-    bool is_dead;           /* all calls fail without effect */
-    bool is_instant;        /* calls neither block nor fail */
+    bool is_dead;    /* all calls fail without effect */
+    bool is_instant; /* calls neither block nor fail */
     bool is_reader;
     uint64_t timeline_max;  /* --new-timeline */
     uint64_t troubled_ms;   /* when a call was last slow, or failed */

@@ -37,6 +37,7 @@
     X(COPY_EXPIRED, "a full copy was removed")                                                                         \
     X(CORRUPT_BOUNDARY, "retention kept an older copy, because the boundary was corrupt")                              \
     X(FULL_TARGET_FREED, "a lower --keep freed a full target")                                                         \
+    X(FULL_CATALOG, "a full catalog stopped copies until a timeline was released")                                     \
     X(SETTLED, "after the faults, old files expired and the others were merged")                                       \
     X(CLUSTER_REJECTED, "another cluster was rejected")                                                                \
     X(SAME_ID_REJECTED, "another history with the same cluster id was rejected")                                       \

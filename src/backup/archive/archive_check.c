@@ -13,7 +13,8 @@ struct checker {
     struct archive_check *result;
     const struct observer *observer;
     uint64_t total_bytes;
-    size_t next_copy; /* the first one that wasn't read yet */
+    size_t next_copy;                     /* the first one that wasn't read yet */
+    const struct archive_copy *last_copy; /* the newest intact one of those that were read */
     /* What the next change file adds to. After a step of the clock, changes go on, but have no usable times. */
     enum { EXTENDS_NOTHING, EXTENDS_SPAN, EXTENDS_UNTIMED } extends;
 };
@@ -60,6 +61,31 @@ static void end_span(struct checker *checker, const char *gap)
     checker->extends = EXTENDS_NOTHING;
 }
 
+static void begin_span(struct checker *checker, const struct archive_copy *copy)
+{
+    struct archive_check *result = checker->result;
+    const struct archive_span *previous = last_span(&result->spans);
+    const char *gap = previous != NULL && previous->timeline != copy->timeline ? line_cause_text(LINE_OTHER_CLUSTER)
+                                                                               : result->gap_after;
+    uint64_t from_ms = (copy->made_ms / 1000 + 1) * 1000;
+    append_span(&result->spans, (struct archive_span){copy->timeline, copy->cluster_id, copy->revision, copy->revision,
+                                                      from_ms, from_ms, gap});
+    result->gap_after = NULL;
+    checker->extends = EXTENDS_SPAN;
+}
+
+/* A copy may be ahead of the changes that were read, and can be restored without them. */
+static void end_span_at_corruption(struct checker *checker)
+{
+    static const char gap[] = "a file is corrupt or missing";
+    if (checker->extends == EXTENDS_SPAN &&
+        checker->last_copy->revision > last_span(&checker->result->spans)->last_revision) {
+        end_span(checker, gap);
+        begin_span(checker, checker->last_copy);
+    }
+    end_span(checker, gap);
+}
+
 /* Reads the copies whose changes begin with this file, or before it. */
 static enum error check_copies(struct checker *checker, uint64_t number)
 {
@@ -74,16 +100,10 @@ static enum error check_copies(struct checker *checker, uint64_t number)
             continue;
         }
         result->file_count++;
+        checker->last_copy = copy;
         if (checker->extends == EXTENDS_SPAN) continue;
 
-        const struct archive_span *previous = last_span(&result->spans);
-        const char *gap = previous != NULL && previous->timeline != copy->timeline ? line_cause_text(LINE_OTHER_CLUSTER)
-                                                                                   : result->gap_after;
-        uint64_t from_ms = (copy->made_ms / 1000 + 1) * 1000;
-        append_span(&result->spans, (struct archive_span){copy->timeline, copy->cluster_id, copy->revision,
-                                                          copy->revision, from_ms, from_ms, gap});
-        result->gap_after = NULL;
-        checker->extends = EXTENDS_SPAN;
+        begin_span(checker, copy);
         if (copy->kept_from == 0) end_span(checker, "the changes are older than --keep says");
     }
     return ERR_OK;
@@ -152,7 +172,7 @@ static enum error check_objects(struct checker *checker)
 
         /* Nothing can be restored before the next copy. So a corrupt merged object is named once, and a long gap isn't
            walked through. */
-        end_span(checker, "a file is corrupt or missing");
+        end_span_at_corruption(checker);
         uint64_t next_copy_file =
             checker->next_copy < catalog->count ? catalog->copies[checker->next_copy].first_file : UINT64_MAX;
         const struct listed_object *listed = archive_locate(archive, number);

@@ -48,6 +48,7 @@ struct replay {
     struct archive_state *state;
     uint64_t revision_max, before_ms; /* the moment; UINT64_MAX if there is no such limit */
     uint64_t timeline, line;          /* where to look for it; line is 0 for any */
+    bool takes_any_copy;              /* see may_begin_with */
     uint64_t revision;
     uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
     enum replay_end end;
@@ -260,14 +261,14 @@ static enum error replay_from(struct replay *replay, const struct archive_copy *
 
 /* Returns true if the replay may begin with this copy. A copy counts from the point at which it was listed, so that one
    whose upload ends between two restores doesn't change their result. The first copy of a line has no older one to
-   stand in for it. */
+   stand in for it, and neither has one whose predecessors have turned out to be corrupt. */
 static bool may_begin_with(const struct replay *replay, size_t index)
 {
     const struct archive_copy *copy = &replay->archive->catalog.copies[index];
     if ((replay->timeline != 0 && copy->timeline != replay->timeline) ||
         (replay->line != 0 && copy->line != replay->line))
         return false;
-    if (index == 0 || copy[-1].line != copy->line || copy[-1].kept_from == 0) {
+    if (replay->takes_any_copy || index == 0 || copy[-1].line != copy->line || copy[-1].kept_from == 0) {
         return copy->revision <= replay->revision_max && copy->made_ms < replay->before_ms;
     }
     return copy->listed_revision <= replay->revision_max && copy->listed_ms < replay->before_ms;
@@ -413,14 +414,31 @@ static bool replay_best_copy(struct replay *replay, struct buffer *problem)
     return false;
 }
 
-static struct archive_state *load_once(struct archive *archive, struct archive_moment moment, struct buffer *problem)
+static struct replay replay_of(struct archive *archive, struct archive_moment moment, bool takes_any_copy)
 {
-    struct replay replay = {
+    return (struct replay){
         .archive = archive,
         .revision_max = moment.revision > 0 ? (uint64_t)moment.revision : UINT64_MAX,
         .before_ms = moment.has_time ? (uint64_t)MAX(moment.time_s, 0) * 1000 : UINT64_MAX,
         .timeline = moment.timeline,
+        .takes_any_copy = takes_any_copy,
     };
+}
+
+/* Returns true if the point lies between the making and the listing of a copy. */
+static bool is_during_upload(struct archive *archive, struct archive_moment moment)
+{
+    struct replay listed = replay_of(archive, moment, false), any = replay_of(archive, moment, true);
+    for (size_t i = 0; i < archive->catalog.count; i++) {
+        if (may_begin_with(&any, i) && !may_begin_with(&listed, i)) return true;
+    }
+    return false;
+}
+
+static struct archive_state *load_once(struct archive *archive, struct archive_moment moment, bool takes_any_copy,
+                                       struct buffer *problem)
+{
+    struct replay replay = replay_of(archive, moment, takes_any_copy);
     if (moment.timeline > archive->newest.timeline) {
         buffer_append_format(problem, "%s has no timeline %" PRIu64 "; its newest one is %" PRIu64 "\n", archive->place,
                              moment.timeline, archive->newest.timeline);
@@ -448,7 +466,11 @@ struct archive_state *archive_state_load(struct archive *archive, struct archive
     size_t problem_size = problem->size;
     for (uint32_t attempt = 1;; attempt++) {
         struct change_head before = archive->newest;
-        struct archive_state *state = load_once(archive, moment, problem);
+        struct archive_state *state = load_once(archive, moment, false, problem);
+        if (state == NULL && is_during_upload(archive, moment)) {
+            problem->size = problem_size;
+            state = load_once(archive, moment, true, problem);
+        }
         if (state != NULL || !archive->has_changed || attempt == ATTEMPTS_MAX) return state;
         if (archive_scan(archive) != ERR_OK || archive->newest.number == 0) return NULL;
         if (memcmp(before.checksum, archive->newest.checksum, sizeof before.checksum) == 0) return NULL;

@@ -493,8 +493,7 @@ static void run_archive_check(struct volume *volume)
         world_fail("checked", "revision %" PRIu64 " of timeline %" PRIu64 " isn't listed", claim->revision,
                    claim->timeline);
     }
-    /* To free a full target, expired objects are removed before a catalog says so. */
-    if (check.corrupt_count > 0 && !volume->is_tampered && !volume->was_full) {
+    if (check.corrupt_count > 0 && !volume->is_tampered && !volume->may_lack_objects) {
         world_fail("checked", "%.*s", (int)check.corruption.size, (const char *)check.corruption.data);
     }
     check_some_span(volume, &check.spans);

@@ -213,7 +213,7 @@ static void swap_volume(void)
 {
     if (volumes.is_bucket && run.blocked_count > 0) return;
     if (volumes.count < VOLUMES_MAX - 2 && world_chance(volumes.count == 1 ? 1000 : 400)) {
-        const struct volume *source = world_chance(600) ? volumes.mounted : NULL;
+        struct volume *source = world_chance(600) ? volumes.mounted : NULL;
         struct volume *volume = volume_new(source);
         if (source != NULL) oracle_note_clone(source, volume);
         world_trace("fault", "volume %zu is made %s", volume_index(volume), source != NULL ? "as a snapshot" : "empty");
@@ -469,7 +469,7 @@ static const char *find_leftover(uint64_t number, uint64_t timeline_from)
     for (size_t i = 0; i < volume->count; i++) {
         const struct stored_object *stored = volume->objects[i];
         struct archive_object object = stored->object;
-        bool has_changes = object.kind == OBJECT_CHANGES || object.kind == OBJECT_MERGED;
+        bool has_changes = (object.kind == OBJECT_CHANGES || object.kind == OBJECT_MERGED) && stored->content.size > 0;
         if (has_changes && object.first >= timeline_from && object.last < number) return stored->name;
         if (object.kind == OBJECT_CHANGES && !volume->is_tampered && object.first < number) return stored->name;
     }

@@ -85,7 +85,7 @@ void volume_corrupt(struct volume *volume, struct stored_object *object)
     }
 }
 
-struct volume *volume_new(const struct volume *source)
+struct volume *volume_new(struct volume *source)
 {
     CHECK(volumes.count < VOLUMES_MAX);
     struct volume *volume = &volumes.items[volumes.count++];
@@ -93,7 +93,7 @@ struct volume *volume_new(const struct volume *source)
     if (source == NULL) return volume;
 
     volume->is_tampered = source->is_tampered;
-    volume->was_full = source->was_full;
+    volume->may_lack_objects = source->may_lack_objects = true;
     for (size_t i = 0; i < source->count; i++) {
         const struct stored_object *object = source->objects[i];
         volume_put(volume, object->name, buffer_bytes(&object->content))->created_ms = object->created_ms;
@@ -195,7 +195,7 @@ static enum error store_object(struct volume *volume, const char *name, struct b
 {
     if (find_object(volume, name) != NULL) return ERR_EXISTS;
     if (volume->used_bytes + content.size > volume->capacity_bytes) {
-        volume->was_full = true;
+        volume->may_lack_objects = true;
         return ERR_NO_SPACE;
     }
     volumes.on_create(volume, volume_put(volume, name, content), timeline_max);

@@ -24,7 +24,9 @@ struct volume {
     uint64_t used_bytes, capacity_bytes;
     uint64_t removal_count; /* of change files and full copies */
     bool is_tampered;       /* the simulator has added, changed or removed an object */
-    bool was_full;
+    /* To free a full volume, expired objects are removed before a catalog says so. After a swap with a snapshot, a
+       catalog may list a copy that went to the other volume. */
+    bool may_lack_objects;
 };
 
 /* Whoever calls the target. */
@@ -57,7 +59,7 @@ struct volumes {
 extern struct volumes volumes;
 
 /* Returns a volume with the objects of `source`, which may be NULL. */
-struct volume *volume_new(const struct volume *source);
+struct volume *volume_new(struct volume *source);
 void volume_free_all(void);
 size_t volume_index(const struct volume *volume);
 

@@ -400,7 +400,7 @@ static void check_safe_time(const struct process *process)
 
     const struct cluster *claimed = process->checked_cluster;
     for (const struct cluster *cluster = claimed; cluster < clusters + cluster_count; cluster++) {
-        if (!was_followed(process, cluster) || time_ms <= cluster->began_ms || time_ms > cluster->ended_ms) continue;
+        if (!was_followed(process, cluster) || time_ms <= cluster->began_ms || time_ms >= cluster->ended_ms) continue;
 
         /* A probe can't tell two histories apart that have the same id and revision. The next watch does. */
         uint64_t revision = cluster_revision_before(cluster, time_ms);

@@ -52,7 +52,7 @@ struct stored_object *volume_put(struct volume *volume, const char *name, struct
 {
     if (find_object(volume, name) != NULL) return NULL;
     struct stored_object *object = mem_alloc(sizeof *object);
-    *object = (struct stored_object){.object = archive_object_parse(name), .created_ms = world.now_ms};
+    *object = (struct stored_object){.object = archive_object_parse(name)};
     snprintf(object->name, sizeof object->name, "%s", name);
     buffer_append(&object->content, content.data, content.size);
 
@@ -96,7 +96,7 @@ struct volume *volume_new(struct volume *source)
     volume->may_lack_objects = source->may_lack_objects = true;
     for (size_t i = 0; i < source->count; i++) {
         const struct stored_object *object = source->objects[i];
-        volume_put(volume, object->name, buffer_bytes(&object->content))->created_ms = object->created_ms;
+        volume_put(volume, object->name, buffer_bytes(&object->content));
     }
     return volume;
 }
@@ -303,7 +303,11 @@ struct target *volume_open(struct volume *volume, struct volume_client *client)
 {
     struct handle *handle = mem_alloc(sizeof *handle);
     *handle = (struct handle){
-        .storage = {volume_list, volume_read, volume_create, volume_remove, volume_close},
+        .storage = {.list = volume_list,
+                    .read = volume_read,
+                    .create = volume_create,
+                    .remove = volume_remove,
+                    .close = volume_close},
         .client = client,
         .pinned = volume,
     };

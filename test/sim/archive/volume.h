@@ -15,7 +15,6 @@ struct stored_object {
     char name[TARGET_NAME_BYTES];
     struct archive_object object;
     struct buffer content;
-    uint64_t created_ms;
 };
 
 struct volume {

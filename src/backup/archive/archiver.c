@@ -864,6 +864,8 @@ static void build_file(struct archiver *archiver)
     }
     archiver->write.expires = archiver->may_expire && retention_apply(&archiver->options->retention, head->uptime_ms,
                                                                       archiver->boundary, &catalog);
+    /* A restored cluster with the same id may have served the snapshot. */
+    if (feed.state == FEED_OTHER_HISTORY) archiver->has_copy = false;
     archiver->write.lists_copy = list_copy(archiver, head, &catalog);
     archiver->write.has_records = records.size > 0;
     archiver->write.built_ms = now_ms;

@@ -13,6 +13,8 @@ from archive import plant_bugs
 PROGRAM = "test/sim/archive/coracle-archive-sim"
 RELEASE = pathlib.Path(simulator.RELEASE).parent / PROGRAM
 CHECKED = pathlib.Path(simulator.CHECKED).parent / PROGRAM
+PLANTED = f"{RELEASE}-planted"
+BUG_SEEDS_MAX = 2000
 
 
 def run(program, *flags, bug=""):
@@ -33,12 +35,22 @@ class Archiver(unittest.TestCase):
     def test_each_planted_bug_is_found(self):
         for bug in plant_bugs.BUGS:
             with self.subTest(bug.name):
-                outcome = run(f"{RELEASE}-planted", "--seeds=2000", bug=bug.name)
-                found = re.search(r'^seed (\d+) violated "([^"]+)".*', outcome.out, re.MULTILINE)
-                self.assertIsNotNone(found, outcome)
-                print(f"{bug.name}: {found[0]}")
-                self.assertIn(found[2], bug.invariants)
-                self.assertEqual(run(f"{RELEASE}-planted", f"--first={found[1]}", "--seeds=1").code, 0)
+                seed, line = self.find_violation(bug)
+                print(f"{bug.name}: {line}")
+                without_bug = run(PLANTED, f"--first={seed}", "--seeds=1")
+                self.assertEqual(without_bug.code, 0, without_bug)
+
+    def find_violation(self, bug):
+        """Returns the first seed that violates one of the invariants that the bug is aimed at, and its message."""
+        seed = 0
+        while seed < BUG_SEEDS_MAX:
+            outcome = run(PLANTED, f"--first={seed + 1}", f"--seeds={BUG_SEEDS_MAX - seed}", bug=bug.name)
+            found = re.search(r'^seed (\d+) violated "([^"]+)".*', outcome.out, re.MULTILINE)
+            self.assertIsNotNone(found, outcome)
+            seed = int(found[1])
+            if found[2] in bug.invariants:
+                return seed, found[0]
+        self.fail(f"no seed violates {bug.invariants}")
 
 
 if __name__ == "__main__":

@@ -283,8 +283,8 @@ static void check_admission(const struct cluster_state *cluster, struct findings
     WHY(finding,
         "Whoever takes over the address of a stopped member, or the name of a pod in k8s mode, becomes a member "
         "and gets all data. To require credentials, restart the nodes one by one with the same "
-        "--cluster-secret-file, or enable authentication.");
-    COMMAND(finding, "(umask 077; openssl rand -hex 32 >cluster.secret)");
+        "--cluster-secret-file, or enable authentication. This prints a secret:");
+    COMMAND(finding, "openssl rand -hex 32");
 }
 
 static void check_versions(const struct cluster_state *cluster, struct findings *out)
@@ -364,11 +364,12 @@ static void check_archive(const struct archive_status *archive, struct findings 
     }
     WHY(finding, "Its size is %llu MB. Errors of the archiver since its start: %llu. %s",
         (unsigned long long)(record->size_bytes / 1000000), (unsigned long long)record->error_count,
-        finding->level == FINDING_NOTE
-            ? record->drill_s == 0 ? "Try once to restore it." : "It has had a restore drill."
-        : age_s == BACKUP_AGE_UNKNOWN ? FUTURE_ADVICE " Check that its archiver runs."
-        : archive->is_silent          ? "No archiver reaches the cluster; start one. " FORGET_ADVICE
-                                      : "Its log says what is in the way.");
+        finding->level == FINDING_NOTE ? record->drill_s == 0
+                                             ? "Rehearse a restore with `coracle archive check --restore`."
+                                             : "It has had a restore drill."
+        : age_s == BACKUP_AGE_UNKNOWN  ? FUTURE_ADVICE " Check that its archiver runs."
+        : archive->is_silent           ? "No archiver reaches the cluster; start one. " FORGET_ADVICE
+                                       : "Its log says what is in the way.");
 }
 
 static void check_drill(const struct archive_status *archive, struct findings *out)

@@ -182,7 +182,7 @@ static void append_default(const struct option_row *row, struct buffer *out)
 {
     if (row->kind == OPTION_TEXT && *(const char **)row->value != NULL) {
         buffer_append_format(out, "   [%s]", *(const char **)row->value);
-    } else if (row->kind == OPTION_NUMBER || row->kind == OPTION_SIZE) {
+    } else if ((row->kind == OPTION_NUMBER || row->kind == OPTION_SIZE) && *(uint64_t *)row->value >= row->low) {
         buffer_append_format(out, "   [%llu]", (unsigned long long)*(uint64_t *)row->value);
     }
 }

@@ -379,7 +379,9 @@ void scrub_start(struct scrub *scrub, time_ns now)
     scrub->started = true;
     scrub->now = now;
     scrub->began = now;
-    if (scrub->config.interval > 0) scrub->pass_due = now + scrub->config.interval / SCRUB_FIRST_PASS_DIVISOR;
+    time_ns delay = scrub->config.interval / SCRUB_FIRST_PASS_DIVISOR;
+    if (delay > SCRUB_FIRST_PASS_DELAY_MAX) delay = SCRUB_FIRST_PASS_DELAY_MAX;
+    if (scrub->config.interval > 0) scrub->pass_due = now + delay;
 }
 
 void scrub_stop(struct scrub *scrub)

@@ -10,7 +10,7 @@
  *     the whole segment if the start didn't read it.
  *   - the current snapshot: every chunk and its end. A snapshot that is being written isn't checked.
  *
- * A pass begins every `interval`, the first one a fraction of it after the start. The scrub reads slices of
+ * A pass begins every `interval`, the first one soon after the start. The scrub reads slices of
  * SCRUB_SLICE_BYTES, each in a disk job that isn't urgent, and pauses after each slice to keep to `bytes_per_second`.
  * Between passes nothing happens and no timer is set. With interval 0 there are no passes, but a suspected snapshot is
  * still checked.
@@ -28,8 +28,10 @@
 #include "replog/snapshot/snapshot_handler.h"
 
 #define SCRUB_SLICE_BYTES (256u * 1024)
-/* The first pass begins after `interval` divided by this. */
+/* The first pass begins after `interval` divided by this, but no later than the limit. No file remembers the last pass,
+   so a node that restarts often would otherwise never scrub. */
 #define SCRUB_FIRST_PASS_DIVISOR 24
+#define SCRUB_FIRST_PASS_DELAY_MAX (120 * TIME_NS_PER_S)
 /* The minimum time between two checks of a suspected snapshot. */
 #define SCRUB_SUSPICION_INTERVAL (30 * TIME_NS_PER_S)
 

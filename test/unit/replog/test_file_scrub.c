@@ -234,6 +234,14 @@ static uint64_t log_bytes(void)
 
 /* ---- times ---- */
 
+static void test_a_node_that_restarts_often_still_scrubs(void **unused)
+{
+    (void)unused;
+    set_up(90 * 86400 * TIME_NS_PER_S);
+    assert_int_equal(scrub_deadline(scrub), now + SCRUB_FIRST_PASS_DELAY_MAX);
+    tear_down();
+}
+
 static void test_passes_and_pauses(void **unused)
 {
     (void)unused;
@@ -567,6 +575,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_passes_and_pauses),
+        cmocka_unit_test(test_a_node_that_restarts_often_still_scrubs),
         cmocka_unit_test(test_off),
         cmocka_unit_test(test_every_slot),
         cmocka_unit_test(test_lost_writes),

@@ -263,6 +263,30 @@ class HistoryTest(MirrorTest):
         compact(self.source)
         self.assert_stops("by another client", self.mirror)
 
+    def test_keys_of_other_clients_are_changed_only_on_request(self):
+        def assert_spares(key, mirror):
+            self.assertEqual(mirror.wait(e2e.WAIT_S), 1, mirror.said())
+            self.assertIn(f'the key "{key}" may have their value', mirror.said())
+            self.assertEqual(contents(self.destination)[key], encoded("theirs"))
+
+        put(self.source, "a")
+        mirror = self.caught_up(self.mirror())
+        put(self.destination, "a", "theirs")
+        put(self.source, "a", "2")
+        assert_spares("a", mirror)
+        assert_spares("a", self.mirror())
+        mirror = self.caught_up(self.mirror("--copy-again"))
+
+        # The position moves past their write, and a compaction then calls for a full copy.
+        put(self.destination, "only here", "theirs")
+        put(self.source, "b")
+        e2e.wait_until(lambda: "b" in contents(self.destination), "the mirror goes on")
+        mirror.end()
+        self.fill("c", 3)
+        compact(self.source)
+        assert_spares("only here", self.mirror())
+        self.caught_up(self.mirror("--copy-again"))
+
     def test_a_destination_that_is_restored_or_wiped_is_filled_again(self):
         wipe = self.save(self.destination)
         self.fill("old", 3)

@@ -1,5 +1,6 @@
 #include "backup/mirror/batch.h"
 
+#include "backup/mirror/position.h"
 #include "base/mem.h"
 #include "store/store_record.h"
 
@@ -47,6 +48,25 @@ size_t mirror_batch_find(const struct mirror_batch *batch, struct bytes key)
     size_t index = 0;
     while (index < batch->count && !bytes_equal(mirror_batch_key(batch, index), key)) index++;
     return index;
+}
+
+Etcdserverpb__TxnRequest mirror_batch_lookup(struct mirror_batch *batch)
+{
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    request.n_success = batch->count + 1;
+    request.success = arena_alloc(&batch->arena, request.n_success * sizeof *request.success);
+    for (size_t i = 0; i < request.n_success; i++) {
+        Etcdserverpb__RangeRequest *range = arena_alloc(&batch->arena, sizeof *range);
+        *range = (Etcdserverpb__RangeRequest)ETCDSERVERPB__RANGE_REQUEST__INIT;
+        range->key = client_binary(i == 0 ? bytes_of_string(MIRROR_KEY) : mirror_batch_key(batch, i - 1));
+        range->keys_only = true;
+
+        Etcdserverpb__RequestOp *operation = request.success[i] = arena_alloc(&batch->arena, sizeof *operation);
+        *operation = (Etcdserverpb__RequestOp)ETCDSERVERPB__REQUEST_OP__INIT;
+        operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
+        operation->request_range = range;
+    }
+    return request;
 }
 
 void mirror_batch_explain_too_large(const struct mirror_batch *batch, size_t index, struct buffer *out)

@@ -26,6 +26,9 @@ struct bytes mirror_batch_key(const struct mirror_batch *batch, size_t index);
 size_t mirror_batch_find(const struct mirror_batch *batch, struct bytes key);
 /* Appends a sentence for an operation that the destination rejects as too large, even alone. It names the key. */
 void mirror_batch_explain_too_large(const struct mirror_batch *batch, size_t index, struct buffer *out);
+/* Returns a transaction that reads MIRROR_KEY and then the batch's keys, without values. The batch owns its parts. */
+Etcdserverpb__TxnRequest mirror_batch_lookup(struct mirror_batch *batch);
+
 void mirror_batch_clear(struct mirror_batch *batch);
 void mirror_batch_free(struct mirror_batch *batch);
 

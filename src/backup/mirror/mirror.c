@@ -26,6 +26,7 @@ struct mirror {
 
     struct mirror_status status; /* its position includes the batch */
     bool must_copy;
+    bool discards_other_writes; /* the operator has asked for a copy, which hasn't begun yet */
     const char *accept_token;   /* NULL once it is void */
     uint64_t proven_connection; /* the source's connection on which it has proven its history; 0 if there is none */
     time_ns give_up_at; /* the end of the grace period for permanent errors; 0 if there was none since a success */
@@ -73,10 +74,53 @@ static bool shrink_batches(struct mirror *mirror, size_t count, size_t bytes)
     return false;
 }
 
+/* Notes that the destination's revisions after the mirror's last write, up to this one, are other clients'. */
+static void note_other_writes(struct mirror *mirror, store_revision last)
+{
+    struct mirror_position *position = &mirror->status.position;
+    if (mirror->status.written_at == 0 || last <= mirror->status.written_at) return;
+    if (position->others.last == 0) position->others.first = mirror->status.written_at + 1;
+    position->others.last = last;
+}
+
+/* Invariant 4. */
+static bool check_other_writes(struct mirror *mirror)
+{
+    struct mirror_batch *batch = &mirror->batch;
+    struct mirror_position *position = &mirror->status.position;
+    if (mirror->discards_other_writes) {
+        position->others.first = position->others.last = 0;
+        return true;
+    }
+
+    Etcdserverpb__TxnRequest request = mirror_batch_lookup(batch);
+    const Etcdserverpb__TxnResponse *response = session_ask(mirror->destination, ETCD_TXN, &request.base, 0);
+    if (response == NULL) return shrink_batches(mirror, batch->count, batch->bytes);
+    note_other_writes(mirror, response->header->revision);
+
+    for (size_t i = 0; i < response->n_responses; i++) {
+        const Etcdserverpb__ResponseOp *result = response->responses[i];
+        bool is_range = result->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
+        if (!is_range || result->response_range->n_kvs == 0) continue;
+        const Mvccpb__KeyValue *kv = result->response_range->kvs[0];
+        if (mirror_owns_key(kv)) {
+            /* A late request of this mirror may have written the keys. The write fails, and the next attempt judges. */
+            if (kv->mod_revision != mirror->status.written_at) return true;
+            continue;
+        }
+        if (kv->mod_revision < position->others.first || kv->mod_revision > position->others.last) continue;
+
+        buffer_append_string(&mirror->outcome->text, "other clients have written to the destination, and the key ");
+        buffer_append_quoted(&mirror->outcome->text, client_bytes(kv->key));
+        return stop_mirror(mirror, MIRROR_OTHER_WRITER, " may have their value");
+    }
+    return true;
+}
+
 /* Writes the batch and the position. */
 static bool write_batch(struct mirror *mirror)
 {
-    if (!source_is_proven(mirror)) return false;
+    if (!source_is_proven(mirror) || !check_other_writes(mirror)) return false;
 
     struct mirror_batch *batch = &mirror->batch;
     size_t count = batch->count, bytes = batch->bytes;
@@ -106,7 +150,9 @@ static bool write_batch(struct mirror *mirror)
     }
 
     mirror_batch_clear(batch);
+    if (!mirror->discards_other_writes) note_other_writes(mirror, response->header->revision - 1);
     mirror->status.written_at = response->header->revision;
+    mirror->discards_other_writes = false;
     mirror->accept_token = NULL;
     if (count > 0) mirror->give_up_at = 0;
     return true;
@@ -323,6 +369,7 @@ static bool check_source(struct mirror *mirror)
                 "source=%" PRIx64, mirror->status.source_id);
     buffer_clear(&outcome->text);
     begin_first_copy(&mirror->status);
+    mirror->discards_other_writes = true;
     return true;
 }
 
@@ -382,6 +429,7 @@ enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_o
         .destination = options->destination,
         .outcome = out,
         .must_copy = options->copies_again,
+        .discards_other_writes = options->copies_again,
         .accept_token = options->accept_token,
         .batch_keys_max = BATCH_KEYS_MAX,
         .batch_bytes_max = MIRROR_BATCH_BYTES_MAX,

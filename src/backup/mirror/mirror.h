@@ -10,6 +10,8 @@
  * 2. Nothing is written to a destination that is neither new nor a mirror.
  * 3. Nothing is written unless the source has proven its history (history.h) on the connection from which the data came. A
  *    new connection may lead to a wiped or another cluster, also in the middle of a full copy.
+ * 4. A key that another client has written to the destination, as after a failover, is overwritten or deleted only on
+ *    request. The check precedes each transaction, so it misses a write that arrives between the two.
  */
 #ifndef CORACLE_BACKUP_MIRROR_MIRROR_H
 #define CORACLE_BACKUP_MIRROR_MIRROR_H
@@ -23,7 +25,7 @@
 /* All pointers are borrowed. The sessions must not handle signals. */
 struct mirror_options {
     struct session *source, *destination;
-    bool copies_again;        /* begin with a full copy. Invariant 3 still holds */
+    bool copies_again;        /* begin with a full copy, also over other clients' keys. Invariant 3 still holds */
     const char *accept_token; /* mirror_outcome.token of an earlier run, or NULL */
     const struct observer *observer;
     struct logger *logger;
@@ -41,6 +43,7 @@ enum mirror_end {
     MIRROR_REQUEST_FAILED,    /* and retrying doesn't help */
     MIRROR_WRONG_DESTINATION, /* nothing was written */
     MIRROR_OTHER_HISTORY,     /* nothing was written since the source changed */
+    MIRROR_OTHER_WRITER,      /* invariant 4 */
     MIRROR_KEY_TOO_LARGE,
 };
 

@@ -83,6 +83,10 @@ const char *mirror_position_format(const struct mirror_position *position, char 
                         position->source_id, position->phase == MIRROR_FOLLOWING ? position->from : 0,
                         mirror_position_is_exact(position) ? "" : ", with some later changes", (int)position->phase,
                         position->from, position->to, position->last_change);
+    if (position->others.last != 0) {
+        size += snprintf(out + size, MIRROR_POSITION_BYTES - (size_t)size, " others=%" PRId64 "..%" PRId64,
+                         position->others.first, position->others.last);
+    }
     for (size_t i = 0; i < position->newest.count; i++) {
         const struct mirror_newest_key *key = &position->newest.keys[i];
         size += snprintf(out + size, MIRROR_POSITION_BYTES - (size_t)size, " newest=%" PRId64 ":%" PRIx64, key->created,
@@ -101,7 +105,14 @@ static bool parse_details(const char *text, struct mirror_position *out)
         return false;
     out->phase = (enum mirror_phase)phase;
 
-    for (text += size; *text != '\0'; text += size) {
+    text += size;
+    int found = sscanf(text, " others=%18" SCNd64 "..%18" SCNd64 "%n", &out->others.first, &out->others.last, &size);
+    if (found > 0) {
+        if (found != 2 || out->others.first <= 0 || out->others.first > out->others.last) return false;
+        text += size;
+    }
+
+    for (; *text != '\0'; text += size) {
         if (out->newest.count == MIRROR_NEWEST_KEYS_MAX) return false;
         struct mirror_newest_key *key = &out->newest.keys[out->newest.count++];
         if (sscanf(text, " newest=%18" SCNd64 ":%16" SCNx64 "%n", &key->created, &key->hash, &size) != 2) return false;

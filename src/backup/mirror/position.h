@@ -40,13 +40,17 @@ struct mirror_newest_keys {
     size_t count;
 };
 
-/* All revisions are the source's. */
+/* All revisions are the source's, except those of `others`. */
 struct mirror_position {
     uint64_t source_id;
     enum mirror_phase phase;
     store_revision from, to; /* each key is as it was at some revision in this range */
     uint64_t last_change;    /* the fingerprint of a change at revision `to`; 0 if none is known */
     struct mirror_newest_keys newest;
+    /* A range of the destination's revisions that has all writes of other clients; zero if there were none. */
+    struct {
+        store_revision first, last;
+    } others;
 };
 
 /* What the two clusters are at one moment. */

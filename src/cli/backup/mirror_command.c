@@ -32,6 +32,12 @@ static int print_end(const struct mirror_options *options, enum mirror_end end, 
             "and may have the last copy of its keys: save it with `coracle backup`.\n"
             "To overwrite the destination with what the source has now, add --accept-source=%s",
             size, text, outcome->token);
+    case MIRROR_OTHER_WRITER:
+        return cli_fail(CLI_FAILED,
+                        "%.*s. The mirror has stopped rather than overwrite or delete it.\n"
+                        "After a failover, leave the mirror stopped. To discard all that other clients have written, "
+                        "start it once with --copy-again",
+                        size, text);
     case MIRROR_KEY_TOO_LARGE:
         return cli_fail(CLI_FAILED, "%.*s and start again with --copy-again", size, text);
     case MIRROR_REQUEST_FAILED:
@@ -68,7 +74,8 @@ static int run_mirror(struct call_run *run)
 
 static const struct option_row mirror_flags[] = {
     OPT_SWITCH("copy-again", &copy_again,
-               "Begin with a full copy, which fixes the differences that `coracle compare` has found."),
+               "Begin with a full copy, which fixes the differences that `coracle compare` has found. It discards what "
+               "other clients have written to the destination."),
     OPT_TEXT("accept-source", &accept_token, "TOKEN",
              "Overwrite the destination with a source that has another history. The mirror prints TOKEN when it stops "
              "for that reason. A token works once."),
@@ -87,7 +94,7 @@ const struct call mirror_calls[] = {
          "`coracle compare` with the same arguments checks the copy while both clusters change.\n"
          "\n"
          "If the source was wiped, restored or replaced, the mirror leaves the destination as it is, and exits\n"
-         "with code 1.\n"
+         "with code 1. It also exits rather than change a key that another client has written there.\n"
          "\n"
          "The flags for users and certificates apply to both clusters; write http:// before the address of a\n"
          "cluster that has no TLS.\n",

@@ -540,6 +540,10 @@ class LocalClusterTest(e2e.TestCase):
             done = e2e.coracle("recover", "--run", f"--cluster-dir={self.place}")
             self.assertEqual((done.returncode != 0, done.stdout), (True, ""), name)
         settings.write_text(original)
+        (self.place / "node-3/pid").unlink(missing_ok=True)
+        (self.place / "node-3/pid").mkdir()  # not even root can write to it
+        self.assertEqual(self.local("recover", "--run", code=1), "")
+        (self.place / "node-3/pid").rmdir()
         with socket.create_server(("127.0.0.1", self.ports[2])):
             self.assertEqual(self.local("recover", "--run", code=1), "")
         self.assertEqual(digest(self.place), before)

@@ -2,6 +2,7 @@
 #include "cli/recover/preflight.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -200,6 +201,19 @@ static struct destination find_destination(const char *directory, uint64_t bytes
     return (struct destination){existing, status.st_dev, bytes};
 }
 
+/* A node is started only after its old data were moved. An earlier start as root may have left files that prevent it. */
+static void check_writable(const char *file, struct buffer *problems)
+{
+    char *directory = path_directory(file);
+    int fd = open(file, O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0) {
+        close(fd);
+    } else if (errno != ENOENT || access(directory, W_OK | X_OK) != 0) {
+        buffer_append_format(problems, "can't write to %s: %s\n", file, strerror(errno));
+    }
+    mem_free(directory);
+}
+
 /* The old data are kept, so the new ones need free space of their own. */
 static void check_free_space(const struct destination *destinations, uint32_t count, struct buffer *problems)
 {
@@ -229,6 +243,8 @@ bool preflight_check_local_cluster(const struct local_cluster *cluster, const st
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         const struct local_node *node = &cluster->nodes[i];
         check_settings(cluster, i, &problems);
+        check_writable(node->log_file, &problems);
+        check_writable(node->pid_file, &problems);
         destinations[count++] = find_destination(node->data, source->restored_bytes + NODE_HEADROOM_BYTES, &problems);
         if (node->pid != 0 && kill(node->pid, 0) != 0 && errno == EPERM) {
             buffer_append_format(&problems, "%s runs as another user, so it can't be stopped\n",

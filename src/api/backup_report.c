@@ -76,7 +76,7 @@ enum error backup_report_decode(struct bytes request, struct backup_report *out)
     if (!protobuf_is_valid(fields)) return ERR_BAD_REQUEST;
 
     uint64_t kind = protobuf_number_in(fields, REPORT_KIND);
-    if (kind > BACKUP_REPORT_DRILL_FAILED) return ERR_NOT_FOUND;
+    if (kind > BACKUP_REPORT_BACKUP_SAVED) return ERR_NOT_FOUND;
     *out = (struct backup_report){.kind = (enum backup_report_kind)kind,
                                   .is_writer = protobuf_number_in(fields, REPORT_IS_WRITER) != 0,
                                   .safe_age_ms = protobuf_number_in(fields, REPORT_SAFE_AGE),
@@ -86,5 +86,5 @@ enum error backup_report_decode(struct bytes request, struct backup_report *out)
                                   .error_count = protobuf_number_in(fields, REPORT_ERROR_COUNT)};
     backup_report_escape(protobuf_bytes_in(fields, REPORT_TARGET), out->target);
     backup_report_escape(protobuf_bytes_in(fields, REPORT_PROBLEM), out->problem);
-    return kind != 0 && out->target[0] != '\0' ? ERR_OK : ERR_BAD_REQUEST;
+    return kind != 0 && (out->target[0] == '\0') == (kind == BACKUP_REPORT_BACKUP_SAVED) ? ERR_OK : ERR_BAD_REQUEST;
 }

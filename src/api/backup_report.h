@@ -1,5 +1,5 @@
 /*
- * backup_report.h - what an archiver or a restore drill tells the cluster, for `coracle doctor` and the metrics.
+ * backup_report.h - what an archiver, a restore drill or a backup tells the cluster, for the doctor and the metrics.
  *
  * A report travels as one extra field of an AuthStatusRequest, which an etcd ignores. It carries ages, not timestamps,
  * so the sender's clock doesn't matter. An archiver sends one every two seconds.
@@ -19,11 +19,12 @@ enum backup_report_kind {
     BACKUP_REPORT_UNRESTORABLE,  /* a restore wouldn't find this cluster's recent state, whatever was reported before */
     BACKUP_REPORT_DRILL_PASSED,  /* `coracle archive check --restore`; safe_revision is the one that it compared */
     BACKUP_REPORT_DRILL_FAILED,
+    BACKUP_REPORT_BACKUP_SAVED, /* `coracle backup` has stored its file; nothing else is set */
 };
 
 struct backup_report {
     enum backup_report_kind kind;
-    char target[BACKUP_TARGET_BYTES];   /* as backup_target_name gives it; never empty */
+    char target[BACKUP_TARGET_BYTES];   /* as backup_target_name gives it; only a backup has none */
     char problem[BACKUP_PROBLEM_BYTES]; /* what an operator should look at, also with BACKUP_REPORT_SAFE; or "" */
     bool is_writer;                     /* false for an archiver that stands by */
     uint64_t safe_age_ms;               /* of the newest point in time that can be restored */

@@ -25,6 +25,7 @@ struct backup_event backup_event_of(const struct backup_report *report, struct b
         [BACKUP_REPORT_UNRESTORABLE] = BACKUP_EVENT_UNRESTORABLE,
         [BACKUP_REPORT_DRILL_PASSED] = BACKUP_EVENT_DRILL_PASSED,
         [BACKUP_REPORT_DRILL_FAILED] = BACKUP_EVENT_DRILL_FAILED,
+        [BACKUP_REPORT_BACKUP_SAVED] = BACKUP_EVENT_BACKUP_MADE,
     };
     uint64_t now_s = seconds_of(now.wall), age_s = report->safe_age_ms / 1000, interval_s = report->interval_ms / 1000;
     struct backup_event event = {.kind = kinds[report->kind],
@@ -38,7 +39,7 @@ struct backup_event backup_event_of(const struct backup_report *report, struct b
                                  .error_count = report->error_count};
 
     bool is_drill = report->kind == BACKUP_REPORT_DRILL_PASSED || report->kind == BACKUP_REPORT_DRILL_FAILED;
-    if (is_drill || report->is_writer) return event;
+    if (is_drill || report->kind == BACKUP_REPORT_BACKUP_SAVED || report->is_writer) return event;
     event.kind = BACKUP_EVENT_STANDBY;
     if (report->kind == BACKUP_REPORT_UNRESTORABLE && event.problem.size == 0) {
         event.problem = bytes_of_string("a standby archiver can't restore from it");
@@ -74,6 +75,7 @@ static bool is_writer_event_due(const struct archive_record *record, const struc
 bool backup_event_is_due(const struct backup_registry *registry, const struct backup_event *event)
 {
     if (event->kind == BACKUP_EVENT_DRILL_PASSED || event->kind == BACKUP_EVENT_DRILL_FAILED) return true;
+    if (event->kind == BACKUP_EVENT_BACKUP_MADE) return true;
 
     const struct archive_record *record = backup_registry_find(registry, event->target);
     if (record == NULL) return !registry->has_overflowed;

@@ -43,7 +43,7 @@ enum error snapshot_download(struct session *session, struct snapshot_download *
 {
     Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
     request.own_format = !download->as_etcd;
-    request.for_archive = download->for_archive;
+    request.client_reports = true;
     struct digest_check check = {0};
     sha256_init(&check.sha);
     download->version[0] = download->text[0] = '\0';

@@ -12,7 +12,6 @@
 struct snapshot_download {
     /* Set by the caller. */
     bool as_etcd;                                  /* asks for etcd's format even if the server is a Coracle */
-    bool for_archive;                              /* the cluster doesn't count this snapshot as its last backup */
     const struct observer *observer;               /* borrowed; may be NULL */
     bool (*write)(void *user, struct bytes piece); /* returns false to abort */
     void *user;

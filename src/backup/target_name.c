@@ -5,10 +5,26 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "backup/storage/aws_config.h"
+
 static bool is_in_container(void)
 {
     return getenv("KUBERNETES_SERVICE_HOST") != NULL || access("/.dockerenv", F_OK) == 0 ||
            access("/run/.containerenv", F_OK) == 0;
+}
+
+/* Only Amazon's bucket names are unique. A target whose settings are invalid fails when it is opened. */
+static void append_s3_server(struct buffer *name)
+{
+    struct aws_config config;
+    struct aws_url url;
+    bool is_custom = false;
+    char text[ERROR_TEXT_BYTES];
+    if (aws_config_load(&config, text) == ERR_OK &&
+        aws_config_endpoint(&config, AWS_SERVICE_S3, &url, &is_custom, text) == ERR_OK && is_custom) {
+        buffer_append_format(name, "%c%s%s", BACKUP_TARGET_SERVER_SEPARATOR, url.host, url.port);
+    }
+    aws_config_free(&config);
 }
 
 const char *backup_target_name(const char *place, char out[static BACKUP_TARGET_BYTES])
@@ -22,6 +38,7 @@ const char *backup_target_name(const char *place, char out[static BACKUP_TARGET_
     }
     buffer_append_string(&name, place);
     while (name.size > 1 && name.data[name.size - 1] == '/') name.size--;
+    if (strncmp(place, "s3://", strlen("s3://")) == 0) append_s3_server(&name);
 
     snprintf(out, BACKUP_TARGET_BYTES, "%.*s", (int)name.size, (const char *)name.data);
     buffer_free(&name);

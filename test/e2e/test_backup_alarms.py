@@ -2,6 +2,7 @@
 in test/unit/api/test_backup_status.c."""
 
 import json
+import subprocess
 
 import cluster as e2e
 from archiver import Archiver, call
@@ -87,6 +88,25 @@ class BackupAlarmsTest(e2e.TestCase):
         clone.start().wait_until_writable()
         self.assertEqual(self.listed(clone.nodes[0]), {"archives": []})
         self.assertIn("archives: none", self.command(node, "archive", "forget", str(target)))
+
+    def test_a_backup_that_was_not_stored_does_not_count(self):
+        (node,) = self.started(1).nodes
+        with open("/dev/full", "wb") as full:
+            command = [e2e.BINARY, "backup", "-", f"--endpoints={node.endpoint()}"]
+            done = subprocess.run(command, env=e2e.clean_environment(), stdout=full, stderr=subprocess.PIPE, text=True)
+        self.assertIn("No space left", done.stderr)
+        call(node, "kv/put", {"key": "YQ=="})  # follows whatever the backup has proposed
+        self.assertNotIn("last_backup", self.listed(node))
+
+    def test_one_bucket_name_on_two_servers_is_two_archives(self):
+        (node,) = self.started(1).nodes
+        for server in ("127.0.0.1:1", "127.0.0.1:2"):
+            environment = {"AWS_ENDPOINT_URL": f"http://{server}"}  # without credentials, the drill fails at once
+            e2e.coracle("archive", "check", "--restore", "s3://b/p", f"--endpoints={node.endpoint()}", environment=environment)
+        self.assertEqual(warnings(node), ["(s3://b/p@127.0.0.1:1)", "(s3://b/p@127.0.0.1:2)"])
+        self.command(node, "archive", "forget", "s3://b/p", code=3)
+        self.command(node, "archive", "forget", "s3://b/p@127.0.0.1:1")
+        self.assertIn("archives: none", self.command(node, "archive", "forget", "s3://b/p"))
 
     def test_other_members_know_reports_that_are_not_logged(self):
         first, second, _ = self.started(3).nodes

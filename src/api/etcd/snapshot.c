@@ -11,8 +11,8 @@
 #include "api/handlers.h"
 #include "base/protobuf.h"
 
-/* Fields of SnapshotRequest. An archiver's base backups must not hide that the nightly `coracle backup` has stopped. */
-enum { SNAPSHOT_REQUEST_OWN_FORMAT = 1000, SNAPSHOT_REQUEST_FOR_ARCHIVE = 1001 };
+/* Fields of SnapshotRequest. A client that reports its backups itself does so once the file is durable (backup_report.h). */
+enum { SNAPSHOT_REQUEST_OWN_FORMAT = 1000, SNAPSHOT_REQUEST_CLIENT_REPORTS = 1001 };
 
 /* The same size as etcd's. */
 #define PIECE_BYTES (32u * 1024)
@@ -26,7 +26,7 @@ struct snapshot_call {
     struct snapshot_copy *copy;
     struct api_snapshot_kind kind;
     bool is_whole; /* only the SHA-256 is left */
-    bool is_for_archive;
+    bool client_reports;
     uint64_t sent_bytes;
     time_ns began; /* 0 if the speed wasn't checked yet */
 };
@@ -35,7 +35,7 @@ static void snapshot_on_message(struct etcd_stream *stream, struct bytes message
 {
     struct snapshot_call *call = (struct snapshot_call *)stream;
     call->kind.own_format = protobuf_number_in(message, SNAPSHOT_REQUEST_OWN_FORMAT) != 0;
-    call->is_for_archive = protobuf_number_in(message, SNAPSHOT_REQUEST_FOR_ARCHIVE) != 0;
+    call->client_reports = protobuf_number_in(message, SNAPSHOT_REQUEST_CLIENT_REPORTS) != 0;
     etcd_stream_submit(stream, &(struct awaited_request){.wait = API_SNAPSHOT});
 }
 
@@ -48,7 +48,7 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     etcd_stream_sent(&call->stream);
 }
 
-/* Nobody waits for the result: a backup must succeed also if the cluster can't write any more. */
+/* For etcd's tools. Nobody waits for the result: a backup must succeed also if the cluster can't write any more. */
 static void record_backup(struct etcd_stream *stream)
 {
     if (!api_has_backup_registry(stream->api)) return;
@@ -69,7 +69,7 @@ static void snapshot_on_read(void *user, enum error error, struct bytes data, ui
     }
     if (call->is_whole) {
         send_piece(call, data, 0);
-        if (!call->is_for_archive) record_backup(stream);
+        if (!call->client_reports) record_backup(stream);
         etcd_stream_finish(stream, GRPC_OK, "");
         return;
     }

@@ -93,7 +93,7 @@ static enum error service_download_snapshot(struct archiver_port *port, uint64_t
 {
     struct session *session = ((struct service *)port)->copy_session;
     struct scratch_writer writer = {out, text};
-    struct snapshot_download download = {.for_archive = true, .write = append_to_scratch, .user = &writer};
+    struct snapshot_download download = {.write = append_to_scratch, .user = &writer};
     enum error error = check_cluster(session, cluster_id, text);
     if (error != ERR_OK) return error;
 

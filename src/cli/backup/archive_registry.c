@@ -96,16 +96,23 @@ int archive_list_command(int argument_count, char **arguments)
     return finish(session, &arena, session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
 }
 
-/* `target` is a name from the list, or a directory as its archiver on this machine was given it. */
+/* `target` is a name from the list, also without its S3 server if that is unambiguous, or a target as its archiver on this
+   machine was given it. */
 static const struct json_value *forget_target(struct session *session, struct arena *arena, const char *target)
 {
     const struct json_value *root = session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", arena);
     if (root == NULL) return NULL;
     char local[BACKUP_TARGET_BYTES];
-    const char *name = backup_target_name(target, local);
+    backup_target_name(target, local);
+    const char *exact = NULL, *with_server = NULL;
+    size_t size = strlen(target), server_count = 0;
     for (const struct json_value *item = json_get(root, "archives")->inside; item != NULL; item = item->next) {
-        if (strcmp(json_get_text(item, "target"), target) == 0) name = target;
+        const char *listed = json_get_text(item, "target");
+        if (strncmp(listed, target, size) != 0) continue;
+        if (listed[size] == '\0') exact = listed;
+        if (listed[size] == BACKUP_TARGET_SERVER_SEPARATOR && server_count++ == 0) with_server = listed;
     }
+    const char *name = exact != NULL ? exact : server_count == 1 ? with_server : local;
 
     struct buffer path = {0};
     buffer_append_string(&path, BACKUPS_PATH "?target=");

@@ -523,6 +523,11 @@ static enum error follow_listing(struct archive *archive, const struct target_li
 
     for (size_t i = 0; i < listing->count; i++) {
         struct archive_object object = archive_object_parse(listing->files[i].name);
+        /* A file that the scan took for lost may turn up after all, and may begin another timeline. */
+        if (object.first > known && object.first <= archive->last_number &&
+            find_single(archive, object.first) == NULL) {
+            return ERR_PRECONDITION;
+        }
         if (object.first <= archive->last_number) continue;
         if (object.first > archive->last_number + 1) {
             if (is_known_stray(archive, object.first)) continue;

@@ -83,13 +83,16 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
     }
     feed->may_watch = true;
     if (users != 0) position->users = users;
-    if (feed->goal_revision == 0) {
+
+    /* After a reconnect, a restored cluster may be at the same revision. Only the new watch can tell. */
+    bool has_waited = feed->watch_created_ms != 0 && probe.steady_ms >= feed->watch_created_ms + REPEAT_WAIT_MS;
+    bool is_in_doubt = status->state == FEED_FOLLOWING && revision == position->revision && !has_waited &&
+                       (feed->watch_created_ms == 0 || feed->expects_repeat);
+    if (feed->goal_revision == 0 && !is_in_doubt) {
         feed->goal_ms = probe.time_ms;
         feed->goal_revision = revision;
     }
     check_goal(feed);
-
-    bool has_waited = feed->watch_created_ms != 0 && probe.steady_ms >= feed->watch_created_ms + REPEAT_WAIT_MS;
     if (has_waited && revision == position->revision) status->state = FEED_FOLLOWING;
 }
 

@@ -14,7 +14,8 @@ static void take(struct backup_registry *registry, struct safe_points *points, s
 {
     struct backup_report report;
     if (backup_report_decode(request, &report) != ERR_OK) return;
-    struct command command = {COMMAND_BACKUP_EVENT, .backup_event = backup_event_of(&report, now)};
+    struct command command = {COMMAND_BACKUP_EVENT,
+                              .backup_event = backup_event_of(&(struct backup_registry){0}, &report, now)};
     safe_points_note(points, registry, &command.backup_event, now);
     if (!backup_event_is_due(registry, &command.backup_event)) return;
 

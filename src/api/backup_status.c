@@ -4,6 +4,8 @@
 #define CLOCK_SKEW_S 30u
 /* The text of a problem may differ in every report. A standby has to repeat its problem before that expires. */
 #define PROBLEM_REPEAT_S (BACKUP_STANDBY_PROBLEM_S / 2)
+/* After this, a standby's SAFE report counts as the writer's. */
+#define WRITER_SILENCE_S (BACKUP_HEARTBEAT_S + 10)
 /* A longer interval can't be meant, and would turn the alarm off. */
 #define INTERVAL_S_MAX 86400u
 
@@ -17,7 +19,8 @@ static uint64_t seconds_of(time_ns time)
 
 /* ---- taking reports ---- */
 
-struct backup_event backup_event_of(const struct backup_report *report, struct backup_clock now)
+struct backup_event backup_event_of(const struct backup_registry *registry, const struct backup_report *report,
+                                    struct backup_clock now)
 {
     static const enum backup_event_kind kinds[] = {
         [BACKUP_REPORT_VERIFYING] = BACKUP_EVENT_VERIFYING,
@@ -40,6 +43,13 @@ struct backup_event backup_event_of(const struct backup_report *report, struct b
 
     bool is_drill = report->kind == BACKUP_REPORT_DRILL_PASSED || report->kind == BACKUP_REPORT_DRILL_FAILED;
     if (is_drill || report->kind == BACKUP_REPORT_BACKUP_SAVED || report->is_writer) return event;
+
+    /* Archivers on two machines may have different names for one shared directory. Then no writer uses this one. */
+    const struct archive_record *record = backup_registry_find(registry, event.target);
+    bool has_writer = record != NULL && record->version != 0 &&
+                      backup_seconds_between(event.time_s, record->heard_s) < WRITER_SILENCE_S;
+    if (report->kind == BACKUP_REPORT_SAFE && !has_writer) return event;
+
     event.kind = BACKUP_EVENT_STANDBY;
     if (report->kind == BACKUP_REPORT_UNRESTORABLE && event.problem.size == 0) {
         event.problem = bytes_of_string("a standby archiver can't restore from it");

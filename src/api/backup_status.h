@@ -43,7 +43,8 @@ struct safe_points {
 };
 
 /* Returns the event for a report. Its views point into the report. */
-struct backup_event backup_event_of(const struct backup_report *report, struct backup_clock now);
+struct backup_event backup_event_of(const struct backup_registry *registry, const struct backup_report *report,
+                                    struct backup_clock now);
 /* Returns true if the event has to go into the log. */
 bool backup_event_is_due(const struct backup_registry *registry, const struct backup_event *event);
 

@@ -257,7 +257,7 @@ static bool take_backup_report(struct etcd_call *call, enum error proposal_error
     if (error != ERR_OK) return false;
 
     struct backup_clock now = api_backup_clock(api);
-    struct backup_event event = backup_event_of(&report, now);
+    struct backup_event event = backup_event_of(kv_backups(api->kv), &report, now);
     safe_points_note(&api->host->safe_points, kv_backups(api->kv), &event, now);
     if (call->awaited_request.wait == API_PROPOSE || !backup_event_is_due(kv_backups(api->kv), &event)) return true;
     call->next = api_propose(&call->awaited_request, &(struct command){COMMAND_BACKUP_EVENT, .backup_event = event});

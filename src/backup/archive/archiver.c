@@ -27,7 +27,6 @@
 #define DOWNTIME_MS_MAX 300000u
 
 /* These periods are multiples of --interval, so that all requests become rarer with it. */
-#define STANDBY_INTERVALS 5u
 #define END_MARK_INTERVALS 10u
 #define AUDIT_INTERVALS 10u
 #define READ_BACK_INTERVALS 15u
@@ -286,7 +285,7 @@ static void update_safe_point(struct archiver *archiver, const struct feed_statu
                       feed->cluster.revision == verified->position.revision &&
                       covers(&verified->position, feed->cluster.revision, feed->cluster.users);
     uint64_t trusted_until_ms =
-        archiver->read_back_ms + intervals_ms(archiver, READ_BACK_INTERVALS + STANDBY_INTERVALS);
+        archiver->read_back_ms + intervals_ms(archiver, READ_BACK_INTERVALS + ARCHIVER_STANDBY_INTERVALS);
     if (is_current) safe_ms = MAX(safe_ms, (int64_t)MIN(feed->cluster.steady_ms, trusted_until_ms));
     if (safe_ms == 0) return;
 
@@ -758,7 +757,7 @@ static void step_standing_by(struct archiver *archiver, const struct feed_status
 {
     const struct archive *archive = archiver->archive;
     const struct change_head *head = &archive->newest;
-    uint64_t now_ms = archiver->now.steady_ms, period_ms = intervals_ms(archiver, STANDBY_INTERVALS);
+    uint64_t now_ms = archiver->now.steady_ms, period_ms = intervals_ms(archiver, ARCHIVER_STANDBY_INTERVALS);
     bool is_owed = head->is_last || feed->cluster.id != head->position.cluster_id ||
                    feed->cluster.revision != head->position.revision ||
                    !covers(&head->position, feed->cluster.revision, feed->cluster.users) || wants_copy(archiver) ||

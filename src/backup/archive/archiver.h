@@ -40,6 +40,9 @@
 /* An error that retrying can't fix ends the archiver after this time, which covers a rotation of credentials. */
 #define ARCHIVER_PERMANENT_ERROR_MS 15000u
 
+/* An archiver that stands by verifies the archive after this many intervals. */
+#define ARCHIVER_STANDBY_INTERVALS 5u
+
 enum archiver_state {
     ARCHIVER_OPENING,
     ARCHIVER_VERIFYING,

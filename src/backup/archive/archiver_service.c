@@ -183,7 +183,8 @@ static struct backup_report report_of(const struct service *service, const struc
         .is_writer = status->is_writer,
         .safe_age_ms = safe_age_ms(service, status, follower_steady_ms()),
         .safe_revision = status->safe_revision,
-        .interval_ms = service->options->archiver.interval_ms,
+        .interval_ms =
+            service->options->archiver.interval_ms * (status->is_writer ? 1 : 2 * ARCHIVER_STANDBY_INTERVALS),
         .size_bytes = status->size_bytes,
         .error_count = status->error_count,
     };

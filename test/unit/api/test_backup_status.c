@@ -55,7 +55,7 @@ static void receive(struct buffer *request)
     struct backup_report report;
     assert_int_equal(backup_report_decode(buffer_bytes(request), &report), ERR_OK);
     buffer_free(request);
-    struct backup_event event = backup_event_of(&report, story.now);
+    struct backup_event event = backup_event_of(&story.registry, &report, story.now);
     if (backup_event_is_due(&story.registry, &event)) commit(event);
     safe_points_note(&story.points, &story.registry, &event, story.now);
 }
@@ -177,6 +177,19 @@ static void test_a_writer_does_not_hide_a_standbys_trouble(void **state)
     assert_warns("");
 }
 
+static void test_a_standby_with_its_own_name_for_the_target_raises_no_alarm(void **state)
+{
+    (void)state;
+    OTHER(VERIFYING, "b:/share");
+    for (int second = 0; second < 7200; second += 2) {
+        OTHER(SAFE, "b:/share", .safe_age_ms = 7000);
+        assert_non_null(strstr(diagnose(FINDING_NOTE), "The archive has all changes"));
+        pass(2);
+    }
+    pass(600);
+    assert_warns("The archive lacks the changes of the last 10 min (b:/share)");
+}
+
 static void test_the_first_copy(void **state)
 {
     (void)state;
@@ -270,6 +283,7 @@ int main(void)
         cmocka_unit_test_setup(test_a_good_archive_does_not_hide_an_old_backup, begin),
         cmocka_unit_test_setup(test_only_the_writer_ends_its_trouble, begin),
         cmocka_unit_test_setup(test_a_writer_does_not_hide_a_standbys_trouble, begin),
+        cmocka_unit_test_setup(test_a_standby_with_its_own_name_for_the_target_raises_no_alarm, begin),
         cmocka_unit_test_setup(test_the_first_copy, begin),
         cmocka_unit_test_setup(test_the_interval_counts, begin),
         cmocka_unit_test_setup(test_a_clock_that_was_ahead_silences_nothing, begin),

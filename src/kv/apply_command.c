@@ -3,6 +3,7 @@
 #include "base/mark.h"
 #include "kv/check_command.h"
 #include "kv/kv_internal.h"
+#include "kv/log_clock.h"
 
 /* Folds an entry and its result into the apply hash. */
 static uint64_t fold(uint64_t hash, uint32_t chain, const struct kv_result *result)

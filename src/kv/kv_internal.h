@@ -22,7 +22,6 @@
 #include "base/shares.h"
 #include "kv/kv.h"
 #include "kv/lease_queue.h"
-#include "kv/log_clock.h"
 #include "store/store_snapshot.h"
 
 enum lease_request_state {
@@ -107,6 +106,24 @@ struct retention {
     raft_index budget_index;     /* of the last budget that this member proposed */
     uint64_t early_count;        /* compactions before the promised time, which the budget forced */
     time_ns quiet_until;         /* until then, early compactions aren't logged again */
+};
+
+/* The state of log_clock.h. All zero means that nothing is known. */
+struct log_clock {
+    time_ns own_offset; /* of this member's wall clock; 0 if the host has none */
+
+    bool has_log_offset;
+    time_ns log_offset; /* of the clock behind the last COMMAND_CLOCK that was applied */
+
+    /* The last COMMAND_CLOCK that this member proposed */
+    raft_term proposed_term;
+    int64_t proposed_second;
+    time_ns proposed_offset;
+
+    /* What tells a fresh entry from one of a backlog */
+    member_id leader;
+    time_ns last_contact; /* when this member last worked while it knew `leader` */
+    time_ns quiet_since;  /* the last COMMAND_CLOCK, or soon after the begin of uninterrupted contact */
 };
 
 struct kv {

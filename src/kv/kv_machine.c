@@ -1,5 +1,6 @@
 /* kv_machine.c - creates the state machine, and passes the log's calls on to the other files. */
 #include "kv/kv_internal.h"
+#include "kv/log_clock.h"
 
 /* ---- creation ---- */
 

@@ -4,6 +4,7 @@
 
 #include "base/mark.h"
 #include "kv/kv_chunks.h"
+#include "kv/log_clock.h"
 
 /* ---- making a snapshot ---- */
 

@@ -13,24 +13,6 @@
 
 struct kv;
 
-/* All zero means that nothing is known. */
-struct log_clock {
-    time_ns own_offset; /* of this member's wall clock; 0 if the host has none */
-
-    bool has_log_offset;
-    time_ns log_offset; /* of the clock behind the last COMMAND_CLOCK that was applied */
-
-    /* The last COMMAND_CLOCK that this member proposed */
-    raft_term proposed_term;
-    int64_t proposed_second;
-    time_ns proposed_offset;
-
-    /* What tells a fresh entry from one of a backlog */
-    member_id leader;
-    time_ns last_contact; /* when this member last worked while it knew `leader` */
-    time_ns quiet_since;  /* the last COMMAND_CLOCK, or soon after the begin of uninterrupted contact */
-};
-
 /* For a leader, before it proposes a command that may change keys: proposes the time if this is a new second. */
 void log_clock_precede_change(struct kv *kv, struct replog_effects *effects);
 /* For each loop iteration. A leader proposes a step at once, so that it isn't lost if no change follows. */

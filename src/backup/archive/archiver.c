@@ -870,6 +870,8 @@ static void build_file(struct archiver *archiver)
     archiver->write.built_ms = now_ms;
     archiver->write.built_uptime_ms = archiver->uptime_ms;
 
+    /* Two archivers that built the same bytes would both take the file for their own. */
+    change_append_nonce(&records, archiver->port->random(archiver->port));
     change_file_encode(head, &catalog, buffer_bytes(&records), &content);
     buffer_free(&records);
     change_pack_encode(buffer_bytes(&content), &archiver->write.pack);

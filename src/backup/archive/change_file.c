@@ -23,7 +23,7 @@
 
 const char change_file_unknown[] = "this version of Coracle doesn't know its format; use a newer one";
 
-enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3 };
+enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
 /* The numbers of a struct in the order of the file, each with its largest value. Version 2 added the later ones. */
 struct number {
@@ -131,6 +131,11 @@ void change_append_event(struct buffer *records, struct bytes event)
 void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s)
 {
     append_pair(records, RECORD_LEASE, id, ttl_s);
+}
+
+void change_append_nonce(struct buffer *records, uint64_t nonce)
+{
+    protobuf_append_number(records, RECORD_NONCE, nonce);
 }
 
 bool change_next(struct protobuf_reader *records, struct archive_change *change)

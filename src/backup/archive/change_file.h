@@ -13,6 +13,7 @@
  *              1  times of the events that follow: {1: made after, 2: seen at}
  *              2  an mvccpb.Event, as the watch has sent it
  *              3  a lease: {1: id, 2: granted TTL in seconds}
+ *              4  a nonce, which readers ignore
  *     32   SHA-256 of all bytes before
  *
  * It is valid if and only if its checksum matches, its numbers are within their limits, and its events have each
@@ -117,6 +118,7 @@ bool change_read_event(struct bytes event, struct archive_change *out);
 void change_append_times(struct buffer *records, uint64_t after_ms, uint64_t seen_ms);
 void change_append_event(struct buffer *records, struct bytes event);
 void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s);
+void change_append_nonce(struct buffer *records, uint64_t nonce);
 
 /*
  * Encoders append to `out`. Decoders return NULL, or a static text that says what is wrong; that is change_file_unknown

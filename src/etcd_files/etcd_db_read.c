@@ -171,10 +171,13 @@ static enum error note_version(struct importing *importing, const struct bolt_it
                 version.mod_revision, version.key.size, STORE_KEY_BYTES_MAX);
         return ERR_TOO_LARGE;
     }
-    MEM_GROW(importing->versions, importing->version_count, importing->version_capacity);
-    importing->versions[importing->version_count++] = item->element;
     struct snapshot_header *header = importing->header;
     if (version.mod_revision > header->position) header->position = version.mod_revision;
+    /* `etcdutl snapshot restore --bump-revision` stores an empty message, which only sets the revision. */
+    if (item->value.size == 0 && !version.is_deletion) return ERR_OK;
+
+    MEM_GROW(importing->versions, importing->version_count, importing->version_capacity);
+    importing->versions[importing->version_count++] = item->element;
     return version.mod_revision == header->floor ? note_gaps(importing, version.sub_revision) : ERR_OK;
 }
 

@@ -32,7 +32,9 @@ static enum error open_directory(struct storage *storage, int *fd, char *text)
     const struct directory *directory = (struct directory *)storage;
     int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC;
     *fd = directory->pinned_fd >= 0 ? openat(directory->pinned_fd, ".", flags) : open(directory->path, flags);
-    return *fd >= 0 ? ERR_OK : storage_fail_system(text, "opendir");
+    if (*fd >= 0) return ERR_OK;
+    return errno == ENOENT ? storage_fail(text, ERR_IO, "the directory is gone; mount it, or create it again")
+                           : storage_fail_system(text, "opendir");
 }
 
 static enum error directory_pin(struct storage *storage, char *text)

@@ -1,11 +1,14 @@
 #include "backup/storage/encrypted.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <nettle/base16.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/crc32c.h"
@@ -23,6 +26,7 @@ struct header {
 struct encrypted {
     struct storage storage;
     struct storage *inner;
+    char key_file[PATH_MAX];
     uint8_t secret[AEAD_KEY_BYTES];
     atomic_bool is_key_proven; /* the key has fitted a file */
 };
@@ -235,26 +239,6 @@ static enum error encrypted_remove(struct storage *storage, const char *name, ch
     return inner->remove(inner, name, text);
 }
 
-static enum error encrypted_pin(struct storage *storage, char *text)
-{
-    struct storage *inner = ((struct encrypted *)storage)->inner;
-    return inner->pin == NULL ? ERR_OK : inner->pin(inner, text);
-}
-
-static void encrypted_unpin(struct storage *storage)
-{
-    struct storage *inner = ((struct encrypted *)storage)->inner;
-    if (inner->unpin != NULL) inner->unpin(inner);
-}
-
-static void encrypted_close(struct storage *storage)
-{
-    struct encrypted *encrypted = (struct encrypted *)storage;
-    encrypted->inner->close(encrypted->inner);
-    explicit_bzero(encrypted, sizeof *encrypted);
-    mem_free(encrypted);
-}
-
 static enum error read_secret(const char *path, uint8_t secret[static AEAD_KEY_BYTES], char *text)
 {
     char digits[4 * AEAD_KEY_BYTES];
@@ -277,6 +261,45 @@ static enum error read_secret(const char *path, uint8_t secret[static AEAD_KEY_B
     return ERR_OK;
 }
 
+/* A key that only this process still has makes files that nobody can read. A key file may be removed on purpose. */
+static enum error check_key_file(const struct encrypted *encrypted, char *text)
+{
+    struct stat status;
+    if (stat(encrypted->key_file, &status) != 0 || !S_ISREG(status.st_mode)) return ERR_OK;
+    if (access(encrypted->key_file, R_OK) != 0) return ERR_OK;
+
+    uint8_t secret[AEAD_KEY_BYTES];
+    enum error error = read_secret(encrypted->key_file, secret, text);
+    if (error == ERR_OK && memcmp(secret, encrypted->secret, sizeof secret) != 0) {
+        error = storage_fail(text, ERR_CONFIG,
+                             "the key file %.200s has another key now; put the old one back, or use a new target",
+                             encrypted->key_file);
+    }
+    explicit_bzero(secret, sizeof secret);
+    return error;
+}
+
+static enum error encrypted_pin(struct storage *storage, char *text)
+{
+    struct encrypted *encrypted = (struct encrypted *)storage;
+    enum error error = check_key_file(encrypted, text);
+    return error != ERR_OK || encrypted->inner->pin == NULL ? error : encrypted->inner->pin(encrypted->inner, text);
+}
+
+static void encrypted_unpin(struct storage *storage)
+{
+    struct storage *inner = ((struct encrypted *)storage)->inner;
+    if (inner->unpin != NULL) inner->unpin(inner);
+}
+
+static void encrypted_close(struct storage *storage)
+{
+    struct encrypted *encrypted = (struct encrypted *)storage;
+    encrypted->inner->close(encrypted->inner);
+    explicit_bzero(encrypted, sizeof *encrypted);
+    mem_free(encrypted);
+}
+
 enum error encrypted_open(const char *key_file, struct storage **storage, char *text)
 {
     struct encrypted encrypted = {.storage = {.list = encrypted_list,
@@ -288,6 +311,7 @@ enum error encrypted_open(const char *key_file, struct storage **storage, char *
                                               .unpin = encrypted_unpin,
                                               .allows_concurrent_reads = (*storage)->allows_concurrent_reads},
                                   .inner = *storage};
+    snprintf(encrypted.key_file, sizeof encrypted.key_file, "%s", key_file);
     enum error error = read_secret(key_file, encrypted.secret, text);
     if (error == ERR_OK) *storage = memcpy(mem_alloc(sizeof encrypted), &encrypted, sizeof encrypted);
     return error;

@@ -51,7 +51,11 @@ enum error storage_fail_system(char *text, const char *what)
     if (number == ENOSPC || number == EDQUOT) {
         return storage_fail(text, ERR_NO_SPACE, "%s: %s; make room on this disk", what, cause);
     }
-    if (number == EACCES || number == EPERM || number == EROFS) {
+    if (number == EROFS) {
+        return storage_fail(text, ERR_NO_PERMISSION, "%s: %s; check the mount, and a service's ReadWritePaths=", what,
+                            cause);
+    }
+    if (number == EACCES || number == EPERM) {
         return storage_fail(text, ERR_NO_PERMISSION, "%s: %s; give the user with id %u access", what, cause, geteuid());
     }
     return storage_fail(text, ERR_IO, "%s: %s; check the path and its disk", what, cause);

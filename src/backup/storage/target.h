@@ -49,7 +49,7 @@ void target_close(struct target *target);
 
 /* Usually each call resolves a directory's path again, and so sees a new mount. Between these two calls, all calls use
    the directory that the path led to at first. So a caller can check whose archive it is, and then change it. Pins
-   don't nest; target_unpin is harmless without a pin. */
+   don't nest; target_unpin is harmless without a pin. ERR_CONFIG if the key file has been overwritten. */
 enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES]);
 void target_unpin(struct target *target);
 

@@ -160,6 +160,25 @@ class ArchiveTest(e2e.TestCase):
     def put(self, key, value):
         return self.source.nodes[0].request("POST", "/v1/data", {"k": key, "v": value}).json()["revision"]
 
+    def test_old_objects_that_are_cold_or_locked_stop_nothing(self):
+        self.start_cluster(1)
+        self.start_archiver("--copy-every=1s", "--keep=1s")
+        prefix, locked = self.server.bucket / "prod", "changes-000000000001"
+
+        def reject(method, path):
+            if method == "GET" and path.endswith("archive-id") and (prefix / locked).exists():
+                return 403, "InvalidObjectState", "it is in cold storage"
+            return (403, "AccessDenied", "it has a legal hold") if method == "DELETE" and path.endswith(locked) else None
+
+        self.front.choose = reject
+        first_copy = e2e.wait_until(lambda: min(prefix.glob("copy-*"), default=None), "a full copy")
+        e2e.wait_until(lambda: not first_copy.exists(), "the first copy expires")
+        revision = self.put("key", "value")
+        self.wait_until_safe(revision)
+        self.kill_archiver()
+        self.assertIn("legal hold", self.log.read_text())
+        self.assertIn("key", self.assert_restores(revision, through=self.front))
+
     def test_a_full_bucket_loses_nothing(self):
         self.start_cluster(1)
         self.start_archiver()

@@ -205,11 +205,39 @@ class SafetyTest(archiver.TestCase):
         writer.wait_for_copies(2)
         writer.wait_until(lambda: "ambiguous" in self.read("key", f"--at={twice}").stderr, "the time has come again")
 
+    @unittest.skipIf(e2e.SANITIZED, "libfaketime doesn't work with sanitizers")
+    def test_an_archiver_with_a_wrong_clock_doesnt_displace_a_working_one(self):
+        writer, clock = self.archiver(), Clock(self)
+        self.save(writer, "key")
+        clock.set(-3 * DAY_S)
+        standby = self.archiver(environment=clock.environment)
+        self.save(standby, "seen by both")
+        self.assertEqual((standby.metric("writing"), len(self.check(self.target)["spans"])), (0, 1))
+        writer.end()
+        self.save(standby, "taken over")
+
+    def test_nothing_is_written_with_a_key_that_was_overwritten(self):
+        key = self.directory() / "key"
+        key.touch(0o600)
+        key.write_text("5a" * 32)
+        writer = self.archiver(f"--key-file={key}")
+        self.save(writer, "before")
+        key.write_text("77" * 32)
+        revision = put(self.node, "meanwhile")
+        writer.wait_until(lambda: "has another key now" in writer.log(), "a warning")
+        self.assertLess(writer.metric("safe_revision"), revision)
+        key.write_text("5a" * 32)
+        self.save(writer, "again")
+
     def test_an_error_that_retrying_cant_fix_ends_the_archiver(self):
+        blocked = self.directory()
+        (blocked / "changes-000000000002").mkdir()
+        stuck = self.archiver(node=self.new_node(), target=blocked)
         writer = self.archiver().wait_for_copies(1)
         for command in (("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
             self.succeeds(*command, f"--endpoints={self.node.endpoint()}")
         self.assertIn("check the archiver's user", writer.wait_for_failure())
+        self.assertIn("changes-000000000002, but has no such file", stuck.wait_for_failure())
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ contents, which are those that the etcd had."""
 # needs: go
 
 import random
+import shutil
 import subprocess
 
 import coracle
@@ -12,7 +13,7 @@ from coracle import e2e
 from test_migration import PROGRAMS, Etcd
 
 import archiver
-from archiver import Archiver, call, contents, encoded
+from archiver import Archiver, call, contents, encoded, put
 
 REQUESTS = 200 if e2e.QUICK else 3000
 
@@ -20,7 +21,8 @@ REQUESTS = 200 if e2e.QUICK else 3000
 class ArchiveTest(archiver.TestCase):
     def setUp(self):
         programs = coracle.HERE.parents[1] / "build" / "etcd-programs"
-        subprocess.run(["go", "build", "-o", programs / "etcd", PROGRAMS["etcd"]], cwd=coracle.HERE, check=True)
+        for name in ("etcd", "etcdutl"):
+            subprocess.run(["go", "build", "-o", programs / name, PROGRAMS[name]], cwd=coracle.HERE, check=True)
         self.etcd = Etcd(programs, self.directory() / "etcd")
         self.addCleanup(self.etcd.end)
         self.etcd.start()
@@ -86,6 +88,28 @@ class ArchiveTest(archiver.TestCase):
             self.assertEqual(len(self.check(target)["spans"]), 1)
         for target, endpoint in zip(targets, (self.etcd.endpoint, self.node.endpoint())):
             self.assertIn("restore drill passed", self.succeeds("archive", "check", target, "--restore", f"--endpoints={endpoint}"))
+
+    def test_a_restore_with_a_small_bump_is_told_from_a_compaction(self):
+        target, etcd = self.directory() / "archive", self.etcd
+        put(etcd, "before")
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+        call(etcd, "kv/compaction", {"revision": max(put(etcd, "missed") for _ in range(20)), "physical": True})
+        Archiver(self, target, etcd.endpoint).wait_until_safe().stop()
+
+        etcd.process.terminate()
+        etcd.process.wait()
+        database = shutil.copy(etcd.directory / "member/snap/db", self.directory())
+        shutil.rmtree(etcd.directory)
+        same_id = [flag for flag in etcd.command[1:] if flag.startswith(("--data-dir", "--initial-"))]
+        bump = ("--skip-hash-check", "--bump-revision=100", "--mark-compacted")
+        subprocess.run([etcd.programs / "etcdutl", "snapshot", "restore", database, *same_id, *bump], capture_output=True, check=True)
+        etcd.start()
+        self.assertIn("restored or wiped since", Archiver(self, target, etcd.endpoint).wait_for_failure())
+
+        writer = Archiver(self, target, etcd.endpoint, "--new-timeline=2").wait_for_copies(1)
+        put(etcd, "after")
+        writer.wait_until_safe().stop()
+        self.assertEqual(contents(self.restored(target)), contents(etcd))
 
 
 if __name__ == "__main__":

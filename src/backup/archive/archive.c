@@ -342,10 +342,12 @@ static enum error read_identity(struct archive *archive)
 {
     struct archive_marker marker;
     enum error error = read_marker(archive, ARCHIVE_ID_NAME, &marker);
-    if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_DAMAGED) return error;
+    if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_DAMAGED && error != ERR_CONFIG) return error;
 
     bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;
     archive->id_marker = is_intact ? ID_MARKER_INTACT : error == ERR_NO_FILE ? ID_MARKER_MISSING : ID_MARKER_CORRUPT;
+    /* It is the oldest object, and so the first one that a lifecycle rule moves to cold storage. */
+    if (error == ERR_CONFIG) archive->id_marker = ID_MARKER_UNREADABLE;
     archive->identity = is_intact ? marker : (struct archive_marker){0};
     return ERR_OK;
 }
@@ -460,11 +462,15 @@ static enum error scan_once(struct archive *archive)
     if (error == ERR_OK) error = read_identity(archive);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_CHANGES);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_MERGED);
+    if (error == ERR_OK && archive->id_marker == ID_MARKER_UNREADABLE && archive->newest.archive_id == 0) {
+        /* No change file can stand in for it. */
+        error = read_identity(archive);
+        if (error == ERR_OK) error = archive->id_marker == ID_MARKER_UNREADABLE ? ERR_CONFIG : ERR_PRECONDITION;
+    }
     if (error == ERR_OK && archive->newest.number == 0) error = check_is_empty(archive);
     if (error == ERR_OK && archive->id_marker != ID_MARKER_INTACT && archive->newest.archive_id != 0) {
-        observer_warn(archive->observer,
-                      "%s/" ARCHIVE_ID_NAME " is missing or corrupt; the newest change file is trusted instead",
-                      archive->place);
+        observer_warn(archive->observer, "%s/" ARCHIVE_ID_NAME " %s; the newest change file is trusted instead",
+                      archive->place, archive_lacks_id_marker(archive) ? "is missing or corrupt" : "can't be read");
         archive->identity = (struct archive_marker){.archive_id = archive->newest.archive_id, .has_0_4_files = true};
     }
     if (error == ERR_OK) error = find_end_mark(archive, &marks);

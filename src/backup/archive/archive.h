@@ -36,7 +36,7 @@ struct archive {
 
     /* Set by archive_scan, and partly by archive_follow. */
     struct archive_marker identity; /* all zero if the archive is empty, or only release 0.4 has written it */
-    enum { ID_MARKER_MISSING, ID_MARKER_CORRUPT, ID_MARKER_INTACT } id_marker;
+    enum { ID_MARKER_MISSING, ID_MARKER_CORRUPT, ID_MARKER_UNREADABLE, ID_MARKER_INTACT } id_marker;
     struct change_head newest; /* the newest intact change file; all zero if the archive is empty */
     struct catalog catalog;    /* of that file */
     uint64_t last_number;      /* above newest.number if later files are known to be corrupt or missing */
@@ -57,6 +57,12 @@ struct archive {
 
     struct archive_cache *cache;
 };
+
+/* Returns true if the archiver must write ARCHIVE_ID_NAME. */
+static inline bool archive_lacks_id_marker(const struct archive *archive)
+{
+    return archive->id_marker == ID_MARKER_MISSING || archive->id_marker == ID_MARKER_CORRUPT;
+}
 
 /* Returns true if `place` is in S3, or is a directory with objects of an archive. */
 bool archive_is_at(const char *place);

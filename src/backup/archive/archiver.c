@@ -16,7 +16,8 @@
 #define EARLY_WRITE_BYTES (16u << 20)
 /* How long after its promised time another archiver's file counts as overdue. */
 #define OVERDUE_MS 2000u
-/* A cluster that is further ahead of its archive was restored with a bump; etcd's documentation suggests a billion. */
+/* A cluster that is further ahead of its archive was restored with a bump, also if it doesn't tell its log's index.
+   etcd's documentation suggests a billion. */
 #define REVISION_BUMP_MIN 500000000u
 
 /* A larger change of the wall clock against the steady one is a step. */
@@ -468,7 +469,9 @@ static void take_audit(struct archiver *archiver, const struct archive_job *job)
         break;
     }
 
-    archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintainer.started_ms);
+    /* An audit doesn't move the head on, so it spares only the writer its reading back. */
+    if (job->maintenance.is_writer)
+        archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintainer.started_ms);
     archiver->status.size_bytes = job->maintenance.size_bytes;
     if (!job->maintenance.is_writer) return;
     if (job->maintenance.missing_count > archiver->missing_count) {
@@ -495,7 +498,7 @@ static void finish_maintenance(struct archiver *archiver)
         slot->retry.at_ms = now_ms + RETRY_PAUSE_MS;
     }
     uint64_t scaled_ms = period_ms + period_ms * job->maintenance.object_count / AUDIT_OBJECTS_PER_PERIOD;
-    period_ms = MAX(period_ms, MIN(scaled_ms, AUDIT_PERIOD_MS_MAX));
+    period_ms = MIN(scaled_ms, AUDIT_PERIOD_MS_MAX);
     if (job->maintenance.frees_space) period_ms = MIN(period_ms, RETRY_PAUSE_MS_MAX + period_ms / 10);
     bool is_unfinished = job->maintenance.has_more_work || job->maintenance.audit == AUDIT_INCONCLUSIVE ||
                          job->maintenance.audit == AUDIT_UNREADABLE;
@@ -575,6 +578,26 @@ static void note_written(struct archiver *archiver)
     buffer_free(&archiver->write.pack);
 }
 
+static bool is_clock_behind_head(const struct archiver *archiver)
+{
+    return archiver->now.wall_ms + ARCHIVE_UNSEEN_MS_MAX < archiver->archive->newest.position.cut_ms;
+}
+
+static bool is_clock_far_after_head(const struct archiver *archiver)
+{
+    const struct change_head *head = &archiver->archive->newest;
+    return archiver->now.wall_ms > head->position.cut_ms + head->heartbeat_ms + DOWNTIME_MS_MAX;
+}
+
+/* An archiver that starts usually writes at once, since its predecessor may have crashed. But with a wrong clock, it
+   would spoil the timestamps of one that is at work. So it stands by first, unless that may take long. */
+static bool takes_over_at_once(const struct archiver *archiver)
+{
+    const struct change_head *head = &archiver->archive->newest;
+    return head->is_last || head->interval_ms > ARCHIVE_HEARTBEAT_MS ||
+           !(is_clock_behind_head(archiver) || is_clock_far_after_head(archiver));
+}
+
 static void step_opening(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -627,7 +650,7 @@ static void step_opening(struct archiver *archiver)
         begin_verifying(archiver, true);
     } else if (is_first || !is_same || archive->newest.number <= before.number) {
         archiver->status.is_writer = false;
-        begin_verifying(archiver, true);
+        begin_verifying(archiver, !is_first || takes_over_at_once(archiver));
     } else {
         give_way(archiver);
     }
@@ -656,14 +679,13 @@ static void begin_writing(struct archiver *archiver)
 {
     const struct archive *archive = archiver->archive;
     const struct change_head *head = &archive->newest;
-    uint64_t wall_ms = archiver->now.wall_ms;
     archiver->status.state = ARCHIVER_WRITING;
     archiver->begins_line = false;
     if (archive->last_number != head->number) {
         begin_line(archiver, LINE_CORRUPTION);
-    } else if (wall_ms + ARCHIVE_UNSEEN_MS_MAX < head->position.cut_ms || archiver->has_clock_step) {
+    } else if (is_clock_behind_head(archiver) || archiver->has_clock_step) {
         begin_line(archiver, LINE_CLOCK);
-    } else if (wall_ms > head->position.cut_ms + head->heartbeat_ms + DOWNTIME_MS_MAX) {
+    } else if (is_clock_far_after_head(archiver)) {
         begin_line(archiver, LINE_DOWNTIME);
     }
 }
@@ -710,12 +732,13 @@ static void reject_cluster(struct archiver *archiver, const struct feed_status *
     }
 }
 
-/* `etcdutl snapshot restore --bump-revision --mark-compacted` keeps the cluster's id, and looks like a compaction. */
+/* `etcdutl snapshot restore --bump-revision --mark-compacted` keeps the cluster's id, and looks like a compaction. But
+   the restored cluster's log is too short to have made the missed revisions. */
 static bool is_revision_bump(const struct archiver *archiver, const struct feed_status *feed)
 {
     const struct archive_position *position = &archiver->archive->newest.position;
     uint64_t missed = feed->cluster.revision - MIN(feed->cluster.revision, position->revision);
-    return missed >= REVISION_BUMP_MIN;
+    return feed->log_start_revision > position->revision || missed >= REVISION_BUMP_MIN;
 }
 
 /* Two live clusters may have the same id, so even a compaction is believed only if nobody else continues the archive. */
@@ -725,7 +748,7 @@ static void step_contested(struct archiver *archiver, const struct feed_status *
     uint64_t number = head->number, timeline = head->timeline, now_ms = archiver->now.steady_ms;
     bool is_other = feed->state == FEED_OTHER_HISTORY || is_revision_bump(archiver, feed);
     archiver->verified = (struct change_head){0};
-    if (!follow_archive(archiver)) return;
+    if (feed->awaits_log_start || !follow_archive(archiver)) return;
     note_success(&archiver->retry);
 
     bool is_allowed = !is_other || (archiver->options->new_timeline == timeline + 1 && !archiver->has_unused_timeline);
@@ -961,16 +984,21 @@ static void write_file(struct archiver *archiver)
         return;
     }
     if (error != ERR_OK && error != ERR_EXISTS) {
-        if (error == ERR_NO_SPACE && archiver->retry.error != ERR_NO_SPACE) archiver->audit_at_ms = 0;
+        /* The audit frees space, or finds out whether a restore would fail too. */
+        if (error != ERR_NETWORK && archiver->retry.error != error) archiver->audit_at_ms = 0;
         note_target_failure(archiver, "changes can't be written, and wait", error);
         return;
     }
 
     if (!follow_archive(archiver)) return;
     if (archive->newest.number < archiver->write.head.number) {
-        snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but doesn't list it", archive->place,
-                 name);
-        note_target_failure(archiver, "changes can't be written, and wait", ERR_IO);
+        /* A listing may be stale for a while, but a file that can't be read either won't appear. */
+        error = archive_read_object(archive, archive_object_of(OBJECT_CHANGES, archiver->write.head.number));
+        bool is_lost = error == ERR_DAMAGED && archive->missing.kind != OBJECT_UNKNOWN;
+        snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but %s", archive->place, name,
+                 is_lost ? "has no such file; remove whatever else has that name, or use a new target"
+                         : "doesn't list it");
+        note_target_failure(archiver, "changes can't be written, and wait", is_lost ? ERR_CONFIG : ERR_IO);
         return;
     }
     note_success(&archiver->retry);
@@ -990,8 +1018,8 @@ static void step_writing(struct archiver *archiver, const struct feed_status *fe
 {
     const struct archive *archive = archiver->archive;
     if (archiver->write.pack.size == 0 && is_file_due(archiver, feed)) {
-        if (archive->id_marker != ID_MARKER_INTACT) create_identity(archiver);
-        if (archive->id_marker != ID_MARKER_INTACT || archiver->status.state != ARCHIVER_WRITING) return;
+        if (archive_lacks_id_marker(archive)) create_identity(archiver);
+        if (archive_lacks_id_marker(archive) || archiver->status.state != ARCHIVER_WRITING) return;
         build_file(archiver);
     }
 

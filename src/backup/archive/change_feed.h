@@ -40,6 +40,10 @@ struct feed_status {
         uint64_t id, revision, users;
         uint64_t steady_ms; /* when the probe was sent */
     } cluster;
+    /* Set by the owner after FEED_COMPACTED. A Raft log entry makes at most one revision, so the cluster's log began at
+       this revision or a later one. 0 if that is unknown. */
+    uint64_t log_start_revision;
+    bool awaits_log_start;
 };
 
 /* All zero is an idle feed. The owner reads `status`, `may_watch` and `goal_revision`, appends lease records to

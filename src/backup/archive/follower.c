@@ -27,7 +27,7 @@
 
 /* Fields of etcd's responses. */
 enum { RESPONSE_HEADER = 1, HEADER_CLUSTER = 1, HEADER_MEMBER = 2, HEADER_REVISION = 3, WATCH_REASON = 6 };
-enum { LEASE_ID = 2, LEASE_GRANTED_TTL = 4, AUTH_ENABLED = 2, AUTH_REVISION = 3, STATUS_LEADER = 4 };
+enum { LEASE_ID = 2, LEASE_GRANTED_TTL = 4, AUTH_ENABLED = 2, AUTH_REVISION = 3, STATUS_LEADER = 4, STATUS_INDEX = 5 };
 
 /* Consecutive permanent errors of one kind of call. */
 struct rejection {
@@ -48,11 +48,13 @@ struct follower {
     struct buffer leases_to_ask; /* u64 ids */
     uint32_t lease_requests;     /* in flight */
     uint64_t error_count;
+    uint64_t log_start_revision;  /* see struct feed_status */
+    bool has_asked_for_log_start; /* since the last reset, the request has had an outcome */
     struct rejection probe_rejection, watch_rejection;
 
     struct store *known_leases; /* has no keys */
     time_ns known_leases_until;
-    struct client_call *watch, *probe, *users_request, *status_request;
+    struct client_call *watch, *probe, *users_request, *status_request, *log_start_request;
     time_ns watch_at, probe_at, users_at, status_at; /* when the next one may begin */
     struct feed_probe sent_probe;
     uint64_t users;
@@ -186,6 +188,41 @@ static void avoid_leader(struct follower *follower, time_ns now)
     if (now < follower->status_at || follower->status_request != NULL || follower->watch == NULL) return;
     follower->status_at = now + STATUS_INTERVAL;
     follower->status_request = send_request(follower, ETCD_STATUS, &request.base, &handler);
+}
+
+/* ---- where the cluster's log began ---- */
+
+static void follower_log_start_message(void *user, struct bytes message)
+{
+    struct follower *follower = user;
+    uint64_t revision = protobuf_number_in(protobuf_bytes_in(message, RESPONSE_HEADER), HEADER_REVISION);
+    uint64_t index = protobuf_number_in(message, STATUS_INDEX);
+    pthread_mutex_lock(&follower->lock);
+    if (!follower->was_reset && index != 0 && revision > index) follower->log_start_revision = revision - index;
+    pthread_mutex_unlock(&follower->lock);
+}
+
+static void follower_log_start_closed(void *user, const struct client_outcome *outcome)
+{
+    struct follower *follower = user;
+    (void)outcome;
+    pthread_mutex_lock(&follower->lock);
+    follower->log_start_request = NULL;
+    follower->has_asked_for_log_start = !follower->was_reset;
+    pthread_mutex_unlock(&follower->lock);
+}
+
+static bool awaits_log_start(const struct follower *follower)
+{
+    return follower->feed.status.state == FEED_COMPACTED && !follower->has_asked_for_log_start;
+}
+
+static void ask_for_log_start(struct follower *follower)
+{
+    static const struct client_handler handler = {.message = follower_log_start_message,
+                                                  .closed = follower_log_start_closed};
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    follower->log_start_request = send_request(follower, ETCD_STATUS, &request.base, &handler);
 }
 
 /* ---- users and leases ---- */
@@ -336,6 +373,7 @@ static void close_watch(struct follower *follower)
 {
     cancel_call(&follower->watch);
     cancel_call(&follower->probe);
+    cancel_call(&follower->log_start_request);
     change_feed_end_watch(&follower->feed);
     if (follower->was_reset) follower->known_leases_until = 0;
     follower->was_reset = follower->watch_is_over = false;
@@ -364,6 +402,7 @@ static time_ns follower_tick(void *user)
     if (follower->users_request == NULL && now >= follower->users_at) ask_for_users(follower, now);
     if (follower->probe == NULL && now >= follower->probe_at) send_probe(follower, now);
     if (follower->feed.may_watch && follower->watch == NULL && !is_backlogged(follower)) open_watch(follower);
+    if (follower->log_start_request == NULL && awaits_log_start(follower)) ask_for_log_start(follower);
     ask_for_leases(follower, now);
     pthread_mutex_unlock(&follower->lock);
 
@@ -406,6 +445,8 @@ void follower_reset(struct follower *follower, enum feed_mode mode, const struct
     change_feed_reset(&follower->feed, mode, position);
     buffer_free(&follower->leases_to_ask);
     follower->was_reset = true;
+    follower->has_asked_for_log_start = false;
+    follower->log_start_revision = 0;
     pthread_mutex_unlock(&follower->lock);
 }
 
@@ -426,6 +467,8 @@ struct feed_status follower_take(struct follower *follower, struct buffer *recor
         pthread_mutex_lock(&follower->lock);
     }
     struct feed_status status = change_feed_take(&follower->feed, records, follower_steady_ms());
+    status.log_start_revision = follower->log_start_revision;
+    status.awaits_log_start = awaits_log_start(follower);
     pthread_mutex_unlock(&follower->lock);
     return status;
 }

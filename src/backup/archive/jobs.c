@@ -16,6 +16,7 @@
 /* These bound one run, so that audits go on during a backlog. */
 #define MERGES_PER_RUN_MAX 32u
 #define REMOVALS_PER_RUN_MAX 4096u
+#define FAILED_REMOVALS_PER_RUN_MAX 16u
 
 /* ---- a full copy ---- */
 
@@ -131,7 +132,7 @@ static enum error audit_archive(struct archive_job *job)
     enum error error = scan_own_archive(job);
     /* A full target may keep the core from repairing these, so they mustn't keep this job from freeing space. */
     bool is_unexpected = error == ERR_OK && job->maintenance.is_writer && !job->maintenance.frees_space &&
-                         (archive->last_number != archive->newest.number || archive->id_marker != ID_MARKER_INTACT);
+                         (archive->last_number != archive->newest.number || archive_lacks_id_marker(archive));
     if (error == ERR_PRECONDITION || is_unexpected) {
         job->maintenance.audit = AUDIT_OTHER_STATE;
         return ERR_OK;
@@ -201,10 +202,25 @@ static enum error find_boundary(struct archive_job *job)
     }
 }
 
-static enum error remove_object(struct archive *archive, struct archive_object object)
+static bool may_remove(const struct archive_job *job)
 {
-    char name[TARGET_NAME_BYTES];
-    return target_remove(archive->target, archive_object_name(object, name), archive->text);
+    return job->maintenance.removal.failed_count < FAILED_REMOVALS_PER_RUN_MAX;
+}
+
+/* A failure is reported at the end of the run: an object that is locked mustn't keep others from expiring or merging. */
+static bool remove_object(struct archive_job *job, struct archive_object object)
+{
+    char name[TARGET_NAME_BYTES], text[ERROR_TEXT_BYTES];
+    enum error error = target_remove(job->archive->target, archive_object_name(object, name), text);
+    if (error == ERR_OK) return true;
+
+    if (job->maintenance.removal.failed_count++ == 0) {
+        job->maintenance.removal.error = error;
+        snprintf(job->maintenance.removal.text, ERROR_TEXT_BYTES, "%s", text);
+    }
+    /* Each further attempt might wait for its timeouts. */
+    if (error == ERR_NETWORK) job->maintenance.removal.failed_count = FAILED_REMOVALS_PER_RUN_MAX;
+    return false;
 }
 
 static bool is_obsolete(const struct archive_job *job, struct archive_object object)
@@ -221,24 +237,27 @@ static bool is_obsolete(const struct archive_job *job, struct archive_object obj
     return may_be_own && (is_abandoned || catalog_is_obsolete(&job->catalog, object));
 }
 
-static enum error sweep_obsolete(struct archive_job *job)
+static void sweep_obsolete(struct archive_job *job)
 {
     struct archive *archive = job->archive;
-    enum error error = ERR_OK;
+    struct archive_object *last_failed = &job->maintenance.last_failed_removal;
+    size_t start = archive_listed_from(archive, last_failed->kind, last_failed->first + 1);
     uint64_t removed_count = 0;
-    for (size_t i = 0; i < archive->listing_count && error == ERR_OK; i++) {
-        const struct listed_object *listed = &archive->listing[i];
+    for (size_t i = 0; i < archive->listing_count && may_remove(job); i++) {
+        const struct listed_object *listed = &archive->listing[(start + i) % archive->listing_count];
         if (!is_obsolete(job, listed->object)) continue;
         if (removed_count == REMOVALS_PER_RUN_MAX) {
             job->maintenance.has_more_work = true;
             break;
         }
-        if ((error = remove_object(archive, listed->object)) != ERR_OK) break;
+        if (!remove_object(job, listed->object)) {
+            *last_failed = listed->object;
+            continue;
+        }
         job->maintenance.size_bytes -= MIN(listed->size_bytes, job->maintenance.size_bytes);
         removed_count += listed->object.kind != OBJECT_END;
     }
     if (removed_count > 0) logger_info(job->logger, "removed old files", "count=%" PRIu64, removed_count);
-    return error;
 }
 
 /* ---- merge ---- */
@@ -254,10 +273,10 @@ static enum error remove_merged_singles(struct archive_job *job, struct archive_
         return ERR_OK;
     }
     for (size_t i = archive_listed_from(archive, OBJECT_CHANGES, merged.first);
-         error == ERR_OK && i < archive->listing_count; i++) {
+         error == ERR_OK && i < archive->listing_count && may_remove(job); i++) {
         struct archive_object single = archive->listing[i].object;
         if (single.kind != OBJECT_CHANGES || single.first > merged.last) break;
-        error = remove_object(archive, single);
+        remove_object(job, single);
     }
     return error;
 }
@@ -337,7 +356,7 @@ static enum error merge_changes(struct archive_job *job)
         struct archive_object located = archive_locate(archive, first)->object;
         if (located.kind == OBJECT_MERGED && located.last < job->head.number) {
             next = located.last + 1;
-            error = remove_merged_singles(job, located);
+            if (may_remove(job)) error = remove_merged_singles(job, located);
         } else if (first + file_count + tail > job->head.number + 1) {
             break;
         } else if (merge_count++ == MERGES_PER_RUN_MAX) {
@@ -363,9 +382,11 @@ static enum error maintain_archive(struct archive_job *job)
         retention_apply(&job->options->retention, job->maintenance.uptime_ms, job->maintenance.boundary, &job->catalog);
     }
     job->maintenance.missing_count = count_missing(job->archive, &job->catalog);
-    if (error == ERR_OK) error = sweep_obsolete(job);
+    job->maintenance.removal.failed_count = 0;
+    if (error == ERR_OK) sweep_obsolete(job);
     if (error == ERR_OK && !job->maintenance.frees_space) error = merge_changes(job);
-    return error;
+    if (error != ERR_OK || job->maintenance.removal.failed_count == 0) return error;
+    return storage_fail(job->archive->text, job->maintenance.removal.error, "%s", job->maintenance.removal.text);
 }
 
 void archive_job_run(struct archive_job *job)

@@ -7,7 +7,7 @@
  *   audit    Scan the archive as a restore does. Check that the newest full copy and every later change file are listed.
  *   scrub    Read them, and verify their checksums. Done when the core asks, or when the audit has missed something.
  *   expire   Find the boundary of retention, and read it: nothing expires in favor of a corrupt copy.
- *   sweep    Remove what the catalog doesn't keep.
+ *   sweep    Remove what the catalog doesn't keep. An object that can't be removed fails the job, but stops no step.
  *   merge    Replace runs of single change files by merged objects, which are read back before the files are removed.
  *
  * A job pins its target, and first checks that the archive there is the core's. It may be killed at any point.
@@ -64,6 +64,12 @@ struct archive_job {
         uint64_t missing_count; /* objects before the newest copy that should be there */
         uint64_t scrub_bytes, scrub_object_count;
         bool has_more_work;
+        struct {
+            uint32_t failed_count;
+            enum error error; /* of the first failure */
+            char text[ERROR_TEXT_BYTES];
+        } removal;
+        struct archive_object last_failed_removal; /* the next sweep begins after it */
 
         /* These last from run to run, until the core clears them. Copies are named by their first_file. */
         uint64_t boundary; /* verified; 0 if there is none */

@@ -234,6 +234,13 @@ static void note_success(struct retry *retry)
     retry->permanent_since_ms = 0;
 }
 
+/* After an outage, nothing may be safe until an audit has succeeded, so that one doesn't wait for its retry. */
+static void note_target_success(struct archiver *archiver)
+{
+    if (archiver->retry.error != ERR_OK) archiver->maintainer.retry.at_ms = 0;
+    note_success(&archiver->retry);
+}
+
 /* ---- what is safe ---- */
 
 /* Returns true if the position has all that the cluster had at that revision and with those users. */
@@ -628,7 +635,7 @@ static void step_opening(struct archiver *archiver)
         return;
     }
 
-    note_success(&archiver->retry);
+    note_target_success(archiver);
     note_head(archiver);
     archiver->read_back_ms = started_ms;
     archiver->audit_at_ms = archiver->maintainer.retry.at_ms = 0;
@@ -749,7 +756,7 @@ static void step_contested(struct archiver *archiver, const struct feed_status *
     bool is_other = feed->state == FEED_OTHER_HISTORY || is_revision_bump(archiver, feed);
     archiver->verified = (struct change_head){0};
     if (feed->awaits_log_start || !follow_archive(archiver)) return;
-    note_success(&archiver->retry);
+    note_target_success(archiver);
 
     bool is_allowed = !is_other || (archiver->options->new_timeline == timeline + 1 && !archiver->has_unused_timeline);
     bool is_idle = head->is_last || has_written_head(archiver) ||
@@ -788,7 +795,7 @@ static void step_standing_by(struct archiver *archiver, const struct feed_status
     if (!is_owed) archiver->owed_since_ms = now_ms;
     if (now_ms - archiver->read_back_ms < (is_owed ? head->interval_ms : period_ms) || !follow_archive(archiver))
         return;
-    note_success(&archiver->retry);
+    note_target_success(archiver);
 
     bool sees_cluster = feed->cluster.steady_ms + OVERDUE_MS > now_ms;
     if (sees_cluster && (head->is_last || now_ms >= archiver->owed_since_ms + head->interval_ms + OVERDUE_MS)) {
@@ -1001,7 +1008,7 @@ static void write_file(struct archiver *archiver)
         note_target_failure(archiver, "changes can't be written, and wait", is_lost ? ERR_CONFIG : ERR_IO);
         return;
     }
-    note_success(&archiver->retry);
+    note_target_success(archiver);
     if (!has_written_head(archiver)) {
         give_way(archiver);
         return;
@@ -1037,7 +1044,7 @@ static void step_writing(struct archiver *archiver, const struct feed_status *fe
                archiver->now.steady_ms - archiver->read_back_ms >= intervals_ms(archiver, READ_BACK_INTERVALS)) {
         uint64_t number = archive->newest.number;
         if (!follow_archive(archiver)) return;
-        note_success(&archiver->retry);
+        note_target_success(archiver);
         if (archive->newest.number != number) give_way(archiver);
     }
 }

@@ -186,7 +186,10 @@ static bool is_known_corrupt(const struct archive_job *job, const struct archive
 
 static enum error find_boundary(struct archive_job *job)
 {
-    const struct archive_copy *copy;
+    /* If changes can't be written, a boundary waits long for the file that records it. */
+    const struct archive_copy *copy = catalog_find(&job->catalog, job->maintenance.boundary);
+    if (copy != NULL && !is_copy_listed(job->archive, copy)) job->maintenance.boundary = 0;
+
     for (uint64_t below = UINT64_MAX;; below = copy->first_file) {
         copy = retention_boundary(&job->options->retention, &job->catalog, job->maintenance.uptime_ms, below);
         if (copy == NULL || copy->first_file <= job->maintenance.boundary) return ERR_OK;

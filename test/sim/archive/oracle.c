@@ -30,6 +30,7 @@ struct ledger {
     size_t count, capacity;
     struct claim newest; /* of the highest timeline; all zero if there is none */
     bool is_restorable;
+    bool has_lost_boundary;  /* an object was destroyed after a job had verified it, so older ones may expire in vain */
     struct change_head head; /* the highest change file; all zero after damage */
     uint64_t checked_removal_count, damage_count;
 };
@@ -298,6 +299,7 @@ void oracle_note_damage(struct volume *volume, bool may_be_relied_on)
     ledger->is_restorable = kept > 0;
     ledger->head = (struct change_head){0};
     ledger->damage_count++;
+    ledger->has_lost_boundary |= may_be_relied_on;
 }
 
 static void count_line(enum line_cause cause)
@@ -390,7 +392,9 @@ static void check_new_claim(struct process *process)
     }
     PROBE(CLAIM_RESTORED);
     if (!process->status.is_writer) PROBE(STANDBY_CLAIM);
-    record_claim(ledger_of(volumes.mounted), claim);
+    struct ledger *ledger = ledger_of(volumes.mounted);
+    ledger->has_lost_boundary &= process->is_misled;
+    if (!ledger->has_lost_boundary) record_claim(ledger, claim);
 }
 
 static void check_safe_time(const struct process *process)

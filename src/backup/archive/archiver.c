@@ -22,6 +22,7 @@
 
 /* A larger change of the wall clock against the steady one is a step. */
 #define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
+#define CLOCK_WARNING_MS 3600000u
 /* A longer time between two readings may be a jump of both clocks, and doesn't count as uptime. */
 #define UPTIME_STEP_MS_MAX 60000u
 /* After a longer downtime, it can't be told from a clock that was stepped forward. */
@@ -86,6 +87,7 @@ struct archiver {
     int64_t clock_offset_ms; /* wall minus steady, as the feed has it */
     bool has_clock_step;     /* the offset is out of date, and the line must end */
     uint64_t uptime_ms;      /* of this process */
+    uint64_t clock_warning_until_ms;
 
     struct probe probes[PROBES_MAX]; /* a ring */
     uint64_t probe_count;
@@ -315,13 +317,18 @@ static void update_problem(struct archiver *archiver)
         snprintf(problem, ERROR_TEXT_BYTES, "%s", retries[i]->text);
         return;
     }
-    snprintf(problem, ERROR_TEXT_BYTES, "%s",
-             archiver->archive->catalog.count == CATALOG_COPIES_MAX
-                 ? "the catalog is full, so no full copy is made; release old timelines with --expire-timeline, or "
-                   "lower --keep"
-             : archiver->missing_count > 0
-                 ? "older files are missing; `coracle archive check` lists what can still be restored"
-                 : "");
+
+    const char *text = "";
+    if (archiver->archive->catalog.count == CATALOG_COPIES_MAX) {
+        text = "the catalog is full, so no full copy is made; release old timelines with --expire-timeline, or lower "
+               "--keep";
+    } else if (archiver->missing_count > 0) {
+        text = "older files are missing; `coracle archive check` lists what can still be restored";
+    } else if (archiver->now.steady_ms < archiver->clock_warning_until_ms) {
+        text = "its clock was stepped within the last hour, or is behind the archive's times; check it. Nothing "
+               "expires because of that";
+    }
+    snprintf(problem, ERROR_TEXT_BYTES, "%s", text);
 }
 
 /* ---- jobs ---- */
@@ -540,6 +547,7 @@ static void begin_line(struct archiver *archiver, enum line_cause cause)
     archiver->status.state = ARCHIVER_WRITING;
     archiver->begins_line = true;
     archiver->cause = cause;
+    if (cause == LINE_CLOCK) archiver->clock_warning_until_ms = archiver->now.steady_ms + CLOCK_WARNING_MS;
     archiver->copier.retry.at_ms = 0;
 
     position.good_ms = position.cut_ms = 0;

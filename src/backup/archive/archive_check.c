@@ -158,11 +158,17 @@ static enum error check_objects(struct checker *checker)
             end_span(checker, "the changes are older than --keep says");
             has_previous = false;
         }
-        enum error error = check_copies(checker, number);
-        if (error == ERR_OK) error = archive_read(archive, number, has_previous ? previous : NULL);
-        report_progress(checker, 0);
+        enum error error = archive_read(archive, number, has_previous ? previous : NULL);
+        bool is_unlinked = error == ERR_DAMAGED && has_previous;
         has_previous = error == ERR_OK;
         if ((error = note_corruption(checker, error)) != ERR_OK) return error;
+        if (is_unlinked) {
+            /* If it is the file before that was replaced, a full copy may still begin with this one. */
+            end_span(checker, "a file is corrupt or missing");
+            has_previous = archive_read(archive, number, NULL) == ERR_OK;
+        }
+        if ((error = check_copies(checker, number)) != ERR_OK) return error;
+        report_progress(checker, 0);
         if (has_previous) {
             memcpy(previous, archive->file.head.checksum, sizeof previous);
             checker->result->file_count++;

@@ -52,6 +52,7 @@ struct replay {
     uint64_t revision;
     uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
     enum replay_end end;
+    bool has_skipped_copy; /* a newer copy is corrupt or missing */
 };
 
 /* ---- the full copy ---- */
@@ -377,7 +378,7 @@ static bool judge_replay(const struct replay *replay, struct buffer *problem)
     } else if (by_time ? unseen_ms > ARCHIVE_UNSEEN_MS_MAX : by_revision && replay->end != REPLAY_REACHED) {
         buffer_append_format(problem, "%s has a gap at that point; `coracle archive check` lists what it has\n",
                              archive->place);
-    } else if (!by_time && replay->end == REPLAY_GAP) {
+    } else if (!by_time && replay->end == REPLAY_GAP && replay->has_skipped_copy) {
         buffer_append_format(problem,
                              "the newest changes in %s can't be restored, since they have no intact full copy\n",
                              archive->place);
@@ -385,6 +386,9 @@ static bool judge_replay(const struct replay *replay, struct buffer *problem)
         if (by_time && unseen_ms > ARCHIVE_EXACT_MS) {
             observer_warn(archive->observer, "no archiver saw the cluster after %s, so later changes may be missing",
                           good);
+        } else if (!by_time && replay->end == REPLAY_GAP) {
+            observer_warn(archive->observer,
+                          "the changes after %s can't be restored, since their full copy wasn't made yet", good);
         }
         return true;
     }
@@ -406,6 +410,7 @@ static bool replay_best_copy(struct replay *replay, struct buffer *problem)
             buffer_append_format(problem, "%s\n", archive->text);
             return false;
         }
+        replay->has_skipped_copy = true;
         observer_warn(archive->observer, "%s; looking for an older full copy, whose users may differ", archive->text);
     }
     buffer_append_format(

@@ -164,7 +164,7 @@ static enum error check_objects(struct checker *checker)
         if ((error = note_corruption(checker, error)) != ERR_OK) return error;
         if (is_unlinked) {
             /* If it is the file before that was replaced, a full copy may still begin with this one. */
-            end_span(checker, "a file is corrupt or missing");
+            end_span_at_corruption(checker);
             has_previous = archive_read(archive, number, NULL) == ERR_OK;
         }
         if ((error = check_copies(checker, number)) != ERR_OK) return error;

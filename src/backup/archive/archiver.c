@@ -299,7 +299,8 @@ static void update_safe_point(struct archiver *archiver, const struct feed_statu
     if (is_current) safe_ms = MAX(safe_ms, (int64_t)MIN(feed->cluster.steady_ms, trusted_until_ms));
     if (safe_ms == 0) return;
 
-    if (status->safe_revision == 0 || safe_ms > status->safe_steady_ms) status->safe_steady_ms = safe_ms;
+    if (status->safe_timeline != verified->timeline || safe_ms > status->safe_steady_ms)
+        status->safe_steady_ms = safe_ms;
     status->safety = BACKUP_REPORT_SAFE;
     status->safe_revision = verified->position.revision;
     status->safe_timeline = verified->timeline;

@@ -113,8 +113,11 @@ func differences(ours, theirs map[string]string) []string {
 	return all
 }
 
-// Only we have this field: an etcd ignores it.
-const extension = "field etcdserverpb.SnapshotRequest.own_format"
+// Only we have these fields: an etcd ignores them.
+var extensions = []string{
+	"field etcdserverpb.SnapshotRequest.own_format",
+	"field etcdserverpb.SnapshotRequest.client_reports",
+}
 
 func TestDescriptorsAreEqual(t *testing.T) {
 	root := repoRoot(t)
@@ -145,7 +148,9 @@ func TestDescriptorsAreEqual(t *testing.T) {
 			t.Fatal(err)
 		}
 		facts := describe(file)
-		delete(facts, extension)
+		for _, extension := range extensions {
+			delete(facts, extension)
+		}
 		compared += len(facts)
 		if found := differences(facts, describe(theirs)); len(found) > 0 {
 			t.Errorf("%s.proto:\n%s", name, strings.Join(found, "\n"))

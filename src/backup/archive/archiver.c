@@ -257,7 +257,12 @@ static void remember_probe(struct archiver *archiver, const struct feed_status *
     if (feed->state == FEED_OTHER_HISTORY) return;
     struct probe probe = {feed->cluster.steady_ms, feed->cluster.id, feed->cluster.revision};
     struct probe *last = &archiver->probes[(archiver->probe_count - 1) % PROBES_MAX];
-    if (last->cluster_id == probe.cluster_id && last->revision == probe.revision) {
+    if (probe.steady_ms > last->steady_ms && probe.revision < last->revision) {
+        /* The cluster was restored or wiped, and may reach the verified revision again with other changes. */
+        archiver->verified = (struct change_head){0};
+        memset(archiver->probes, 0, sizeof archiver->probes);
+        *last = probe;
+    } else if (last->cluster_id == probe.cluster_id && last->revision == probe.revision) {
         *last = probe;
     } else if (probe.steady_ms >= last->steady_ms + spacing_ms) {
         archiver->probes[archiver->probe_count++ % PROBES_MAX] = probe;

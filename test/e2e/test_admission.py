@@ -343,7 +343,7 @@ class AttackTest(AdmissionCase):
 
     def test_a_hostile_name_is_rejected_even_with_the_secret(self):
         secret = secrets.token_hex(32)
-        node, *_ = nodes = self.begin(secret)
+        node, *_ = nodes = self.begin(secret, settings={**FAST, "rpc-timeout": 10000})  # also the handshake's deadline
         for name in ("x;touch RAN", "x\x1b[8m", "", "-x", "x" * 256):
             with self.attacker.dial(node) as link:
                 link.send(link.authenticate(self.attacker.key, peer.Key.of_secret(secret)))

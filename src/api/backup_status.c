@@ -122,7 +122,7 @@ void safe_points_report(const struct safe_points *points, struct backup_clock no
     for (size_t i = 0; i < ARRAY_COUNT(points->items); i++) {
         const struct safe_point *point = &points->items[i];
         if (point->version == 0) continue;
-        /* The wall clock may be set back, and the monotonic one stands still while the machine is suspended. */
+        /* The wall clock may be set back, and the monotonic one is paused while the machine is suspended. */
         time_ns wall = now.wall - point->heard.wall, monotonic = now.monotonic - point->heard.monotonic;
         uint64_t age_s = point->age_s + seconds_of(wall > monotonic ? wall : monotonic);
         out->lags[i] = (struct archive_lag){point->version, age_s < UINT32_MAX ? (uint32_t)age_s : UINT32_MAX};

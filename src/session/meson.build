@@ -1,5 +1,5 @@
 session_sources = files(
-    'refusal.c',
+    'rejection.c',
     'response_check.c',
     'session.c',
 )

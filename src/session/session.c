@@ -11,7 +11,7 @@
 #include "client/answer_error.h"
 #include "os/net.h"
 #include "os/tls.h"
-#include "session/refusal.h"
+#include "session/rejection.h"
 #include "session/response_check.h"
 #include "json/utf8.h"
 
@@ -246,10 +246,10 @@ static void *unpack_response(struct session *session, enum client_method method,
 }
 
 /* Replaces the server's text by a better sentence, if there is one. */
-static void explain_refusal(struct session *session, enum client_method method, const ProtobufCMessage *request)
+static void explain_rejection(struct session *session, enum client_method method, const ProtobufCMessage *request)
 {
     struct buffer sentence = {0};
-    if (refusal_explain(session->error, &session->options.credentials, method, request, &sentence)) {
+    if (rejection_explain(session->error, &session->options.credentials, method, request, &sentence)) {
         note_text(session, buffer_bytes(&sentence));
         session->explained = true;
     }
@@ -268,7 +268,7 @@ bool session_refused(struct session *session, enum client_method method, const P
     session->error = client_call_error(GRPC_INVALID_ARGUMENT, text);
     copy_text(text, session->said);
     note_text(session, text);
-    explain_refusal(session, method, request);
+    explain_rejection(session, method, request);
     if (session->options.credentials.user == NULL || !client_wants_token(text)) return false;
     client_renew_token(session->client);
     return true;
@@ -428,7 +428,7 @@ void *session_ask_extended(struct session *session, enum client_method method, c
     bool good = wait_for_answer(session, &call, buffer_bytes(&packed));
     buffer_free(&packed);
     if (!good) {
-        explain_refusal(session, method, request);
+        explain_rejection(session, method, request);
         return NULL;
     }
     return unpack_response(session, method, request, buffer_bytes(&session->answer), &session->arena);
@@ -448,7 +448,7 @@ const char *session_ask_rest(struct session *session, const char *method, const 
         return (const char *)session->answer.data;
     }
     session->explained = session->error != ERR_TIMEOUT; /* a node's own text says more than the error's */
-    explain_refusal(session, ETCD_METHOD_COUNT, NULL);
+    explain_rejection(session, ETCD_METHOD_COUNT, NULL);
     return NULL;
 }
 
@@ -519,7 +519,7 @@ static void session_stream_closed(void *user, const struct client_outcome *outco
     stream->grpc = NULL;
     stream->error = outcome->error;
     note_outcome(stream->session, outcome);
-    if (outcome->error != ERR_OK) explain_refusal(stream->session, stream->method, NULL);
+    if (outcome->error != ERR_OK) explain_rejection(stream->session, stream->method, NULL);
     session_wake(stream->session);
 }
 

@@ -40,7 +40,7 @@ store_revision archive_state_revision(const struct archive_state *state);
 uint64_t archive_state_time_ms(const struct archive_state *state);
 /* Warns if users or leases of the state may not be those of the moment. */
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
-/* Answers as a cluster would have at the moment, whatever revision the request names. The answer is valid until the next
+/* Responds as the cluster would have at that point, whatever revision the request names. The response is valid until the next
    one. */
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request);

@@ -26,7 +26,7 @@ static const char usage[] =
     "which refuses members and logs of the old one.\n\n"
     "FILE may also be the TARGET of `coracle archive`. Then the cluster is as it was at the moment that --at or\n"
     "--revision names, or at the newest one. Give the same moment for all members.\n\n"
-    "Revisions jump far ahead, so that clients notice that the data may be older, and read them anew. With\n"
+    "Revisions jump far ahead, so that clients notice that the data may be older, and read them again. With\n"
     "--keep-revisions, clients go on where they were: use it only if nothing was written after FILE was saved.\n\n"
     "If you restore the same FILE again, give all members a new --initial-cluster-token. Otherwise a\n"
     "member of the first attempt that is still running is taken for one of the second, and stops it.\n\n"

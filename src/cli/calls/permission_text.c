@@ -1,7 +1,7 @@
 #include "cli/calls/permission_text.h"
 
 #include "base/types.h"
-#include "session/refusal.h"
+#include "session/rejection.h"
 #include "store/store_request.h"
 
 const char *const permission_types[] = {"read", "write", "readwrite"};
@@ -21,7 +21,7 @@ void permission_text(const char *role, const Etcdserverpb__AuthRoleGetResponse *
         unsigned type = (unsigned)permission->permtype;
         buffer_append_format(out, "%s%-9s  ", indent,
                              type < PERMISSION_TYPE_COUNT ? permission_types[type] : "unknown");
-        refusal_append_range(client_bytes(permission->key), client_bytes(permission->range_end), out);
+        rejection_append_range(client_bytes(permission->key), client_bytes(permission->range_end), out);
         buffer_append_byte(out, '\n');
     }
 }

@@ -128,7 +128,7 @@ static bool wait_for_mirror(struct comparison *comparison)
         } else if (asked_at >= give_up_at) {
             comparison->run->exit_code = cli_fail_with(
                 comparison->run->remote.json, ERR_TIMEOUT,
-                "the mirror stands still at revision %" PRId64 " of %" PRId64 "; does `coracle mirror` run?",
+                "the mirror is stalled at revision %" PRId64 " of %" PRId64 "; does `coracle mirror` run?",
                 position->phase == MIRROR_FOLLOWING ? position->from : 0, status.source_revision);
             return false;
         }

@@ -1,3 +1,3 @@
 session_tests = [
-    'refusal',
+    'rejection',
 ]

@@ -1,4 +1,4 @@
-#include "session/refusal.h"
+#include "session/rejection.h"
 
 #include "store/store_request.h"
 
@@ -12,7 +12,7 @@ static void print_quoted(const char *before, struct bytes key, struct buffer *ou
     buffer_append_byte(out, '"');
 }
 
-void refusal_append_range(struct bytes key, struct bytes end, struct buffer *out)
+void rejection_append_range(struct bytes key, struct bytes end, struct buffer *out)
 {
     struct bytes zero = bytes_of("", 1);
     struct buffer after_prefix = {0};
@@ -41,7 +41,7 @@ static void append_queue(ProtobufCBinaryData name, struct buffer *out)
     buffer_append_byte(&key, '/');
     range_append_prefix_end(buffer_bytes(&key), &end);
     buffer_append_string(out, "read and write ");
-    refusal_append_range(buffer_bytes(&key), buffer_bytes(&end), out);
+    rejection_append_range(buffer_bytes(&key), buffer_bytes(&end), out);
     buffer_free(&key);
     buffer_free(&end);
 }
@@ -60,26 +60,26 @@ static bool append_deed(enum client_method method, const ProtobufCMessage *reque
     case ETCD_RANGE_SERIALIZABLE: {
         const Etcdserverpb__RangeRequest *range = message;
         buffer_append_string(out, "read ");
-        refusal_append_range(client_bytes(range->key), client_bytes(range->range_end), out);
+        rejection_append_range(client_bytes(range->key), client_bytes(range->range_end), out);
         return true;
     }
     case ETCD_PUT: {
         const Etcdserverpb__PutRequest *put = message;
         buffer_append_string(out, put->prev_kv ? "read and write " : "write ");
-        refusal_append_range(client_bytes(put->key), bytes_of("", 0), out);
+        rejection_append_range(client_bytes(put->key), bytes_of("", 0), out);
         return true;
     }
     case ETCD_DELETE: {
         const Etcdserverpb__DeleteRangeRequest *range = message;
         buffer_append_string(out, range->prev_kv ? "read and delete " : "delete ");
-        refusal_append_range(client_bytes(range->key), client_bytes(range->range_end), out);
+        rejection_append_range(client_bytes(range->key), client_bytes(range->range_end), out);
         return true;
     }
     case ETCD_WATCH: {
         const Etcdserverpb__WatchRequest *watch = message;
         buffer_append_string(out, "watch ");
-        refusal_append_range(client_bytes(watch->create_request->key), client_bytes(watch->create_request->range_end),
-                             out);
+        rejection_append_range(client_bytes(watch->create_request->key), client_bytes(watch->create_request->range_end),
+                               out);
         return true;
     }
     case ETCD_TXN:
@@ -129,8 +129,8 @@ static const char *text_in(const ProtobufCMessage *request, const char *name, co
     return *(char *const *)((const char *)request + field->offset);
 }
 
-bool refusal_explain(enum error error, const struct credentials *who, enum client_method method,
-                     const ProtobufCMessage *request, struct buffer *out)
+bool rejection_explain(enum error error, const struct credentials *who, enum client_method method,
+                       const ProtobufCMessage *request, struct buffer *out)
 {
     const char *user = text_in(request, "user", "name"), *role = text_in(request, "role", "name");
     switch (error) {

@@ -10,7 +10,7 @@
 
 #include "base/types.h"
 
-#include "session/refusal.h"
+#include "session/rejection.h"
 
 static void ranges_are_named_as_people_mean_them(void **state)
 {
@@ -29,7 +29,7 @@ static void ranges_are_named_as_people_mean_them(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct buffer text = {0};
-        refusal_append_range(cases[i].key, cases[i].end, &text);
+        rejection_append_range(cases[i].key, cases[i].end, &text);
         buffer_append_byte(&text, '\0');
         assert_string_equal((const char *)text.data, cases[i].text);
         buffer_free(&text);
@@ -41,7 +41,7 @@ static void expect(const struct credentials *who, enum client_method method, con
                    enum error error, const char *expected)
 {
     struct buffer said = {0};
-    bool known = refusal_explain(error, who, method, request, &said);
+    bool known = rejection_explain(error, who, method, request, &said);
     buffer_append_byte(&said, '\0');
     assert_int_equal(known, expected != NULL);
     assert_string_equal((const char *)said.data, expected != NULL ? expected : "");

@@ -1,6 +1,6 @@
 /*
  * follower.h - supplies a change feed (change_feed.h) from a real cluster: one watch of all keys, a probe twice a second,
- * and the TTLs of leases. It leaves a node that hangs, writes nothing to the cluster, and needs nothing that an etcd lacks.
+ * and the TTLs of leases. It leaves a node that hangs, writes no key to the cluster, and needs nothing that an etcd lacks.
  *
  * The follower works while the session waits. Other threads may call all functions but new and free.
  */

@@ -226,7 +226,7 @@ class Beside(e2e.TestCase):
         self.write(put("a", "3"))
         stands = self.shell(COMPARE)
         self.assertEqual(stands.returncode, 4, stands)
-        self.assertIn("the mirror stands still", stands.stderr)
+        self.assertIn("the mirror is stalled", stands.stderr)
 
     def test_an_etcd_can_change_a_key_twice_in_one_revision(self):
         self.write(put("a", "stays"), put("x", "old"), put("y", "old"))

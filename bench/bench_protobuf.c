@@ -9,11 +9,11 @@
 #include <time.h>
 
 #include "base/check.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
+#include "codec/base64.h"
+#include "codec/protobuf_message.h"
+#include "codec/transcode.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/base64.h"
-#include "json/protobuf_message.h"
-#include "json/transcode.h"
 
 #define VALUE_BYTES 256
 #define KEY "0123456789abcdef"

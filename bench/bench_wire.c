@@ -11,12 +11,12 @@
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/json_parse.h"
 #include "fixture.h"
 #include "replog/peers/peer_codec.h"
 #include "test/unit/commands.h"
-#include "json/base64.h"
-#include "json/json.h"
-#include "json/json_parse.h"
 
 #define VALUE_BYTES 256
 #define KEY "0123456789abcdef"

@@ -17,8 +17,8 @@
 #include <string.h>
 
 #include "base/types.h"
+#include "codec/json_parse.h"
 #include "sim/checks/sim_history.h"
-#include "json/json_parse.h"
 
 enum { RIGHT = 0, UNDECIDED = 1, NO_HISTORY = 2, VIOLATED = 3 };
 

@@ -8,4 +8,4 @@ lossyfs = executable(
     'lossyfs.c',
     dependencies: [base_dep, threads, dependency('fuse3')],
 )
-executable('chaos_judge', 'judge.c', '../sim/checks/sim_history.c', dependencies: json_dep)
+executable('chaos_judge', 'judge.c', '../sim/checks/sim_history.c', dependencies: codec_dep)

@@ -4,7 +4,7 @@
  */
 #include "api/backup_status.h"
 #include "base/check.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "kv/command.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -7,8 +7,8 @@
 #include <openssl/x509.h>
 
 #include "base/check.h"
+#include "codec/utf8.h"
 #include "os/certificate.h"
-#include "json/utf8.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -13,7 +13,7 @@
  */
 #include "base/check.h"
 #include "base/mem.h"
-#include "cli/online/node_view.h"
+#include "cli/cluster/node_view.h"
 #include "client/answer_error.h"
 #include "sim/clients/sim_caller.h"
 #include "test/unit/http/http2_frames.h"

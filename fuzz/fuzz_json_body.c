@@ -7,12 +7,12 @@
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/json_parse.h"
+#include "codec/utf8.h"
 #include "test/unit/api/fixture.h"
 #include "test/unit/commands.h"
-#include "json/base64.h"
-#include "json/json.h"
-#include "json/json_parse.h"
-#include "json/utf8.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

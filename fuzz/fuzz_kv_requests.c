@@ -7,10 +7,10 @@
  */
 #include "api/etcd/request.h"
 #include "base/check.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,10 +9,10 @@
 #include "backup/archive/change_feed.h"
 #include "base/check.h"
 #include "client/load_calls.h"
+#include "codec/protobuf_message.h"
 #include "http/grpc.h"
 #include "proto/binary.h"
 #include "proto/coracle.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The most items in a list, and the most levels of transactions. */
 #define LIST_MAX 4u

@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "kv/command.h"
 #include "proto/peer.pb-c.h"
 #include "replog/peers/handshake_codec.h"

@@ -2,12 +2,12 @@
  * fuzz_protobuf.c - reads any bytes as a message of the etcd v3 interface. The first byte selects the type.
  *
  * If the check accepts a message, it must unpack, without using more memory than the check predicted. Packed again, it
- * must have the same meaning. base/protobuf.h must split any bytes into the same fields as protobuf-c does.
+ * must have the same meaning. base/protobuf_wire.h must split any bytes into the same fields as protobuf-c does.
  */
 #include "base/check.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
+#include "codec/protobuf_message.h"
 #include "test/unit/etcd_messages.h"
-#include "json/protobuf_message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -11,8 +11,8 @@
 
 #include "backup/moment.h"
 #include "base/check.h"
-#include "cli/calls/txn_text.h"
 #include "cli/etcd/etcd_config_file.h"
+#include "cli/keys/txn_text.h"
 #include "client/endpoints.h"
 #include "node/config_read.h"
 #include "node/join_k8s.h"

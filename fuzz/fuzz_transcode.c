@@ -6,10 +6,10 @@
  * more.
  */
 #include "base/check.h"
+#include "codec/json_parse.h"
+#include "codec/protobuf_message.h"
+#include "codec/transcode.h"
 #include "test/unit/etcd_messages.h"
-#include "json/json_parse.h"
-#include "json/protobuf_message.h"
-#include "json/transcode.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

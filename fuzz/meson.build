@@ -6,7 +6,7 @@ fuzz_targets = {
     'archive': [backup_dep],
     'aws_config': [backup_dep],
     'backup_report': [api_dep],
-    'certificate': [os_dep, json_dep],
+    'certificate': [os_dep, codec_dep],
     'client': [sim_dep, cli_dep, nghttp2],
     'credentials': [api_dep],
     'etcd_db': [etcd_files_dep],
@@ -22,7 +22,7 @@ fuzz_targets = {
     'mirror_position': [backup_dep],
     'peer_frame': [kv_dep],
     'peers': [sim_dep],
-    'protobuf': [json_dep],
+    'protobuf': [codec_dep],
     's3_xml': [backup_dep],
     'slots': [cli_dep],
     'snapshot': [cli_dep],
@@ -31,7 +31,7 @@ fuzz_targets = {
     'store_snapshot': [store_dep],
     'texts': [simulator_dep],
     'txn_format': [kv_dep],
-    'transcode': [json_dep],
+    'transcode': [codec_dep],
 }
 
 # Debian 12 has no llhttp library, only a package with its sources, which ./dev unpacks (tools/setup.sh).

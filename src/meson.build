@@ -5,27 +5,27 @@
 folders = {
     'base': [],
     'store': ['base'],
-    'json': ['base'],
-    'http': ['json', 'base'],
+    'codec': ['base'],
+    'http': ['codec', 'base'],
     'replog': ['base'],
     'kv': ['replog', 'store', 'base'],
-    'etcd_files': ['kv', 'replog', 'store', 'json', 'base'],
+    'etcd_files': ['kv', 'replog', 'store', 'codec', 'base'],
     'console': [],
-    'api': ['kv', 'store', 'replog', 'http', 'json', 'console', 'base'],
+    'api': ['kv', 'store', 'replog', 'http', 'codec', 'console', 'base'],
     'server': ['api', 'etcd_files', 'http', 'kv', 'replog', 'base'],
     'os': ['base'],
-    'client': ['http', 'json', 'base'],
-    'node': ['server', 'replog', 'os', 'json', 'base'],
+    'client': ['http', 'codec', 'base'],
+    'node': ['server', 'replog', 'os', 'codec', 'base'],
     'sim': ['server', 'client', 'base'],
     'session': ['client', 'os', 'kv', 'base'],
     'backup': ['session', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base'],
     'cli': ['backup', 'session', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base'],
-    'simulator': ['cli', 'sim', 'os', 'json', 'base'],
+    'simulator': ['cli', 'sim', 'os', 'codec', 'base'],
 }
 
 subdir('base')
 subdir('store')
-subdir('json')
+subdir('codec')
 subdir('http')
 subdir('replog')
 subdir('kv')

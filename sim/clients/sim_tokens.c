@@ -1,8 +1,8 @@
 #include "sim/clients/sim_tokens.h"
 
 #include "base/mark.h"
+#include "codec/base64.h"
 #include "sim/ports/sim_keys.h"
-#include "json/base64.h"
 
 #define POLL_INTERVAL (200 * TIME_NS_PER_MS)
 #define TIMEOUT (2 * TIME_NS_PER_S)

@@ -3,7 +3,7 @@
  */
 #include "cli/cli.h"
 #include "cli/terminal.h"
-#include "json/json_parse.h"
+#include "codec/json_parse.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "cli/cli.h"
+#include "codec/json.h"
 #include "sim/program/commit.h"
 #include "sim/program/sim_options.h"
-#include "json/json.h"
 
 const char *sim_report_commit(void)
 {

@@ -1,8 +1,8 @@
 #include "api/api.h"
 
 #include "base/random.h"
+#include "codec/base64.h"
 #include "kv/check_command.h"
-#include "json/base64.h"
 
 /* Room for names, braces and white space around key and value. */
 #define BODY_BYTES_AROUND 4096u

@@ -1,9 +1,9 @@
 #include "api/backup_report.h"
 
+#include "codec/protobuf_message.h"
 #include "kv/backup_registry.h"
 #include "proto/binary.h"
 #include "proto/coracle.pb-c.h"
-#include "json/protobuf_message.h"
 
 void backup_report_encode(const struct backup_report *report, struct buffer *request)
 {

@@ -10,7 +10,7 @@
 #include "base/hex.h"
 #include "base/release.h"
 #include "base/work.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 const struct member_urls *api_client_urls(const struct api_host *host, const struct configured_member *member)
 {

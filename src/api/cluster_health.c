@@ -6,7 +6,7 @@
 #include "api/reply.h"
 #include "base/mem.h"
 #include "base/work.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 const struct peer_figures *api_find_peer(const struct api_host *host, member_id id)
 {

@@ -1,7 +1,7 @@
 #include "api/credentials.h"
 
+#include "codec/base64.h"
 #include "http/http1.h"
-#include "json/base64.h"
 
 /* Schemes are compared without regard to case (RFC 9110 §11.1). */
 static bool take_scheme(struct bytes *header, const char *scheme)

@@ -6,7 +6,7 @@
 #include "api/handlers.h"
 #include "api/reply.h"
 #include "base/check.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 /* Returns true if `name` is one of the values of ?exclude=, which may occur more than once. */
 static bool is_excluded(struct bytes query, const char *name)

@@ -1,9 +1,9 @@
 #include "api/jwt.h"
 
 #include "base/work.h"
-#include "json/base64.h"
-#include "json/json.h"
-#include "json/json_parse.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/json_parse.h"
 
 /* Appends base64 with the URL-safe alphabet and without padding (RFC 7515 §2). */
 static void append_base64url(struct bytes bytes, struct buffer *out)

@@ -1,7 +1,7 @@
 #include "api/member_report.h"
 
+#include "codec/protobuf_message.h"
 #include "proto/coracle.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The numbers that have the same name in the struct and in the message. One list serves both directions. */
 #define NUMBERS(FIELD)                                                                                                 \

@@ -1,8 +1,8 @@
 #include "api/reply.h"
 
 #include "api/audit/audit.h"
-#include "json/base64.h"
-#include "json/json.h"
+#include "codec/base64.h"
+#include "codec/json.h"
 
 void api_reply_head(const struct api_call *call, const struct http_answer *answer)
 {

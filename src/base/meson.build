@@ -15,7 +15,7 @@ base_sources = files(
     'nearest.c',
     'node_id.c',
     'options.c',
-    'protobuf.c',
+    'protobuf_wire.c',
     'random.c',
     'release.c',
     'shares.c',

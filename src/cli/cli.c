@@ -12,7 +12,7 @@
 #include "base/options.h"
 #include "base/types.h"
 #include "base/version.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 const char *cli_version(void)
 {

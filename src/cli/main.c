@@ -9,13 +9,13 @@
 
 #include "base/nearest.h"
 #include "base/types.h"
-#include "cli/calls/call_table.h"
+#include "cli/call_table.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/terminal.h"
+#include "codec/json_parse.h"
 #include "os/heap_pages.h"
 #include "os/tls.h"
-#include "json/json_parse.h"
 
 static int version_command(int argument_count, char **arguments);
 static int help_command(int argument_count, char **arguments);

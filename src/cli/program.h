@@ -5,7 +5,7 @@
 #ifndef CORACLE_CLI_PROGRAM_H
 #define CORACLE_CLI_PROGRAM_H
 
-#include "cli/online/remote.h"
+#include "cli/remote.h"
 #include "os/process.h"
 
 struct program {

@@ -1,6 +1,6 @@
 #include "client/answer_error.h"
 
-#include "json/json_parse.h"
+#include "codec/json_parse.h"
 
 #define NO_SPACE_TEXT "etcdserver: mvcc: database space exceeded"
 

@@ -3,10 +3,10 @@
 #include <inttypes.h>
 
 #include "base/types.h"
-#include "json/base64.h"
-#include "json/json.h"
-#include "json/protobuf_message.h"
-#include "json/utf8.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/protobuf_message.h"
+#include "codec/utf8.h"
 
 /* ---- fields of any message ---- */
 

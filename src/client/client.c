@@ -6,8 +6,8 @@
 #include "base/mem.h"
 #include "client/answer_error.h"
 #include "client/methods.h"
+#include "codec/base64.h"
 #include "http/http2_client.h"
-#include "json/base64.h"
 
 /* The most times that a call is sent again with a new token. More than one may be needed, since a token that is valid
    on one server may have ended on the next one, whose clock differs. */

@@ -1,7 +1,7 @@
 #include "client/load_calls.h"
 
 #include "base/mem.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "http/http2_client.h"
 
 #define MESSAGE_BYTES_MAX (64u * 1024 * 1024)

@@ -1,8 +1,8 @@
 #include "client/methods.h"
 
 #include "base/check.h"
-#include "json/protobuf_message.h"
-#include "json/transcode.h"
+#include "codec/protobuf_message.h"
+#include "codec/transcode.h"
 
 #define METHOD_ROW(name, path, answer, traits) [ETCD_##name] = {path, &answer##__descriptor, traits},
 static const struct client_method_row rows[ETCD_METHOD_COUNT] = {ETCD_METHODS(METHOD_ROW)};

@@ -102,7 +102,7 @@ void client_pack(const ProtobufCMessage *message, struct buffer *out);
 /* Returns a struct of `type`, which is entirely in `arena`. Returns NULL if the bytes are malformed. */
 ProtobufCMessage *client_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena);
 
-/* These functions write and read JSON as etcd's gateway does (json/transcode.h). client_from_json returns false, with a
+/* These functions write and read JSON as etcd's gateway does (codec/transcode.h). client_from_json returns false, with a
    sentence in `problem`, if the text can't be read. */
 bool client_to_json(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *out);
 bool client_from_json(const ProtobufCMessageDescriptor *type, struct bytes text, struct buffer *out,

@@ -7,6 +7,7 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/sort.h"
+#include "codec/protobuf_message.h"
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/alarms.h"
@@ -20,7 +21,6 @@
 #include "store/snapshot_item.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
-#include "json/protobuf_message.h"
 
 /* The size of a revision as the key of a version: the number, '_', and the sub revision. A deletion has a 't' after
    it. */

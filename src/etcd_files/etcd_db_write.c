@@ -7,6 +7,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/sort.h"
+#include "codec/protobuf_message.h"
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/alarms.h"
@@ -16,7 +17,6 @@
 #include "proto/etcd_files.pb-c.h"
 #include "store/snapshot_item.h"
 #include "store/store_leases.h"
-#include "json/protobuf_message.h"
 
 /* A step ends after this many bytes were read or written, or this many versions were measured. */
 #define STEP_BYTES (128u * 1024)

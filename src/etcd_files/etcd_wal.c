@@ -5,9 +5,9 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
-#include "json/protobuf_message.h"
 
 #define RECORD_HEAD_BYTES 8u
 #define SECTOR_BYTES 512u

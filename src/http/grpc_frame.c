@@ -1,7 +1,7 @@
 #include "http/grpc_frame.h"
 
+#include "codec/utf8.h"
 #include "http/http_text.h"
-#include "json/utf8.h"
 
 void grpc_frame_free(struct grpc_frame *frame)
 {

@@ -14,9 +14,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "codec/json.h"
 #include "os/thread.h"
 #include "replog/files/disk_tools.h"
-#include "json/json.h"
 
 /* There are two buffers of this size: the queue, and the lines that are being written. */
 #define QUEUE_BYTES_MAX (16u * 1024 * 1024)

@@ -9,12 +9,12 @@
 #include "base/mem.h"
 #include "base/node_id.h"
 #include "base/options.h"
+#include "codec/json.h"
 #include "node/join.h"
 #include "node/places.h"
 #include "node/settings_file.h"
 #include "replog/files/disk_tools.h"
 #include "server/server_config.h"
-#include "json/json.h"
 
 /* An election timeout must be longer than one heartbeat interval, or every delay starts an election. */
 #define HEARTBEATS_PER_ELECTION_TIMEOUT 3u

@@ -4,7 +4,7 @@
 #ifndef CORACLE_NODE_SETTINGS_FILE_H
 #define CORACLE_NODE_SETTINGS_FILE_H
 
-#include "json/json_parse.h"
+#include "codec/json_parse.h"
 
 /* The field that names the file. Problems begin with it. */
 enum settings_file { SETTINGS_FILE_CONFIG, SETTINGS_FILE_CLUSTER };

@@ -1,9 +1,9 @@
 #include "session/response_check.h"
 
 #include "base/mem.h"
+#include "codec/utf8.h"
 #include "kv/lessor.h"
 #include "store/store_request.h"
-#include "json/utf8.h"
 
 /* Bounds the tree of a REST response to a few hundred MiB. Genuine responses are paged, and far smaller. */
 #define RESPONSE_VALUES_MAX (1024u * 1024)

@@ -18,7 +18,7 @@
 #define CORACLE_SESSION_RESPONSE_CHECK_H
 
 #include "client/methods.h"
-#include "json/json_parse.h"
+#include "codec/json_parse.h"
 
 /* Returns NULL if the response follows the rules, or else a static text that says what is wrong. Sanitizes the text
    fields of `response` in place. `request` is the call's request, or the first one of a stream. */

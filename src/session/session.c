@@ -9,11 +9,11 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/answer_error.h"
+#include "codec/utf8.h"
 #include "os/net.h"
 #include "os/tls.h"
 #include "session/rejection.h"
 #include "session/response_check.h"
-#include "json/utf8.h"
 
 struct session {
     struct session_options options; /* owns copies of the credentials */

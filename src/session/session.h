@@ -13,9 +13,9 @@
 
 #include "client/client.h"
 #include "client/methods.h"
+#include "codec/json_parse.h"
 #include "os/loop.h"
 #include "session/session_options.h"
-#include "json/json_parse.h"
 
 /* The most bytes of a stream that wait to be taken. Beyond that, the server has to wait. */
 #define SESSION_STREAM_BYTES_MAX (8u * 1024 * 1024)

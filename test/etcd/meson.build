@@ -1,1 +1,1 @@
-wire_echo = executable('wire_echo', 'wire/echo/echo.c', dependencies: json_dep)
+wire_echo = executable('wire_echo', 'wire/echo/echo.c', dependencies: codec_dep)

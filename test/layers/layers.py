@@ -9,23 +9,23 @@ import subprocess
 MAY_INCLUDE = {
     "base": set(),
     "store": {"base"},
-    "json": {"base"},
-    "http": {"json", "base"},
+    "codec": {"base"},
+    "http": {"codec", "base"},
     "port": {"base"},
     "replog": {"port", "base"},
     "kv": {"replog", "store", "base"},
-    "etcd_files": {"kv", "replog", "store", "json", "port", "base"},
+    "etcd_files": {"kv", "replog", "store", "codec", "port", "base"},
     "console": set(),
-    "api": {"kv", "store", "replog", "http", "json", "console", "base"},
+    "api": {"kv", "store", "replog", "http", "codec", "console", "base"},
     "server": {"api", "etcd_files", "http", "kv", "replog", "port", "base"},
     "os": {"port", "base"},
-    "client": {"http", "json", "port", "base"},
+    "client": {"http", "codec", "port", "base"},
     "embed": {"include", "replog", "os", "port", "base"},
-    "node": {"server", "replog", "os", "json", "port", "base"},
-    "session": {"client", "os", "json", "kv", "store", "port", "base"},
-    "backup": {"session", "node", "client", "os", "api", "etcd_files", "json", "kv", "replog", "store", "port", "base"},
-    "cli": {"backup", "session", "node", "client", "os", "api", "etcd_files", "json", "kv", "replog", "store", "port", "base"},
-    "simulator": {"sim", "cli", "os", "json", "base"},
+    "node": {"server", "replog", "os", "codec", "port", "base"},
+    "session": {"client", "os", "codec", "kv", "store", "port", "base"},
+    "backup": {"session", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
+    "cli": {"backup", "session", "node", "client", "os", "api", "etcd_files", "codec", "kv", "replog", "store", "port", "base"},
+    "simulator": {"sim", "cli", "os", "codec", "base"},
     "sim": {"server", "client", "port", "base"},
 }
 
@@ -52,7 +52,7 @@ FACE = {
 
 # The files in these folders are deterministic: they make no system calls and read no clock. In replog, this applies to all files
 # that don't use a port.
-PURE = ["store", "replog", "kv", "json", "http", "api"]
+PURE = ["store", "replog", "kv", "codec", "http", "api"]
 
 # The simulator's checkers compare what the cluster did with what it should have done. For that, they may include every pure
 # header. The checkers are the files sim/sim_check*.[ch], sim_changes.[ch], sim_contents.[ch] and sim_sweep*.[ch], the keeper,
@@ -75,17 +75,17 @@ PURE_SYSTEM_HEADERS = {
 }
 # Headers of third-party libraries, with the only folders that may include them.
 LIBRARY_HEADERS = {
-    re.compile(r"^jansson\.h$"): {"json"},
+    re.compile(r"^jansson\.h$"): {"codec"},
     re.compile(r"^nghttp2/"): {"http"},
-    re.compile(r"^protobuf-c/"): {"json", "api"},
+    re.compile(r"^protobuf-c/"): {"codec", "api"},
     re.compile(r"^isa-l/crc\.h$"): {"base"},
     re.compile(r"^uv\.h$"): {"os", "embed"},
     re.compile(r"^curl/"): {"backup"},
     re.compile(r"^expat\.h$"): {"backup"},
     re.compile(r"^zstd(_errors)?\.h$"): {"backup"},
     re.compile(r"^openssl/(core_names|crypto)\.h$"): {"base", "os"},
-    re.compile(r"^openssl/evp\.h$"): {"base", "json", "os"},
-    re.compile(r"^openssl/asn1\.h$"): {"json", "os"},
+    re.compile(r"^openssl/evp\.h$"): {"base", "codec", "os"},
+    re.compile(r"^openssl/asn1\.h$"): {"codec", "os"},
     re.compile(r"^openssl/"): {"os"},
 }
 # Headers generated from proto/*.proto. "peer" is the protocol between members, and "etcd_files" has what is in an etcd's
@@ -94,16 +94,16 @@ GENERATED_HEADERS = {
     re.compile(r"^proto/peer\.pb-c\.h$"): {"replog"},
     re.compile(r"^proto/etcd_files\.pb-c\.h$"): {"etcd_files", "backup"},
     re.compile(r"^proto/binary\.h$"): {"api", "etcd_files", "client", "backup"},
-    re.compile(r"^proto/(?!peer).*\.pb-c\.h$"): {"json", "api", "client"},
+    re.compile(r"^proto/(?!peer).*\.pb-c\.h$"): {"codec", "api", "client"},
 }
 # The libraries of the generated code, with the pure folders that may link them.
-GENERATED_LIBRARIES = {"peer_proto": {"replog"}, "proto": {"json", "api"}}
+GENERATED_LIBRARIES = {"peer_proto": {"replog"}, "proto": {"codec", "api"}}
 
 # The only files that may read or write protobuf's wire format by hand. All others use protobuf-c. A fuzz target compares each
 # of the hot paths with protobuf-c.
-WIRE_FORMAT_HEADER = "base/protobuf.h"
+WIRE_FORMAT_HEADER = "base/protobuf_wire.h"
 WIRE_FORMAT_USERS = {
-    "src/base/protobuf.c",
+    "src/base/protobuf_wire.c",
     "src/api/etcd/request.c",  # fuzz_kv_requests
     "src/api/etcd/encode.c",  # fuzz_kv_responses
     "src/backup/archive/change_feed.c",  # fuzz_kv_responses
@@ -111,9 +111,9 @@ WIRE_FORMAT_USERS = {
     "src/client/load_calls.c",  # fuzz_kv_responses
     "src/replog/peers/peer_codec.c",  # fuzz_peer_frame
     # These know no message. They follow protobuf-c's descriptors, to bound what it unpacks and to translate JSON.
-    "src/json/protobuf_message.c",
-    "src/json/transcode_from_json.c",
-    "src/json/transcode_to_json.c",
+    "src/codec/protobuf_message.c",
+    "src/codec/transcode_from_json.c",
+    "src/codec/transcode_to_json.c",
 }
 
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
@@ -209,11 +209,11 @@ ALLOWED_SYMBOLS = re.compile(
 # among them.
 LIBRARY_SYMBOLS = [
     (re.compile(r"^nghttp2_\w+$"), {"http"}),  # its clock only feeds rate limiters, which http2.c disables
-    (re.compile(r"^protobuf_c_\w+$"), {"json", "api", "proto", "replog", "peer_proto"}),
-    (re.compile(r"^(?:EVP_(?:En|De)codeBlock|UTF8_(?:get|put)c)$"), {"json"}),
+    (re.compile(r"^protobuf_c_\w+$"), {"codec", "api", "proto", "replog", "peer_proto"}),
+    (re.compile(r"^(?:EVP_(?:En|De)codeBlock|UTF8_(?:get|put)c)$"), {"codec"}),
     # jansson has a global seed, but it only chooses buckets: objects keep the order of their text.
-    (re.compile(r"^json_(?:loadb|delete|set_alloc_funcs|integer|string\w+|array_\w+|object_\w+)$"), {"json"}),
-    (re.compile(r"^json_(?:integer_value|array_(?:get|size)|object_(?:get|iter\w*|key_to_iter))$"), {"json", "api"}),
+    (re.compile(r"^json_(?:loadb|delete|set_alloc_funcs|integer|string\w+|array_\w+|object_\w+)$"), {"codec"}),
+    (re.compile(r"^json_(?:integer_value|array_(?:get|size)|object_(?:get|iter\w*|key_to_iter))$"), {"codec", "api"}),
 ]
 
 # Variables in pure objects must be constants, because state must belong to an object that has an owner.

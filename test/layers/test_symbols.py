@@ -98,8 +98,8 @@ class Checker(unittest.TestCase):
         self.assertEqual(self.violations("kv", "int f(int a) { return raft_step(store_apply(a)); }"), [])
 
     def test_named_functions_of_libraries(self):
-        self.assertEqual(self.violations("json", "int f(char *a) { return protobuf_c_message_check(a); }"), [])
-        self.assert_caught("json", "int f(char *a) { return json_dump_file(a, a, 0); }", "json_dump_file")
+        self.assertEqual(self.violations("codec", "int f(char *a) { return protobuf_c_message_check(a); }"), [])
+        self.assert_caught("codec", "int f(char *a) { return json_dump_file(a, a, 0); }", "json_dump_file")
         self.assert_caught("http", "int f(char *a) { return protobuf_c_message_check(a); }", "protobuf_c_message_check")
         self.assert_caught("replog", "int f(char *a) { return json_loadb(a); }", "json_loadb")
 

@@ -6,7 +6,7 @@ test_support = files('harness/requests.c')
 unit_folders = [
     'base',
     'store',
-    'json',
+    'codec',
     'http',
     'replog',
     'kv',
@@ -24,7 +24,7 @@ unit_folders = [
 
 subdir('base')
 subdir('store')
-subdir('json')
+subdir('codec')
 subdir('http')
 subdir('replog')
 subdir('kv')
@@ -59,7 +59,7 @@ foreach folder : unit_folders
         unit_deps += os_dep
     endif
     if folder == 'os'
-        unit_deps += json_dep
+        unit_deps += codec_dep
     endif
     if folder == 'replog'
         unit_deps += kv_dep

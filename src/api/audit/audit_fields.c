@@ -1,13 +1,13 @@
 #include "api/audit/audit_fields.h"
 
 #include "api/etcd/request.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/protobuf_message.h"
+#include "codec/utf8.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
 #include "replog/running_member.h"
-#include "json/base64.h"
-#include "json/json.h"
-#include "json/protobuf_message.h"
-#include "json/utf8.h"
 
 #define KEYS_ROOT "/v1/data/"
 

@@ -7,10 +7,10 @@
 #include "api/cluster_health.h"
 #include "api/etcd/etcd.h"
 #include "api/handlers.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/coracle.pb-c.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* bcrypt ignores all further bytes, so a longer password would be no better than its beginning. */
 #define PASSWORD_BYTES_MAX 72u

@@ -1,8 +1,8 @@
 /* cluster.c - the service Cluster: lists and changes the members. */
 #include "api/etcd/etcd.h"
 #include "api/handlers.h"
+#include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* ---- members ---- */
 

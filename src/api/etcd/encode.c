@@ -1,7 +1,7 @@
 #include "api/etcd/encode.h"
 
 #include "base/check.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 
 /* The field numbers of KeyValue. */
 enum { KV_KEY = 1, KV_CREATE = 2, KV_MOD = 3, KV_VERSION = 4, KV_VALUE = 5, KV_LEASE = 6 };

@@ -1,7 +1,7 @@
 #include "api/etcd/error.h"
 
 #include "base/check.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 struct row {
     enum grpc_status status;

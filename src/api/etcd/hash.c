@@ -7,8 +7,8 @@
 #include "api/etcd/stream.h"
 #include "base/crc32c.h"
 #include "base/work.h"
+#include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The limits for one turn. A turn reads at most SLICES_IN_TURN slices of SLICE_RECORDS keys, and ends after TURN_BYTES.
    One value may be larger. */

@@ -8,8 +8,8 @@
  */
 #include "api/etcd/stream.h"
 #include "api/handlers.h"
+#include "codec/protobuf_message.h"
 #include "proto/etcd/health.pb-c.h"
-#include "json/protobuf_message.h"
 
 #define SERVING GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING
 #define NOT_SERVING GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING

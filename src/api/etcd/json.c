@@ -5,7 +5,7 @@
 #include "api/handlers.h"
 #include "api/reply.h"
 #include "base/mem.h"
-#include "json/transcode.h"
+#include "codec/transcode.h"
 
 /* Unlike REST's answers, those of etcd's gateway don't end with a newline. */
 static void reply_json(const struct api_call *call, int status, const struct buffer *body)

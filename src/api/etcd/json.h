@@ -1,5 +1,5 @@
 /*
- * json.h - the JSON gateway. Clients call etcd's methods with a POST of JSON under /v3/. json/transcode.h
+ * json.h - the JSON gateway. Clients call etcd's methods with a POST of JSON under /v3/. codec/transcode.h
  * converts the messages.
  *
  * If the body isn't JSON of the request's type, or if the method fails, the answer is {"error","code","message"}, with

@@ -6,8 +6,8 @@
  * the messages. A client has to wait if too many renewals are under way, or if it reads too slowly.
  */
 #include "api/etcd/stream.h"
+#include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The most renewals of a stream that may be under way. */
 #define RENEWALS_MAX 64u

@@ -4,11 +4,11 @@
 #include "base/mem.h"
 #include "base/sort.h"
 #include "base/work.h"
+#include "codec/protobuf_message.h"
 #include "kv/command.h"
 #include "kv/lessor.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* ---- grant ---- */
 

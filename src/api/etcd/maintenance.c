@@ -2,8 +2,8 @@
 #include "api/etcd/etcd.h"
 #include "api/etcd/stream.h"
 #include "api/handlers.h"
+#include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* ---- alarms ---- */
 

@@ -1,7 +1,7 @@
 /* method.c - finds a method of any service by its path. */
 #include "api/etcd/etcd.h"
 #include "base/check.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 /* The first methods of the first service get most of the requests. */
 static const struct etcd_service *const services[] = {

@@ -17,10 +17,10 @@
 #include "api/etcd/place.h"
 #include "api/etcd/stream.h"
 #include "api/etcd/watch.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/v3election.pb-c.h"
 #include "proto/etcd/v3lock.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The TTL of a lease that nobody renews, as in etcd. */
 #define LEASE_TTL_S 60

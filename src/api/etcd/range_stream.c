@@ -13,9 +13,9 @@
 #include "api/etcd/stream.h"
 #include "base/check.h"
 #include "base/work.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The bytes that are written at a time. This is half of the bytes that may wait, so that the next part is made while
    the client reads this one. */

@@ -3,7 +3,7 @@
 #include <stddef.h>
 
 #include "api/etcd/txn_keys.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "base/work.h"
 
 /* ---- checks ---- */

@@ -9,9 +9,9 @@
 #include "api/cluster_health.h"
 #include "api/etcd/stream.h"
 #include "api/handlers.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The same size as etcd's. */
 #define PIECE_BYTES (32u * 1024)

@@ -3,8 +3,8 @@
 #include "api/reply.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "json/json_parse.h"
-#include "json/transcode.h"
+#include "codec/json_parse.h"
+#include "codec/transcode.h"
 
 /* A buffer up to this size is kept for the next message. The size is small, because many streams wait long. */
 #define SPARE_BYTES_MAX 1024u

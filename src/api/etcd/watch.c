@@ -8,8 +8,8 @@
 #include "base/mem.h"
 #include "base/random.h"
 #include "base/work.h"
+#include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
-#include "json/protobuf_message.h"
 
 /* The id of a watcher that has no stream. */
 #define ID_NONE (-1)

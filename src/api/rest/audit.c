@@ -5,7 +5,7 @@
 #include "api/reply.h"
 #include "api/rest/rest.h"
 #include "base/work.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 static enum api_wait finish_audit(struct api_call *call, const struct kv_result *result)
 {

@@ -3,7 +3,7 @@
 #include "api/handlers.h"
 #include "api/reply.h"
 #include "api/rest/rest.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 static void append_age(struct buffer *out, const char *name, uint64_t age_s)
 {

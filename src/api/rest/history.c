@@ -15,8 +15,8 @@
 #include "api/rest/rest.h"
 #include "base/calendar.h"
 #include "base/work.h"
+#include "codec/json.h"
 #include "kv/retention.h"
-#include "json/json.h"
 
 #define LIMIT_DEFAULT 100
 

@@ -13,9 +13,9 @@
 #include "api/reply.h"
 #include "api/rest/rest.h"
 #include "base/work.h"
+#include "codec/json.h"
 #include "store/folder_usage.h"
 #include "store/store_request.h"
-#include "json/json.h"
 
 #define LIMIT_DEFAULT 1000
 #define SLICE_RECORDS 64u

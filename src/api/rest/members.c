@@ -9,7 +9,7 @@
 #include "api/rest/rest.h"
 #include "base/hex.h"
 #include "base/release.h"
-#include "json/base64.h"
+#include "codec/base64.h"
 
 /* ---- reading requests ---- */
 

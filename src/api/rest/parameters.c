@@ -4,7 +4,7 @@
  */
 #include "api/rest/rest.h"
 #include "base/nearest.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 void rest_explain_name(const char *noun, struct bytes name, const char *const *names, struct buffer *why)
 {

@@ -13,7 +13,7 @@
 
 #include "api/handlers.h"
 #include "base/work.h"
-#include "json/json_parse.h"
+#include "codec/json_parse.h"
 
 /* A page of a list ends at the client's limit, when it has these bytes, or after this work to find its items (base/work.h). */
 #define REST_LIMIT_MAX 10000

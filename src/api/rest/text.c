@@ -2,7 +2,7 @@
 
 #include "api/reply.h"
 #include "base/work.h"
-#include "json/base64.h"
+#include "codec/base64.h"
 
 const char *const rest_field_names[REST_FIELD_COUNT + 1] = {"k", "k_base64", "v", "v_base64", NULL};
 

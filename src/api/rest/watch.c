@@ -18,10 +18,10 @@
 #include "api/reply.h"
 #include "api/rest/rest.h"
 #include "base/check.h"
+#include "codec/protobuf_message.h"
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
 #include "store/store_request.h"
-#include "json/protobuf_message.h"
 
 #define EVENT_STREAM "text/event-stream"
 /* Shorter than the time that proxies usually wait. */

@@ -1,7 +1,7 @@
 #include "backup/archive/change_feed.h"
 
 #include "base/crc32c.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 
 /* A compaction at exactly the repeated revision may have dropped its events. Then nothing comes in an idle cluster. */
 #define REPEAT_WAIT_MS 1000u

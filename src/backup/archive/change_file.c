@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/digest.h"
 #include "base/mem.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 
 #define FILE_MAGIC 0x43524143u   /* "CARC" */
 #define PACK_MAGIC 0x5a524143u   /* "CARZ" */

@@ -15,13 +15,13 @@
 #include "backup/restore/offline_log.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "codec/base64.h"
+#include "codec/protobuf_message.h"
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_wal.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 #include "replog/files/disk_tools.h"
-#include "json/base64.h"
-#include "json/protobuf_message.h"
 
 /* ---- a request in etcd's log as a command of ours ---- */
 

@@ -15,7 +15,7 @@
 #include "base/calendar.h"
 #include "base/check.h"
 #include "base/types.h"
-#include "json/json_parse.h"
+#include "codec/json_parse.h"
 
 #define PROCESS_TIMEOUT_MS 30000u
 #define REQUEST_TIMEOUT_S 10L

@@ -21,7 +21,7 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "base/types.h"
-#include "json/base64.h"
+#include "codec/base64.h"
 
 #define ATTEMPTS_MAX 5
 #define FIRST_PAUSE_MS 40   /* doubles with each attempt */

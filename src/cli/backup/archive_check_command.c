@@ -8,7 +8,7 @@
 #include "backup/moment.h"
 #include "cli/backup/archive_load.h"
 #include "cli/cli.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 static void append_spans(const struct archive_spans *spans, struct buffer *out)
 {

@@ -10,7 +10,7 @@
 #include "cli/backup/archive_load.h"
 #include "cli/backup/archive_registry.h"
 #include "cli/commands.h"
-#include "cli/online/remote.h"
+#include "cli/remote.h"
 #include "os/logger.h"
 
 /* Returns `rows`, and after them those of `unlisted` with other names, which --help doesn't show. The caller frees the

@@ -7,7 +7,7 @@
 #include "backup/moment.h"
 #include "backup/restore/drill.h"
 #include "cli/progress.h"
-#include "json/json.h"
+#include "codec/json.h"
 
 static void drill_print_json(const struct drill_result *result, bool is_reported)
 {

@@ -5,7 +5,7 @@
 #ifndef CORACLE_CLI_BACKUP_ARCHIVE_DRILL_H
 #define CORACLE_CLI_BACKUP_ARCHIVE_DRILL_H
 
-#include "cli/online/remote.h"
+#include "cli/remote.h"
 
 #define ARCHIVE_DRILL_HELP                                                                                             \
     "With --restore, it runs a restore drill instead: it restores the newest state in $TMPDIR or /var/tmp,\n"          \

@@ -2,8 +2,8 @@
 
 #include "backup/target_name.h"
 #include "base/arena.h"
-#include "cli/online/remote.h"
-#include "json/json_parse.h"
+#include "cli/remote.h"
+#include "codec/json_parse.h"
 
 #define BACKUPS_PATH "/v1/backups"
 

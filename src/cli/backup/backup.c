@@ -2,7 +2,7 @@
  * backup.c - `coracle backup`: saves the data of a cluster, or of a node's files, to one file, and checks such files.
  */
 #include "base/digest.h"
-#include "cli/calls/call.h"
+#include "cli/call.h"
 #include "cli/cli.h"
 
 #include <fcntl.h>
@@ -18,11 +18,11 @@
 #include "cli/backup/new_file.h"
 #include "cli/backup/snapshot_save.h"
 #include "cli/progress.h"
+#include "codec/json.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/backup_chunks.h"
 #include "node/config_read.h"
 #include "replog/files/disk_tools.h"
-#include "json/json.h"
 
 /* A running node may replace its snapshot after its metadata were read, and before the file is opened. */
 #define ATTEMPTS 5

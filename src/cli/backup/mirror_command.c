@@ -5,7 +5,7 @@
 
 #include "backup/mirror/mirror.h"
 #include "backup/mirror/position.h"
-#include "cli/calls/call.h"
+#include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/progress.h"
 #include "os/logger.h"

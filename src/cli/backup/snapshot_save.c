@@ -2,8 +2,8 @@
 
 #include "api/backup_report.h"
 #include "cli/backup/new_file.h"
-#include "cli/online/remote.h"
 #include "cli/progress.h"
+#include "cli/remote.h"
 
 struct save {
     struct session *session;

@@ -20,7 +20,7 @@
 #include "cli/commands.h"
 #include "cli/etcd/etcd_cluster.h"
 #include "cli/etcd/etcd_given.h"
-#include "cli/local/serve.h"
+#include "cli/run/serve.h"
 #include "node/config_check.h"
 #include "node/config_read.h"
 #include "node/context.h"

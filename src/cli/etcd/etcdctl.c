@@ -1,6 +1,6 @@
 /*
  * etcdctl.c - the commands of etcdctl 3.7, for the scripts that were written for it: `coracle etcdctl`, or the program
- * under the name `etcdctl`. This file finds the row for the arguments, in the table of calls (calls/call.h) and among
+ * under the name `etcdctl`. This file finds the row for the arguments, in the table of calls (cli/call.h) and among
  * the commands that only etcdctl has.
  *
  * Flags, ETCDCTL_ variables, exit codes and stdout are the same as etcdctl's, to the byte; test/etcd/test_etcdctl.py
@@ -8,7 +8,7 @@
  */
 #include <stdio.h>
 
-#include "cli/calls/call_arguments.h"
+#include "cli/call_arguments.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/completion.h" /* made of the scripts in completion/ */

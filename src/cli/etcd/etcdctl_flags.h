@@ -4,7 +4,7 @@
 #ifndef CORACLE_CLI_ETCD_ETCDCTL_FLAGS_H
 #define CORACLE_CLI_ETCD_ETCDCTL_FLAGS_H
 
-#include "cli/calls/call.h"
+#include "cli/call.h"
 
 /* Returns the flags. Reading them sets values for ctl_take_flags. */
 struct call_flags ctl_common_flags(void);

@@ -2,7 +2,7 @@
  * etcdctl_members.c - what only etcdctl has about the cluster as a whole: its members with etcd's URLs, downgrades, and
  * snapshots. `coracle member` can do more, and has a file of its own.
  */
-#include "cli/calls/call.h"
+#include "cli/call.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -3,7 +3,7 @@
  *
  * The same value can be written twice without harm, so a transaction whose outcome is unknown is sent again.
  */
-#include "cli/calls/call.h"
+#include "cli/call.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,8 +11,8 @@
 
 #include "backup/key_pages.h"
 #include "backup/mirror/batch.h"
-#include "cli/calls/watch_stream.h"
 #include "cli/cli.h"
+#include "cli/keys/watch_stream.h"
 #include "store/store_request.h"
 
 #define ATTEMPTS_MAX 5u

@@ -1,16 +1,16 @@
 /*
  * etcdctl_nodes.c - what etcdctl asks each node about itself: health, status, hashes.
  */
-#include "cli/calls/call.h"
+#include "cli/call.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/calls/key_requests.h"
 #include "cli/cli.h"
 #include "cli/etcd/etcdctl_cells.h"
 #include "cli/etcd/etcdctl_flags.h"
+#include "cli/keys/key_requests.h"
 #include "client/answer_text.h"
 
 static bool cluster;

@@ -11,7 +11,7 @@
 #include "backup/restore/etcd_data.h"
 #include "backup/restore/snapshot_file.h"
 #include "base/mem.h"
-#include "cli/calls/call.h"
+#include "cli/call.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/etcd/etcdctl_cells.h"

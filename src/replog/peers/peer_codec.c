@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 
 /* A frame has room for the largest batch that raft sends, even if that is one entry above the batch limit, and for a
    snapshot chunk. */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "json/protobuf_message.h"
+#include "codec/protobuf_message.h"
 
 static struct arena unpacked;
 

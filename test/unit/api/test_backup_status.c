@@ -3,7 +3,7 @@
  * to log, the command, the registry. What the doctor then says is checked.
  */
 #include "api/findings.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "kv/command.h"
 
 #include <setjmp.h>

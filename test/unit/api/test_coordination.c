@@ -10,7 +10,7 @@
 #include "../commands.h"
 #include "api/etcd/place.h"
 #include "api/etcd/watch.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "base/random.h"
 #include "base/work.h"
 #include "fake_carrier.h"

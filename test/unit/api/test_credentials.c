@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "api/jwt.h"
-#include "json/base64.h"
+#include "codec/base64.h"
 
 static struct bytes text(const char *string)
 {

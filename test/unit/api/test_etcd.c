@@ -11,7 +11,7 @@
 #include "api/etcd/etcd.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "fixture.h"
 #include "kv/command.h"
 #include "kv/txn_format.h"

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "fake_carrier.h"
 #include "fixture.h"
 #include "proto/etcd/rpc.pb-c.h"

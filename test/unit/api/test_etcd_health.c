@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "fake_carrier.h"
 #include "fixture.h"
 #include "proto/etcd/health.pb-c.h"

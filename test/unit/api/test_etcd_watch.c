@@ -10,7 +10,7 @@
 
 #include "api/etcd/watch.h"
 #include "base/mem.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "base/work.h"
 #include "fake_carrier.h"
 #include "fixture.h"

@@ -9,9 +9,9 @@
 #include <jansson.h>
 
 #include "base/random.h"
+#include "codec/base64.h"
+#include "codec/json.h"
 #include "fixture.h"
-#include "json/base64.h"
-#include "json/json.h"
 
 static struct fixture fixture;
 

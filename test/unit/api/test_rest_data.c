@@ -9,8 +9,8 @@
 #include <jansson.h>
 
 #include "../commands.h"
+#include "codec/json.h"
 #include "fixture.h"
-#include "json/json.h"
 
 static struct fixture fixture;
 

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 #include <jansson.h>
 
+#include "codec/json.h"
 #include "fixture.h"
-#include "json/json.h"
 
 static struct fixture fixture;
 

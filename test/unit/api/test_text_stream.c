@@ -7,9 +7,9 @@
 #include <cmocka.h>
 
 #include "../commands.h"
+#include "codec/json_parse.h"
 #include "fake_carrier.h"
 #include "fixture.h"
-#include "json/json_parse.h"
 
 static struct fixture fixture;
 static struct fake_carrier body;

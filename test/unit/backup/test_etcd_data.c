@@ -15,7 +15,7 @@
 #include "backup/restore/snapshot_file.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "etcd_files/bolt.h"
 
 static char directory[512];

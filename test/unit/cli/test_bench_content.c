@@ -11,7 +11,7 @@
 
 #include "base/random.h"
 #include "base/types.h"
-#include "cli/load/bench_content.h"
+#include "cli/bench/bench_content.h"
 
 #define VALUE_BYTES 100
 

@@ -2,7 +2,7 @@
  * A bug report's log has no keys, in whichever format the node wrote it.
  */
 #define _GNU_SOURCE 1
-#include "cli/online/bug_report.h"
+#include "cli/cluster/bug_report.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-#include "cli/calls/call_arguments.h"
+#include "cli/call_arguments.h"
 
 static void a_usage_begins_with_the_name(void **state)
 {

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "cli/online/credentials.h"
+#include "cli/credentials.h"
 
 /* Compares the chosen credentials as text: "alice with secret", "alice from FILE", "token T", "nobody", or the
    problem. */

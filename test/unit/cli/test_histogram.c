@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/random.h"
-#include "cli/load/histogram.h"
+#include "cli/bench/histogram.h"
 
 static int by_value(const void *a, const void *b)
 {

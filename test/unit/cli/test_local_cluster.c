@@ -18,9 +18,9 @@
 
 #include "base/mem.h"
 #include "cli/cli.h"
+#include "cli/cluster/node_view.h"
 #include "cli/commands.h"
-#include "cli/local/local_cluster.h"
-#include "cli/online/node_view.h"
+#include "cli/run/local_cluster.h"
 #include "node/config_check.h"
 #include "node/config_read.h"
 

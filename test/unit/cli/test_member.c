@@ -18,7 +18,7 @@
 #include <sys/socket.h>
 
 #include "base/types.h"
-#include "cli/calls/call_table.h"
+#include "cli/call_table.h"
 #include "cli/cli.h"
 #include "http/grpc.h"
 

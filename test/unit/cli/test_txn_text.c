@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/types.h"
-#include "cli/calls/txn_text.h"
+#include "cli/keys/txn_text.h"
 
 static void check(const char *text, const char *json, const char *expected_problem)
 {

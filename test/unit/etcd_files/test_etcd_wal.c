@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/crc32c.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 
 enum { METADATA = 1, ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 };
 

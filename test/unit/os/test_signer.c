@@ -14,7 +14,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
-#include "json/base64.h"
+#include "codec/base64.h"
 
 static char directory[] = "/tmp/test_signer.XXXXXX";
 static char private_file[64], public_file[64];

@@ -9,9 +9,9 @@
 #include <cmocka.h>
 
 #include "../http/http2_frames.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "clients_rig.h"
-#include "json/base64.h"
+#include "codec/base64.h"
 
 #define MIB ((size_t)1024 * 1024)
 

@@ -23,11 +23,11 @@
 #include "../etcd_messages.h"
 #include "../http/http2_frames.h"
 #include "api/etcd/etcd.h"
-#include "base/protobuf.h"
+#include "base/protobuf_wire.h"
 #include "base/random.h"
 #include "clients_rig.h"
+#include "codec/transcode.h"
 #include "http/grpc.h"
-#include "json/transcode.h"
 
 /* The most work in one turn, in units of about a nanosecond. Other clients may have to wait for a few such turns. */
 #define TURN_WORK_LIMIT 30000000u

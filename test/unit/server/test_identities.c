@@ -10,7 +10,7 @@
 
 #include "../api/fixture.h"
 #include "api/jwt.h"
-#include "json/base64.h"
+#include "codec/base64.h"
 
 #define TTL (300 * TIME_NS_PER_S)
 

@@ -12,10 +12,10 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "codec/base64.h"
+#include "codec/protobuf_message.h"
+#include "codec/transcode.h"
 #include "test/unit/etcd_messages.h"
-#include "json/base64.h"
-#include "json/protobuf_message.h"
-#include "json/transcode.h"
 
 static const ProtobufCMessageDescriptor *find(const char *name)
 {

@@ -1,0 +1,531 @@
+/*
+ * compare.c - `coracle compare`: checks whether two clusters have the same data. Either may be an etcd.
+ *
+ * Leases may end during the comparison, at different times in the two clusters, and their keys are deleted then. So
+ * both clusters are compared at the last revision up to which their histories are the same. After that revision, only
+ * such deletions may follow. Any other change was written to one cluster alone, and is a difference.
+ *
+ * A mirror has other revisions than its source. Its position says which revision of the source it is compared with.
+ */
+#include "cli/call.h"
+#include "cli/cli.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "backup/key_pages.h"
+#include "backup/mirror/position.h"
+#include "base/mem.h"
+#include "base/types.h"
+#include "cli/progress.h"
+
+/* The most differences that are printed. */
+#define PRINTED_MAX 20u
+#define MIRROR_POLL_INTERVAL (50 * TIME_NS_PER_MS)
+
+static bool values_only;
+
+struct side {
+    const char *name;
+    struct session *session;
+    store_revision revision; /* its last one, or the one at which a mirror is compared */
+};
+
+struct comparison {
+    struct call_run *run;
+    struct side sides[2];
+    store_revision revision; /* the last one in common */
+    bool is_mirror;          /* the second is a mirror of the first */
+    uint64_t keys, changes, leases, differences;
+    uint64_t ended_keys, ended_leases; /* on one side only */
+};
+
+static void note_difference(struct comparison *comparison, const char *kind, struct bytes name, const char *what)
+{
+    if (comparison->differences++ >= PRINTED_MAX || comparison->run->remote.json) return;
+    struct buffer line = {0};
+    buffer_append_format(&line, "%s ", kind);
+    buffer_append_quoted(&line, name);
+    buffer_append_format(&line, ": %s\n", what);
+    fwrite(line.data, 1, line.size, stdout);
+    buffer_free(&line);
+}
+
+static bool failed(struct comparison *comparison, const struct side *side)
+{
+    comparison->run->exit_code = remote_fail(side->session, side->name);
+    return false;
+}
+
+/* ---- keys ---- */
+
+static const char *difference_of_values(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
+{
+    return bytes_equal(proto_bytes(a->value), proto_bytes(b->value)) ? NULL : "the values differ";
+}
+
+static const char *difference_of(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
+{
+    const char *difference = difference_of_values(a, b);
+    if (difference != NULL) return difference;
+    bool same_revisions =
+        a->create_revision == b->create_revision && a->mod_revision == b->mod_revision && a->version == b->version;
+    if (!same_revisions && !values_only) return "the revisions differ";
+    return a->lease != b->lease ? "the leases differ" : NULL;
+}
+
+static bool compare_keys(struct comparison *comparison)
+{
+    struct side *sides = comparison->sides;
+    bool is_mirror = comparison->is_mirror;
+    struct key_pages first =
+        key_pages_of(sides[0].session, bytes_of(NULL, 0), is_mirror ? sides[0].revision : comparison->revision);
+    struct key_pages second =
+        key_pages_of(sides[1].session, bytes_of(NULL, 0), is_mirror ? sides[1].revision : comparison->revision);
+    const Mvccpb__KeyValue *a, *b;
+    while (key_pages_next_pair(&first, &second, &a, &b)) {
+        key_pages_report(&first, &second, cli_observer(), "comparing");
+        if (is_mirror && mirror_owns_key(a != NULL ? a : b)) continue;
+        const char *difference = b == NULL   ? "only in the first"
+                                 : a == NULL ? "only in the second"
+                                 : is_mirror ? difference_of_values(a, b)
+                                             : difference_of(a, b);
+        if (difference != NULL)
+            note_difference(comparison, "key", proto_bytes(a != NULL ? a->key : b->key), difference);
+        comparison->keys++;
+    }
+    observer_progress_end(cli_observer());
+    if (values_only) sides[0].revision = first.revision;
+    if (values_only) sides[1].revision = second.revision;
+    key_pages_free(&first);
+    key_pages_free(&second);
+    return (!first.failed && !second.failed) || failed(comparison, &sides[second.failed]);
+}
+
+/* ---- a mirror ---- */
+
+/* Finds out whether the second cluster is a mirror of the first. If so, waits until it has all changes that were made
+   before the comparison began, as long as it makes progress. */
+static bool wait_for_mirror(struct comparison *comparison)
+{
+    struct side *sides = comparison->sides;
+    struct session *session = sides[0].session;
+    struct mirror_status status = {0};
+    const struct mirror_position *position = &status.position;
+    store_revision wanted = 0;
+    time_ns give_up_at = 0;
+    for (;;) {
+        store_revision written_at = status.written_at;
+        time_ns asked_at = session_now(session);
+        struct session *silent = mirror_status_read(session, sides[1].session, &status);
+        if (silent != NULL) return failed(comparison, &sides[silent != session]);
+        if (status.written_at == 0 || position->source_id != status.source_id) return true;
+        if (wanted == 0) wanted = status.source_revision;
+        if (mirror_position_is_exact(position) && position->from >= wanted) break;
+        if (status.written_at != written_at) {
+            give_up_at = session_now(session) + session_timeout(session);
+        } else if (asked_at >= give_up_at) {
+            comparison->run->exit_code = cli_fail_with(
+                comparison->run->remote.json, ERR_TIMEOUT,
+                "the mirror is stalled at revision %" PRId64 " of %" PRId64 "; does `coracle mirror` run?",
+                position->phase == MIRROR_FOLLOWING ? position->from : 0, status.source_revision);
+            return false;
+        }
+        session_wait(session, session_now(session) + MIRROR_POLL_INTERVAL);
+    }
+    comparison->is_mirror = true;
+    sides[0].revision = position->from;
+    sides[1].revision = status.destination_revision;
+    return true;
+}
+
+/* ---- history: the changes since the last compaction, one by one ---- */
+
+struct changes {
+    struct session_stream *stream;
+    const Etcdserverpb__WatchResponse *message;
+    size_t next;
+    store_revision last, end; /* the revision of the last change that came, and of the last one that is wanted */
+};
+
+static struct changes watch(struct side *side, store_revision after, store_revision end)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    create.key = create.range_end = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1}; /* all keys */
+    create.start_revision = after + 1;
+    create.prev_kv = true;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &create;
+    return (struct changes){
+        .stream = session_stream_open(side->session, ETCD_WATCH, &request.base), .last = after, .end = end};
+}
+
+/* Prints why the server ended a watch. Returns false. */
+static bool watch_ended(struct comparison *comparison, const struct side *side, const Etcdserverpb__WatchResponse *end)
+{
+    if (end->compact_revision != 0) {
+        comparison->run->exit_code =
+            cli_fail_with(comparison->run->remote.json, ERR_COMPACTED,
+                          "%s: its history was compacted during the comparison; compare again", side->name);
+        return false;
+    }
+    session_refused(side->session, ETCD_WATCH, NULL, end->cancel_reason);
+    return failed(comparison, side);
+}
+
+/* Stores the next change in *out, or NULL after the last one. Returns false if it can't be read. */
+static bool next_change(struct comparison *comparison, struct side *side, struct changes *changes,
+                        const Mvccpb__Event **out)
+{
+    *out = NULL;
+    while (changes->message == NULL || changes->next == changes->message->n_events) {
+        if (changes->last >= changes->end) return true;
+        changes->next = 0;
+        changes->message = session_stream_next_in_time(changes->stream);
+        if (changes->message == NULL) return failed(comparison, side);
+        if (changes->message->canceled) return watch_ended(comparison, side, changes->message);
+    }
+    const Mvccpb__Event *event = changes->message->events[changes->next];
+    changes->last = event->kv->mod_revision;
+    if (changes->last > changes->end) return true;
+    changes->next++;
+    *out = event;
+    return true;
+}
+
+static bool is_same_change(const Mvccpb__Event *a, const Mvccpb__Event *b)
+{
+    return a->type == b->type && bytes_equal(proto_bytes(a->kv->key), proto_bytes(b->kv->key)) &&
+           a->kv->mod_revision == b->kv->mod_revision && difference_of(a->kv, b->kv) == NULL;
+}
+
+/* Returns the lower of the two revisions. One of the events may be NULL. */
+static store_revision earlier_revision(const Mvccpb__Event *a, const Mvccpb__Event *b)
+{
+    if (a == NULL) return b->kv->mod_revision;
+    if (b == NULL || a->kv->mod_revision < b->kv->mod_revision) return a->kv->mod_revision;
+    return b->kv->mod_revision;
+}
+
+/* Finds the last revision up to which both histories are the same. Both clusters were compacted at `floor` or
+   before. */
+static bool find_common_revision(struct comparison *comparison, store_revision floor)
+{
+    struct side *sides = comparison->sides;
+    store_revision end = sides[0].revision < sides[1].revision ? sides[0].revision : sides[1].revision;
+    struct changes changes[2] = {watch(&sides[0], floor, end), watch(&sides[1], floor, end)};
+    bool good;
+    comparison->revision = end;
+    for (;;) {
+        const Mvccpb__Event *a, *b;
+        good =
+            next_change(comparison, &sides[0], &changes[0], &a) && next_change(comparison, &sides[1], &changes[1], &b);
+        if (!good || (a == NULL && b == NULL)) break;
+        if (a == NULL || b == NULL || !is_same_change(a, b)) {
+            comparison->revision = earlier_revision(a, b) - 1;
+            break;
+        }
+        comparison->changes++;
+        observer_progress(cli_observer(), "history", PROGRESS_REVISIONS, (uint64_t)(a->kv->mod_revision - floor),
+                          (uint64_t)(end - floor));
+    }
+    session_stream_free(changes[0].stream);
+    session_stream_free(changes[1].stream);
+    return good;
+}
+
+static bool check_later_changes(struct comparison *comparison, struct side *side)
+{
+    if (side->revision == comparison->revision) return true;
+    struct changes changes = watch(side, comparison->revision, side->revision);
+    const Mvccpb__Event *event;
+    bool good;
+    while ((good = next_change(comparison, side, &changes, &event)) && event != NULL) {
+        if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE && event->prev_kv != NULL && event->prev_kv->lease != 0) {
+            comparison->ended_keys++;
+        } else {
+            note_difference(comparison, "key", proto_bytes(event->kv->key),
+                            side == comparison->sides ? "changed in the first only" : "changed in the second only");
+        }
+    }
+    session_stream_free(changes.stream);
+    return good;
+}
+
+static bool compare_history(struct comparison *comparison)
+{
+    struct side *sides = comparison->sides;
+    store_revision floor = 1; /* no change has this revision */
+    for (unsigned i = 0; i < 2; i++) {
+        Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+        Etcdserverpb__HashKVRequest hash = ETCDSERVERPB__HASH_KVREQUEST__INIT;
+        range.key = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1};
+        const Etcdserverpb__RangeResponse *now = session_ask(sides[i].session, ETCD_RANGE, &range.base, 0);
+        if (now == NULL) return failed(comparison, &sides[i]);
+        sides[i].revision = now->header->revision;
+        const Etcdserverpb__HashKVResponse *hashed = session_ask(sides[i].session, ETCD_HASH_KV, &hash.base, 0);
+        if (hashed == NULL) return failed(comparison, &sides[i]);
+        if (hashed->compact_revision > floor) floor = hashed->compact_revision;
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        if (sides[i].revision >= floor) continue;
+        comparison->run->exit_code =
+            cli_fail_with(comparison->run->remote.json, ERR_COMPACTED,
+                          "%s is at revision %" PRId64 ", and the other one was compacted at %" PRId64
+                          ": they have no revision in common that could be compared",
+                          sides[i].name, sides[i].revision, floor);
+        return false;
+    }
+    return find_common_revision(comparison, floor) && check_later_changes(comparison, &sides[0]) &&
+           check_later_changes(comparison, &sides[1]);
+}
+
+/* ---- leases ---- */
+
+static int by_number(const void *a, const void *b)
+{
+    int64_t left = *(const int64_t *)a, right = *(const int64_t *)b;
+    return left < right ? -1 : left > right;
+}
+
+struct numbers {
+    int64_t *items;
+    size_t count;
+};
+
+static bool list_leases(struct comparison *comparison, struct side *side, struct numbers *out)
+{
+    Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
+    const Etcdserverpb__LeaseLeasesResponse *answer = session_ask(side->session, ETCD_LEASE_LEASES, &request.base, 0);
+    if (answer == NULL) return failed(comparison, side);
+    out->count = answer->n_leases;
+    out->items = mem_alloc((out->count + 1) * sizeof out->items[0]);
+    for (size_t i = 0; i < out->count; i++) out->items[i] = answer->leases[i]->id;
+    qsort(out->items, out->count, sizeof out->items[0], by_number);
+    return true;
+}
+
+/* Counts the leases. A lease that exists on one side only has ended on the other, or was granted since, and is no
+   difference. The comparison of the keys tells more. */
+static bool compare_leases(struct comparison *comparison)
+{
+    struct numbers leases[2] = {{0}};
+    bool good = list_leases(comparison, &comparison->sides[0], &leases[0]) &&
+                list_leases(comparison, &comparison->sides[1], &leases[1]);
+    for (size_t a = 0, b = 0; good && (a < leases[0].count || b < leases[1].count);) {
+        int order = a == leases[0].count   ? 1
+                    : b == leases[1].count ? -1
+                                           : by_number(&leases[0].items[a], &leases[1].items[b]);
+        comparison->leases += order == 0;
+        comparison->ended_leases += order != 0;
+        a += order <= 0;
+        b += order >= 0;
+    }
+    mem_free(leases[0].items);
+    mem_free(leases[1].items);
+    return good;
+}
+
+/* ---- users and roles ---- */
+
+/* These two functions write the rights of a user or a role as text, for the comparison. */
+static bool describe_user(struct side *side, const char *name, struct buffer *out)
+{
+    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    request.name = (char *)name;
+    const Etcdserverpb__AuthUserGetResponse *answer = session_ask(side->session, ETCD_USER_GET, &request.base, 0);
+    for (size_t i = 0; answer != NULL && i < answer->n_roles; i++) buffer_append_format(out, "%s,", answer->roles[i]);
+    return answer != NULL;
+}
+
+static bool describe_role(struct side *side, const char *name, struct buffer *out)
+{
+    Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
+    request.role = (char *)name;
+    const Etcdserverpb__AuthRoleGetResponse *answer = session_ask(side->session, ETCD_ROLE_GET, &request.base, 0);
+    for (size_t i = 0; answer != NULL && i < answer->n_perm; i++) {
+        const Authpb__Permission *permission = answer->perm[i];
+        buffer_append_format(out, "%d", (int)permission->permtype);
+        buffer_append_quoted(out, proto_bytes(permission->key));
+        buffer_append_quoted(out, proto_bytes(permission->range_end));
+    }
+    return answer != NULL;
+}
+
+struct names {
+    char **items;
+    size_t count;
+};
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static struct names copy_names(char **items, size_t count)
+{
+    struct names names = {.items = mem_alloc((count + 1) * sizeof names.items[0]), .count = count};
+    for (size_t i = 0; i < count; i++) names.items[i] = mem_copy_string(items[i]);
+    qsort(names.items, count, sizeof names.items[0], by_name);
+    return names;
+}
+
+static void free_names(struct names *names)
+{
+    for (size_t i = 0; i < names->count; i++) mem_free(names->items[i]);
+    mem_free(names->items);
+}
+
+static bool list_names(struct comparison *comparison, struct side *side, bool users, struct names *out)
+{
+    Etcdserverpb__AuthUserListRequest user_request = ETCDSERVERPB__AUTH_USER_LIST_REQUEST__INIT;
+    Etcdserverpb__AuthRoleListRequest role_request = ETCDSERVERPB__AUTH_ROLE_LIST_REQUEST__INIT;
+    if (users) {
+        const Etcdserverpb__AuthUserListResponse *answer =
+            session_ask(side->session, ETCD_USER_LIST, &user_request.base, 0);
+        if (answer == NULL) return failed(comparison, side);
+        *out = copy_names(answer->users, answer->n_users);
+    } else {
+        const Etcdserverpb__AuthRoleListResponse *answer =
+            session_ask(side->session, ETCD_ROLE_LIST, &role_request.base, 0);
+        if (answer == NULL) return failed(comparison, side);
+        *out = copy_names(answer->roles, answer->n_roles);
+    }
+    return true;
+}
+
+/* Compares the rights of a user or a role that is in both clusters. */
+static bool compare_rights(struct comparison *comparison, bool users, const char *name)
+{
+    struct buffer texts[2] = {{0}};
+    bool good = true;
+    for (unsigned i = 0; i < 2 && good; i++) {
+        struct side *side = &comparison->sides[i];
+        good = users ? describe_user(side, name, &texts[i]) : describe_role(side, name, &texts[i]);
+        if (!good) failed(comparison, side);
+    }
+    bool same = bytes_equal(buffer_bytes(&texts[0]), buffer_bytes(&texts[1]));
+    if (good && !same) note_difference(comparison, users ? "user" : "role", bytes_of_string(name), "the rights differ");
+    buffer_free(&texts[0]);
+    buffer_free(&texts[1]);
+    return good;
+}
+
+/* Compares all users, or all roles. */
+static bool compare_names(struct comparison *comparison, bool users)
+{
+    struct names names[2] = {{0}};
+    bool good = list_names(comparison, &comparison->sides[0], users, &names[0]) &&
+                list_names(comparison, &comparison->sides[1], users, &names[1]);
+    for (size_t a = 0, b = 0; good && (a < names[0].count || b < names[1].count);) {
+        int order = a == names[0].count ? 1 : b == names[1].count ? -1 : strcmp(names[0].items[a], names[1].items[b]);
+        const char *name = order <= 0 ? names[0].items[a] : names[1].items[b];
+        if (order == 0) {
+            good = compare_rights(comparison, users, name);
+        } else {
+            note_difference(comparison, users ? "user" : "role", bytes_of_string(name),
+                            order < 0 ? "only in the first" : "only in the second");
+        }
+        a += order <= 0;
+        b += order >= 0;
+    }
+    free_names(&names[0]);
+    free_names(&names[1]);
+    return good;
+}
+
+/* ---- the command ---- */
+
+static void print_outcome(struct comparison *comparison)
+{
+    const struct side *sides = comparison->sides;
+    if (comparison->run->remote.json) {
+        printf("{\"equal\": %s, \"differences\": %" PRIu64 ", \"keys\": %" PRIu64 ", \"leases\": %" PRIu64
+               ", \"revisions\": [%" PRId64 ", %" PRId64 "]}\n",
+               comparison->differences == 0 ? "true" : "false", comparison->differences, comparison->keys,
+               comparison->leases, sides[0].revision, sides[1].revision);
+    } else if (comparison->is_mirror && comparison->differences == 0) {
+        printf("equal: %" PRIu64 " key%s with their values, at revision %" PRId64 " of the source\n", comparison->keys,
+               cli_plural(comparison->keys), sides[0].revision);
+    } else if (values_only && comparison->differences == 0) {
+        printf("equal: %" PRIu64 " key%s with their values, users and roles\n", comparison->keys,
+               cli_plural(comparison->keys));
+    } else if (values_only || comparison->is_mirror) {
+        printf("%" PRIu64 " difference%s\n", comparison->differences, cli_plural(comparison->differences));
+    } else if (comparison->differences == 0) {
+        printf("equal: %" PRIu64 " key%s, %" PRIu64 " change%s since the last compaction, %" PRIu64
+               " lease%s, users and roles, at revision %" PRId64 "\n",
+               comparison->keys, cli_plural(comparison->keys), comparison->changes, cli_plural(comparison->changes),
+               comparison->leases, cli_plural(comparison->leases), comparison->revision);
+    } else {
+        printf("%" PRIu64 " difference%s; the histories are the same up to revision %" PRId64
+               ", and the clusters are at %" PRId64 " and %" PRId64 "\n",
+               comparison->differences, cli_plural(comparison->differences), comparison->revision, sides[0].revision,
+               sides[1].revision);
+    }
+    if (!comparison->run->remote.json && comparison->ended_keys + comparison->ended_leases > 0) {
+        printf("leases in one cluster only: %" PRIu64 "; keys deleted with them: %" PRIu64 "; "
+               "these don't count as differences, because each cluster ends leases at its own time\n",
+               comparison->ended_leases, comparison->ended_keys);
+    }
+}
+
+static bool compare_all(struct comparison *comparison)
+{
+    if (!wait_for_mirror(comparison)) return false;
+    if (comparison->is_mirror) return compare_keys(comparison);
+    return (values_only || compare_history(comparison)) && compare_keys(comparison) && compare_leases(comparison) &&
+           compare_names(comparison, true) && compare_names(comparison, false);
+}
+
+static int compare(struct call_run *run)
+{
+    struct comparison all = {.run = run}, *comparison = &all;
+    struct remote_options remotes[2] = {run->remote, run->remote};
+    remotes[1].endpoints = run->arguments[0];
+    bool good = true;
+    for (unsigned i = 0; i < 2 && good; i++) {
+        comparison->sides[i].name = i == 0 ? "the first cluster" : "the second cluster";
+        comparison->sides[i].session = remote_connect(&remotes[i], false);
+        good = comparison->sides[i].session != NULL;
+    }
+    if (!good) {
+        run->exit_code = CLI_USAGE;
+    } else if (compare_all(comparison)) {
+        print_outcome(comparison);
+        if (comparison->differences > 0) run->exit_code = CLI_FAILED;
+    }
+    observer_progress_end(cli_observer());
+    for (unsigned i = 0; i < 2; i++) {
+        if (comparison->sides[i].session != NULL) session_free(comparison->sides[i].session);
+    }
+    return run->exit_code;
+}
+
+static const struct option_row compare_flags[] = {
+    OPT_SWITCH("values-only", &values_only,
+               "Compare the present keys and values, whatever their revisions and older versions are: after an undo, "
+               "or with the copy that `etcdctl make-mirror` has made."),
+};
+
+const struct call compare_calls[] = {
+    {.usage = "compare ENDPOINTS",
+     .summary = "check whether two clusters have the same data",
+     .description =
+         "Compares the cluster at --endpoints, the first, with the cluster at ENDPOINTS, the second: keys and\n"
+         "values, revisions, older versions, leases, users, roles. Either may be an etcd. Use it after\n"
+         "`coracle restore --keep-revisions`, before clients change anything. Passwords can't be compared.\n"
+         "The flags for users and certificates apply to both clusters; write http:// before the address of a\n"
+         "cluster that has no TLS. Leases end in each cluster at its own time. A key that was deleted with its\n"
+         "lease is no difference.\n"
+         "If `coracle mirror` copies the first cluster to the second, both may change meanwhile. Then only\n"
+         "keys and values are compared, once the mirror has caught up. It must not stand still for --timeout.\n"
+         "Exit code 0: they are equal; 1: they differ, or one can't be read.\n",
+     .examples = "  coracle compare 10.0.0.4:7777 --endpoints=10.0.0.1:2379\n",
+     .flags = CALL_FLAGS(compare_flags),
+     .own_json = true,
+     .run = compare},
+    {0},
+};

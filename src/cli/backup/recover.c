@@ -1,0 +1,654 @@
+/*
+ * recover.c - `coracle recover`: judges what is left of a cluster (recover_survey.h), and prints or runs the way back (recover_steps.h).
+ */
+#define _GNU_SOURCE 1
+#include "cli/backup/archive_load.h"
+#include "cli/call.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "backup/archive/archive.h"
+#include "base/mem.h"
+#include "cli/backup/recover_steps.h"
+#include "codec/json.h"
+#include "node/config_read.h"
+#include "node/join_static.h"
+
+#define PACKAGE_SETTINGS "/etc/coracle/coracle.json"
+#define PACKAGE_DATA "/var/lib/coracle"
+
+enum verdict { HAS_QUORUM, CAN_COME_BACK, NOT_ALL_SEEN, NEEDS_BACKUP, HAS_PLAN };
+static const char *const verdict_names[] = {"has_quorum", "can_come_back", "not_all_seen", "needs_backup", "plan"};
+
+static struct {
+    const char *gone, *from, *data_dirs, *config_file, *cluster_dir, *key_file;
+    uint64_t revision;
+    bool run;
+} given;
+
+struct recovery {
+    struct remote_options remote;
+    bool is_local;
+    struct local_cluster local;
+    struct configuration listed; /* the founders, as the settings have them */
+    char *data_dir;              /* of this machine's node; NULL if there is none */
+    struct survey survey;
+    struct recovery_source source;
+    enum verdict verdict;
+    struct buffer says; /* sentences, each on a line */
+    struct steps steps;
+};
+
+#define SAY(recovery, ...) buffer_append_format(&(recovery)->says, __VA_ARGS__)
+
+/* ---- looking ---- */
+
+/* Reads the files of the node with this setting. Returns false after printing what is wrong with it. */
+static bool look_at_node(struct recovery *recovery, const char *flag, struct bytes value)
+{
+    struct buffer argument = {0}, problems = {0};
+    struct config config;
+    char any[] = "--id=any", *no_environment[] = {NULL};
+    buffer_append_format(&argument, "--%s=%.*s%c", flag, (int)value.size, (const char *)value.data, 0);
+    char *arguments[] = {(char *)argument.data, any};
+    bool good = config_load(&config, strcmp(flag, "data-dir") == 0 ? 2 : 1, arguments, no_environment, &problems);
+    cli_print_error(buffer_bytes(&problems));
+    if (good) {
+        const char *founders = config_text(&config, SETTING_CLUSTER_CONFIG_PATH);
+        if (founders != NULL) join_static_read(founders, &recovery->listed, &problems);
+        if (recovery->data_dir == NULL && strcmp(flag, "config-file") == 0)
+            recovery->data_dir = mem_copy_string(config_text(&config, SETTING_DATA_DIR));
+        survey_read_files(&recovery->survey, &config);
+    }
+    config_free(&config);
+    buffer_free(&argument);
+    buffer_free(&problems);
+    return good;
+}
+
+/* Returns the next item of a list with commas, and moves on. *list is NULL after the last one. */
+static struct bytes next_item(const char **list)
+{
+    const char *begin = *list, *end = strchrnul(begin, ',');
+    *list = *end == '\0' ? NULL : end + 1;
+    return bytes_of(begin, (size_t)(end - begin));
+}
+
+static bool look_at_machines(struct recovery *recovery)
+{
+    const char *settings = given.config_file;
+    if (settings == NULL && given.data_dirs == NULL && access(PACKAGE_SETTINGS, R_OK) == 0) settings = PACKAGE_SETTINGS;
+    if (settings != NULL && !look_at_node(recovery, "config-file", bytes_of_string(settings))) return false;
+    for (const char *list = given.data_dirs; list != NULL;) {
+        if (!look_at_node(recovery, "data-dir", next_item(&list))) return false;
+    }
+    return survey_ask(&recovery->survey, &recovery->remote, &recovery->listed);
+}
+
+/* Only the files are read, since another cluster may answer at the same ports. A node without data is gone. */
+static bool look_at_local_cluster(struct recovery *recovery)
+{
+    struct local_cluster *local = &recovery->local;
+    struct survey *survey = &recovery->survey;
+    for (uint32_t i = 0; i < local->members.count; i++) {
+        if (!look_at_node(recovery, "config-file", bytes_of_string(local->nodes[i].config_file))) return false;
+    }
+    if (survey->members.count == 0) survey->members = local->members;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        struct sighting *sighting = survey_member(survey, i);
+        bool is_here = configuration_find_name(&local->members, survey->members.items[i].node_id) != NULL;
+        sighting->is_gone = is_here && !sighting_is_seen(sighting);
+    }
+    return true;
+}
+
+static bool is_named_gone(const char *name)
+{
+    for (const char *list = given.gone; list != NULL;) {
+        if (bytes_equal(next_item(&list), bytes_of_string(name))) return true;
+    }
+    return false;
+}
+
+/* Wiped nodes may have bootstrapped a cluster of their own. Returns the one cluster that is left without the nodes that
+   are empty or named in --gone, or 0 if there is none or more than one. */
+static uint64_t choose_cluster(const struct survey *survey)
+{
+    uint64_t chosen = 0;
+    for (size_t i = 0; i < survey->node_count; i++) {
+        const struct found_node *node = &survey->nodes[i];
+        if (node->is_empty || is_named_gone(node->name)) continue;
+        if (chosen != 0 && chosen != node->cluster_id) return 0;
+        chosen = node->cluster_id;
+    }
+    return chosen;
+}
+
+/* Returns false after printing what is wrong with the flags. */
+static bool survey_cluster(struct recovery *recovery)
+{
+    struct survey *survey = &recovery->survey;
+    bool (*look)(struct recovery *) = recovery->is_local ? look_at_local_cluster : look_at_machines;
+    if (!look(recovery)) return false;
+
+    uint64_t chosen = survey->is_mixed ? choose_cluster(survey) : 0;
+    if (chosen != 0) {
+        survey_free(survey);
+        memset(survey, 0, sizeof *survey);
+        survey->cluster_id = chosen;
+        if (!look(recovery)) return false;
+        survey->is_mixed = choose_cluster(survey) != chosen; /* asking its members may have found more */
+    }
+    if (survey->members.count == 0 && given.gone != NULL) survey->members = recovery->listed;
+    survey_note_wiped(survey);
+    return true;
+}
+
+/* Returns false after printing that a name isn't a member's. */
+static bool note_gone(struct recovery *recovery)
+{
+    struct survey *survey = &recovery->survey;
+    for (const char *list = given.gone; list != NULL;) {
+        struct bytes name = next_item(&list);
+        bool found = false;
+        for (uint32_t i = 0; i < survey->members.count; i++) {
+            if (!bytes_equal(name, bytes_of_string(survey->members.items[i].node_id))) continue;
+            struct sighting *sighting = survey_member(survey, i);
+            found = true;
+            sighting->is_gone = !sighting->answers; /* a node that answers isn't gone, whatever anybody says */
+        }
+        if (found) continue;
+        cli_fail(CLI_USAGE, "--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
+        return false;
+    }
+    return true;
+}
+
+/* ---- judging ---- */
+
+static void say_names(struct recovery *recovery, member_set set, const char *separator)
+{
+    const struct configuration *members = &recovery->survey.members;
+    const char *before = "";
+    for (uint32_t i = 0; i < members->count; i++) {
+        if ((set >> i & 1) == 0) continue;
+        SAY(recovery, "%s%s", before, members->items[i].node_id);
+        before = separator;
+    }
+}
+
+/* Returns the member whose data should go on, or MEMBERS_MAX. If logs are equal, one that can go on in place is best. */
+static uint32_t choose_source(struct survey *survey)
+{
+    uint32_t best = MEMBERS_MAX;
+    int best_rank = 0;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct sighting *one = survey_member(survey, i);
+        if (one->last_index == 0 || one->diverged || one->lacks_state) continue;
+        int rank = (one->damaged ? 0 : 8) + (one->recovering ? 0 : 4) + (survey->members.items[i].witness ? 0 : 2) +
+                   (one->is_gone ? 0 : 1);
+        const struct sighting *other = best != MEMBERS_MAX ? survey_member(survey, best) : NULL;
+        if (other != NULL && (sighting_is_newer(other, one) || (!sighting_is_newer(one, other) && rank <= best_rank)))
+            continue;
+        best = i;
+        best_rank = rank;
+    }
+    return best;
+}
+
+/* `intact` are the members that were seen, and have lost nothing. */
+static void say_losses(struct recovery *recovery, uint32_t position, member_set intact)
+{
+    struct survey *survey = &recovery->survey;
+    const struct sighting *source = survey_member(survey, position);
+    const char *name = survey->members.items[position].node_id;
+    SAY(recovery, "%s has the newest data%s: up to entry %" PRIu64 " of term %" PRIu64 ".\n", name,
+        sighting_is_newer(&survey->newest, source) ? " that can be used" : "", source->last_index, source->last_term);
+    bool has_all = !source->damaged && !sighting_is_newer(&survey->newest, source);
+    if (has_all && !configuration_is_quorum(&survey->members, ~intact)) {
+        SAY(recovery, "No acknowledged write is lost: each one reached one of the members that are left.\n");
+        return;
+    }
+    if (survey->newest.commit_index > source->last_index) {
+        SAY(recovery, "Lost for certain: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
+            source->last_index + 1, survey->newest.commit_index);
+    }
+    if (source->damaged) SAY(recovery, "Some of its files are damaged. `coracle backup` will list what they lack.\n");
+    if (source->recovering && !source->damaged) {
+        SAY(recovery, "It was catching up after a loss of its own, so a backup or an archive (--from) may be newer.\n");
+    }
+    SAY(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
+    if (source->revision > 0) SAY(recovery, " (revision %" PRIu64 " or later)", source->revision);
+    SAY(recovery, ". Nobody who is left can tell whether there were any.\n");
+    SAY(recovery, "Restart clients that watch keys or hold locks afterwards: they may remember such writes.\n");
+}
+
+static void say_witness(struct recovery *recovery)
+{
+    struct survey *survey = &recovery->survey;
+    bool has_data_member = false;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        has_data_member |= !survey->members.items[i].witness && !survey_member(survey, i)->is_gone;
+    }
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct sighting *one = survey_member(survey, i);
+        const char *name = survey->members.items[i].node_id;
+        if (!survey->members.items[i].witness || !sighting_is_seen(one)) continue;
+        if (!has_data_member) SAY(recovery, "All data members are gone, and the witness %s can't go on alone.\n", name);
+        if (one->lacks_state && one->directory == NULL) {
+            SAY(recovery, "The witness has dropped a part of its log. Its files may still have that part: run this on "
+                          "its machine to find out.\n");
+        } else if (one->lacks_state) {
+            SAY(recovery, "The witness has dropped a part of its log, so its files don't hold the data.\n");
+        } else if (i == recovery->steps.source) {
+            SAY(recovery, "The witness's files still hold all data, from which a data member can be restored.\n");
+        }
+    }
+}
+
+/* Returns true if the cluster has never had a key, as after all its nodes were wiped and restarted. */
+static bool is_cluster_empty(struct survey *survey)
+{
+    bool is_empty = false;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct sighting *one = survey_member(survey, i);
+        if (survey->members.items[i].witness || (!sighting_is_seen(one) && (one->is_gone || one->is_wiped))) continue;
+        if (!one->is_empty) return false;
+        is_empty = true;
+    }
+    return is_empty;
+}
+
+static enum verdict judge(struct recovery *recovery)
+{
+    struct survey *survey = &recovery->survey;
+    const struct configuration *members = &survey->members;
+    member_set intact = 0, gone = 0, unseen = 0, could_vote = 0, stopped = 0, recovering = 0;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct sighting *one = survey_member(survey, i);
+        bool is_seen = sighting_is_seen(one);
+        if (members->items[i].node_id[0] == '\0') continue; /* it has never run */
+        if (is_seen && !one->recovering && !one->damaged) intact |= 1u << i;
+        if (one->is_gone) gone |= 1u << i;
+        if (one->is_wiped) {
+            recovering |= 1u << i;
+            continue;
+        }
+        if (!one->is_gone && !is_seen) unseen |= 1u << i;
+        if (!one->is_gone && !one->recovering && !one->diverged) could_vote |= 1u << i;
+        if (!one->is_gone && !one->answers) stopped |= 1u << i;
+        if (one->answers && one->recovering) recovering |= 1u << i;
+    }
+    if (is_cluster_empty(survey)) {
+        SAY(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
+        if (given.from != NULL) {
+            SAY(recovery, "The data come from %s.\n", given.from);
+            return HAS_PLAN;
+        }
+        SAY(recovery, "To fill it from a backup or an archive, add --from.\n");
+    }
+    /* Recovering members may elect a leader, again and again, but it can't commit anything with them. */
+    if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
+        SAY(recovery, "The cluster has a leader and a majority, so there is nothing to recover.\n"
+                      "`coracle doctor` says what else it needs.\n");
+        return HAS_QUORUM;
+    }
+    if (configuration_is_quorum(members, could_vote)) {
+        if (recovery->is_local) {
+            SAY(recovery, "A majority still has its data. `coracle cluster start` brings the cluster back, and nothing "
+                          "is lost.\nTo give up nodes all the same, name them with --gone.\n");
+        } else if (stopped == 0) {
+            SAY(recovery, "A majority runs and has its data. If it elects no leader, the members can't reach each "
+                          "other: see `coracle doctor`.\n");
+        } else {
+            SAY(recovery, "A majority could still come back. Start ");
+            say_names(recovery, stopped, ", ");
+            SAY(recovery,
+                " with the data: then the cluster goes on by itself, and nothing is lost.\n"
+                "If members are gone for good, make sure that they can't start again, and name them: --gone=");
+            say_names(recovery, gone | (unseen != 0 ? unseen : stopped), ",");
+            SAY(recovery, "\n");
+        }
+        return CAN_COME_BACK;
+    }
+    if (unseen != 0) {
+        SAY(recovery, "The majority is lost, but the newest data may be on a member that wasn't seen: ");
+        say_names(recovery, unseen, ", ");
+        SAY(recovery, ".\nStart each of them, or give its directory with --data-dir, or add it to --gone.\n");
+        return NOT_ALL_SEEN;
+    }
+    uint32_t source = recovery->steps.source = choose_source(survey);
+    SAY(recovery, "The majority is lost.\n");
+    say_witness(recovery);
+    if (given.from != NULL) {
+        SAY(recovery, "The data come from %s. Every write that it doesn't have is lost.\n", given.from);
+        if (source != MEMBERS_MAX)
+            SAY(recovery, "Without --from, the data of %s go on, which may be newer.\n",
+                members->items[source].node_id);
+        return HAS_PLAN;
+    }
+    if (source == MEMBERS_MAX) {
+        SAY(recovery, "No member that is left has the data. Name a backup or an archive: --from=FILE, --from=DIRECTORY "
+                      "or --from=s3://BUCKET/PREFIX.\n");
+        return NEEDS_BACKUP;
+    }
+    /* A running node reports its log only up to the first damage, and a node with a damaged log can't go on alone. */
+    const struct sighting *newest = survey_member(survey, source);
+    if (newest->answers && newest->recovering) {
+        SAY(recovery,
+            "%s has the newest data, but it is recovering: its files may be damaged, and may hold more than it "
+            "reports.\n%s, so that the files can be read.\n",
+            members->items[source].node_id,
+            recovery->is_local ? "Run `coracle cluster down`, and then this command again"
+                               : "Stop this node, and run this command again on its machine");
+        return NOT_ALL_SEEN;
+    }
+    say_losses(recovery, source, intact);
+    return HAS_PLAN;
+}
+
+/* ---- printing ---- */
+
+static const char *state_of(const struct sighting *one)
+{
+    if (one->is_gone) return "gone";
+    if (one->is_wiped) return "wiped";
+    if (!sighting_is_seen(one)) return "unknown";
+    if (one->diverged) return "diverged";
+    if (one->damaged) return "damaged";
+    return one->recovering ? "recovering" : "intact";
+}
+
+static const char *role_of(const struct configured_member *member)
+{
+    if (member->witness) return "witness";
+    return member->role == MEMBER_VOTER ? "voter" : "learner";
+}
+
+static void print_members(struct survey *survey)
+{
+    int width = (int)strlen("NODE");
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        int size = (int)strlen(survey->members.items[i].node_id);
+        if (size > width) width = size;
+    }
+    printf("%-*s  %-7s  %-10s  %6s  %10s  %s\n", width, "NODE", "ROLE", "STATE", "TERM", "ENTRY", "SEEN");
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct configured_member *member = &survey->members.items[i];
+        const struct sighting *one = survey_member(survey, i);
+        printf("%-*s  %-7s  %-10s  ", width, member->node_id, role_of(member), state_of(one));
+        if (sighting_is_seen(one)) {
+            printf("%6" PRIu64 "  %10" PRIu64 "  %s\n", one->last_term, one->last_index,
+                   one->answers ? "it answers" : one->directory);
+        } else {
+            printf("%6s  %10s  no%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
+        }
+    }
+}
+
+static void print_commands(const struct step *step, FILE *out)
+{
+    for (size_t at = 0; at < step->commands.size; at++) {
+        if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", out);
+        fputc(step->commands.data[at], out);
+    }
+}
+
+static void print_text(struct recovery *recovery)
+{
+    print_members(&recovery->survey);
+    printf("\n%.*s", (int)recovery->says.size, (const char *)recovery->says.data);
+    if (recovery->verdict != HAS_PLAN) return;
+    if (!recovery->is_local) {
+        puts("\nThe commands are for root, and for the package's service. If something else starts your nodes, use it\n"
+             "in the place of systemctl, with the same variable for that one start. \"Here\" is where you ran this\n"
+             "command. If the cluster has users, `coracle member add` needs the user root.");
+    }
+    for (uint32_t i = 0; i < recovery->steps.count; i++) {
+        const struct step *step = &recovery->steps.items[i];
+        printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
+               step->machine != NULL ? step->machine : "", (const char *)step->what.data);
+        print_commands(step, stdout);
+    }
+    if (!given.run) printf("\nNothing was changed.%s\n", recovery->is_local ? " Add --run to run these commands." : "");
+}
+
+static void print_json(struct recovery *recovery, bool has_run)
+{
+    struct survey *survey = &recovery->survey;
+    struct buffer out = {0};
+    bool has_source = recovery->verdict == HAS_PLAN && given.from == NULL;
+    json_append_format(&out, "{'verdict':%s,'source':%s,'has_run':%hhd,'sentences':", verdict_names[recovery->verdict],
+                       has_source ? survey->members.items[recovery->steps.source].node_id : NULL, has_run);
+    json_append_lines(&out, buffer_bytes(&recovery->says));
+    json_append_format(&out, ",'members':[");
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct configured_member *member = &survey->members.items[i];
+        const struct sighting *one = survey_member(survey, i);
+        json_append_format(&out, ",{'node_id':%s,'role':%s,'state':%s,'answers':%hhd,'directory':%s", member->node_id,
+                           role_of(member), state_of(one), one->answers, one->directory);
+        if (sighting_is_seen(one)) {
+            json_append_format(&out, ",'last_term':%" PRIu64 ",'last_index':%" PRIu64, one->last_term, one->last_index);
+        } else if (one->note[0] != '\0') {
+            json_append_format(&out, ",'error':%s", one->note);
+        }
+        buffer_append_byte(&out, '}');
+    }
+    json_append_format(&out, "],'steps':[");
+    for (uint32_t i = 0; i < recovery->steps.count; i++) {
+        const struct step *step = &recovery->steps.items[i];
+        json_append_format(&out, ",{'machine':%s,'what':%s,'commands':", step->machine, (const char *)step->what.data);
+        json_append_lines(&out, buffer_bytes(&step->commands));
+        buffer_append_byte(&out, '}');
+    }
+    buffer_append_string(&out, "]}\n");
+    cli_print_and_free(&out);
+}
+
+/* ---- running ---- */
+
+/* Runs the very text that was printed, with this program as `coracle`. Returns false if a command fails. */
+static bool run_step(const struct step *step, bool json)
+{
+    struct buffer script = {0};
+    char *program = cli_program_path();
+    int status = -1;
+    buffer_append_format(&script, "coracle() { command \"$0\" \"$@\"; }\n%s%c", (const char *)step->commands.data, 0);
+    fflush(NULL);
+    pid_t child = fork();
+    if (child == 0) {
+        if (json) dup2(STDERR_FILENO, STDOUT_FILENO);
+        execl("/bin/sh", "sh", "-ec", (const char *)script.data, program, (char *)NULL);
+        perror("/bin/sh");
+        _exit(CLI_FAILED);
+    }
+    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
+    mem_free(program);
+    buffer_free(&script);
+    return status == 0;
+}
+
+static int run_steps(const struct steps *steps, bool json)
+{
+    for (uint32_t i = 0; i < steps->count; i++) {
+        const struct step *step = &steps->items[i];
+        if (step->commands.size == 0) {
+            fprintf(json ? stderr : stdout, "\nStep %u is left to you: %s\n", i + 1, (const char *)step->what.data);
+            continue;
+        }
+        fprintf(json ? stderr : stdout, "\nRunning step %u.\n", i + 1);
+        if (run_step(step, json)) continue;
+        if (i < steps->first_move) {
+            return cli_fail(CLI_FAILED,
+                            "step %u has failed. The old data weren't moved, and `coracle cluster up` starts the nodes "
+                            "with them. Or remove the cause, and run this command again. Directories named "
+                            "restored-%s can be deleted",
+                            i + 1, steps->stamp);
+        }
+        cli_fail(CLI_FAILED,
+                 "step %u has failed. No data were deleted: remove the cause, and run the rest by hand. To go back to "
+                 "the old data, run:",
+                 i + 1);
+        print_commands(&steps->rollback, stderr);
+        return CLI_FAILED;
+    }
+    return CLI_OK;
+}
+
+/* ---- the command ---- */
+
+/* Returns the directory of the local cluster that is meant, or NULL if the flags and variables name other nodes. */
+static const char *local_directory(const struct remote_options *remote)
+{
+    if (given.cluster_dir != NULL) return given.cluster_dir;
+    if (given.config_file != NULL || given.data_dirs != NULL) return NULL;
+    if (strcmp(remote->endpoints, REMOTE_DEFAULT_ENDPOINTS) != 0) return NULL;
+    const char *directory = local_cluster_default_directory();
+    char *file = local_cluster_path(directory, "cluster.json", NULL);
+    bool exists = access(file, F_OK) == 0;
+    mem_free(file);
+    return exists ? directory : NULL;
+}
+
+/* Returns false after printing what would make the plan fail. */
+static bool check_inputs(struct recovery *recovery)
+{
+    struct recovery_source *source = &recovery->source;
+    struct survey *survey = &recovery->survey;
+    const struct local_cluster *local = &recovery->local;
+    if (given.from != NULL) {
+        if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
+        SAY(recovery, "It was read and checked, up to revision %" PRId64 ".\n", source->revision);
+        bool is_foreign =
+            source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
+        if (is_foreign && !is_cluster_empty(survey)) {
+            SAY(recovery,
+                "Warning: it is of cluster %016" PRIx64 ", but this is %016" PRIx64 ". That is right only if it was "
+                "made before this cluster was last restored.\n",
+                source->cluster_id, survey->cluster_id);
+        }
+    } else if (recovery->is_local) {
+        const char *directory = survey_member(survey, recovery->steps.source)->directory;
+        for (uint32_t i = 0; i < local->members.count; i++) {
+            if (strcmp(local->nodes[i].data, directory) != 0) continue;
+            if (!preflight_read_member(local->nodes[i].config_file, source)) return false;
+        }
+    }
+    if (!recovery->is_local) return true;
+    return preflight_check_local_cluster(local, source) && (!given.run || local_cluster_ports_are_free(local));
+}
+
+static const char *data_dir_of_others(struct recovery *recovery)
+{
+    struct survey *survey = &recovery->survey;
+    for (uint32_t i = 0; recovery->data_dir == NULL && i < survey->members.count; i++) {
+        const struct sighting *one = survey_member(survey, i);
+        if (one->directory != NULL && !one->is_gone) return one->directory;
+    }
+    return recovery->data_dir != NULL ? recovery->data_dir : PACKAGE_DATA;
+}
+
+static int guide(struct recovery *recovery)
+{
+    struct survey *survey = &recovery->survey;
+    struct steps *steps = &recovery->steps;
+    bool json = recovery->remote.json;
+    if (given.run && !recovery->is_local)
+        return cli_fail(CLI_USAGE, "--run is for a cluster of `coracle cluster`: name it with --cluster-dir");
+    if (given.from == NULL && (given.key_file != NULL || given.revision != 0))
+        return cli_fail(CLI_USAGE, "--key-file and --revision are for the archive that --from names");
+    if (given.from != NULL && given.from[0] == '\0')
+        return cli_fail(CLI_USAGE, "--from is empty; is a variable not set?");
+    if (recovery->is_local && (given.config_file != NULL || given.data_dirs != NULL))
+        return cli_fail(CLI_USAGE, "--cluster-dir names the nodes; leave out --config-file and --data-dir");
+    if (!survey_cluster(recovery)) return CLI_USAGE;
+    if (survey->members.count == 0) {
+        cli_print_error(buffer_bytes(&survey->problems));
+        return cli_fail_with(json, ERR_NETWORK,
+                             "nothing of the cluster was found. Run this on a survivor's machine, with --config-file "
+                             "or --data-dir. Asking a node (--endpoints) isn't enough if that takes a password. If no "
+                             "node is left, see `coracle restore --help`");
+    }
+    if (survey->is_mixed) {
+        return cli_fail_with(json, ERR_CONFIG,
+                             "these nodes and directories belong to different clusters. Has a recovery begun already? "
+                             "Then go on with its steps; otherwise name only those of one cluster, "
+                             "or add the nodes that have restarted without data to --gone");
+    }
+    if (!note_gone(recovery)) return CLI_USAGE;
+    recovery->verdict = judge(recovery);
+    if (recovery->verdict == HAS_PLAN) {
+        if (!check_inputs(recovery))
+            return cli_fail_with(json, ERR_CONFIG, "there is no plan, and nothing was changed");
+        steps->survey = survey;
+        steps->backup = given.from != NULL ? &recovery->source : NULL;
+        steps->data_dir = data_dir_of_others(recovery);
+        steps->remote = &recovery->remote;
+        if (recovery->is_local) steps_for_local_cluster(steps, &recovery->local);
+        if (!recovery->is_local) steps_for_machines(steps);
+    }
+    int exit_code = recovery->verdict == HAS_PLAN || recovery->verdict == HAS_QUORUM ? CLI_OK : CLI_FAILED;
+    bool runs = given.run && recovery->verdict == HAS_PLAN;
+    if (!json) print_text(recovery);
+    if (runs) exit_code = run_steps(steps, json);
+    if (json) print_json(recovery, runs && exit_code == CLI_OK);
+    return exit_code;
+}
+
+static int recover(struct call_run *run)
+{
+    struct recovery *recovery = mem_alloc_zero(sizeof *recovery);
+    const char *directory = local_directory(&run->remote);
+    recovery->remote = run->remote;
+    recovery->is_local = directory != NULL && local_cluster_open(directory, &recovery->local);
+    int exit_code = directory != NULL && !recovery->is_local ? CLI_FAILED : guide(recovery);
+    if (recovery->is_local) local_cluster_close(&recovery->local);
+    steps_free(&recovery->steps);
+    survey_free(&recovery->survey);
+    recovery_source_free(&recovery->source);
+    buffer_free(&recovery->says);
+    mem_free(recovery->data_dir);
+    mem_free(recovery);
+    return exit_code;
+}
+
+static const struct option_row recover_flags[] = {
+    OPT_TEXT("gone", &given.gone, "NODE,…", "These members will never run again with their data."),
+    OPT_TEXT("config-file", &given.config_file, "PATH",
+             "The settings of the node on this machine, whose files are read. The default is " PACKAGE_SETTINGS "."),
+    OPT_TEXT("data-dir", &given.data_dirs, "DIR,…",
+             "Read these data directories: of a node on this machine, or from the disks of others."),
+    OPT_TEXT("from", &given.from, "FILE|TARGET", "Take the data from this backup or archive, and not from a member."),
+    ARCHIVE_KEY_ROW(&given.key_file),
+    OPT_NUMBER("revision", &given.revision, "N", "Take this revision of the archive, and not its newest one.",
+               .high = INT64_MAX),
+    OPT_TEXT("cluster-dir", &given.cluster_dir, "DIR",
+             "Recover this cluster of `coracle cluster`. Without other flags, local-cluster or CORACLE_CLUSTER_DIR is "
+             "meant, if it exists."),
+    OPT_SWITCH("run", &given.run, "Run the commands, too. Only for a cluster of `coracle cluster`."),
+};
+
+const struct call recover_calls[] = {
+    {.usage = "recover",
+     .summary = "show the way back if most members are gone for good",
+     .description =
+         "Asks all nodes that can be reached, and reads the data on this machine. Says which member has the\n"
+         "newest data and what may be lost, and prints the commands for each machine. Nothing is changed\n"
+         "without --run. Refuses while a majority could still come back: --gone names the members that won't.\n"
+         "A backup or an archive is read completely first, so it must be readable on this machine.\n"
+         "Exit code 0: there is a plan, or none is needed; 1: refused; 4: no node and no data were found.\n",
+     .examples = "  coracle recover\n"
+                 "  coracle recover --gone=node-2,node-3 --endpoints=10.0.0.1:7777\n"
+                 "  coracle recover --gone=node-1,node-2 --from=/backup/monday.snap\n"
+                 "  coracle recover --gone=node-1,node-2 --from=s3://backups/coracle --key-file=archive.key\n"
+                 "  coracle recover --cluster-dir=local-cluster --run\n",
+     .flags = CALL_FLAGS(recover_flags),
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = recover},
+    {0},
+};

@@ -1,0 +1,322 @@
+#include "cli/backup/recover_survey.h"
+#include "codec/utf8.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "backup/restore/node_data.h"
+#include "base/mem.h"
+#include "base/node_id.h"
+#include "cli/cluster/ask_nodes.h"
+#include "cli/cluster/node_view.h"
+#include "cli/terminal.h"
+#include "codec/json_parse.h"
+#include "session/response_check.h"
+
+#define METRICS_PATH "/metrics"
+#define TOO_OLD "its version doesn't tell how new its log is; use --data-dir"
+
+/* Half of the room is kept for the members, whatever else was seen. Returns NULL if there is no room. */
+static struct sighting *sighting_of(struct survey *survey, member_id member, uint32_t count_max)
+{
+    for (uint32_t i = 0; i < survey->sighting_count; i++) {
+        if (survey->sightings[i].member == member) return &survey->sightings[i];
+    }
+    if (survey->sighting_count >= count_max) return NULL;
+    survey->sightings[survey->sighting_count].member = member;
+    return &survey->sightings[survey->sighting_count++];
+}
+
+struct sighting *survey_member(struct survey *survey, uint32_t position)
+{
+    return sighting_of(survey, survey->members.items[position].id, ARRAY_COUNT(survey->sightings));
+}
+
+/* Names end up in commands that the operator pastes into root's shell. A member with an invalid name, which 0.4 let in,
+   goes by its id. */
+static void sanitize_members(struct configuration *members)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct configured_member *member = &members->items[i];
+        if (member->node_id[0] != '\0' && !node_id_is_valid(bytes_of_string(member->node_id)))
+            snprintf(member->node_id, sizeof member->node_id, "%016" PRIx64, member->id);
+        utf8_sanitize(member->peer_urls.items[0].host);
+    }
+}
+
+static void note_node(struct survey *survey, const char *name, uint64_t cluster_id, bool is_empty)
+{
+    MEM_GROW(survey->nodes, survey->node_count, survey->node_capacity);
+    struct found_node *node = &survey->nodes[survey->node_count++];
+    *node = (struct found_node){.cluster_id = cluster_id, .is_empty = is_empty};
+    snprintf(node->name, sizeof node->name, "%s", name);
+}
+
+/* Notes a member's log, and its list of members if this log is the newest. Returns NULL if it isn't of use. */
+static struct sighting *note_log(struct survey *survey, uint64_t cluster_id, const struct sighting *found,
+                                 const struct configuration *members)
+{
+    if (survey->cluster_id == 0) survey->cluster_id = cluster_id;
+    if (survey->cluster_id != cluster_id) {
+        survey->is_mixed = true;
+        return NULL;
+    }
+    if (members->count > 0 && (survey->members.count == 0 || !sighting_is_newer(&survey->lister, found))) {
+        survey->members = *members;
+        sanitize_members(&survey->members);
+        survey->lister = *found;
+    }
+    if (sighting_is_newer(found, &survey->newest)) survey->newest = *found;
+    return sighting_of(survey, found->member, MEMBERS_MAX);
+}
+
+/* ---- files ---- */
+
+void survey_read_files(struct survey *survey, const struct config *config)
+{
+    const char *directory = config_text(config, SETTING_DATA_DIR);
+    struct node_data_report report;
+    char text[ERROR_TEXT_BYTES];
+    enum error error = node_data_read(config, NULL, NULL, NULL, &report, text);
+    const struct raft_state *identity = &report.identity;
+    struct sighting found = {.member = identity->member,
+                             .recovering = identity->recovering,
+                             .damaged = report.missing.size > 0 && !report.lacks_state,
+                             .lacks_state = report.lacks_state,
+                             .last_term = report.last_term,
+                             .last_index = report.last_index,
+                             .commit_index = report.commit_index,
+                             .revision = (uint64_t)report.revision};
+    found.last_index = MAX(found.last_index, MAX(report.snapshot_index, identity->base.index));
+    buffer_free(&report.missing);
+    if ((error != ERR_OK && !report.lacks_state) || identity->cluster_id == 0 || identity->removed) {
+        buffer_append_format(&survey->problems, "%s has no data of a member\n", directory);
+        /* Files that can't be read may still have data. */
+        if (error == ERR_NO_FILE && identity->node_id[0] != '\0') note_node(survey, identity->node_id, 0, true);
+        return;
+    }
+    found.is_empty = found.revision <= 1 && !found.damaged && !found.lacks_state;
+    note_node(survey, identity->node_id, identity->cluster_id, found.is_empty);
+    struct sighting *sighting = note_log(survey, identity->cluster_id, &found, &identity->members);
+    if (sighting == NULL || (sighting->directory != NULL && !sighting_is_newer(&found, sighting))) return;
+    mem_free(sighting->directory);
+    *sighting = found;
+    sighting->directory = mem_copy_string(directory);
+}
+
+/* ---- nodes ---- */
+
+static uint64_t read_id(const json_t *object, const char *name)
+{
+    return strtoull(json_get_text(object, name), NULL, 16);
+}
+
+static void read_address(const json_t *row, const char *name, struct member_urls *out)
+{
+    out->count = member_url_parse(bytes_of_string(json_get_text(row, name)), &out->items[0]) ? 1 : 0;
+    if (out->count == 0) out->items[0] = (struct member_url){0};
+}
+
+/* Returns the members that the node reaches. */
+static member_set read_members(const json_t *root, struct configuration *out)
+{
+    const json_t *rows = json_object_get(root, "members"), *row;
+    member_set reached = 0;
+    while (out->count < MEMBERS_MAX && (row = json_array_get(rows, out->count)) != NULL) {
+        if (json_get_flag(row, "reachable")) reached |= 1u << out->count;
+        struct configured_member *member = &out->items[out->count++];
+        member->id = read_id(row, "member_id");
+        member->witness = json_get_flag(row, "witness");
+        member->replaces = read_id(row, "replaces");
+        member->role = json_get_flag(row, "learner") || json_get_flag(row, "joining") ? MEMBER_LEARNER : MEMBER_VOTER;
+        snprintf(member->node_id, sizeof member->node_id, "%s", json_get_text(row, "node_id"));
+        read_address(row, "rpc_address", &member->peer_urls);
+        read_address(row, "api_address", &member->client_urls);
+        member->client_urls.items[0].https = json_get_flag(row, "api_tls");
+    }
+    return reached;
+}
+
+/* The files of a running node change while they are read, so its own word counts. But only the files tell exactly how far a
+   witness's log reaches back. */
+static void note_answer(struct survey *survey, uint64_t cluster_id, struct sighting found,
+                        const struct configuration *members, bool has_quorum)
+{
+    struct sighting *sighting = note_log(survey, cluster_id, &found, members);
+    if (sighting == NULL) return;
+    survey->has_quorum |= has_quorum;
+    bool is_witness = configuration_is_witness(&survey->members, found.member);
+    found.lacks_state &= is_witness;
+    if (is_witness) found.revision = 0; /* it applies nothing */
+    if (sighting->directory != NULL) found.lacks_state = sighting->lacks_state;
+    found.revision = MAX(found.revision, sighting->revision);
+    found.directory = sighting->directory;
+    *sighting = found;
+}
+
+/* Returns NULL, or the reason why the answer tells nothing. */
+static const char *read_answer(struct survey *survey, const json_t *root)
+{
+    struct configuration members = {.count = 0};
+    member_set reached = read_members(root, &members);
+    if (members.count == 0 || read_id(root, "cluster_id") == 0) return "it isn't a member of a cluster yet";
+    if (json_object_get(root, "last_term") == NULL) return TOO_OLD;
+    struct sighting found = {.member = read_id(root, "member_id"),
+                             .answers = true,
+                             .recovering = json_get_flag(root, "recovering"),
+                             .diverged = json_get_flag(root, "diverged"),
+                             .last_term = (raft_term)json_get_integer(root, "last_term"),
+                             .last_index = (raft_index)json_get_integer(root, "last_index"),
+                             .commit_index = (raft_index)json_get_integer(root, "commit_index"),
+                             .revision = (uint64_t)json_get_integer(root, "revision")};
+    found.lacks_state =
+        (raft_index)json_get_integer(root, "first_index") > (raft_index)json_get_integer(root, "snapshot_index") + 1;
+    bool has_quorum = read_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
+    /* Without a leader, a node may not have applied its log. A witness applies nothing. */
+    found.is_empty = found.revision == 1 && has_quorum && !configuration_is_witness(&members, found.member);
+    const struct configured_member *self = configuration_find(&members, found.member);
+    note_node(survey, self != NULL ? self->node_id : "", read_id(root, "cluster_id"), found.is_empty);
+    note_answer(survey, read_id(root, "cluster_id"), found, &members, has_quorum);
+    return NULL;
+}
+
+/* Returns the number after `name`, with which a line begins, or 0. */
+static uint64_t read_metric(const char *text, const char *name, int base)
+{
+    const char *line = strstr(text, name);
+    return line != NULL ? strtoull(line + strlen(name), NULL, base) : 0;
+}
+
+/* An address for clients may only be a guess (add_client_urls), which then fits all members on that host. */
+static bool has_own_address(const struct configuration *members, const struct configured_member *member)
+{
+    const struct member_url *own = &member->client_urls.items[0];
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member_url *url = &members->items[i].client_urls.items[0];
+        if (&members->items[i] != member && url->port == own->port && strcmp(url->host, own->host) == 0) return false;
+    }
+    return true;
+}
+
+/* Does the same for the metrics of the node at this member's address. */
+static const char *read_metrics(struct survey *survey, const char *text, member_id member)
+{
+    const struct configured_member *listed = configuration_find(&survey->members, member);
+    bool has_no_log = strstr(text, "\ncoracle_build_info{") != NULL && strstr(text, "\netcd_server_id{") == NULL;
+    if (has_no_log && listed != NULL && has_own_address(&survey->members, listed)) {
+        note_node(survey, listed->node_id, 0, true);
+        return "its node has no data, and waits for the others";
+    }
+    if (read_metric(text, "\netcd_server_id{server_id=\"", 16) != member) return "the node there isn't this member";
+    /* Ids follow from names, so they don't tell clusters apart. */
+    for (size_t i = 0; listed != NULL && i < survey->node_count; i++) {
+        const struct found_node *node = &survey->nodes[i];
+        bool is_foreign = node->cluster_id != 0 && node->cluster_id != survey->cluster_id;
+        if (is_foreign && strcmp(node->name, listed->node_id) == 0) return "the node there belongs to another cluster";
+    }
+    if (strstr(text, "\ncoracle_raft_last_term ") == NULL) return TOO_OLD;
+    struct sighting found = {.member = member,
+                             .answers = true,
+                             .recovering = read_metric(text, "\ncoracle_raft_recovering ", 10) != 0,
+                             .diverged = read_metric(text, "\ncoracle_diverged ", 10) != 0,
+                             .last_term = read_metric(text, "\ncoracle_raft_last_term ", 10),
+                             .last_index = read_metric(text, "\ncoracle_raft_last_index ", 10),
+                             .commit_index = read_metric(text, "\netcd_server_proposals_committed_total ", 10)};
+    found.lacks_state = read_metric(text, "\ncoracle_raft_first_index ", 10) >
+                        read_metric(text, "\ncoracle_raft_snapshot_index ", 10) + 1;
+    bool has_leader = read_metric(text, "\netcd_server_has_leader ", 10) != 0;
+    note_answer(survey, survey->cluster_id, found, &(struct configuration){.count = 0}, has_leader);
+    return NULL;
+}
+
+/* Asks the endpoints. `members` has the member of each one, or is NULL if they aren't known. */
+static bool ask(struct survey *survey, const struct remote_options *options, const char *path, const member_id *members)
+{
+    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = ask_nodes(options, path, answers);
+    for (uint32_t i = 0; i < count; i++) {
+        struct arena arena = {0};
+        const char *why = answers[i].text;
+        if (answers[i].error == ERR_OK && members != NULL && strcmp(path, METRICS_PATH) == 0) {
+            why = read_metrics(survey, answers[i].text, members[i]);
+        } else if (answers[i].error == ERR_OK) {
+            why = read_answer(survey, response_parse_json(answers[i].text, &arena));
+        }
+        struct sighting *sighting = members != NULL ? sighting_of(survey, members[i], MEMBERS_MAX) : NULL;
+        if (why != NULL && sighting != NULL) snprintf(sighting->note, sizeof sighting->note, "%s", why);
+        if (why != NULL && members == NULL)
+            buffer_append_format(&survey->problems, "%s: %s\n", answers[i].endpoint, why);
+        arena_free(&arena);
+    }
+    node_answers_free(answers, count);
+    return count > 0;
+}
+
+/* A node's files have no addresses for clients, and a node may not know those of members that it hasn't met. */
+static void add_client_urls(struct configuration *members, const struct configuration *listed)
+{
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct configured_member *member = &members->items[i];
+        const struct configured_member *known = configuration_find_name(listed, member->node_id);
+        if (member->client_urls.count > 0) continue;
+        member->client_urls = member_urls_of(member->peer_urls.items[0].host, CLIENT_PORT_DEFAULT);
+        if (known != NULL && known->client_urls.count > 0) member->client_urls = known->client_urls;
+    }
+}
+
+static bool ask_the_silent(struct survey *survey, const struct remote_options *options, const char *path)
+{
+    struct buffer endpoints = {0};
+    member_id members[MEMBERS_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        const struct member_url *url = &survey->members.items[i].client_urls.items[0];
+        const struct sighting *sighting = sighting_of(survey, survey->members.items[i].id, MEMBERS_MAX);
+        char address[ADDRESS_TEXT_BYTES];
+        address_format(address, sizeof address, url->host, url->port);
+        if (sighting == NULL || sighting->answers || url->port == 0 || url->host[0] == '\0') continue;
+        if (!remote_may_ask(options, address)) continue;
+        buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", address);
+        members[count++] = sighting->member;
+    }
+    buffer_append_byte(&endpoints, '\0');
+    struct remote_options to_members = *options;
+    remote_keep_scheme(&to_members);
+    to_members.endpoints = (const char *)endpoints.data;
+    bool good = count == 0 || ask(survey, &to_members, path, members);
+    buffer_free(&endpoints);
+    return good;
+}
+
+bool survey_ask(struct survey *survey, const struct remote_options *options, const struct configuration *listed)
+{
+    if (!ask(survey, options, NODE_VIEW_PATH, NULL)) return false;
+    add_client_urls(&survey->members, listed);
+    if (!ask_the_silent(survey, options, NODE_VIEW_PATH)) return false;
+    add_client_urls(&survey->members, listed);
+    return ask_the_silent(survey, options, METRICS_PATH);
+}
+
+void survey_note_wiped(struct survey *survey)
+{
+    for (uint32_t i = 0; i < survey->members.count; i++) {
+        struct sighting *sighting = survey_member(survey, i);
+        for (size_t j = 0; j < survey->node_count && !sighting_is_seen(sighting); j++) {
+            const struct found_node *node = &survey->nodes[j];
+            if (node->name[0] == '\0' || strcmp(node->name, survey->members.items[i].node_id) != 0) continue;
+            sighting->is_wiped = true;
+            snprintf(sighting->note, sizeof sighting->note, "%s",
+                     node->cluster_id == 0 ? "its node has restarted without data"
+                                           : "its node belongs to another cluster now");
+        }
+    }
+}
+
+void survey_free(struct survey *survey)
+{
+    for (uint32_t i = 0; i < survey->sighting_count; i++) mem_free(survey->sightings[i].directory);
+    mem_free(survey->nodes);
+    buffer_free(&survey->problems);
+}

@@ -1,0 +1,509 @@
+/*
+ * bench.c - `coracle bench`: the options, the search for the leader, and the report. The load itself: bench_load.h.
+ */
+#include "cli/cli.h"
+#include "cli/commands.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "cli/bench/bench_grpc.h"
+#include "cli/bench/bench_http1.h"
+#include "cli/cluster/ask_nodes.h"
+#include "cli/cluster/node_view.h"
+#include "cli/remote.h"
+#include "codec/json.h"
+#include "os/tls.h"
+
+struct bench_options {
+    struct remote_options remote;
+    const char *operation;
+    const char *target;
+    uint64_t connections, outstanding, keys, value_bytes, count, duration_s, rate, watchers, read_percent, seed;
+    bool grpc, serializable, fill, verify, quiet, keep;
+    const char *token; /* the user's token; NULL if there is none */
+};
+
+/* Keys that are deleted at once: the most operations that an etcd takes in one transaction. */
+#define CLEAN_KEYS_MAX 128u
+
+/* The resources that a node has used, from its metrics. A value below 0 is unknown. */
+struct usage {
+    double cpu_s, resident_bytes;
+};
+
+/* The nodes, the target first. */
+struct nodes {
+    struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
+    char names[CLIENT_ENDPOINTS_MAX][NODE_ID_BYTES_MAX + 1];
+    uint32_t count;
+    struct usage before[CLIENT_ENDPOINTS_MAX], after[CLIENT_ENDPOINTS_MAX];
+    double watchers_bytes[CLIENT_ENDPOINTS_MAX]; /* memory that a node took for watchers */
+};
+
+static const char *const operation_names[] = {
+    [BENCH_PUT] = "put",       [BENCH_GET] = "get", [BENCH_MIXED] = "mixed", [BENCH_FILL] = "fill",
+    [BENCH_VERIFY] = "verify", [BENCH_TXN] = "txn", [BENCH_LEASE] = "lease", [BENCH_WATCH] = "watch",
+};
+
+static bool operation_parse(const char *name, enum bench_operation *out)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(operation_names); i++) {
+        if (strcmp(operation_names[i], name) != 0) continue;
+        *out = (enum bench_operation)i;
+        return true;
+    }
+    return false;
+}
+
+/* ---- the nodes ---- */
+
+static void add_node(struct nodes *nodes, const char *name, const char *address)
+{
+    struct buffer ignored = {0};
+    struct client_endpoint parsed[CLIENT_ENDPOINTS_MAX];
+    if (nodes->count < CLIENT_ENDPOINTS_MAX &&
+        client_endpoints_parse(address, CLIENT_PORT_DEFAULT, parsed, &ignored) == 1) {
+        nodes->endpoints[nodes->count] = parsed[0];
+        snprintf(nodes->names[nodes->count], sizeof nodes->names[0], "%.*s", NODE_ID_BYTES_MAX, name);
+        nodes->count++;
+    }
+    buffer_free(&ignored);
+}
+
+/* Takes the endpoints as they were given. */
+static int take_nodes(const struct bench_options *options, struct nodes *out)
+{
+    struct buffer problem = {0};
+    out->count = client_endpoints_parse(options->remote.endpoints, CLIENT_PORT_DEFAULT, out->endpoints, &problem);
+    buffer_append_byte(&problem, '\0');
+    int exit_code = out->count > 0 ? CLI_OK : cli_fail(CLI_USAGE, "--endpoints: %s", (const char *)problem.data);
+    buffer_free(&problem);
+    for (uint32_t i = 0; i < out->count; i++) {
+        const struct client_endpoint endpoint = out->endpoints[i];
+        snprintf(out->names[i], sizeof out->names[i], "%.56s:%u", endpoint.host, endpoint.port);
+    }
+    return exit_code;
+}
+
+/* Finds the members. The leader comes first, and the others after it. */
+static int find_nodes(const struct bench_options *options, struct nodes *out)
+{
+    struct session *session = remote_connect(&options->remote, false);
+    if (session == NULL) return CLI_USAGE;
+    const char *answer = node_view_ask(session), *endpoint = session_endpoint(session);
+    struct node_view view;
+    int exit_code = CLI_OK;
+    if (answer == NULL || !node_view_read(answer, &view)) {
+        exit_code = remote_fail(session, NULL);
+    } else {
+        for (uint32_t i = 0; i < view.member_count; i++) {
+            const struct member_view *member = &view.members[i];
+            /* The address that just worked is better than the one that the cluster reports. */
+            bool answered = strcmp(member->node_id, view.node_id) == 0;
+            if (!member->leads || member->is_witness || !(answered || node_view_may_ask(&options->remote, member)))
+                continue;
+            add_node(out, member->node_id, answered ? endpoint : member->api_address);
+        }
+        if (out->count == 0) exit_code = cli_fail(CLI_FAILED, "%s knows no leader", endpoint);
+        for (uint32_t i = 0; i < view.member_count; i++) {
+            const struct member_view *member = &view.members[i];
+            if (member->leads || member->is_witness || !node_view_may_ask(&options->remote, member)) continue;
+            add_node(out, member->node_id, member->api_address);
+        }
+    }
+    session_free(session);
+    return exit_code;
+}
+
+/* Returns -1 if the metric is missing. */
+static double read_metric(const struct node_answer *answer, const char *line_begin)
+{
+    const char *at = answer->error == ERR_OK ? strstr(answer->text, line_begin) : NULL;
+    return at != NULL ? strtod(at + strlen(line_begin), NULL) : -1;
+}
+
+static void read_usage(const struct bench_options *options, const struct nodes *nodes, struct usage *out)
+{
+    struct buffer endpoints = {0};
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
+        client_endpoint_text(&nodes->endpoints[i], endpoint);
+        buffer_append_format(&endpoints, "%s%s", i > 0 ? "," : "", endpoint);
+    }
+    buffer_append_byte(&endpoints, '\0');
+    struct remote_options remote = options->remote;
+    remote.endpoints = (const char *)endpoints.data;
+    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = ask_nodes(&remote, "/metrics", answers);
+    for (uint32_t i = 0; i < count; i++) {
+        out[i].cpu_s = read_metric(&answers[i], "\nprocess_cpu_seconds_total ");
+        out[i].resident_bytes = read_metric(&answers[i], "\nprocess_resident_memory_bytes ");
+    }
+    node_answers_free(answers, count);
+    buffer_free(&endpoints);
+}
+
+/* ---- the report ---- */
+
+/* Returns the microseconds of CPU time for each good answer. A value below 0 is unknown. */
+static double node_cpu_us(const struct nodes *nodes, uint32_t i, const struct bench_load_result *result)
+{
+    double before = nodes->before[i].cpu_s, after = nodes->after[i].cpu_s;
+    return before < 0 || after < before || result->good == 0 ? -1 : (after - before) * 1e6 / (double)result->good;
+}
+
+static double per_second(uint64_t count, const struct bench_load_result *result)
+{
+    return result->elapsed > 0 ? (double)count * 1e9 / (double)result->elapsed : 0;
+}
+
+static double percentile_us(const struct bench_load_result *result, uint32_t per_million)
+{
+    return (double)histogram_percentile(&result->latency, per_million) / 1e3;
+}
+
+static void print_watchers(const struct bench_options *options, const struct nodes *nodes,
+                           const struct bench_load_result *result)
+{
+    printf("  %.0f puts/s   %" PRIu64 " watcher%s, created after %.3f s", per_second(result->puts, result),
+           options->watchers, cli_plural(options->watchers), (double)result->watchers_made / 1e9);
+    if (result->past_seen > 0) printf(", caught up after %.3f s", (double)result->past_seen / 1e9);
+    printf("\n  memory in MB for watchers:");
+    for (uint32_t i = 0; i < nodes->count; i++) printf(" %s %.1f  ", nodes->names[i], nodes->watchers_bytes[i] / 1e6);
+    printf("\n");
+}
+
+static void print_text(const struct bench_options *options, enum bench_operation operation, const struct nodes *nodes,
+                       const struct bench_load_result *result)
+{
+    printf("%s: %" PRIu64 " in %.2f s on %" PRIu64 " x %" PRIu64 " connections to %s%s\n", operation_names[operation],
+           result->good, (double)result->elapsed / 1e9, options->connections, options->outstanding, nodes->names[0],
+           strcmp(options->target, "all") == 0 && nodes->count > 1 ? " and others" : "");
+    printf("  %.0f/s   missing %" PRIu64 "   failed %" PRIu64 "   broken %" PRIu64 "\n",
+           per_second(result->good, result), result->missing, result->failed, result->broken);
+    if (operation == BENCH_WATCH) print_watchers(options, nodes, result);
+    if (result->failed > 0) printf("  the first failed request was answered with %d\n", result->first_failed_status);
+    printf("  latency in ms: p50 %.3f   p90 %.3f   p99 %.3f   p99.9 %.3f   max %.3f\n",
+           percentile_us(result, 500000) / 1e3, percentile_us(result, 900000) / 1e3,
+           percentile_us(result, 990000) / 1e3, percentile_us(result, 999000) / 1e3,
+           (double)result->latency.max_ns / 1e6);
+    printf("  CPU in us each:");
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        double us = node_cpu_us(nodes, i, result);
+        if (us >= 0) printf(" %s %.1f  ", nodes->names[i], us);
+    }
+    printf(" this %.1f\n", result->good > 0 ? (double)result->cpu / 1e3 / (double)result->good : 0);
+    if (operation == BENCH_VERIFY) {
+        char key[BENCH_KEY_BYTES + 1] = "";
+        printf("  contents: %" PRIu64 " bad\n", result->bad);
+        for (uint64_t i = 0; i < result->bad && i < BENCH_BAD_SHOWN; i++) {
+            bench_key(result->bad_shown[i].number, key);
+            printf("    %s: %s\n", key, bench_verdict_name(result->bad_shown[i].verdict));
+        }
+    }
+}
+
+/* Appends the figures of all nodes as an object. A negative figure isn't known. */
+static void append_nodes(const struct nodes *nodes, const double figures[], struct buffer *out)
+{
+    buffer_append_byte(out, '{');
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        json_append_format(out, ", %s: ", nodes->names[i]);
+        buffer_append_format(out, figures[i] >= 0 ? "%.9g" : "null", figures[i]);
+    }
+    buffer_append_byte(out, '}');
+}
+
+static void print_json(const struct bench_options *options, enum bench_operation operation, const struct nodes *nodes,
+                       const struct bench_load_result *result)
+{
+    struct buffer out = {0};
+    double cpu_us[CLIENT_ENDPOINTS_MAX];
+    for (uint32_t i = 0; i < nodes->count; i++) cpu_us[i] = node_cpu_us(nodes, i, result);
+    double count = result->latency.count > 0 ? (double)result->latency.count : 1;
+    json_append_format(&out,
+                       "{'operation': %s, 'connections': %" PRIu64 ", 'outstanding': %" PRIu64 ", 'keys': %" PRIu64
+                       ", 'value_bytes': %" PRIu64 ", 'seconds': %.9g, 'count': %" PRIu64
+                       ", 'per_second': %.9g, 'missing': %" PRIu64 ", 'failed': %" PRIu64 ", 'broken': %" PRIu64,
+                       operation_names[operation], options->connections, options->outstanding, options->keys,
+                       options->value_bytes, (double)result->elapsed / 1e9, result->good,
+                       per_second(result->good, result), result->missing, result->failed, result->broken);
+    json_append_format(&out,
+                       ", 'latency_us': {'mean': %.9g, 'p50': %.9g, 'p90': %.9g, 'p99': %.9g, "
+                       "'p99_9': %.9g, 'max': %.9g}, 'client_cpu_us': %.9g, 'node_cpu_us': ",
+                       (double)result->latency.sum_ns / 1e3 / count, percentile_us(result, 500000),
+                       percentile_us(result, 900000), percentile_us(result, 990000), percentile_us(result, 999000),
+                       (double)result->latency.max_ns / 1e3,
+                       result->good > 0 ? (double)result->cpu / 1e3 / (double)result->good : 0.0);
+    append_nodes(nodes, cpu_us, &out);
+    if (operation == BENCH_VERIFY) json_append_format(&out, ", 'bad': %" PRIu64, result->bad);
+    if (operation == BENCH_WATCH) {
+        json_append_format(&out,
+                           ", 'watchers': {'count': %" PRIu64 ", 'puts_per_second': %.9g, 'made_seconds': %.9g, "
+                           "'past_seconds': %.9g, 'node_bytes': ",
+                           options->watchers, per_second(result->puts, result), (double)result->watchers_made / 1e9,
+                           (double)result->past_seen / 1e9);
+        append_nodes(nodes, nodes->watchers_bytes, &out);
+        buffer_append_byte(&out, '}');
+    }
+    buffer_append_string(&out, "}\n");
+    cli_print_and_free(&out);
+}
+
+/* ---- running ---- */
+
+struct preparation {
+    const struct bench_options *options;
+    struct nodes *nodes;
+};
+
+/* Called when connections and watchers are ready. The memory used so far is theirs. From now on, the usage is that of
+   requests and events. */
+static void note_prepared(void *user)
+{
+    const struct preparation *preparation = user;
+    struct nodes *nodes = preparation->nodes;
+    struct usage now[CLIENT_ENDPOINTS_MAX];
+    read_usage(preparation->options, nodes, now);
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        nodes->watchers_bytes[i] = now[i].resident_bytes - nodes->before[i].resident_bytes;
+        nodes->before[i] = now[i];
+    }
+}
+
+static int run_operation(const struct bench_options *options, enum bench_operation operation, struct nodes *nodes,
+                         struct bench_content *content)
+{
+    static struct bench_load_result result;
+    struct preparation preparation = {options, nodes};
+    struct bench_load_options load = {
+        .operation = operation,
+        .endpoints = nodes->endpoints,
+        .endpoint_count = nodes->count,
+        .spread = strcmp(options->target, "all") == 0,
+        .protocol = options->grpc ? &bench_grpc : &bench_http1,
+        .serializable = options->serializable,
+        .token = options->token,
+        .connection_count = (uint32_t)options->connections,
+        .lanes = (uint32_t)options->outstanding,
+        .count = options->count,
+        .duration = options->count > 0 ? 0 : (time_ns)options->duration_s * TIME_NS_PER_S,
+        .rate = options->rate,
+        .read_percent = (uint32_t)options->read_percent,
+        .watchers = operation == BENCH_WATCH ? options->watchers : 0,
+        .prepared = note_prepared,
+        .user = &preparation,
+        .seed = options->seed + (uint64_t)operation,
+        .progress = !options->quiet && isatty(STDERR_FILENO),
+        .content = content,
+    };
+    if (operation == BENCH_FILL || operation == BENCH_VERIFY) load.duration = 0, load.rate = 0;
+    struct os_tls *tls;
+    if (!remote_tls_new(&options->remote, options->grpc ? "h2" : "http/1.1", &tls)) return CLI_USAGE;
+    if (tls != NULL) load.security = os_tls_security(tls);
+    read_usage(options, nodes, nodes->before);
+    bool done = bench_load_run(&load, &result);
+    os_tls_free(tls);
+    read_usage(options, nodes, nodes->after);
+    if (options->remote.json) {
+        print_json(options, operation, nodes, &result);
+    } else {
+        print_text(options, operation, nodes, &result);
+    }
+    fflush(stdout);
+    if (!done)
+        return cli_fail(CLI_FAILED, "the run was interrupted, a watcher was lost, or no good answer came for 30 s");
+    enum cli_exit failure = result.failed > 0 ? CLI_FAILED : CLI_UNAVAILABLE;
+    if (result.good == 0) return cli_fail(failure, "%s: no good answer came", nodes->names[0]);
+    return result.bad > 0 ? CLI_FAILED : CLI_OK;
+}
+
+/* ---- cleaning up ---- */
+
+/* Deletes the next keys that this run has put, from *number on. Returns false if that failed. */
+static bool delete_keys(struct session *session, const struct bench_content *content, uint64_t *number)
+{
+    static char keys[CLEAN_KEYS_MAX][BENCH_KEY_BYTES];
+    Etcdserverpb__DeleteRangeRequest deletes[CLEAN_KEYS_MAX];
+    Etcdserverpb__RequestOp ops[CLEAN_KEYS_MAX], *success[CLEAN_KEYS_MAX];
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    for (; *number < content->key_count && request.n_success < CLEAN_KEYS_MAX; ++*number) {
+        size_t i = request.n_success;
+        if (!bench_content_is_written(content, *number)) continue;
+        bench_key(*number, keys[i]);
+        etcdserverpb__delete_range_request__init(&deletes[i]);
+        deletes[i].key = proto_binary(bytes_of(keys[i], BENCH_KEY_BYTES));
+        etcdserverpb__request_op__init(&ops[i]);
+        ops[i].request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
+        ops[i].request_delete_range = &deletes[i];
+        success[i] = &ops[i];
+        request.n_success++;
+    }
+    request.success = success;
+    return request.n_success == 0 || session_ask(session, ETCD_TXN, &request.base, 0) != NULL;
+}
+
+/* Deletes the keys that this run has put, and no others, and revokes its leases. */
+static int clean_up(const struct bench_options *options, const struct bench_content *content)
+{
+    struct remote_options remote = options->remote;
+    remote.json = false; /* stdout is for the report */
+    struct session *session = remote_connect(&remote, false);
+    if (session == NULL) return CLI_USAGE;
+    bool good = true;
+    for (uint64_t number = 0; good && number < content->key_count;) good = delete_keys(session, content, &number);
+    for (size_t at = 0; good && at < content->leases.size; at += sizeof(uint64_t)) {
+        Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+        memcpy(&revoke.id, content->leases.data + at, sizeof revoke.id);
+        good = session_ask(session, ETCD_LEASE_REVOKE, &revoke.base, 0) != NULL ||
+               session_error(session) == ERR_LEASE_NOT_FOUND;
+    }
+    int exit_code = good ? CLI_OK : remote_fail(session, "some of this run's keys or leases are still there");
+    session_free(session);
+    return exit_code;
+}
+
+/* All connections share one token, since each login costs the cluster a hash of the password. */
+static int take_token(const struct bench_options *options, struct buffer *out)
+{
+    struct session *session = remote_connect(&options->remote, false);
+    if (session == NULL) return CLI_USAGE;
+    int exit_code = session_can_serve(session) ? CLI_OK : remote_fail(session, NULL);
+    struct bytes token = session_token(session);
+    buffer_append(out, token.data, token.size);
+    buffer_append_byte(out, '\0');
+    session_free(session);
+    return exit_code;
+}
+
+static int run_all(struct bench_options *options, enum bench_operation operation)
+{
+    struct buffer token = {0};
+    struct nodes nodes = {0};
+    struct bench_content content;
+    uint32_t run = 0;
+    bool leader = strcmp(options->target, "leader") == 0;
+    int exit_code = leader ? find_nodes(options, &nodes) : take_nodes(options, &nodes);
+    if (exit_code == CLI_OK) exit_code = take_token(options, &token);
+    if (exit_code != CLI_OK) {
+        buffer_free(&token);
+        return exit_code;
+    }
+    if (token.size > 1) options->token = (const char *)token.data;
+    if (getrandom(&run, sizeof run, 0) != sizeof run) run = (uint32_t)getpid();
+    bench_content_init(&content, options->keys, (uint32_t)options->value_bytes, run);
+    if (options->fill) exit_code = run_operation(options, BENCH_FILL, &nodes, &content);
+    if (exit_code == CLI_OK) exit_code = run_operation(options, operation, &nodes, &content);
+    if (exit_code == CLI_OK && options->verify) exit_code = run_operation(options, BENCH_VERIFY, &nodes, &content);
+    int cleaned = options->keep ? CLI_OK : clean_up(options, &content);
+    if (exit_code == CLI_OK) exit_code = cleaned;
+    bench_content_free(&content);
+    buffer_free(&token);
+    return exit_code;
+}
+
+int bench_command(int argument_count, char **arguments)
+{
+    struct bench_options options = {
+        .remote = remote_options_default(),
+        .operation = "put",
+        .target = "leader",
+        .connections = 64,
+        .outstanding = 1,
+        .keys = 1000000,
+        .value_bytes = 256,
+        .duration_s = 10,
+        .watchers = 1000,
+        .read_percent = 90,
+        .seed = 1,
+    };
+    const struct option_row rows[] = {
+        OPT_TEXT(
+            "op", &options.operation, "put|get|mixed|fill|verify|txn|lease|watch",
+            "The operation to measure. fill puts each key once, in order; verify reads each key once and checks "
+            "what is there; "
+            "txn puts a key if it is unchanged, and gets it otherwise; lease renews a lease for each request under "
+            "way; watch puts keys that are watched, and counts events. The last three need --grpc."),
+        OPT_SWITCH("grpc", &options.grpc,
+                   "Speak the etcd interface rather than REST; an etcd can be measured too, with --target=first."),
+        OPT_SWITCH("serializable", &options.serializable,
+                   "With --grpc: the node answers gets from its own data, which may be old."),
+        OPT_NUMBER("connections", &options.connections, "N", "Number of connections.", .low = 1, .high = 20000),
+        OPT_NUMBER("outstanding", &options.outstanding, "N",
+                   "Requests under way on each connection. More than one needs --grpc.", .low = 1, .high = 100000),
+        OPT_NUMBER("keys", &options.keys, "N", "Number of keys, which have 16 bytes each.", .low = 1,
+                   .high = 1000000000),
+        OPT_SIZE("value-size", &options.value_bytes, "BYTES",
+                 "Size of each value. Values are random printable characters.", .low = BENCH_VALUE_BYTES_MIN,
+                 .high = 16 * 1024 * 1024),
+        OPT_NUMBER("duration", &options.duration_s, "SECONDS",
+                   "How long the measurement takes. Ignored if there is a --count.", .low = 1, .high = 1000000),
+        OPT_NUMBER("count", &options.count, "N", "Number of requests. 0 means as many as fit into --duration."),
+        OPT_NUMBER(
+            "rate", &options.rate, "N",
+            "Requests per second, evenly spaced. 0 means as many as possible. With a rate, a latency begins when "
+            "the request was due.",
+            .high = 1000000000),
+        OPT_NUMBER(
+            "watchers", &options.watchers, "N",
+            "Number of watchers for --op=watch. Each one watches one of the --keys in turn, so with --keys=1 all see "
+            "each put. A latency is the time from the start of a put to one of its events. With --fill, the "
+            "watchers first receive the events of the filling.",
+            .low = 1, .high = 10000000),
+        OPT_NUMBER("read-percent", &options.read_percent, "PERCENT", "Share of gets for --op=mixed.", .low = 0,
+                   .high = 100),
+        OPT_TEXT("target", &options.target, "leader|first|all",
+                 "Connect to the leader, to the first endpoint, or to all endpoints in turn."),
+        OPT_SWITCH("fill", &options.fill, "Put each key once before the measurement."),
+        OPT_SWITCH("verify", &options.verify, "Read each key afterwards, and check it."),
+        OPT_SWITCH("keep", &options.keep, "Don't delete this run's keys at the end, so that a later run can use them."),
+        OPT_NUMBER("seed", &options.seed, "N", "Seed for the order of keys. Values differ in each run."),
+        OPT_SWITCH("quiet", &options.quiet, "No progress on stderr."),
+        REMOTE_ENDPOINTS_ROW(&options.remote),
+        REMOTE_TIMEOUT_ROW(&options.remote),
+        REMOTE_JSON_ROW(&options.remote),
+    };
+    const struct option_table table = {
+        .usage = "coracle bench [flags]",
+        .description =
+            "Measures a cluster: requests a second, latencies, and the CPU time of each node per request. Its\n"
+            "keys have 16 hexadecimal digits, and are the same in each run. At the end it deletes the keys that\n"
+            "it has put, and revokes its leases. Exit code 1 also means that a key had a wrong value.\n",
+        .examples = "  coracle bench\n"
+                    "  coracle bench --fill --op=get --connections=16 --duration=30\n"
+                    "  coracle bench --grpc --connections=16 --outstanding=64\n"
+                    "  coracle bench --grpc --op=watch --watchers=10000 --rate=500\n"
+                    "  coracle bench --fill --op=mixed --count=1000000 --verify --json\n",
+        .environment = REMOTE_ENVIRONMENT_TEXT,
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+    };
+    enum bench_operation operation;
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
+    if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
+    if (!operation_parse(options.operation, &operation)) {
+        return cli_fail(CLI_USAGE, "--op: isn't one of put, get, mixed, fill, verify, txn, lease, watch (\"%s\")",
+                        options.operation);
+    }
+    if (strcmp(options.target, "leader") != 0 && strcmp(options.target, "first") != 0 &&
+        strcmp(options.target, "all") != 0) {
+        return cli_fail(CLI_USAGE, "--target: isn't one of leader, first, all (\"%s\")", options.target);
+    }
+    bool only_grpc = operation == BENCH_TXN || operation == BENCH_LEASE || operation == BENCH_WATCH ||
+                     options.outstanding > 1 || options.serializable;
+    if (only_grpc && !options.grpc) {
+        return cli_fail(CLI_USAGE, "--op=txn, --op=lease, --op=watch, --outstanding and --serializable need --grpc");
+    }
+    /* With BENCH_WATCH, keys that nobody watches aren't put, and one key can have several puts under way. */
+    if (operation == BENCH_WATCH && options.keys > options.watchers) options.keys = options.watchers;
+    if (operation != BENCH_WATCH && options.connections * options.outstanding > options.keys) {
+        return cli_fail(CLI_USAGE, "--connections x --outstanding: must not be more than --keys, since each request "
+                                   "under way needs its own key");
+    }
+    remote_keep_scheme(&options.remote);
+    return run_all(&options, operation);
+}

@@ -1,0 +1,120 @@
+#include "cli/bench/bench_grpc.h"
+
+#include "cli/bench/bench_load_internal.h"
+
+#define LEASE_TTL_S 600u
+
+static void bench_grpc_on_ask(struct load *load, struct lane *lane)
+{
+    const struct bench_load_options *options = load_options(load);
+    struct bench_connection *connection = lane->connection;
+    struct load_calls *calls = connection->calls;
+    if (load_calls_are_ending(calls)) return; /* the lane goes on when the connection is replaced */
+    if (options->operation == BENCH_LEASE) {
+        load_call_lease(calls, &lane->caller, LEASE_TTL_S);
+        return;
+    }
+    char text[BENCH_KEY_BYTES + 1];
+    bench_key(lane->key, text);
+    struct bytes key = bytes_of(text, BENCH_KEY_BYTES);
+    if (!lane->is_put) {
+        load_call_get(calls, &lane->caller, key, options->serializable);
+        return;
+    }
+    buffer_clear(&connection->put);
+    buffer_reserve(&connection->put, options->content->value_bytes);
+    if (options->operation == BENCH_WATCH) {
+        bench_content_shared_value(options->content, lane->key, lane->put, (char *)connection->put.data);
+    } else {
+        bench_content_next_value(options->content, lane->key, (char *)connection->put.data);
+    }
+    struct bytes value = bytes_of(connection->put.data, options->content->value_bytes);
+    if (options->operation == BENCH_TXN) {
+        load_call_update(calls, &lane->caller, key, value, lane->last_key == lane->key ? lane->revision : 0);
+    } else {
+        load_call_put(calls, &lane->caller, key, value);
+    }
+}
+
+static void on_watched(struct load *load, const struct load_answer *answer)
+{
+    if (answer->status != 0) {
+        bench_watcher_lost(load);
+    } else if (answer->created) {
+        bench_watcher_created(load);
+    } else {
+        bench_event(load, answer->value);
+    }
+}
+
+static void bench_grpc_on_answered(void *user, struct load_caller *caller, const struct load_answer *answer)
+{
+    struct bench_connection *connection = user;
+    struct load *load = connection->load;
+    if (caller == &connection->watching) {
+        on_watched(load, answer);
+        return;
+    }
+    struct lane *lane = CONTAINER_OF(caller, struct lane, caller);
+    if (answer->status != 0) {
+        if (lane->state == LANE_WAITING) bench_refused(load, lane, answer->status);
+        return;
+    }
+    if (load_options(load)->operation == BENCH_TXN) {
+        lane->revision = answer->revision;
+        lane->last_key = lane->key;
+        if (!answer->updated) { /* the key had another revision, with which the lane tries again */
+            lane->again = true;
+            bench_content_unknown(load_options(load)->content, lane->key);
+        }
+    }
+    if (load_options(load)->operation == BENCH_FILL) {
+        uint64_t *first = &load_options(load)->content->first_revision;
+        if (*first == 0 || answer->revision < *first) *first = answer->revision;
+    }
+    /* An answer about a lease has no value, but doesn't count as a missing key. */
+    bench_answered(load, lane, caller->lease != 0 ? bytes_of("", 0) : answer->value);
+}
+
+static void create_watchers(struct bench_connection *connection, const struct bench_content *content)
+{
+    for (uint64_t i = connection->first_watcher; i < connection->end_watcher; i++) {
+        char key[BENCH_KEY_BYTES];
+        bench_key(i % content->key_count, key);
+        load_call_watch(connection->calls, &connection->watching, bytes_of(key, sizeof key), content->first_revision);
+    }
+}
+
+static void bench_grpc_on_open(struct load *load, struct bench_connection *connection)
+{
+    const struct client_endpoint *endpoint = &load_options(load)->endpoints[connection->endpoint];
+    char authority[CLIENT_ENDPOINT_TEXT_BYTES];
+    client_endpoint_authority(endpoint, authority);
+    connection->calls = load_calls_new(authority, load_options(load)->security != NULL, load_options(load)->token,
+                                       bench_grpc_on_answered, connection);
+    create_watchers(connection, load_options(load)->content);
+}
+
+static void bench_grpc_on_close(struct bench_connection *connection)
+{
+    load_calls_free(connection->calls);
+    connection->calls = NULL;
+}
+
+static bool bench_grpc_on_receive(struct load *load, struct bench_connection *connection, struct bytes bytes)
+{
+    (void)load;
+    return load_calls_feed(connection->calls, bytes);
+}
+
+static void bench_grpc_on_gather(struct bench_connection *connection)
+{
+    load_calls_out(connection->calls, &connection->out);
+}
+
+const struct bench_protocol bench_grpc = {.greets = true,
+                                          .open = bench_grpc_on_open,
+                                          .close = bench_grpc_on_close,
+                                          .ask = bench_grpc_on_ask,
+                                          .receive = bench_grpc_on_receive,
+                                          .gather = bench_grpc_on_gather};

@@ -1,0 +1,636 @@
+#define _GNU_SOURCE 1
+#include "cli/bench/bench_load.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "base/random.h"
+#include "cli/bench/bench_load_internal.h"
+#include "cli/cli.h"
+#include "os/clock.h"
+
+#define EVENTS_MAX 256
+#define RECEIVE_BYTES (256u * 1024)
+#define RECONNECT_PAUSE (50 * TIME_NS_PER_MS)
+/* The pause after a refusal, so that a cluster without a leader isn't flooded with requests. */
+#define FAILURE_PAUSE (5 * TIME_NS_PER_MS)
+#define SILENCE_MAX (30 * TIME_NS_PER_S)
+#define PROGRESS_INTERVAL (1 * TIME_NS_PER_S)
+
+struct load {
+    const struct bench_load_options *options;
+    struct bench_load_result *result;
+    struct sockaddr_storage addresses[CLIENT_ENDPOINTS_MAX];
+    socklen_t address_sizes[CLIENT_ENDPOINTS_MAX];
+    struct bench_connection *connections;
+    struct lane *lanes;
+    uint32_t lane_count;
+    uint32_t resting_count, done_count;
+    uint32_t ready_count, closed_count; /* connections */
+    struct lane *free_lanes;
+    int epoll;
+    uint8_t *received;
+    struct random random;
+    uint64_t begun; /* number of requests */
+    time_ns now;
+    time_ns start, cpu_start;
+    time_ns last_good;
+    bool ending;                     /* begin no new requests */
+    uint64_t watchers_due, past_due; /* watchers, and their past events, that must arrive before the first request */
+    bool preparing;                  /* until these have arrived, and all connections are ready */
+    bool watcher_lost;
+};
+
+static volatile sig_atomic_t interrupted;
+
+static void bench_load_interrupt(int signal_number)
+{
+    (void)signal_number;
+    interrupted = 1;
+}
+
+static time_ns cpu_now(void)
+{
+    struct rusage usage;
+    getrusage(RUSAGE_SELF, &usage);
+    return ((time_ns)usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * TIME_NS_PER_S +
+           ((time_ns)usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1000;
+}
+
+const struct bench_load_options *load_options(const struct load *load)
+{
+    return load->options;
+}
+
+/* ---- lanes ---- */
+
+static bool is_each_key_once(const struct load *load)
+{
+    return load->options->operation == BENCH_FILL || load->options->operation == BENCH_VERIFY;
+}
+
+/* Returns a random key of the lane. Its keys are every lane_count-th one, from the lane's number on. */
+static uint64_t random_key(struct load *load, const struct lane *lane)
+{
+    uint64_t stride = load->lane_count;
+    CHECK(lane->number < load->options->content->key_count);
+    uint64_t own = (load->options->content->key_count - lane->number + stride - 1) / stride;
+    return lane->number + random_below(&load->random, own) * stride;
+}
+
+/* Chooses any key. Other lanes may have a put of the same key under way. */
+static void choose_watched(struct load *load, struct lane *lane)
+{
+    uint64_t watchers = load->options->watchers, keys = load->options->content->key_count;
+    lane->is_put = true;
+    lane->key = random_below(&load->random, keys);
+    lane->unseen = 1 + watchers / keys + (lane->key < watchers % keys);
+    if (lane->put > BENCH_GENERATION_MAX - load->lane_count) lane->put = lane->number;
+    lane->put += load->lane_count;
+}
+
+/* Returns true if no new requests may begin. Repeated requests may. */
+static bool is_over(const struct load *load)
+{
+    return load->ending || (load->options->count > 0 && load->begun >= load->options->count);
+}
+
+/* Chooses the lane's next request. Returns false if there is none, and the lane is done. */
+static bool choose_request(struct load *load, struct lane *lane)
+{
+    const struct bench_load_options *options = load->options;
+    if (lane->again) {
+        lane->again = false;
+        return !load->ending;
+    }
+    if (is_each_key_once(load)) {
+        if (load->ending || lane->next_key >= options->content->key_count) return false;
+        lane->key = lane->next_key;
+        lane->next_key += load->lane_count;
+        lane->is_put = options->operation == BENCH_FILL;
+        return true;
+    }
+    if (is_over(load)) return false;
+    load->begun++;
+    if (options->operation == BENCH_WATCH) {
+        choose_watched(load, lane);
+        return true;
+    }
+    lane->key = random_key(load, lane);
+    lane->is_put = options->operation == BENCH_PUT || options->operation == BENCH_TXN ||
+                   (options->operation == BENCH_MIXED && random_below(&load->random, 100) >= options->read_percent);
+    return true;
+}
+
+/* ---- what is due ---- */
+
+static void rest(struct load *load, struct lane *lane, time_ns pause)
+{
+    lane->state = LANE_RESTING;
+    lane->rest_until = load->now + pause;
+    load->resting_count++;
+}
+
+static time_ns next_due(const struct load *load)
+{
+    if (load->options->rate == 0) return load->start;
+    return load->start + (time_ns)((double)load->begun * (double)TIME_NS_PER_S / (double)load->options->rate);
+}
+
+/* Adds the lane to the list of lanes that get the next requests that are due, at the end of a turn. */
+static void set_free(struct load *load, struct lane *lane)
+{
+    lane->state = LANE_FREE;
+    lane->next_free = load->free_lanes;
+    load->free_lanes = lane;
+}
+
+static void begin_request(struct load *load, struct lane *lane)
+{
+    bool has_rate = load->options->rate > 0 && !lane->again;
+    time_ns due = has_rate ? next_due(load) : load->now;
+    if (due > load->now && !is_over(load)) {
+        set_free(load, lane);
+        return;
+    }
+    if (!choose_request(load, lane)) {
+        lane->state = LANE_DONE;
+        load->done_count++;
+        return;
+    }
+    lane->state = LANE_WAITING;
+    lane->started = due;
+    load->options->protocol->ask(load, lane);
+}
+
+static void judge(struct load *load, const struct lane *lane, struct bytes value)
+{
+    struct bench_load_result *result = load->result;
+    enum bench_verdict verdict = bench_content_judge(load->options->content, lane->key, value);
+    if (verdict == BENCH_GOOD) return;
+    if (result->bad < BENCH_BAD_SHOWN) {
+        result->bad_shown[result->bad].number = lane->key;
+        result->bad_shown[result->bad].verdict = verdict;
+    }
+    result->bad++;
+}
+
+/* ---- watchers ---- */
+
+void bench_watcher_created(struct load *load)
+{
+    load->last_good = load->now;
+    load->watchers_due--;
+    load->result->watchers_made = load->now - load->start;
+}
+
+/* Counts the answer of the lane's put, or one of the put's events. */
+static void put_seen(struct load *load, struct lane *lane)
+{
+    load->last_good = load->now;
+    if (--lane->unseen > 0) return;
+    load->result->puts++;
+    set_free(load, lane); /* the next request can't begin here, since another connection is being served */
+}
+
+void bench_event(struct load *load, struct bytes value)
+{
+    struct bench_load_result *result = load->result;
+    uint32_t put = bench_content_generation(load->options->content, value);
+    if (load->preparing) {
+        if (put == 0 || load->past_due == 0) return;
+        load->past_due--;
+        load->last_good = load->now;
+        result->past_seen = load->now - load->start;
+        return;
+    }
+    struct lane *lane = &load->lanes[put % load->lane_count];
+    if (lane->state != LANE_WAITING || lane->put != put) return; /* from another client, or given up */
+    result->good++;
+    histogram_add(&result->latency, (uint64_t)(load->now - lane->started));
+    put_seen(load, lane);
+}
+
+void bench_watcher_lost(struct load *load)
+{
+    load->watcher_lost = true;
+}
+
+/* ---- answers ---- */
+
+void bench_answered(struct load *load, struct lane *lane, struct bytes value)
+{
+    struct bench_load_result *result = load->result;
+    if (load->options->operation == BENCH_WATCH) {
+        put_seen(load, lane);
+        return;
+    }
+    result->good++;
+    result->missing += !lane->is_put && value.data == NULL;
+    histogram_add(&result->latency, (uint64_t)(load->now - lane->started));
+    load->last_good = load->now;
+    if (load->options->operation == BENCH_VERIFY) judge(load, lane, value);
+    begin_request(load, lane);
+}
+
+void bench_refused(struct load *load, struct lane *lane, int status)
+{
+    if (load->result->failed++ == 0) load->result->first_failed_status = status;
+    if (lane->is_put) bench_content_unknown(load->options->content, lane->key);
+    lane->again = is_each_key_once(load);
+    rest(load, lane, FAILURE_PAUSE);
+}
+
+/* ---- connections ---- */
+
+static void watch(struct load *load, struct bench_connection *connection, uint32_t events, int operation)
+{
+    struct epoll_event event = {.events = events, .data.ptr = connection};
+    CHECK(epoll_ctl(load->epoll, operation, connection->link.fd, &event) == 0);
+}
+
+static void drop(struct load *load, struct bench_connection *connection)
+{
+    if (connection->link.fd < 0) return;
+    connection->link.operations->close(&connection->link);
+    load->closed_count++;
+    load->ready_count -= connection->ready;
+    connection->ready = false;
+    if (!connection->connecting) load->options->protocol->close(connection);
+    buffer_clear(&connection->out);
+    connection->sent = 0;
+}
+
+/* The connection failed, perhaps with requests under way. */
+static void connection_broke(struct load *load, struct bench_connection *connection)
+{
+    if (!connection->connecting && connection->end_watcher > connection->first_watcher) load->watcher_lost = true;
+    drop(load, connection);
+    connection->endpoint = (connection->endpoint + 1) % load->options->endpoint_count;
+    connection->retry_at = load->now + RECONNECT_PAUSE;
+    for (uint32_t i = 0; i < load->options->lanes; i++) {
+        struct lane *lane = &connection->lanes[i];
+        if (lane->state != LANE_WAITING) continue;
+        load->result->broken++;
+        if (lane->is_put) bench_content_unknown(load->options->content, lane->key);
+        lane->again = is_each_key_once(load);
+        rest(load, lane, RECONNECT_PAUSE);
+    }
+}
+
+static void connect_endpoint(struct load *load, struct bench_connection *connection)
+{
+    const struct sockaddr *address = (const struct sockaddr *)&load->addresses[connection->endpoint];
+    connection->link = connection_plain(socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    connection->secured = false;
+    if (connection->link.fd < 0) {
+        perror("coracle: socket");
+        exit(CLI_FAILED);
+    }
+    load->closed_count--;
+    int on = 1;
+    setsockopt(connection->link.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    connection->connecting = true;
+    if (connect(connection->link.fd, address, load->address_sizes[connection->endpoint]) != 0 && errno != EINPROGRESS) {
+        connection_broke(load, connection);
+        return;
+    }
+    connection->waits_to_send = false;
+    watch(load, connection, EPOLLOUT, EPOLL_CTL_ADD);
+}
+
+/* Sends everything that the connection's lanes requested in this turn, in one call. */
+static void send_requests(struct load *load, struct bench_connection *connection)
+{
+    if (connection->link.fd < 0 || connection->connecting) return;
+    bool partial = false;
+    for (;;) {
+        /* Only a part, if there is a lot to send. */
+        if (load->options->protocol->gather != NULL) load->options->protocol->gather(connection);
+        size_t left = connection->out.size - connection->sent;
+        if (left == 0) break;
+        struct bytes rest = bytes_of(connection->out.data + connection->sent, left);
+        ssize_t sent = connection->link.operations->send(&connection->link, &rest, 1);
+        if (sent < 0 && errno != EAGAIN && errno != EINTR) {
+            connection_broke(load, connection);
+            return;
+        }
+        if (sent > 0) connection->sent += (size_t)sent;
+        partial = connection->sent < connection->out.size;
+        if (partial) break;
+        buffer_clear(&connection->out);
+        connection->sent = 0;
+    }
+    if (partial != connection->waits_to_send) {
+        watch(load, connection, partial ? EPOLLIN | EPOLLOUT : EPOLLIN, EPOLL_CTL_MOD);
+        connection->waits_to_send = partial;
+    }
+}
+
+static void secure(struct load *load, struct bench_connection *connection)
+{
+    struct connection_security *security = load->options->security;
+    const char *host = load->options->endpoints[connection->endpoint].host;
+    connection->link = security->secure(security, connection->link.fd, host);
+    connection->secured = true;
+}
+
+static void set_ready(struct load *load, struct bench_connection *connection)
+{
+    load->ready_count += !connection->ready;
+    connection->ready = true;
+}
+
+/* Continues the handshake. Returns true when it is over. */
+static bool continue_handshake(struct load *load, struct bench_connection *connection)
+{
+    if (!connection->secured) secure(load, connection);
+    switch (connection->link.operations->handshake(&connection->link)) {
+    case CONNECTION_READY:
+        return true;
+    case CONNECTION_WAITS_TO_READ:
+        watch(load, connection, EPOLLIN, EPOLL_CTL_MOD);
+        return false;
+    case CONNECTION_WAITS_TO_WRITE:
+        watch(load, connection, EPOLLOUT, EPOLL_CTL_MOD);
+        return false;
+    default:
+        connection_broke(load, connection);
+        return false;
+    }
+}
+
+static void connected(struct load *load, struct bench_connection *connection)
+{
+    int failure = 0;
+    socklen_t size = sizeof failure;
+    getsockopt(connection->link.fd, SOL_SOCKET, SO_ERROR, &failure, &size);
+    if (failure != 0) {
+        connection_broke(load, connection);
+        return;
+    }
+    if (load->options->security != NULL && !continue_handshake(load, connection)) return;
+    connection->connecting = false;
+    if (!load->options->protocol->greets) set_ready(load, connection);
+    watch(load, connection, EPOLLIN, EPOLL_CTL_MOD);
+    load->options->protocol->open(load, connection);
+    send_requests(load, connection);
+}
+
+static void receive(struct load *load, struct bench_connection *connection)
+{
+    ssize_t got = connection->link.operations->receive(&connection->link, load->received, RECEIVE_BYTES);
+    if (got < 0 && (errno == EAGAIN || errno == EINTR)) return;
+    if (got <= 0 || !load->options->protocol->receive(load, connection, bytes_of(load->received, (size_t)got))) {
+        connection_broke(load, connection);
+        return;
+    }
+    set_ready(load, connection); /* an HTTP/2 server speaks without being asked (RFC 9113 §3.4) */
+}
+
+static bool is_open(const struct bench_connection *connection)
+{
+    return connection->link.fd >= 0 && !connection->connecting;
+}
+
+static void handle_event(struct load *load, struct bench_connection *connection, uint32_t events)
+{
+    if (connection->link.fd < 0) return; /* closed by an event before this one */
+    if (connection->connecting) {
+        connected(load, connection);
+        events = 0;
+    }
+    if (events & (EPOLLIN | EPOLLHUP | EPOLLERR)) receive(load, connection);
+    while (is_open(connection) && connection->link.operations->pending(&connection->link)) receive(load, connection);
+    send_requests(load, connection);
+}
+
+static void begin_due(struct load *load)
+{
+    struct lane *begun = NULL;
+    while (load->free_lanes != NULL && (next_due(load) <= load->now || is_over(load))) {
+        struct lane *lane = load->free_lanes;
+        load->free_lanes = lane->next_free;
+        if (!is_open(lane->connection) && !load->ending) {
+            rest(load, lane, 0);
+            continue;
+        }
+        begin_request(load, lane);
+        lane->next_free = begun;
+        begun = lane;
+    }
+    /* The first call for a connection sends everything at once. Later calls for it have nothing to send. */
+    for (struct lane *next; begun != NULL; begun = next) {
+        next = begun->next_free;
+        send_requests(load, begun->connection);
+    }
+}
+
+static void wake_resting(struct load *load)
+{
+    for (uint32_t i = 0; i < load->options->connection_count && load->closed_count > 0 && !load->ending; i++) {
+        struct bench_connection *connection = &load->connections[i];
+        if (connection->link.fd < 0 && load->now >= connection->retry_at) connect_endpoint(load, connection);
+    }
+    for (uint32_t i = 0; i < load->lane_count && load->resting_count > 0 && !load->preparing; i++) {
+        struct lane *lane = &load->lanes[i];
+        if (lane->state != LANE_RESTING || lane->rest_until > load->now) continue;
+        if (!is_open(lane->connection) && !load->ending) continue;
+        load->resting_count--;
+        begin_request(load, lane);
+        send_requests(load, lane->connection);
+    }
+}
+
+/* ---- the whole ---- */
+
+static bool resolve(struct load *load)
+{
+    for (uint32_t i = 0; i < load->options->endpoint_count; i++) {
+        const struct client_endpoint *endpoint = &load->options->endpoints[i];
+        struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+        struct addrinfo *found;
+        char port[8];
+        snprintf(port, sizeof port, "%u", endpoint->port);
+        int failure = getaddrinfo(endpoint->host, port, &hints, &found);
+        if (failure != 0) {
+            cli_fail(CLI_FAILED, "%s: %s", endpoint->host, gai_strerror(failure));
+            return false;
+        }
+        /* "localhost" often resolves to ::1 first, where nobody listens. */
+        const struct addrinfo *chosen = found;
+        for (const struct addrinfo *at = found; at != NULL; at = at->ai_next) {
+            if (at->ai_family != AF_INET) continue;
+            chosen = at;
+            break;
+        }
+        memcpy(&load->addresses[i], chosen->ai_addr, chosen->ai_addrlen);
+        load->address_sizes[i] = chosen->ai_addrlen;
+        freeaddrinfo(found);
+    }
+    return true;
+}
+
+struct progress {
+    time_ns next;
+    uint64_t good;
+};
+
+static void show_progress(const struct load *load, struct progress *progress)
+{
+    if (!load->options->progress || load->now < progress->next) return;
+    if (load->preparing) {
+        dprintf(STDERR_FILENO, "\r%6.1f s  %u connections, %llu watchers and %llu past events still to come   ",
+                (double)(load->now - load->start) / (double)TIME_NS_PER_S,
+                load->options->connection_count - load->ready_count, (unsigned long long)load->watchers_due,
+                (unsigned long long)load->past_due);
+        progress->next = load->now + PROGRESS_INTERVAL;
+        return;
+    }
+    double seconds = (double)(load->now - progress->next + PROGRESS_INTERVAL) / (double)TIME_NS_PER_S;
+    dprintf(STDERR_FILENO, "\r%6.1f s  %9.0f/s  p50 %.3f ms  p99 %.3f ms  failed %llu  broken %llu   ",
+            (double)(load->now - load->start) / (double)TIME_NS_PER_S,
+            (double)(load->result->good - progress->good) / seconds,
+            (double)histogram_percentile(&load->result->latency, 500000) / 1e6,
+            (double)histogram_percentile(&load->result->latency, 990000) / 1e6,
+            (unsigned long long)load->result->failed, (unsigned long long)load->result->broken);
+    progress->good = load->result->good;
+    progress->next = load->now + PROGRESS_INTERVAL;
+}
+
+static void start_clock(struct load *load)
+{
+    load->cpu_start = cpu_now();
+    load->now = load->start = load->last_good = clock_now();
+}
+
+/* Waits at most until the next request is due. For that, epoll_wait's milliseconds would be too coarse. */
+static int wait_for_events(const struct load *load, struct epoll_event *events)
+{
+    int timeout_ms = load->resting_count > 0 || load->closed_count > 0 ? 2 : 100;
+    if (load->free_lanes == NULL) return epoll_wait(load->epoll, events, EVENTS_MAX, timeout_ms);
+    time_ns left = next_due(load) - clock_now();
+    time_ns most = timeout_ms * TIME_NS_PER_MS;
+    struct timespec timeout = {.tv_nsec = left < 0 ? 0 : left < most ? left : most};
+    struct pollfd polled = {.fd = load->epoll, .events = POLLIN};
+    ppoll(&polled, 1, &timeout, NULL);
+    return epoll_wait(load->epoll, events, EVENTS_MAX, 0);
+}
+
+/* Returns false if all lanes are done, or if the run has to end. */
+static bool turn(struct load *load)
+{
+    const struct bench_load_options *options = load->options;
+    struct epoll_event events[EVENTS_MAX];
+    int count = wait_for_events(load, events);
+    load->now = clock_now();
+    if (options->duration > 0 && !load->preparing && load->now - load->start >= options->duration) load->ending = true;
+    if (interrupted || load->now - load->last_good > SILENCE_MAX) return false;
+    for (int i = 0; i < count; i++) handle_event(load, events[i].data.ptr, events[i].events);
+    if (load->watcher_lost) return false;
+    bool all_ready = load->ready_count == options->connection_count;
+    if (load->preparing && all_ready && load->watchers_due == 0 && load->past_due == 0) {
+        options->prepared(options->user);
+        start_clock(load);
+        load->preparing = false;
+    }
+    begin_due(load);
+    if (load->resting_count > 0 || load->closed_count > 0) wake_resting(load);
+    return load->done_count < load->lane_count;
+}
+
+static void start_connections(struct load *load)
+{
+    const struct bench_load_options *options = load->options;
+    load->connections = mem_alloc_zero(options->connection_count * sizeof *load->connections);
+    load->lanes = mem_alloc_zero(load->lane_count * sizeof *load->lanes);
+    for (uint32_t i = 0; i < load->lane_count; i++) {
+        struct lane *lane = &load->lanes[i];
+        *lane =
+            (struct lane){.connection = &load->connections[i / options->lanes], .number = i, .next_key = i, .put = i};
+        rest(load, lane, 0);
+    }
+    load->closed_count = options->connection_count;
+    for (uint32_t i = 0; i < options->connection_count; i++) {
+        struct bench_connection *connection = &load->connections[i];
+        connection->link.fd = -1;
+        connection->load = load;
+        connection->lanes = &load->lanes[i * options->lanes];
+        connection->endpoint = options->spread ? i % options->endpoint_count : 0;
+        connection->first_watcher = options->watchers * i / options->connection_count;
+        connection->end_watcher = options->watchers * (i + 1) / options->connection_count;
+        connect_endpoint(load, connection);
+    }
+}
+
+static void free_connections(struct load *load)
+{
+    for (uint32_t i = 0; i < load->lane_count; i++) {
+        const struct lane *lane = &load->lanes[i];
+        if (lane->state == LANE_WAITING && lane->is_put) bench_content_unknown(load->options->content, lane->key);
+        uint64_t lease = lane->caller.lease;
+        if (lease != 0) buffer_append(&load->options->content->leases, &lease, sizeof lease);
+    }
+    for (uint32_t i = 0; i < load->options->connection_count; i++) {
+        struct bench_connection *connection = &load->connections[i];
+        drop(load, connection);
+        buffer_free(&connection->out);
+        buffer_free(&connection->put);
+        buffer_free(&connection->get);
+        buffer_free(&connection->received);
+    }
+    mem_free(load->connections);
+    mem_free(load->lanes);
+}
+
+bool bench_load_run(const struct bench_load_options *options, struct bench_load_result *out)
+{
+    struct load load = {.options = options, .result = out};
+    *out = (struct bench_load_result){0};
+    load.lane_count = options->connection_count * options->lanes;
+    CHECK(load.lane_count > 0);
+    CHECK((options->operation == BENCH_WATCH) == (options->watchers > 0));
+    CHECK(options->endpoint_count > 0 && options->endpoint_count <= CLIENT_ENDPOINTS_MAX);
+    if (!resolve(&load)) return false;
+    load.epoll = epoll_create1(EPOLL_CLOEXEC);
+    CHECK(load.epoll >= 0);
+    load.received = mem_alloc(RECEIVE_BYTES);
+    random_seed(&load.random, options->seed);
+    /* Otherwise the kernel adds up to 50 us to the time when the next request is due. */
+    if (options->rate > 0) prctl(PR_SET_TIMERSLACK, 1);
+    interrupted = 0;
+    struct sigaction action = {.sa_handler = bench_load_interrupt};
+    struct sigaction before;
+    sigaction(SIGINT, &action, &before);
+
+    load.preparing = true;
+    load.watchers_due = options->watchers;
+    load.past_due = options->content->first_revision > 0 ? options->watchers : 0;
+    start_clock(&load);
+    struct progress progress = {.next = load.start + PROGRESS_INTERVAL};
+    start_connections(&load);
+    while (turn(&load)) show_progress(&load, &progress);
+    out->elapsed = clock_now() - load.start;
+    out->cpu = cpu_now() - load.cpu_start;
+    if (options->progress) dprintf(STDERR_FILENO, "\r\033[K");
+
+    bool done = load.done_count == load.lane_count;
+    free_connections(&load);
+    mem_free(load.received);
+    close(load.epoll);
+    sigaction(SIGINT, &before, NULL);
+    return done;
+}

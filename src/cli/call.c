@@ -1,0 +1,185 @@
+#include "cli/call.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "cli/cli.h"
+#include "client/answer_text.h"
+
+const char *const call_format_names[] = {"simple", "fields", "json", "table", "protobuf"};
+
+/* ---- requests ---- */
+
+void call_refuse(struct call_run *run, enum ctl_exit code, const char *format, ...)
+{
+    va_list arguments;
+    if (run->problem.size > 0) return; /* one problem is enough */
+    va_start(arguments, format);
+    buffer_append_vformat(&run->problem, format, arguments);
+    va_end(arguments);
+    run->problem_code = code;
+}
+
+bool call_begin(struct call_run *run, bool signals)
+{
+    bool good = run->problem.size == 0;
+    if (good && run->session == NULL) run->session = remote_connect(&run->remote, signals);
+    if (good && run->session != NULL) return true;
+    int ctl_code = run->problem_code != 0 ? run->problem_code : CTL_BAD_ARGUMENTS;
+    run->exit_code = run->as_etcdctl ? ctl_code : CLI_USAGE;
+    if (!good) cli_fail(run->exit_code, "%.*s", (int)run->problem.size, (const char *)run->problem.data);
+    return false;
+}
+
+const char *call_ctl_error(const struct call_run *run)
+{
+    static const char from_server[] = "etcdserver: ";
+    enum error error = session_error(run->session);
+    const char *text = session_error_text(run->session);
+    if (session_signal(run->session) != 0) return "interrupted";
+    if (session_is_untrusted(run->session)) return text;
+    bool answered =
+        error != ERR_NETWORK && (error != ERR_TIMEOUT || strncmp(text, from_server, strlen(from_server)) == 0);
+    return answered ? text : "context deadline exceeded";
+}
+
+int call_fail(struct call_run *run)
+{
+    const struct session *session = run->session;
+    if (!run->as_etcdctl) return run->exit_code = remote_fail(session, NULL);
+    cli_fail(CTL_FAILED, "%s", call_ctl_error(run));
+    if (session_error(session) == ERR_NETWORK && !session_is_untrusted(session))
+        fprintf(stderr, "%s\n", session_error_text(session));
+    /* etcdctl logs in before it does anything else, and that failure has a code of its own. */
+    int code = run->call->ctl_failure != 0 ? run->call->ctl_failure : CTL_FAILED;
+    return run->exit_code = session_error(session) == ERR_BAD_PASSWORD ? CTL_UNREACHABLE : code;
+}
+
+void *call_try(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
+{
+    void *answer = session_ask(run->session, method, request, 0);
+    /* All types of answers begin with the header. Some of etcd's answers have none, which only their JSON shows. */
+    static Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
+    Etcdserverpb__PutResponse *any = answer;
+    bool is_text = call_prints_text(run) || run->format == CALL_TABLE;
+    if (any != NULL && any->header == NULL && is_text) any->header = &none;
+    return answer;
+}
+
+void *call_ask(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
+{
+    if (!call_begin(run, false)) return NULL;
+    void *answer = call_try(run, method, request);
+    run->exit_code = answer != NULL ? CLI_OK : call_fail(run);
+    return answer;
+}
+
+/* ---- answers ---- */
+
+/* Returns true if etcdctl doesn't have this format for the answer. */
+static bool is_unsupported(enum client_method method, enum call_format format)
+{
+    switch (method) {
+    case ETCD_MEMBER_ADD:
+    case ETCD_MEMBER_REMOVE:
+    case ETCD_MEMBER_UPDATE:
+    case ETCD_MEMBER_PROMOTE:
+    case ETCD_MOVE_LEADER:
+    case ETCD_DOWNGRADE:
+    case ETCD_USER_GET:
+    case ETCD_USER_LIST:
+    case ETCD_AUTH_STATUS:
+        return format == CALL_FIELDS || format == CALL_TABLE;
+    default:
+        return format == CALL_TABLE;
+    }
+}
+
+bool call_prints_text(const struct call_run *run)
+{
+    return run->as_etcdctl ? run->format == CALL_SIMPLE : remote_format(&run->remote) != REMOTE_ETCD_JSON;
+}
+
+bool call_print_answer(struct call_run *run, enum client_method method, const ProtobufCMessage *answer)
+{
+    struct buffer out = {0};
+    if (call_prints_text(run)) return false;
+    if (!run->as_etcdctl) {
+        struct buffer packed = {0};
+        client_pack(answer, &packed);
+        if (client_to_json(client_method_row(method)->answer, buffer_bytes(&packed), &out)) {
+            buffer_append_byte(&out, '\n');
+        } else {
+            run->exit_code = cli_fail(CLI_FAILED, "the server's response can't be printed as JSON");
+        }
+        buffer_free(&packed);
+    } else if (is_unsupported(method, run->format)) {
+        run->exit_code = cli_fail(CTL_BAD_FORMAT, "%s not supported as output format", call_format_names[run->format]);
+    } else if (run->format == CALL_PROTOBUF) {
+        client_pack(answer, &out);
+    } else if (run->format == CALL_JSON) {
+        bool about_members = strstr(client_method_row(method)->path, "Cluster/") != NULL;
+        answer_text_json(answer, run->hex && about_members, &out);
+        buffer_append_byte(&out, '\n');
+    } else {
+        answer_text_fields(answer, NULL, run->hex, &out);
+    }
+    cli_print_and_free(&out);
+    return true;
+}
+
+struct key_style call_key_style(const struct call_run *run)
+{
+    return (struct key_style){.json = run->remote.json, .hex = run->hex, .ctl = run->as_etcdctl};
+}
+
+void *call_ask_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
+{
+    void *answer = call_ask(run, method, request);
+    return answer == NULL || call_print_answer(run, method, answer) ? NULL : answer;
+}
+
+/* ---- the run ---- */
+
+/* Returns the call's request, with what the arguments say. */
+static ProtobufCMessage *make_request(struct call_run *run)
+{
+    const struct call *call = run->call;
+    ProtobufCMessage *request = arena_alloc(&run->arena, call->request->sizeof_message);
+    call->request->message_init(request);
+    for (size_t i = 0; i < ARRAY_COUNT(call->fields) && call->fields[i] != 0; i++) {
+        memcpy((uint8_t *)request + call->fields[i], &run->arguments[i], sizeof(char *));
+    }
+    if (call->fill != NULL) call->fill(run, request);
+    return request;
+}
+
+int call_carry_out(struct call_run *run)
+{
+    const struct call *call = run->call;
+    if (call->run != NULL) return call->run(run);
+    run->request = make_request(run);
+    const void *answer = call_ask_text(run, call->method, run->request);
+    if (answer == NULL) return run->exit_code;
+    struct buffer out = {0};
+    if (call->print != NULL) {
+        call->print(run, answer, &out);
+    } else {
+        const char *first = run->argument_count > 0 ? run->arguments[0] : "";
+        const char *second = run->argument_count > 1 ? run->arguments[1] : "";
+        buffer_append_format(&out, run->as_etcdctl ? call->ctl_done : call->done, first, second);
+        buffer_append_byte(&out, '\n');
+    }
+    cli_print_and_free(&out);
+    return run->exit_code;
+}
+
+int call_end(struct call_run *run)
+{
+    session_free(run->session);
+    arena_free(&run->arena);
+    buffer_free(&run->problem);
+    return run->exit_code;
+}

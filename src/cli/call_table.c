@@ -1,0 +1,133 @@
+#include "cli/call_table.h"
+
+#include <stdio.h>
+
+#include "base/check.h"
+#include "cli/call_arguments.h"
+#include "cli/cli.h"
+
+static const struct call *const tables[] = {key_calls,    txn_calls,    watch_calls,   lease_calls,  lock_calls,
+                                            user_calls,   role_calls,   alarm_calls,   node_calls,   member_calls,
+                                            status_calls, doctor_calls, compare_calls, backup_calls, history_calls,
+                                            undo_calls,   usage_calls,  recover_calls, mirror_calls};
+
+#define GROUP_CALLS_MAX 16u
+#define FLAGS_MAX 32u
+
+static const struct group {
+    const char *name, *summary, *about;
+} groups[] = {
+    {"lease", "leases, which delete their keys when they end: grant, revoke, keepalive, ttl, list",
+     "A lease ends unless it is renewed. Then the keys attached to it are deleted.\n"
+     "IDs are hexadecimal, but decimal in JSON, as in etcd. An ID of over 16 digits is read as decimal.\n"},
+    {"user", "users, their passwords and their roles",
+     "Once authentication is on (`coracle auth enable`), each request is made by a user, who\n"
+     "may do what the user's roles permit.\n"},
+    {"role", "roles, which permit users to read or write keys",
+     "A role says which keys its users may read and write. Only users with the role root may change\n"
+     "users, roles and members.\n"},
+    {"alarm", "list or disarm alarms, which refuse writes", "An alarm refuses writes until it is disarmed.\n"},
+    {"member", "list, add, remove, replace or promote members",
+     "Members vote, and hold the data. A new node joins with the flags that `coracle member add` prints.\n"},
+    {"upgrade", "finish an upgrade: from then on there is no way back to the release before",
+     "To upgrade, replace the program of one node after the other. `coracle status` shows the progress.\n"},
+    {"auth", "turn authentication on or off, or see whether it is on",
+     "Without authentication, everybody who reaches the cluster may do everything. With it, each request\n"
+     "needs a user: `coracle user --help`, `coracle role --help`.\n"},
+};
+
+static bool has_name(const char *usage, const char *name)
+{
+    size_t size = call_name_bytes(usage);
+    return strlen(name) == size && memcmp(usage, name, size) == 0;
+}
+
+/* Finds a call by its name, or by the one that it has in etcdctl. Returns NULL if there is none, which can only be so for
+   the parts of a group. */
+static const struct call *find_call(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(tables); i++) {
+        for (const struct call *call = tables[i]; call->usage != NULL; call++) {
+            if (has_name(call->usage, name) || has_name(call_usage(call, true), name)) return call;
+        }
+    }
+    return NULL;
+}
+
+/* Copies the flags' values, which are static, to `kept` or back. */
+static void copy_values(struct call_flags flags, uint64_t *kept, bool back)
+{
+    for (size_t i = 0; i < flags.count; i++) {
+        size_t size = flags.rows[i].kind == OPTION_SWITCH ? sizeof(bool) : sizeof *kept;
+        memcpy(back ? flags.rows[i].value : &kept[i], back ? &kept[i] : flags.rows[i].value, size);
+    }
+}
+
+static int run_call(const struct call *call, int argument_count, char **arguments)
+{
+    struct call_run run = {.remote = remote_options_default()};
+    const struct option_row common[] = {
+        REMOTE_ENDPOINTS_ROW(&run.remote),
+        REMOTE_TIMEOUT_ROW(&run.remote),
+        REMOTE_JSON_ROW(&run.remote),
+        REMOTE_WRITE_OUT_ROW(&run.remote),
+    };
+    struct call_flags flags = CALL_FLAGS(common);
+    if (call->rest_timeout_ms != 0) {
+        run.remote.timeout_ms = call->rest_timeout_ms;
+        flags.count--;
+    }
+    /* Flags get their defaults back, so that one process can run several commands, as tests do. */
+    uint64_t kept[2][FLAGS_MAX];
+    CHECK(call->flags.count <= FLAGS_MAX && call->own_flags.count <= FLAGS_MAX);
+    copy_values(call->flags, kept[0], false);
+    copy_values(call->own_flags, kept[1], false);
+    if (call_read_arguments(&run, call, flags, argument_count, arguments)) run.exit_code = call_carry_out(&run);
+    copy_values(call->flags, kept[0], true);
+    copy_values(call->own_flags, kept[1], true);
+    return call_end(&run);
+}
+
+/* Runs the call that the first argument names, or prints those that there are. */
+static int run_group(const struct group *group, int argument_count, char **arguments)
+{
+    struct cli_subcommand rows[GROUP_CALLS_MAX];
+    char names[GROUP_CALLS_MAX][32];
+    size_t row_count = 0, size = strlen(group->name);
+    char name[64];
+    snprintf(name, sizeof name, "%s %s", group->name, argument_count > 0 ? arguments[0] : "");
+    const struct call *found = find_call(name);
+    if (found != NULL) return run_call(found, argument_count - 1, arguments + 1);
+    for (size_t i = 0; i < ARRAY_COUNT(tables); i++) {
+        for (const struct call *call = tables[i]; call->usage != NULL; call++) {
+            if (strncmp(call->usage, name, size + 1) != 0) continue;
+            CHECK(row_count < GROUP_CALLS_MAX);
+            snprintf(names[row_count], sizeof *names, "%.*s", (int)(call_name_bytes(call->usage) - size - 1),
+                     call->usage + size + 1);
+            rows[row_count] = (struct cli_subcommand){.name = names[row_count], .summary = call->summary};
+            row_count++;
+        }
+    }
+    return cli_run_subcommand(group->name, group->about, rows, row_count, argument_count, arguments);
+}
+
+static const struct group *find_group(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(groups); i++) {
+        if (strcmp(groups[i].name, name) == 0) return &groups[i];
+    }
+    return NULL;
+}
+
+const char *call_summary(const char *command)
+{
+    const struct group *group = find_group(command);
+    return group != NULL ? group->summary : find_call(command)->summary;
+}
+
+int call_command(const char *command, int argument_count, char **arguments)
+{
+    const struct group *group = find_group(command);
+    return group != NULL ? run_group(group, argument_count, arguments)
+                         : run_call(find_call(command), argument_count, arguments);
+}

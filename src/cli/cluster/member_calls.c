@@ -1,0 +1,441 @@
+/*
+ * member_calls.c - `coracle member`, which lists and changes the members, and `coracle upgrade`.
+ */
+#include "cli/call.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/release.h"
+#include "cli/cli.h"
+#include "cli/terminal.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/json_parse.h"
+#include "node/join_token.h"
+#include "os/keys.h"
+#include "replog/cluster/configuration.h"
+
+#define MEMBERS_PATH "/v1/cluster/members"
+/* Longer than a node tries (--api-timeout), so that nothing happens after the command has given up. */
+#define TIMEOUT_MS 10000u
+
+static bool learner, witness, force, detach;
+static const char *with;
+
+/* Sends a request, whose answer has the members. `body` is a JSON object, or NULL. Returns the answer, which lives in
+   `arena`, or NULL after printing why there is none. */
+static const json_t *ask(struct call_run *run, struct arena *arena, const char *method, const char *path,
+                         const struct buffer *body)
+{
+    if (!call_begin(run, false)) return NULL;
+    const char *text = body != NULL ? (const char *)body->data : "";
+    const json_t *root = session_ask_json(run->session, method, path, text, "members", arena);
+    run->exit_code = root != NULL ? CLI_OK : remote_fail(run->session, NULL);
+    return root;
+}
+
+/* Returns the path of the member that the first argument names, by its name or id, as it was given. The node reports if
+   there is no such member. */
+static const char *path_of_member(struct call_run *run, const char *rest)
+{
+    struct buffer path = {0};
+    buffer_append_string(&path, MEMBERS_PATH "/");
+    for (const char *at = run->arguments[0]; *at != 0; at++)
+        buffer_append_format(&path, member_url_is_host_byte((uint8_t)*at) ? "%c" : "%%%02X", (uint8_t)*at);
+    buffer_append(&path, rest, strlen(rest) + 1);
+    char *copy = memcpy(arena_alloc(&run->arena, path.size), path.data, path.size);
+    buffer_free(&path);
+    return copy;
+}
+
+/* Appends addresses such as "10.0.0.4:6666,10.0.0.5:6666" as a field of a JSON object, and notes a problem if the text has
+   something else. */
+static void append_urls(struct call_run *run, const char *urls, struct buffer *body)
+{
+    buffer_append_string(body, "\"peer_urls\":[");
+    for (const char *at = urls, *end; at != NULL; at = *end == ',' ? end + 1 : NULL) {
+        struct member_url url;
+        struct bytes text = bytes_of(at, strcspn(at, ","));
+        end = at + text.size;
+        if (!member_url_parse(text, &url)) {
+            call_refuse(run, CTL_BAD_ARGUMENTS,
+                        "\"%s\" isn't a valid address; write HOST:PORT, or several with commas between them", urls);
+        }
+        if (at > urls) buffer_append_byte(body, ',');
+        json_write_string(body, text);
+    }
+    buffer_append_byte(body, ']');
+}
+
+/* ---- members as text ---- */
+
+/* Returns NULL behind the last member. */
+static const json_t *member_at(const json_t *root, size_t index)
+{
+    return json_array_get(json_object_get(root, "members"), index);
+}
+
+/* Returns the member's state, in one or two words. */
+static const char *state_of(const json_t *member)
+{
+    if (json_get_text(member, "node_id")[0] == 0) return "not started";
+    if (json_get_flag(member, "joining")) return "catching up";
+    if (json_get_flag(member, "learner")) return "learner";
+    if (json_get_flag(member, "witness")) return "witness";
+    return json_get_flag(member, "is_leader") ? "leader" : "voter";
+}
+
+static void print_members(const json_t *root)
+{
+    const json_t *member;
+    int name = 4, peer = 12;
+    for (size_t i = 0; (member = member_at(root, i)) != NULL; i++) {
+        int name_size = (int)strlen(json_get_text(member, "node_id")),
+            peer_size = (int)strlen(json_get_text(member, "rpc_address"));
+        if (name_size > name) name = name_size;
+        if (peer_size > peer) peer = peer_size;
+    }
+    printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", "ID", name, "NAME", "STATE", "REACHABLE", peer, "PEER ADDRESS",
+           "CLIENT ADDRESS");
+    for (size_t i = 0; (member = member_at(root, i)) != NULL; i++) {
+        const char *node_id = json_get_text(member, "node_id");
+        bool reachable = json_get_flag(member, "reachable");
+        printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", json_get_text(member, "member_id"), name,
+               node_id[0] ? node_id : "-", state_of(member), reachable ? "yes" : "no", peer,
+               json_get_text(member, "rpc_address"), json_get_text(member, "api_address"));
+    }
+}
+
+/* Prints the answer, with the token that was made for it, if there is one. */
+static void print_json(const json_t *root, const char *token)
+{
+    struct buffer out = {0};
+    json_append_value(&out, root, " ");
+    if (token[0] != '\0') {
+        out.size--; /* the brace */
+        json_append_format(&out, ", 'join_token': %s}", token);
+    }
+    buffer_append_byte(&out, '\n');
+    cli_print_and_free(&out);
+}
+
+/* ---- list, remove, update, promote ---- */
+
+static int list(struct call_run *run)
+{
+    const json_t *root = ask(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (root != NULL && run->remote.json) print_json(root, "");
+    if (root != NULL && !run->remote.json) print_members(root);
+    return run->exit_code;
+}
+
+/* Sends the request, and prints `done` and a text of the answer, or the answer as JSON. */
+static int change(struct call_run *run, const char *method, const char *path, const struct buffer *body,
+                  const char *done, const char *field)
+{
+    const json_t *root = ask(run, &run->arena, method, path, body);
+    if (root != NULL && run->remote.json) print_json(root, "");
+    if (root != NULL && !run->remote.json) printf("%s %s\n", done, json_get_text(root, field));
+    return run->exit_code;
+}
+
+static int remove_member(struct call_run *run)
+{
+    return change(run, "DELETE", path_of_member(run, force ? "?force=true" : ""), NULL, "removed", "member_id");
+}
+
+static int update(struct call_run *run)
+{
+    struct buffer body = {0};
+    buffer_append_byte(&body, '{');
+    append_urls(run, run->arguments[1], &body);
+    buffer_append(&body, "}", 2);
+    change(run, "PUT", path_of_member(run, ""), &body, "changed", "member_id");
+    buffer_free(&body);
+    return run->exit_code;
+}
+
+static int promote(struct call_run *run)
+{
+    return change(run, "POST", path_of_member(run, "/promote"), NULL, "promoted", "member_id");
+}
+
+/* ---- add ---- */
+
+/* How long a node may be started with the token that was printed for it. */
+#define TOKEN_SECONDS 3600
+
+/* Makes a token for a new node of these members, and adds its public key to the body. The token itself isn't sent.
+   Returns false if no member has a key id. */
+static bool add_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
+{
+    struct join_credential credential = {.key = os_key_make()};
+    const json_t *member;
+    for (size_t i = 0; (member = member_at(now, i)) != NULL; i++)
+        join_token_add_member(&credential, bytes_of_string(json_get_text(member, "key_id")));
+    if (credential.member_count == 0) return false;
+    join_token_format(&credential, token);
+
+    struct public_key public = os_keys.public_of(&credential.key);
+    struct buffer text = {0};
+    base64_encode(bytes_of(public.bytes, KEY_BYTES), &text);
+    buffer_append_byte(&text, '\0');
+    json_append_format(body, ",'token_key':%s,'token_ends':%ld", (const char *)text.data,
+                       (long)time(NULL) + TOKEN_SECONDS);
+    buffer_free(&text);
+    return true;
+}
+
+/* Returns the address of a reachable member that the new node can authenticate by its token. */
+static const char *address_to_join(const json_t *now)
+{
+    const json_t *member;
+    for (size_t i = 0; (member = member_at(now, i)) != NULL; i++) {
+        const char *address = json_get_text(member, "rpc_address");
+        bool is_usable = json_get_flag(member, "reachable") && json_get_text(member, "key_id")[0] != '\0';
+        if (is_usable && terminal_is_plain_for_shell(address, "[]")) return address;
+    }
+    return "";
+}
+
+/* Says how to get a new token for a member whose node hasn't started. */
+static void explain_lost_token(const json_t *member)
+{
+    const char *id = json_get_text(member, "member_id");
+    if (strcmp(state_of(member), "not started") != 0 || !terminal_is_plain_for_shell(id, "")) return;
+    fprintf(stderr,
+            "the node of the new member %s hasn't started; if its join token is lost, run `coracle member remove %s`, "
+            "and then this command again\n",
+            id, id);
+}
+
+/* Returns true if the address is one of `urls`, which have commas between them, and perhaps schemes. */
+static bool has_address(const char *urls, const char *address)
+{
+    size_t size = strlen(address);
+    for (const char *at = urls; size > 0 && (at = strstr(at, address)) != NULL; at++) {
+        if ((at == urls || at[-1] == ',' || at[-1] == '/') && (at[size] == ',' || at[size] == '\0')) return true;
+    }
+    return false;
+}
+
+/* Adds a member with these addresses, and prints how to start its node. `now` has the present members. `body` is a JSON
+   object without its closing brace. */
+static int add_member(struct call_run *run, const char *urls, const json_t *now, struct buffer *body)
+{
+    char token[JOIN_TOKEN_TEXT_BYTES];
+    if (!add_token(now, body, token)) {
+        return run->exit_code = cli_fail(CLI_FAILED, "can't make a join token, since the node reports no member's key; "
+                                                     "use the same release of `coracle` as the cluster");
+    }
+    if (witness) buffer_append_string(body, ",\"witness\":true");
+    buffer_append(body, "}", 2);
+    const json_t *root = ask(run, &run->arena, "POST", MEMBERS_PATH, body), *member;
+    if (root == NULL) {
+        for (size_t i = 0; session_error(run->session) == ERR_URL_TAKEN && (member = member_at(now, i)) != NULL; i++) {
+            if (has_address(urls, json_get_text(member, "rpc_address"))) explain_lost_token(member);
+        }
+        return run->exit_code;
+    }
+    if (run->remote.json) {
+        print_json(root, token);
+    } else {
+        printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
+               json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
+    }
+    fflush(stdout); /* `member replace` goes on, and the node needs the token */
+    return run->exit_code;
+}
+
+static int add(struct call_run *run)
+{
+    struct buffer body = {0};
+    buffer_append_byte(&body, '{');
+    append_urls(run, run->arguments[0], &body);
+    if (learner) buffer_append_string(&body, ",\"learner\":true");
+    if (force) buffer_append_string(&body, ",\"force\":true");
+    const json_t *now = ask(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (now != NULL) add_member(run, run->arguments[0], now, &body);
+    buffer_free(&body);
+    return run->exit_code;
+}
+
+/* ---- replace ---- */
+
+/* Returns the member with this name or id or, with `successor`, the member that takes its place. The result is
+   borrowed. */
+static const json_t *find_member(const json_t *root, const char *member, bool successor)
+{
+    const json_t *row;
+    const char *id = NULL;
+    for (size_t i = 0; (row = member_at(root, i)) != NULL; i++) {
+        bool named = strcmp(json_get_text(row, "node_id"), member) == 0 && json_object_get(row, "replaces") == NULL;
+        if (!named && strcmp(json_get_text(row, "member_id"), member) != 0) continue;
+        if (!successor) return row;
+        id = json_get_text(row, "member_id");
+    }
+    if (id == NULL) return NULL;
+    for (size_t i = 0; (row = member_at(root, i)) != NULL; i++) {
+        if (strcmp(json_get_text(row, "replaces"), id) == 0) return row;
+    }
+    return NULL;
+}
+
+/* Prints the progress whenever it changes. Returns true if the old member has left. */
+static bool report(const json_t *root, const char *old_id, const char **said)
+{
+    const json_t *successor = find_member(root, old_id, true);
+    const char *step = find_member(root, old_id, false) == NULL ? "done: the old member has left"
+                       : successor == NULL                      ? "waiting"
+                       : strcmp(state_of(successor), "not started") == 0
+                           ? "waiting for the new node: start it with --join and its --join-token"
+                       : strcmp(state_of(successor), "catching up") == 0 ? "the new member catches up"
+                                                                         : "the new member votes; the old one leaves";
+    if (*said == NULL || strcmp(*said, step) != 0) fprintf(stderr, "%s\n", step);
+    *said = step;
+    return strncmp(step, "done", 4) == 0;
+}
+
+/* Waits until the old member has left. */
+static int follow(struct call_run *run, const char *old_id)
+{
+    struct arena arena = {0};
+    const char *said = NULL;
+    for (bool done = false; !done && (run->exit_code == CLI_OK || run->exit_code == CLI_UNAVAILABLE);) {
+        const json_t *root = ask(run, &arena, "GET", MEMBERS_PATH, NULL);
+        done = root != NULL && report(root, old_id, &said);
+        if (done && run->remote.json) print_json(root, "");
+        if (!done) usleep(500 * 1000);
+        arena_reset(&arena);
+    }
+    arena_free(&arena);
+    return run->exit_code;
+}
+
+static int replace(struct call_run *run)
+{
+    const char *member = run->arguments[0];
+    const json_t *root = ask(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (root == NULL) return run->exit_code;
+    const char *old_id = json_get_text(find_member(root, member, false), "member_id");
+    const json_t *successor = find_member(root, member, true);
+    bool begun = successor != NULL && (with == NULL || strcmp(json_get_text(successor, "rpc_address"), with) == 0);
+    begun = begun && json_get_flag(successor, "witness") == witness;
+    if (old_id[0] == '\0')
+        return cli_fail(CLI_NOT_FOUND, "there is no member \"%s\"; see `coracle member list`", member);
+    if (begun) {
+        explain_lost_token(successor);
+    } else {
+        struct buffer body = {0};
+        buffer_append_byte(&body, '{');
+        if (with != NULL) append_urls(run, with, &body);
+        json_append_format(&body, ",'replaces':%s", old_id);
+        add_member(run, with != NULL ? with : "", root, &body);
+        buffer_free(&body);
+    }
+    return run->exit_code != CLI_OK || detach ? run->exit_code : follow(run, old_id);
+}
+
+/* ---- upgrades ---- */
+
+static int finish_upgrade(struct call_run *run)
+{
+    /* The release of this program counts, since the node that answers may run the old one. */
+    char release[RELEASE_TEXT_BYTES];
+    struct buffer body = {0};
+    release_format(release_of(cli_version()), release);
+    json_append_format(&body, "{'release':%s}", release);
+    buffer_append_byte(&body, '\0');
+    change(run, "POST", "/v1/cluster/upgrade", &body, "the cluster is at release", "cluster_release");
+    buffer_free(&body);
+    return run->exit_code;
+}
+
+/* ---- the rows ---- */
+
+#define FORCE_ROW(text) OPT_SWITCH("force", &force, (text))
+
+static const struct option_row add_flags[] = {
+    OPT_SWITCH("learner", &learner,
+               "Add a learner, which gets its vote by `coracle member promote`. By default, a member votes once it "
+               "has caught up."),
+    OPT_SWITCH("witness", &witness, "Add a witness, which votes, but has no data and serves no clients."),
+    FORCE_ROW("Do it even if less than a majority has been connected for 5 s."),
+};
+static const struct option_row remove_flags[] = {
+    FORCE_ROW("Remove it even if the remaining members can't serve without it."),
+};
+static const struct option_row replace_flags[] = {
+    OPT_TEXT("with", &with, "HOST:PORT",
+             "The new node's address for the other members. By default it is that of the old node."),
+    OPT_SWITCH("witness", &witness,
+               "The new node is a witness. Without this flag it has data, whatever the old one was."),
+    OPT_SWITCH("detach", &detach, "Don't wait until it is done."),
+};
+
+const struct call member_calls[] = {
+    {.usage = "member list",
+     .summary = "list the members",
+     .description = "Prints the members, and whether the node that answers can reach them.\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = list},
+    {.usage = "member add HOST:PORT",
+     .summary = "add a member before its node is started",
+     .description =
+         "Adds a member before its node is started. HOST:PORT is the address for the other members (its\n"
+         "rpc_port). Then start the node with the flags that this prints. The token in them is good for one\n"
+         "node and one hour. Keep it secret until then. A node that has the cluster secret\n"
+         "(--cluster-secret-file) needs no token: it adds itself with --join=HOST:PORT of any member.\n",
+     .examples = "  coracle member add 10.0.0.4:6666\n"
+                 "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.4)\n",
+     .flags = CALL_FLAGS(add_flags),
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = add},
+    {.usage = "member remove MEMBER",
+     .summary = "remove a member for good",
+     .description =
+         "Removes a member, given by its name or id, for good. If its node runs, it hands over leadership and\n"
+         "stops. It can join again as a new member, with an empty directory and a join token or the secret.\n",
+     .examples = "  coracle member remove node-3\n",
+     .flags = CALL_FLAGS(remove_flags),
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = remove_member},
+    {.usage = "member update MEMBER HOST:PORT",
+     .summary = "change a member's address for the other members",
+     .description =
+         "Changes a member's address for the other members. A node that starts at another address reports that\n"
+         "by itself.\n",
+     .examples = "  coracle member update node-3 10.0.0.9:6666\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = update},
+    {.usage = "member promote MEMBER",
+     .summary = "give a learner its vote",
+     .description = "Gives a learner a vote. It has to have caught up with the leader.\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = promote},
+    {.usage = "member replace MEMBER",
+     .summary = "replace a member by a new node",
+     .description =
+         "Replaces a member, dead or alive, by a new node. The new one catches up first, and then takes over\n"
+         "the vote of the old one, which leaves. The cluster does it by itself, so this command may be\n"
+         "interrupted, and repeated to see the progress.\n",
+     .examples = "  coracle member replace node-3 --with=10.0.0.9:6666\n"
+                 "  coracle serve --id=node-3 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.9)\n",
+     .flags = CALL_FLAGS(replace_flags),
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = replace},
+    {.usage = "upgrade finish",
+     .summary = "let the cluster use what is new in this release",
+     .description =
+         "Finishes an upgrade now. Otherwise it finishes by itself, once all nodes have run the new release for\n"
+         "a day (`coracle serve --upgrade-wait`). Until then, they write only what the old release can read, and\n"
+         "any node may go back to it. Afterwards, they use what is new, and a node of the old release is refused.\n"
+         "All nodes have to be up, and run the new release: see `coracle status`.\n",
+     .examples = "  coracle upgrade finish\n",
+     .rest_timeout_ms = TIMEOUT_MS,
+     .run = finish_upgrade},
+    {0},
+};

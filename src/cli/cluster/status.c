@@ -1,0 +1,167 @@
+/*
+ * status.c - `coracle status`: prints the cluster as one of its nodes and its leader see it.
+ */
+#include "cli/call.h"
+#include "cli/cli.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/cluster/ask_nodes.h"
+#include "cli/cluster/node_view.h"
+#include "cli/remote.h"
+
+/* The timeout for members that this machine may not reach. */
+#define MEMBERS_TIMEOUT_MS 1000u
+
+/*
+ * Asks the members about themselves, all at once, at their addresses in `view`. `view` is the answer of one of them,
+ * and `out` has the same order. A node_id of "" means that the member can't or mustn't be asked from here.
+ */
+static void ask_members(const struct remote_options *options, const struct node_view *view,
+                        struct node_view out[MEMBERS_MAX])
+{
+    struct remote_options to_members = *options;
+    remote_keep_scheme(&to_members);
+    struct buffer endpoints = {0};
+    uint32_t members[MEMBERS_MAX], count = 0;
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        out[i] = (struct node_view){0};
+        bool answered = strcmp(view->members[i].node_id, view->node_id) == 0;
+        if (answered) out[i] = *view;
+        if (answered || !node_view_may_ask(options, &view->members[i])) continue;
+        buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", view->members[i].api_address);
+        members[count++] = i;
+    }
+    buffer_append_byte(&endpoints, '\0');
+    to_members.endpoints = (const char *)endpoints.data;
+    if (to_members.timeout_ms > MEMBERS_TIMEOUT_MS) to_members.timeout_ms = MEMBERS_TIMEOUT_MS;
+    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+    if (count > 0) count = ask_nodes(&to_members, NODE_VIEW_PATH, answers);
+    for (uint32_t i = 0; i < count; i++) {
+        struct node_view *member = &out[members[i]];
+        bool good = answers[i].error == ERR_OK && node_view_read(answers[i].text, member);
+        /* Behind a tunnel, that address may belong to another cluster. */
+        good = good && strcmp(member->cluster_id, view->cluster_id) == 0 &&
+               strcmp(member->node_id, view->members[members[i]].node_id) == 0;
+        if (!good) *member = (struct node_view){0};
+    }
+    node_answers_free(answers, count);
+    buffer_free(&endpoints);
+}
+
+static int wider(int width, const char *text)
+{
+    int size = (int)strlen(text);
+    return size > width ? size : width;
+}
+
+static const char *version_of(const struct node_view said[MEMBERS_MAX], const char *node_id)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        if (strcmp(said[i].node_id, node_id) == 0 && said[i].version[0] != '\0') return said[i].version;
+    }
+    return "-";
+}
+
+/* Prints the members. Only the leader knows how far behind the others are, so this isn't shown without its answer. */
+static void print_members(const struct node_view *view, const struct node_view said[MEMBERS_MAX])
+{
+    int node = (int)strlen("NODE");
+    int api = (int)strlen("API");
+    int version = (int)strlen("VERSION");
+    bool has_priorities = false;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        if (strcmp(said[i].role, "leader") == 0) view = &said[i];
+    }
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        node = wider(node, view->members[i].node_id);
+        api = wider(api, view->members[i].api_address);
+        version = wider(version, version_of(said, view->members[i].node_id));
+        has_priorities |= view->members[i].priority > 0;
+    }
+    printf("\n%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, "NODE", api, "API", version, "VERSION", "ROLE", "REACHABLE",
+           has_priorities ? "PRIORITY  " : "", "BEHIND");
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        const struct member_view *member = &view->members[i];
+        char behind[32] = "-";
+        if (member->behind_known) {
+            snprintf(behind, sizeof behind, "%" PRIu64, member->entries_behind);
+        } else if (member->match_known) { /* an older node, or a leader that hasn't reported yet */
+            uint64_t entries = view->commit_index > member->match_index ? view->commit_index - member->match_index : 0;
+            snprintf(behind, sizeof behind, "%" PRIu64, entries);
+        }
+        char priority[32] = "-         ";
+        if (member->priority_known) snprintf(priority, sizeof priority, "%-8" PRIu64 "  ", member->priority);
+        printf("%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, member->node_id, api,
+               member->api_address[0] != 0 ? member->api_address : "-", version, version_of(said, member->node_id),
+               member->is_witness ? "witness"
+               : member->leads    ? "leader"
+               : member->learns   ? "learner"
+                                  : "follower",
+               member->reachable ? "yes" : "no", has_priorities ? priority : "", behind);
+    }
+}
+
+static int print_status(const struct remote_options *options, const char *answer, const char *endpoint)
+{
+    struct node_view view;
+    if (!node_view_read(answer, &view)) {
+        return cli_fail(CLI_FAILED, "the answer of %s can't be read", endpoint);
+    }
+    int exit_code = view.leader[0] != '\0' ? CLI_OK : CLI_UNAVAILABLE;
+    if (options->json) {
+        struct buffer out = {0};
+        node_view_json(answer, endpoint, &out);
+        buffer_append_byte(&out, '\n');
+        cli_print_and_free(&out);
+        return exit_code;
+    }
+    printf("%s (%s): %s\n", view.node_id, endpoint, node_view_health(&view));
+    printf("version   %s\n", view.version[0] != '\0' ? view.version : "unknown");
+    printf("release   %s, whose data format the cluster writes\n", view.cluster_release);
+    printf("leader    %s\n", view.leader[0] != '\0' ? view.leader : "none known");
+    printf("term      %" PRIu64 "\n", view.term);
+    printf("committed %" PRIu64 "\n", view.commit_index);
+    if (view.is_witness) {
+        printf("data      none, since this node is a witness\n");
+    } else {
+        printf("applied   %" PRIu64 "\n", view.applied_index);
+        printf("revision  %" PRIu64 "\n", view.revision);
+    }
+    if (view.is_exposed) printf("warning   other machines can connect to this node without TLS\n");
+    struct node_view said[MEMBERS_MAX] = {0};
+    ask_members(options, &view, said);
+    print_members(&view, said);
+    for (uint32_t i = 0; i < view.member_count; i++) {
+        const char *health = node_view_health(&said[i]);
+        bool is_other = said[i].node_id[0] != '\0' && strcmp(said[i].node_id, view.node_id) != 0;
+        if (is_other && strcmp(health, "ok") != 0) printf("warning   %s: %s\n", said[i].node_id, health);
+    }
+    return exit_code;
+}
+
+static int status(struct call_run *run)
+{
+    if (!call_begin(run, false)) return run->exit_code;
+    const char *answer = node_view_ask(run->session);
+    if (answer == NULL) return remote_fail(run->session, NULL);
+    return print_status(&run->remote, answer, session_endpoint(run->session));
+}
+
+const struct call status_calls[] = {
+    {.usage = "status",
+     .summary = "show the members, the leader, and which members are behind",
+     .description = "Prints the members, their versions and the leader. Also prints which members the leader can\n"
+                    "reach, and how many entries each one is behind. \"-\" means that the node wasn't asked, or\n"
+                    "didn't answer. --json prints only the answer of the first node.\n"
+                    "The column PRIORITY is there if a member was started with --priority.\n"
+                    "Exit code 4: no node answers, or there is no leader.\n",
+     .examples = "  coracle status\n"
+                 "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777 --json\n",
+     .rest_timeout_ms = REMOTE_TIMEOUT_MS,
+     .run = status},
+    {0},
+};

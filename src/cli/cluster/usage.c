@@ -1,0 +1,121 @@
+/*
+ * usage.c - `coracle usage`: says what fills the store. A node counts (GET /v1/usage), and this file prints the table.
+ */
+#include "cli/call.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "cli/cli.h"
+#include "codec/base64.h"
+#include "codec/json_parse.h"
+
+/* A busy node counts only between the requests of others. */
+#define USAGE_TIMEOUT_MS 60000u
+
+static const char *separator = "/";
+static uint64_t limit = 20;
+
+enum { KEYS, BYTES, BYTES_WITH_HISTORY, CHANGES, COLUMN_COUNT };
+static const char *const fields[COLUMN_COUNT] = {"keys", "bytes", "bytes_with_history", "changes"};
+
+static void append_figures(const int64_t figures[static COLUMN_COUNT], struct buffer *out)
+{
+    char bytes[CLI_SIZE_TEXT_BYTES], with_history[CLI_SIZE_TEXT_BYTES];
+    buffer_append_format(out, "%10" PRId64 "  %8s  %12s  %9" PRId64 "  ", figures[KEYS],
+                         cli_size(figures[BYTES], bytes), cli_size(figures[BYTES_WITH_HISTORY], with_history),
+                         figures[CHANGES]);
+}
+
+/* Names with anything unusual are quoted, so that none can pass for another line of the table. */
+static void append_name(const json_t *item, struct buffer *out)
+{
+    const json_t *key = json_object_get(item, "k");
+    struct buffer name = {0};
+    if (json_text(key) == NULL) {
+        base64_decode_any(bytes_of_string(json_get_text(item, "k_base64")), &name);
+        buffer_append_quoted(out, buffer_bytes(&name));
+    } else {
+        json_append_value(&name, key, "");
+        bool is_plain = memchr(name.data, '\\', name.size) == NULL && strchr(json_text(key), ' ') == NULL;
+        struct bytes shown = is_plain ? json_bytes(key) : buffer_bytes(&name);
+        buffer_append(out, shown.data, shown.size);
+    }
+    buffer_free(&name);
+}
+
+static void print_table(const json_t *answer)
+{
+    struct buffer out = {0};
+    int64_t total[COLUMN_COUNT], rest[COLUMN_COUNT], figures[COLUMN_COUNT];
+    for (size_t i = 0; i < COLUMN_COUNT; i++) rest[i] = total[i] = json_get_integer(answer, fields[i]);
+    int64_t all = json_get_integer(answer, "items"),
+            listed = (int64_t)json_array_size(json_object_get(answer, "largest"));
+    buffer_append_format(&out, "%10s  %8s  %12s  %9s  %s\n", "KEYS", "SIZE", "WITH HISTORY", "CHANGES", "NAME");
+    size_t index;
+    const json_t *item;
+    json_array_foreach (json_object_get(answer, "largest"), index, item) {
+        for (size_t i = 0; i < COLUMN_COUNT; i++) {
+            figures[i] = json_get_integer(item, fields[i]);
+            rest[i] = (int64_t)((uint64_t)rest[i] - (uint64_t)figures[i]);
+        }
+        append_figures(figures, &out);
+        append_name(item, &out);
+        buffer_append_byte(&out, '\n');
+    }
+    if (all > listed) {
+        append_figures(rest, &out);
+        buffer_append_format(&out, "(%" PRId64 " more)\n", all - listed);
+    }
+    append_figures(total, &out);
+    int64_t seconds = json_get_integer(answer, "changes_seconds");
+    buffer_append_format(&out, "(in all)\n\nChanges are those of the last %" PRId64 " %s.\n",
+                         seconds < 120 ? seconds : seconds / 60, seconds < 120 ? "s" : "minutes");
+    cli_print_and_free(&out);
+}
+
+static int show_usage(struct call_run *run)
+{
+    if (!call_begin(run, false)) return run->exit_code;
+    struct buffer path = {0};
+    buffer_append_format(&path, "/v1/usage?limit=%" PRIu64 "&separator=", limit);
+    buffer_append_for_url(&path, bytes_of_string(separator));
+    buffer_append_string(&path, "&prefix=");
+    if (run->argument_count > 0) buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
+    buffer_append_byte(&path, '\0');
+    const json_t *answer = session_ask_json(run->session, "GET", (const char *)path.data, "", "largest", &run->arena);
+    buffer_free(&path);
+    if (answer == NULL) return remote_fail(run->session, NULL);
+    if (run->remote.json) {
+        struct buffer out = {0};
+        json_append_value(&out, answer, "");
+        buffer_append_byte(&out, '\n');
+        cli_print_and_free(&out);
+    } else {
+        print_table(answer);
+    }
+    return CLI_OK;
+}
+
+static const struct option_row usage_flags[] = {
+    OPT_TEXT("separator", &separator, "TEXT", "Ends the name of a folder. If it is empty, single keys are listed."),
+    OPT_NUMBER("limit", &limit, "N", "List the N largest folders and keys.", .low = 1, .high = 1000),
+};
+
+const struct call usage_calls[] = {
+    {.usage = "usage [PREFIX]",
+     .summary = "show what fills the store: keys, bytes and changes of each folder, the largest first",
+     .description =
+         "Shows the folders and keys right below PREFIX, the largest first: how many keys they have, the size\n"
+         "of keys and values without and with their history, and the changes of the last minutes. In memory,\n"
+         "each version takes about 100 bytes more. A deleted folder is listed while it has history.\n"
+         "Other clients go on meanwhile. You need the right to read PREFIX. --json prints the answer of\n"
+         "GET /v1/usage.\n",
+     .examples = "  coracle usage\n"
+                 "  coracle usage /registry/ --limit=5\n"
+                 "  coracle usage sessions: --separator=:\n",
+     .flags = CALL_FLAGS(usage_flags),
+     .rest_timeout_ms = USAGE_TIMEOUT_MS,
+     .run = show_usage},
+    {0},
+};

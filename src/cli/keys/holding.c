@@ -1,0 +1,101 @@
+#include "cli/keys/holding.h"
+
+#include "cli/cli.h"
+#include "cli/program.h"
+
+struct run {
+    const struct holding *holding;
+    struct session_stream *watch; /* waits for the key's deletion */
+    struct program program;
+    bool lost;
+    time_ns kill_at; /* as the program's guardian was told last */
+};
+
+/* Watches from the revision at which the key was made, so that nothing is missed when the stream has to be opened
+   again. */
+static void watch_key(struct run *run)
+{
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchCreateRequest__FilterType no_puts = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    create.key = proto_binary(run->holding->key);
+    create.start_revision = run->holding->revision;
+    create.n_filters = 1;
+    create.filters = &no_puts;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &create;
+    run->watch = session_stream_open(run->holding->session, ETCD_WATCH, &request.base);
+}
+
+/* Returns true if the key was deleted. The lease shows the loss too, a little later. So it does no harm if the watch
+   can't go on, for instance because its revision was compacted. */
+static bool key_is_gone(struct run *run)
+{
+    Etcdserverpb__WatchResponse *response;
+    while (run->watch != NULL && (response = session_stream_take(run->watch)) != NULL) {
+        if (response->n_events > 0) return true;
+    }
+    if (run->watch != NULL && session_stream_ended(run->watch)) {
+        bool again = session_stream_broke(run->watch);
+        session_stream_free(run->watch);
+        run->watch = NULL;
+        if (again) watch_key(run);
+    }
+    return false;
+}
+
+static bool notice_loss(struct run *run)
+{
+    if (!run->lost) run->lost = lease_keeper_state(run->holding->keeper) != LEASE_KEPT || key_is_gone(run);
+    return run->lost;
+}
+
+/* Tells the guardian when the program has to end, which depends on the lease. If the lock was just lost, the program
+   has to end from now on. */
+static void limit_program(struct run *run, bool just_lost)
+{
+    struct session *session = run->holding->session;
+    time_ns stop_at = lease_keeper_stop_at(run->holding->keeper), kill_at = lease_keeper_kill_at(run->holding->keeper);
+    if (just_lost) {
+        time_ns now = session_now(session);
+        if (now + kill_at - stop_at < kill_at) kill_at = now + kill_at - stop_at;
+        stop_at = now;
+    }
+    if (!just_lost && kill_at == run->kill_at) return;
+    run->kill_at = kill_at;
+    os_process_set_deadlines(run->program.process, stop_at, kill_at);
+}
+
+static void run_program(struct run *run)
+{
+    const struct holding *holding = run->holding;
+    struct program *program = &run->program;
+    for (;;) {
+        bool just_lost = !run->lost && notice_loss(run);
+        if (just_lost) cli_fail(CLI_FAILED, "%s is lost: ending %s", holding->what, holding->command[0]);
+        if (program->over) break;
+        if (just_lost || !run->lost) limit_program(run, just_lost);
+        program_pass_signal(program);
+        session_wait(holding->session, TIME_NS_NEVER);
+    }
+    program_free(program);
+}
+
+int holding_run(const struct holding *holding)
+{
+    struct run run = {.holding = holding};
+    if (holding->command != NULL &&
+        !program_start(&run.program, holding->session, holding->command, holding->variables)) {
+        return CLI_FAILED;
+    }
+    watch_key(&run);
+    if (holding->command != NULL) {
+        run_program(&run);
+    } else {
+        while (session_signal(holding->session) == 0 && !notice_loss(&run))
+            session_wait(holding->session, TIME_NS_NEVER);
+        if (run.lost) cli_fail(CLI_FAILED, "%s is lost", holding->what);
+    }
+    session_stream_free(run.watch);
+    return run.lost && run.program.exit_code == 0 ? CLI_FAILED : run.program.exit_code;
+}

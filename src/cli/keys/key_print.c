@@ -1,0 +1,61 @@
+#include "cli/keys/key_print.h"
+
+#include "cli/terminal.h"
+#include "codec/base64.h"
+#include "codec/json.h"
+#include "codec/utf8.h"
+#include "store/store_request.h"
+
+void key_print_field(const char *name, struct bytes text, struct buffer *out)
+{
+    buffer_append_byte(out, '"');
+    buffer_append_string(out, name);
+    if (utf8_valid(text)) {
+        buffer_append_string(out, "\":");
+        json_write_string(out, text);
+    } else {
+        buffer_append_string(out, "_base64\":\"");
+        base64_encode(text, out);
+        buffer_append_byte(out, '"');
+    }
+}
+
+static void print_text(const struct key_style *style, struct bytes text, bool is_name, struct buffer *out)
+{
+    if (style->hex) {
+        for (size_t i = 0; i < text.size; i++) buffer_append_format(out, "\\x%02x", text.data[i]);
+    } else if (is_name) {
+        terminal_append_name(out, text);
+    } else {
+        buffer_append(out, text.data, text.size);
+    }
+    if (!style->raw) buffer_append_byte(out, '\n');
+}
+
+void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct buffer *out)
+{
+    bool key = style->parts != VALUE_ONLY, value = style->parts != KEY_ONLY;
+    if (!style->json) {
+        if (key) print_text(style, proto_bytes(kv->key), true, out);
+        if (value) print_text(style, proto_bytes(kv->value), false, out);
+        return;
+    }
+    buffer_append_byte(out, '{');
+    key_print_field("k", proto_bytes(kv->key), out);
+    if (value) {
+        buffer_append_byte(out, ',');
+        key_print_field("v", proto_bytes(kv->value), out);
+    }
+    buffer_append_string(out, "}\n");
+}
+
+void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *answer, struct buffer *out)
+{
+    buffer_append_string(out, style->ctl ? "OK\n" : "ok\n");
+    if (answer->prev_kv != NULL) key_print(style, answer->prev_kv, out);
+}
+
+void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, size_t count, struct buffer *out)
+{
+    for (size_t i = 0; i < count; i++) key_print(style, kvs[i], out);
+}

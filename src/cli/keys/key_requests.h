@@ -1,0 +1,105 @@
+/*
+ * key_requests.h - makes requests of the etcd interface from the arguments of get, put and del. The commands use it,
+ * and so do the lines of a transaction.
+ *
+ * Keys are KEY, or KEY END, or KEY with --prefix, --range or --from-key. Requests live in the caller's arena and borrow
+ * the arguments. The functions return NULL if the arguments are wrong, with a sentence in `problem`.
+ */
+#ifndef CORACLE_CLI_KEYS_KEY_REQUESTS_H
+#define CORACLE_CLI_KEYS_KEY_REQUESTS_H
+
+#include "base/options.h"
+#include "client/methods.h"
+
+struct range_options {
+    bool prefix, from_key;
+    const char *end;
+};
+
+#define PREFIX_ROWS(options)                                                                                           \
+    OPT_SWITCH("prefix", &(options)->prefix, "All keys that begin with KEY."),                                         \
+        OPT_SWITCH("from-key", &(options)->from_key, "All keys from KEY on.")
+#define RANGE_ROW(options) OPT_TEXT("range", &(options)->end, "END", "All keys from KEY up to END, without END itself.")
+#define RANGE_ROWS(options) PREFIX_ROWS(options), RANGE_ROW(options)
+
+struct get_options {
+    struct range_options range;
+    uint64_t limit, revision;
+    uint64_t created_from, created_to, changed_from, changed_to; /* revisions; 0 means any */
+    const char *order, *sort_by, *consistency;
+    bool keys_only, count_only;
+};
+
+#define REVISION_ROW(flag, field, text) OPT_NUMBER((flag), (field), "REVISION", (text), .high = INT64_MAX)
+
+#define GET_ROWS(options)                                                                                              \
+    RANGE_ROWS(&(options)->range), OPT_SWITCH("keys-only", &(options)->keys_only, "Keys without values."),             \
+        OPT_SWITCH("count-only", &(options)->count_only, "Print only the number of keys."),                            \
+        OPT_NUMBER("limit", &(options)->limit, "N", "Return at most N keys. 0 means no limit.", .high = INT64_MAX),    \
+        REVISION_ROW("rev", &(options)->revision, "Read the state at this revision. 0 means now."),                    \
+        REVISION_ROW("min-create-rev", &(options)->created_from,                                                       \
+                     "Only keys that were created at this revision or later."),                                        \
+        REVISION_ROW("max-create-rev", &(options)->created_to, "Only keys that were created up to this revision."),    \
+        REVISION_ROW("min-mod-rev", &(options)->changed_from,                                                          \
+                     "Only keys whose last change is of this revision or later."),                                     \
+        REVISION_ROW("max-mod-rev", &(options)->changed_to,                                                            \
+                     "Only keys whose last change is of this revision or earlier."),                                   \
+        OPT_TEXT("order", &(options)->order, "ASCEND|DESCEND", "Sort order."),                                         \
+        OPT_TEXT("sort-by", &(options)->sort_by, "FIELD",                                                              \
+                 "Sort by KEY, VERSION, CREATE or MODIFY (revisions), or VALUE."),                                     \
+        OPT_TEXT("consistency", &(options)->consistency, "l|s",                                                        \
+                 "l: linearizable; s: serializable, which needs no majority but may return old data.")
+
+Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const char *const *keys, size_t key_count,
+                                        struct arena *arena, struct buffer *problem);
+
+struct put_options {
+    const char *lease;
+    bool previous, ignore_value, ignore_lease;
+};
+
+#define PUT_ROWS(options)                                                                                              \
+    OPT_TEXT("lease", &(options)->lease, "ID", "Delete the key when this lease ends (see coracle lease grant)."),      \
+        OPT_SWITCH("ignore-value", &(options)->ignore_value, "Keep the value and change only the lease."),             \
+        OPT_SWITCH("ignore-lease", &(options)->ignore_lease, "Keep the key's lease. By default a put detaches it."),   \
+        OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")
+
+/* `value.data` is NULL if no value was given. */
+Etcdserverpb__PutRequest *put_request(const struct put_options *options, const char *key, struct bytes value,
+                                      struct arena *arena, struct buffer *problem);
+
+struct del_options {
+    struct range_options range;
+    bool previous;
+};
+
+#define DEL_ROWS(options)                                                                                              \
+    RANGE_ROWS(&(options)->range), OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")
+
+Etcdserverpb__DeleteRangeRequest *del_request(const struct del_options *options, const char *const *keys,
+                                              size_t key_count, struct arena *arena, struct buffer *problem);
+
+struct watch_options {
+    struct range_options range;
+    uint64_t revision;
+    bool previous, progress;
+};
+
+#define WATCH_ROWS(options)                                                                                            \
+    PREFIX_ROWS(&(options)->range),                                                                                    \
+        REVISION_ROW("rev", &(options)->revision, "Start at this revision, which may be in the past. 0 means now."),   \
+        OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")
+
+/* Fills a request that is initialised already. Without keys, those in etcdctl's variables count. */
+void watch_request(const struct watch_options *options, const char *const *keys, size_t key_count, struct arena *arena,
+                   Etcdserverpb__WatchCreateRequest *request, struct buffer *problem);
+
+/* Reads only the range, for other commands. */
+bool range_read(const struct range_options *options, const char *const *keys, size_t key_count, struct arena *arena,
+                ProtobufCBinaryData *key, ProtobufCBinaryData *end, struct buffer *problem);
+
+/* Reads a lease id. Up to 16 digits are hexadecimal ("694d…"), as leases are printed. More digits are decimal, as in
+   JSON. Returns false if the text isn't a lease id. */
+bool lease_id_read(const char *text, int64_t *out);
+
+#endif

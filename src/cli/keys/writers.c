@@ -1,0 +1,318 @@
+#include "cli/keys/writers.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/calendar.h"
+#include "base/mem.h"
+#include "cli/cluster/ask_nodes.h"
+#include "cli/cluster/node_view.h"
+#include "cli/remote.h"
+
+/* A member that is down delays the command once, by this time. */
+#define MEMBERS_TIMEOUT_MS 2000u
+/* No line of an audit log is that long. */
+#define LINE_BYTES_MAX 65536
+/* A line whose time differs more from that of its revision is from another cluster, or from before a restore. */
+#define TIME_DIFFERENCE_MAX_S 600
+
+#define REVISION_FIELD ",\"revision\":"
+
+struct writers {
+    struct call_run *run;
+    bool asks_members;
+    FILE **files;
+    uint32_t file_count, file_capacity;
+    struct writer *items; /* of the page, newest first */
+    uint32_t count, capacity;
+
+    bool has_view;
+    struct node_view view;
+    bool gave_up[MEMBERS_MAX];          /* on the member at this place in the view */
+    bool is_denied, has_log;            /* the user may not ask; at least one member has an audit log */
+    struct buffer without_log, unheard; /* names of members */
+    bool lacks_some;
+};
+
+struct writers *writers_new(struct call_run *run, const char *files, bool asks_members)
+{
+    struct writers *writers = mem_alloc_zero(sizeof *writers);
+    writers->run = run;
+    writers->asks_members = asks_members;
+    char *paths = mem_copy_string(files != NULL ? files : ""), *rest = NULL;
+    for (char *path = strtok_r(paths, ",", &rest); path != NULL; path = strtok_r(NULL, ",", &rest)) {
+        FILE *file = fopen(path, "re");
+        int first = file != NULL ? getc(file) : EOF;
+        if (file == NULL || ferror(file)) {
+            run->exit_code = cli_fail(CLI_USAGE, "--audit-log: %s can't be read: %s", path, strerror(errno));
+            if (file != NULL) fclose(file);
+            writers_free(writers);
+            writers = NULL;
+            break;
+        }
+        ungetc(first, file);
+        MEM_GROW(writers->files, writers->file_count, writers->file_capacity);
+        writers->files[writers->file_count++] = file;
+    }
+    mem_free(paths);
+    return writers;
+}
+
+static void forget_page(struct writers *writers)
+{
+    for (uint32_t i = 0; i < writers->count; i++) {
+        mem_free(writers->items[i].text);
+        mem_free(writers->items[i].json);
+    }
+    writers->count = 0;
+}
+
+void writers_free(struct writers *writers)
+{
+    forget_page(writers);
+    for (uint32_t i = 0; i < writers->file_count; i++) fclose(writers->files[i]);
+    mem_free(writers->files);
+    mem_free(writers->items);
+    buffer_free(&writers->without_log);
+    buffer_free(&writers->unheard);
+    mem_free(writers);
+}
+
+/* ---- the page ---- */
+
+static int compare_with_revision(const void *wanted, const void *item)
+{
+    store_revision a = *(const store_revision *)wanted, b = ((const struct writer *)item)->revision;
+    return (a < b) - (a > b);
+}
+
+static struct writer *find(const struct writers *writers, store_revision revision)
+{
+    if (writers->count == 0) return NULL;
+    return bsearch(&revision, writers->items, writers->count, sizeof writers->items[0], compare_with_revision);
+}
+
+/* Returns the oldest revision from `from` on whose writer isn't known, or 0. */
+static store_revision oldest_unknown(const struct writers *writers, store_revision from)
+{
+    for (uint32_t i = writers->count; i-- > 0;) {
+        if (writers->items[i].revision >= from && writers->items[i].text == NULL) return writers->items[i].revision;
+    }
+    return 0;
+}
+
+static int64_t second_of(const json_t *object)
+{
+    int64_t second;
+    return calendar_read(bytes_of_string(json_get_text(object, "time")), 0, &second) ? second : 0;
+}
+
+/* Appends a string with its escapes, so that it can't change the terminal. */
+static void append_escaped(struct buffer *out, const json_t *value)
+{
+    if (json_text(value) == NULL) return;
+    struct buffer quoted = {0};
+    json_append_value(&quoted, value, "");
+    buffer_append(out, quoted.data + 1, quoted.size - 2);
+    buffer_free(&quoted);
+}
+
+static char *describe(const json_t *line)
+{
+    struct buffer text = {0};
+    const json_t *name = json_object_get(line, "user"), *address = json_object_get(line, "address");
+    if (name == NULL) name = json_object_get(line, "user_base64");
+    if (name == NULL) name = json_object_get(line, "certificate");
+    if (address == NULL) {
+        bool expired = strcmp(json_get_text(line, "action"), "lease_expire") == 0;
+        buffer_append_string(&text, expired ? "(lease expired)" : "(lease ended)");
+    }
+    append_escaped(&text, name);
+    if (name != NULL) buffer_append_byte(&text, '@');
+    size_t begin = text.size;
+    append_escaped(&text, address);
+    size_t end = text.size;
+    while (end > begin && text.data[end - 1] != ':') end--;
+    if (end > begin) text.size = end - 1; /* the port says nothing to people */
+    buffer_append_byte(&text, 0);
+    return (char *)text.data;
+}
+
+/* Takes a line of the audit log, or a change from GET /v1/audit. */
+static void take(struct writer *writer, const json_t *line)
+{
+    static const char *const names[] = {"user", "user_base64", "certificate", "address", "method", "action"};
+    if (writer == NULL || writer->text != NULL) return;
+    struct buffer json = {0};
+    buffer_append_byte(&json, '{');
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        const json_t *value = json_object_get(line, names[i]);
+        if (value == NULL || (strcmp(names[i], "action") == 0 && json.size > 1)) continue;
+        buffer_append_format(&json, "%s\"%s\":", json.size > 1 ? "," : "", names[i]);
+        json_append_value(&json, value, "");
+    }
+    buffer_append(&json, "}", 2);
+    writer->json = (char *)json.data;
+    writer->text = describe(line);
+}
+
+/* ---- members ---- */
+
+static void give_up(struct writers *writers, uint32_t member, struct buffer *names)
+{
+    writers->gave_up[member] = true;
+    buffer_append_format(names, "%s%s", names->size > 0 ? ", " : "", writers->view.members[member].node_id);
+}
+
+/* Takes a member's answer, which may be NULL. Lowers *next to the revision at which the member has more. */
+static void take_answer(struct writers *writers, uint32_t member, const char *text, store_revision *next)
+{
+    struct arena arena = {0};
+    const json_t *answer = text != NULL ? json_parse(bytes_of_string(text), &arena, NULL) : NULL;
+    const json_t *changes = json_object_get(answer, "changes");
+    /* Behind a tunnel, the member's address may belong to another cluster. */
+    if (changes == NULL || strcmp(json_get_text(answer, "cluster_id"), writers->view.cluster_id) != 0) {
+        give_up(writers, member, &writers->unheard);
+    } else if (!json_get_flag(answer, "enabled")) {
+        give_up(writers, member, &writers->without_log);
+    } else {
+        writers->has_log = true;
+        size_t index;
+        const json_t *change;
+        json_array_foreach (changes, index, change) {
+            take(find(writers, json_get_integer(change, "revision")), change);
+        }
+        store_revision more = json_get_integer(answer, "next_revision");
+        if (more > 0 && more < *next) *next = more;
+    }
+    arena_free(&arena);
+}
+
+/* Asks each member once. Returns the revision from which they must be asked again, or INT64_MAX. */
+static store_revision ask_members(struct writers *writers, const char *path)
+{
+    struct session *session = writers->run->session;
+    const struct node_view *view = &writers->view;
+    store_revision next = INT64_MAX;
+    struct buffer endpoints = {0};
+    uint32_t members[MEMBERS_MAX], count = 0;
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        const struct member_view *member = &view->members[i];
+        if (writers->gave_up[i] || member->is_witness || member->node_id[0] == '\0') continue;
+        if (strcmp(member->node_id, view->node_id) == 0) {
+            const char *text = session_ask_rest(session, "GET", path, "");
+            writers->is_denied = text == NULL && session_error(session) == ERR_DENIED;
+            take_answer(writers, i, text, &next);
+        } else if (member->reachable && node_view_may_ask(&writers->run->remote, member)) {
+            buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", member->api_address);
+            members[count++] = i;
+        } else {
+            give_up(writers, i, &writers->unheard);
+        }
+    }
+    buffer_append_byte(&endpoints, '\0');
+    struct remote_options options = writers->run->remote;
+    remote_keep_scheme(&options);
+    options.endpoints = (const char *)endpoints.data;
+    if (options.timeout_ms > MEMBERS_TIMEOUT_MS) options.timeout_ms = MEMBERS_TIMEOUT_MS;
+    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+    count = count > 0 && !writers->is_denied ? ask_nodes(&options, path, answers) : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        take_answer(writers, members[i], answers[i].error == ERR_OK ? answers[i].text : NULL, &next);
+    }
+    node_answers_free(answers, count);
+    buffer_free(&endpoints);
+    return next;
+}
+
+static void look_in_members(struct writers *writers)
+{
+    if (!writers->has_view) {
+        const char *text = node_view_ask(writers->run->session);
+        writers->has_view = text != NULL && node_view_read(text, &writers->view);
+    }
+    store_revision from = oldest_unknown(writers, 0);
+    while (from != 0 && writers->has_view && !writers->is_denied) {
+        char path[96];
+        snprintf(path, sizeof path, "/v1/audit?from_revision=%" PRId64 "&to_revision=%" PRId64, from,
+                 writers->items[0].revision);
+        store_revision next = ask_members(writers, path);
+        from = next > from && next < INT64_MAX ? oldest_unknown(writers, next) : 0;
+    }
+}
+
+/* ---- files ---- */
+
+static void look_in_file(struct writers *writers, FILE *file)
+{
+    char *text = mem_alloc(LINE_BYTES_MAX);
+    struct arena arena = {0};
+    while (fgets(text, LINE_BYTES_MAX, file) != NULL) {
+        /* Few lines are parsed. The field's name can't be part of a key, in which quotes are escaped. */
+        const char *field = strstr(text, REVISION_FIELD), *begin = strchr(text, '{'); /* syslog writes before it */
+        struct writer *writer = field != NULL ? find(writers, strtoll(field + strlen(REVISION_FIELD), NULL, 10)) : NULL;
+        if (writer == NULL || begin == NULL) continue;
+        arena_reset(&arena);
+        const json_t *line = json_parse(bytes_of_string(begin), &arena, NULL);
+        bool fits = writer->second == 0 || llabs(second_of(line) - writer->second) <= TIME_DIFFERENCE_MAX_S;
+        if (fits && json_get_integer(line, "revision") == writer->revision) take(writer, line);
+    }
+    rewind(file); /* for the next page */
+    arena_free(&arena);
+    mem_free(text);
+}
+
+/* ---- all sources ---- */
+
+bool writers_look_up(struct writers *writers, const json_t *changes)
+{
+    /* A revision with many keys fills many pages. */
+    struct writer last = writers->count > 0 ? writers->items[--writers->count] : (struct writer){0};
+    forget_page(writers);
+    MEM_GROW(writers->items, writers->count, writers->capacity);
+    writers->items[writers->count++] = last;
+    if (json_array_size(changes) == 0 || json_get_integer(json_array_get(changes, 0), "revision") != last.revision)
+        forget_page(writers);
+    size_t index;
+    const json_t *change;
+    json_array_foreach (changes, index, change) {
+        store_revision revision = json_get_integer(change, "revision");
+        if (writers->count > 0 && writers->items[writers->count - 1].revision <= revision) continue;
+        MEM_GROW(writers->items, writers->count, writers->capacity);
+        writers->items[writers->count++] = (struct writer){.revision = revision, .second = second_of(change)};
+    }
+    if (writers->asks_members) look_in_members(writers);
+    for (uint32_t i = 0; i < writers->file_count && oldest_unknown(writers, 0) != 0; i++) {
+        look_in_file(writers, writers->files[i]);
+    }
+    return writers->has_log || writers->file_count > 0;
+}
+
+const struct writer *writers_find(struct writers *writers, store_revision revision)
+{
+    const struct writer *writer = find(writers, revision);
+    if (writer != NULL && writer->text != NULL) return writer;
+    writers->lacks_some = true;
+    return NULL;
+}
+
+void writers_append_note(const struct writers *writers, struct buffer *out)
+{
+    if (!writers->lacks_some) return;
+    const struct buffer *without = &writers->without_log, *unheard = &writers->unheard;
+    if (!writers->asks_members) {
+        buffer_append_string(out, "To see who made a change, give the files of all nodes as --audit-log=FILE,FILE.\n");
+    } else if (writers->is_denied) {
+        buffer_append_string(out, "Only root may ask the nodes who made a change.\n");
+    } else if (!writers->has_log && without->size > 0 && unheard->size == 0) {
+        buffer_append_string(out, "The nodes don't know who made a change, because they run without --audit-log.\n");
+    } else {
+        if (without->size > 0) buffer_append_format(out, "No audit log: %.*s. ", (int)without->size, without->data);
+        if (unheard->size > 0) buffer_append_format(out, "No answer: %.*s. ", (int)unheard->size, unheard->data);
+        buffer_append_string(out, "Nodes remember only who made their newest changes since their start; for others, "
+                                  "give the files of all nodes as --audit-log=FILE,FILE.\n");
+    }
+    if (writers->file_count > 0) buffer_append_string(out, "The files that were given lack some of these changes.\n");
+}

@@ -1,0 +1,176 @@
+#include "cli/remote.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "os/tls.h"
+
+/* Returns the first of CORACLE_<name> and ETCDCTL_<name> that isn't empty, or NULL. */
+static const char *variable(const char *name)
+{
+    static const char *const prefixes[] = {"CORACLE_", "ETCDCTL_"};
+    for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
+        char full[64];
+        snprintf(full, sizeof full, "%s%s", prefixes[i], name);
+        const char *value = getenv(full);
+        if (value != NULL && value[0] != '\0') return value;
+    }
+    return NULL;
+}
+
+struct remote_options remote_options_default(void)
+{
+    const char *endpoints = variable("ENDPOINTS"), *trusts = variable("INSECURE_SKIP_TLS_VERIFY");
+    return (struct remote_options){
+        .endpoints = endpoints != NULL ? endpoints : REMOTE_DEFAULT_ENDPOINTS,
+        .credentials = credentials_options_default(),
+        .timeout_ms = REMOTE_TIMEOUT_MS,
+        .tls = {.authorities = variable("CACERT"),
+                .certificate = variable("CERT"),
+                .key = variable("KEY"),
+                .skips_verification = trusts != NULL && (strcmp(trusts, "true") == 0 || strcmp(trusts, "1") == 0)}};
+}
+
+bool remote_is_secured(const struct remote_options *options)
+{
+    const struct remote_tls *tls = &options->tls;
+    if (client_endpoints_have_scheme(options->endpoints, "https://")) return true;
+    if (client_endpoints_have_scheme(options->endpoints, "http://")) return false;
+    if (client_endpoints_have_scheme(options->endpoints, "unix://")) return false;
+    return options->secured || tls->authorities != NULL || tls->certificate != NULL || tls->skips_verification;
+}
+
+void remote_keep_scheme(struct remote_options *options)
+{
+    options->secured = remote_is_secured(options);
+    if (!options->secured) options->tls = (struct remote_tls){0};
+}
+
+bool remote_may_ask(const struct remote_options *options, const char *address)
+{
+    struct remote_options there = *options;
+    there.endpoints = address;
+    there.secured = remote_is_secured(options);
+    if (remote_is_secured(&there)) return true;
+    if (there.secured) return false;
+    struct credentials_choice who;
+    struct buffer problem = {0};
+    bool has_secret = credentials_choose(&options->credentials, &who, &problem) && (who.user.size > 0 || who.token);
+    buffer_free(&problem);
+    return !has_secret || !client_endpoints_have_scheme(options->endpoints, "unix://");
+}
+
+enum remote_format remote_format(const struct remote_options *options)
+{
+    if (options->write_out != NULL && strcmp(options->write_out, "json") == 0) return REMOTE_ETCD_JSON;
+    if (!options->json) return REMOTE_TEXT;
+    return options->own_json ? REMOTE_JSON : REMOTE_ETCD_JSON;
+}
+
+uint32_t remote_endpoints(const struct remote_options *options, struct client_endpoint *out)
+{
+    struct buffer problem = {0};
+    uint32_t count = client_endpoints_parse(options->endpoints, CLIENT_PORT_DEFAULT, out, &problem);
+    if (count == 0) {
+        cli_fail(CLI_USAGE, "--endpoints, CORACLE_ENDPOINTS or ETCDCTL_ENDPOINTS: %.*s", (int)problem.size,
+                 (const char *)problem.data);
+    }
+    buffer_free(&problem);
+    return count;
+}
+
+static struct os_tls_settings tls_settings(const struct remote_tls *given, const char *protocol)
+{
+    return (struct os_tls_settings){
+        .certificate_file = given->certificate,
+        .key_file = given->key != NULL ? given->key : given->certificate, /* one file may have both */
+        .authorities_file = given->authorities,
+        .skips_verification = given->skips_verification,
+        .protocols = protocol,
+    };
+}
+
+bool remote_tls_new(const struct remote_options *options, const char *protocol, struct os_tls **out)
+{
+    const struct os_tls_settings settings = tls_settings(&options->tls, protocol);
+    char text[ERROR_TEXT_BYTES];
+    *out = NULL;
+    if (!remote_is_secured(options)) return true;
+    *out = os_tls_new(&settings, &logger_none, text);
+    if (*out == NULL) cli_fail(CLI_USAGE, "%s", text);
+    return *out != NULL;
+}
+
+/* ---- sessions ---- */
+
+bool remote_resolve(const struct remote_options *options, struct session_options *out)
+{
+    if (options->write_out != NULL && strcmp(options->write_out, "json") != 0 &&
+        strcmp(options->write_out, "simple") != 0) {
+        cli_fail(CLI_USAGE, "--write-out: is neither \"json\" nor \"simple\" (\"%s\")", options->write_out);
+        return false;
+    }
+    *out = (struct session_options){
+        .uses_tls = remote_is_secured(options),
+        .tls = tls_settings(&options->tls, "h2"),
+        .timeout_ms = options->timeout_ms,
+        .context = options,
+    };
+    out->endpoint_count = remote_endpoints(options, out->endpoints);
+    return out->endpoint_count > 0 && credentials_find(&options->credentials, &out->credentials);
+}
+
+struct session *remote_connect(const struct remote_options *options, bool signals)
+{
+    struct session_options resolved;
+    char text[ERROR_TEXT_BYTES];
+    if (!remote_resolve(options, &resolved)) return NULL;
+    struct session *session = session_new(&resolved, signals, text);
+    if (session == NULL) cli_fail(CLI_USAGE, "%s", text);
+    return session;
+}
+
+int remote_fail_with(const struct session *session, enum error error, const char *text)
+{
+    const struct remote_options *options = session_options_of(session)->context;
+    const char *endpoint = session_endpoint(session);
+    /* If no node could be reached, the message names each endpoint. */
+    const char *where = error != ERR_NETWORK && endpoint[0] != '\0' ? endpoint : NULL;
+    return cli_print_failure(remote_format(options) != REMOTE_TEXT, error, where,
+                             text != NULL ? text : error_text(error));
+}
+
+int remote_fail(const struct session *session, const char *what)
+{
+    char message[SESSION_EXPLANATION_BYTES];
+    if (session_signal(session) != 0) return 128 + session_signal(session);
+    return remote_fail_with(session, session_error(session), session_explain_error(session, what, message));
+}
+
+/* ---- the page about the flags ---- */
+
+int connection_command(int argument_count, char **arguments)
+{
+    (void)argument_count, (void)arguments;
+    struct remote_options options = remote_options_default();
+    struct option_row rows[] = {REMOTE_ENDPOINTS_ROW(&options), REMOTE_TIMEOUT_ROW(&options)};
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) rows[i].is_common = false;
+    const struct option_table table = {
+        .usage = "coracle COMMAND [flags]",
+        .description = "All commands that talk to nodes have these flags.\n",
+        .environment =
+            "If a flag is missing, an environment variable counts: for --endpoints this is CORACLE_ENDPOINTS or\n"
+            "else ETCDCTL_ENDPOINTS, and so on with USER, PASSWORD, PASSWORD_FILE, AUTH_JWT_TOKEN, CACERT, CERT,\n"
+            "KEY and INSECURE_SKIP_TLS_VERIFY.\n\n"
+            "A connection uses TLS if its endpoint begins with https://, or if there is a flag for TLS.\n",
+        .examples = "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777\n"
+                    "  coracle get greeting --endpoints=https://db.example.org --cacert=ca.crt --user=alice\n",
+        .rows = rows,
+        .row_count = ARRAY_COUNT(rows),
+    };
+    char help_flag[] = "--help";
+    char *only_help[] = {help_flag, NULL};
+    return cli_exit_of_options(cli_read_options(&table, 1, only_help, NULL, NULL));
+}

@@ -1,0 +1,416 @@
+#include "cli/run/cert_files.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "base/types.h"
+#include "cli/cli.h"
+#include "os/disk.h"
+
+#define HOSTS_MAX 64
+#define DAY_S 86400
+
+char *cert_files_path(const char *directory, const char *name, const char *extension)
+{
+    struct buffer path = {0};
+    buffer_append_format(&path, "%s/%s%s", directory, name, extension);
+    buffer_append_byte(&path, '\0');
+    return (char *)path.data;
+}
+
+void cert_result_free(struct cert_result *result)
+{
+    mem_free(result->path);
+    certificate_free(result->certificate);
+    *result = (struct cert_result){0};
+}
+
+static bool is_there(const char *path)
+{
+    return access(path, F_OK) == 0;
+}
+
+/* ---- one certificate ---- */
+
+/* Reads the certificate at `path`. *out is NULL if there is no file. Fails if the file has anything but one
+   certificate. */
+static int read_old(const struct cert_files *files, const char *path, struct certificate **out)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct certificate_file file;
+    *out = NULL;
+    if (!is_there(path)) return CLI_OK;
+    enum error error = certificate_file_read(path, &file, text);
+    if (error != ERR_OK) return cli_fail_with(files->json, error, "%s", text);
+    if (file.certificate_count == 1) *out = certificate_of_x509(file.certificates[0]->x509);
+    certificate_file_free(&file);
+    if (*out != NULL) return CLI_OK;
+    return cli_fail_with(files->json, ERR_EXISTS,
+                         "%s doesn't have exactly one certificate, and wasn't changed; move it away first", path);
+}
+
+/* Returns true if the old certificate can't be kept or renewed for this request. Then `text` says why. */
+static bool is_unfit(const struct cert_files *files, const struct certificate_request *request,
+                     const struct certificate *old, char text[static ERROR_TEXT_BYTES])
+{
+    char date[CERTIFICATE_DATE_BYTES];
+    if (strcmp(old->common_name, request->common_name) != 0 || old->uses != request->uses) {
+        snprintf(text, ERROR_TEXT_BYTES, "belongs to a %s, \"%.64s\"; choose another name, or move that file away",
+                 old->uses == CERTIFICATE_CLIENT ? "client" : "server", old->common_name);
+        return true;
+    }
+    if (files->renew) return false;
+    if (!certificate_is_signed_by(old, files->authority.certificate)) {
+        snprintf(text, ERROR_TEXT_BYTES, "was signed by another authority, %.300s; --renew replaces it", old->issuer);
+        return true;
+    }
+    if (old->end_s <= files->now_s) {
+        certificate_format_date(old->end_s, date);
+        snprintf(text, ERROR_TEXT_BYTES, "ended on %s; --renew replaces it", date);
+        return true;
+    }
+    for (size_t i = 0; i < request->host_count; i++) {
+        if (certificate_covers_host(old, request->hosts[i])) continue;
+        snprintf(text, ERROR_TEXT_BYTES, "doesn't cover %.300s; --renew adds it", request->hosts[i]);
+        return true;
+    }
+    return false;
+}
+
+/* Reads the key that an interrupted command has left without a certificate. */
+static int read_left_key(const struct cert_files *files, const char *path, struct certificate_file *out)
+{
+    char text[ERROR_TEXT_BYTES];
+    *out = (struct certificate_file){0};
+    if (!is_there(path)) return CLI_OK;
+    enum error error = certificate_file_read(path, out, text);
+    return error == ERR_OK ? CLI_OK : cli_fail_with(files->json, error, "%s", text);
+}
+
+/* Makes a certificate and writes it. `old` is the one that it replaces, or NULL. */
+static int make(struct cert_files *files, struct certificate_request *request, const struct certificate *old,
+                const char *key_path, struct cert_result *out)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct certificate_file left = {0};
+    int exit_code = old == NULL ? read_left_key(files, key_path, &left) : CLI_OK;
+    if (exit_code != CLI_OK) return exit_code;
+    struct certificate_pair pair;
+    request->key = old != NULL ? certificate_public_key(old) : left.key;
+    enum error error = certificate_make(request, &files->authority, &pair, text);
+    if (error == ERR_OK && request->key == NULL) error = certificate_write_key(pair.key, key_path, false, text);
+    if (error == ERR_OK) error = certificate_write(pair.certificate, out->path, old != NULL, text);
+    if (error == ERR_OK) {
+        out->outcome = old != NULL ? CERT_RENEWED : CERT_MADE;
+        out->certificate = certificate_of_x509(pair.certificate->x509);
+    } else {
+        exit_code = cli_fail_with(files->json, error, "%s", text);
+    }
+    certificate_pair_free(&pair);
+    certificate_file_free(&left);
+    return exit_code;
+}
+
+/* Adds the hosts of the old certificate to the request. Returns the list, which the caller frees after the request. */
+static const char **keep_hosts(struct certificate_request *request, const struct certificate *old)
+{
+    const char **hosts = mem_alloc((old->host_count + request->host_count + 1) * sizeof hosts[0]);
+    size_t count = 0;
+    while (count < old->host_count) {
+        hosts[count] = old->hosts[count];
+        count++;
+    }
+    for (size_t i = 0; i < request->host_count; i++) {
+        if (!certificate_covers_host(old, request->hosts[i])) hosts[count++] = request->hosts[i];
+    }
+    request->hosts = hosts;
+    request->host_count = count;
+    return hosts;
+}
+
+/* Makes, renews or keeps a certificate. A renewed certificate also covers the hosts that it covered before. */
+static int add_certificate(struct cert_files *files, struct certificate_request *request, struct cert_result *out)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct certificate *old;
+    *out = (struct cert_result){.path = cert_files_path(files->directory, request->common_name, ".crt")};
+    char *key_path = cert_files_path(files->directory, request->common_name, ".key");
+    int exit_code = read_old(files, out->path, &old);
+    if (exit_code == CLI_OK && old != NULL && is_unfit(files, request, old, text)) {
+        exit_code = cli_fail_with(files->json, ERR_EXISTS, "%s %s", out->path, text);
+    } else if (exit_code == CLI_OK && old != NULL && !files->renew) {
+        out->certificate = old; /* and out->outcome is CERT_KEPT */
+        old = NULL;
+    } else if (exit_code == CLI_OK) {
+        const char **hosts = old != NULL ? keep_hosts(request, old) : NULL;
+        exit_code = make(files, request, old, key_path, out);
+        mem_free(hosts);
+    }
+    certificate_free(old);
+    mem_free(key_path);
+    if (exit_code != CLI_OK) cert_result_free(out);
+    return exit_code;
+}
+
+/* ---- nodes and clients ---- */
+
+/* Checks the name, which becomes the name of a file and the common name of a certificate. */
+static int check_name(const char *name, bool is_node)
+{
+    size_t size = strlen(name);
+    bool good = size > 0 && size <= CERTIFICATE_NAME_CHARACTERS_MAX && name[0] != '.' && name[0] != '-';
+    for (size_t i = 0; good && i < size; i++) good = (uint8_t)name[i] > ' ' && name[i] != '/' && name[i] != 0x7f;
+    if (!good) {
+        return cli_fail(CLI_USAGE,
+                        "\"%s\" can't name a certificate: use 1 to %u letters, digits and signs, but no '/' and no "
+                        "space, and begin with a letter or digit",
+                        name, CERTIFICATE_NAME_CHARACTERS_MAX);
+    }
+    if (strcmp(name, CERT_FILES_AUTHORITY) == 0) {
+        return cli_fail(CLI_USAGE, "\"%s\" is the authority's name; choose another one", name);
+    }
+    if (is_node && strcmp(name, CERT_FILES_ADMINISTRATOR) == 0) {
+        return cli_fail(CLI_USAGE, "a node named \"%s\" would have the administrator's rights; choose another name",
+                        name);
+    }
+    return CLI_OK;
+}
+
+struct host_list {
+    const char *items[HOSTS_MAX];
+    size_t count;
+};
+
+/* Adds a host, unless it is in the list. Returns false if the list is full. */
+static bool add_host(struct host_list *list, const char *host)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        if (strcmp(list->items[i], host) == 0) return true;
+    }
+    if (list->count == HOSTS_MAX) return false;
+    list->items[list->count++] = host;
+    return true;
+}
+
+/* Checks a node's name, and lists the hosts that its certificate covers. Cuts `hosts` at its commas. */
+static int list_hosts(const char *name, char *hosts, struct host_list *list)
+{
+    int exit_code = check_name(name, true);
+    if (exit_code != CLI_OK) return exit_code;
+    if (certificate_host_is_valid(name)) add_host(list, name);
+    add_host(list, "localhost");
+    add_host(list, "127.0.0.1");
+    add_host(list, "::1");
+    for (char *host = hosts, *next; host != NULL && *hosts != '\0'; host = next) {
+        next = strchr(host, ',');
+        if (next != NULL) *next++ = '\0';
+        if (!certificate_host_is_valid(host)) {
+            return cli_fail(CLI_USAGE,
+                            "\"%s\" is neither a DNS name nor an IP address; name hosts without scheme and port", host);
+        }
+        if (!add_host(list, host)) return cli_fail(CLI_USAGE, "a certificate can't have more than %d hosts", HOSTS_MAX);
+    }
+    return CLI_OK;
+}
+
+int cert_files_check_node(const char *name, const char *hosts)
+{
+    struct host_list list = {0};
+    char *copy = mem_copy_string(hosts);
+    int exit_code = list_hosts(name, copy, &list);
+    mem_free(copy);
+    return exit_code;
+}
+
+int cert_files_add_node(struct cert_files *files, const char *name, const char *hosts, struct cert_result *out)
+{
+    struct host_list list = {0};
+    char *copy = mem_copy_string(hosts);
+    *out = (struct cert_result){0};
+    int exit_code = list_hosts(name, copy, &list);
+    if (exit_code == CLI_OK) {
+        struct certificate_request request = {.common_name = name,
+                                              .hosts = list.items,
+                                              .host_count = list.count,
+                                              .uses = CERTIFICATE_SERVER | CERTIFICATE_CLIENT,
+                                              .now_s = files->now_s,
+                                              .days = files->days};
+        exit_code = add_certificate(files, &request, out);
+    }
+    mem_free(copy);
+    return exit_code;
+}
+
+int cert_files_add_client(struct cert_files *files, const char *name, struct cert_result *out)
+{
+    *out = (struct cert_result){0};
+    int exit_code = check_name(name, false);
+    if (exit_code != CLI_OK) return exit_code;
+    struct certificate_request request = {
+        .common_name = name, .uses = CERTIFICATE_CLIENT, .now_s = files->now_s, .days = files->days};
+    return add_certificate(files, &request, out);
+}
+
+struct name_list {
+    char **items;
+    size_t count, capacity;
+};
+
+static void list_certificate(void *user, const char *file_name)
+{
+    struct name_list *list = user;
+    size_t size = strlen(file_name);
+    if (size <= strlen(".crt") || strcmp(file_name + size - strlen(".crt"), ".crt") != 0) return;
+    MEM_GROW(list->items, list->count, list->capacity);
+    char *name = list->items[list->count++] = mem_copy_string(file_name);
+    name[size - strlen(".crt")] = '\0';
+}
+
+/* Returns true if cert_files_add_node made DIR/NAME.crt. */
+static bool is_node(const struct cert_files *files, const char *name)
+{
+    char text[ERROR_TEXT_BYTES];
+    struct certificate_file file;
+    char *path = cert_files_path(files->directory, name, ".crt");
+    bool good = certificate_file_read(path, &file, text) == ERR_OK;
+    mem_free(path);
+    if (!good) return false;
+    good = file.certificate_count == 1 && file.certificates[0]->uses == (CERTIFICATE_SERVER | CERTIFICATE_CLIENT) &&
+           strcmp(file.certificates[0]->common_name, name) == 0;
+    certificate_file_free(&file);
+    return good;
+}
+
+int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, struct cert_result *result), void *user)
+{
+    struct os_disk disk;
+    struct name_list list = {0};
+    os_disk_init(&disk);
+    enum error error = disk_list(&disk.port, files->directory, list_certificate, &list);
+    int exit_code = error == ERR_OK ? CLI_OK : cli_fail_with(files->json, error, "%s", disk.port.error_text);
+    os_disk_destroy(&disk);
+    for (size_t i = 0; i < list.count; i++) {
+        struct cert_result result;
+        if (exit_code == CLI_OK && is_node(files, list.items[i])) {
+            exit_code = cert_files_add_node(files, list.items[i], "", &result);
+            if (exit_code == CLI_OK) add(user, &result);
+        }
+        mem_free(list.items[i]);
+    }
+    mem_free(list.items);
+    return exit_code;
+}
+
+/* ---- the authority ---- */
+
+int cert_files_open(struct cert_files *files)
+{
+    char text[ERROR_TEXT_BYTES];
+    char *certificate = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".crt");
+    char *key = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".key");
+    int exit_code = CLI_OK;
+    files->authority = (struct certificate_pair){0};
+    if (!is_there(certificate)) {
+        exit_code = cli_fail_with(files->json, ERR_NO_FILE,
+                                  "there is no %s; `coracle cert init --cert-dir=%s` makes an authority", certificate,
+                                  files->directory);
+    } else if (!is_there(key)) {
+        exit_code = cli_fail_with(files->json, ERR_NO_FILE,
+                                  "there is no %s, and nothing can be signed without it; bring it back from where you "
+                                  "keep it, or make another authority with another --cert-dir",
+                                  key);
+    } else {
+        enum error error = certificate_pair_read(certificate, key, &files->authority, text);
+        if (error != ERR_OK) exit_code = cli_fail_with(files->json, error, "%s", text);
+    }
+    mem_free(certificate);
+    mem_free(key);
+    return exit_code;
+}
+
+/* Names the authority after the date, so that people can distinguish an old one from a new one. */
+static void name_authority(const struct cert_files *files, char *out, size_t capacity)
+{
+    char date[CERTIFICATE_DATE_BYTES];
+    certificate_format_date(files->now_s, date);
+    snprintf(out, capacity, "Coracle authority of %.10s", date);
+}
+
+/* Makes the authority's certificate, which its own key signs, and opens it. A renewed authority keeps its name and its
+   key, so that the certificates that it signed before stay valid. */
+static int make_authority(struct cert_files *files, struct cert_result *out)
+{
+    char text[ERROR_TEXT_BYTES], name[CERTIFICATE_NAME_CHARACTERS_MAX + 1];
+    struct certificate_file left = {0};
+    struct certificate_pair old = files->authority;
+    char *key_path = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".key");
+    name_authority(files, name, sizeof name);
+    int exit_code = old.key == NULL ? read_left_key(files, key_path, &left) : CLI_OK;
+    if (exit_code == CLI_OK) {
+        struct certificate_request request = {.common_name = old.key != NULL ? old.certificate->common_name : name,
+                                              .uses = CERTIFICATE_AUTHORITY,
+                                              .now_s = files->now_s,
+                                              .days = CERT_FILES_AUTHORITY_DAYS,
+                                              .key = old.key != NULL ? old.key : left.key};
+        enum error error = certificate_make(&request, NULL, &files->authority, text);
+        if (error == ERR_OK && request.key == NULL) {
+            error = certificate_write_key(files->authority.key, key_path, false, text);
+        }
+        if (error == ERR_OK) error = certificate_write(files->authority.certificate, out->path, old.key != NULL, text);
+        if (error != ERR_OK) exit_code = cli_fail_with(files->json, error, "%s", text);
+        out->outcome = old.key != NULL ? CERT_RENEWED : CERT_MADE;
+        certificate_pair_free(&old);
+    }
+    certificate_file_free(&left);
+    mem_free(key_path);
+    return exit_code;
+}
+
+/* Checks that make_authority can make the same authority again. */
+static int check_renewal(const struct cert_files *files, const char *path)
+{
+    char subject[ERROR_TEXT_BYTES];
+    struct certificate *old;
+    int exit_code = read_old(files, path, &old);
+    if (exit_code != CLI_OK) return exit_code;
+    snprintf(subject, sizeof subject, "CN=%s", old->common_name);
+    if (!old->is_self_signed || strcmp(old->subject, subject) != 0) {
+        exit_code = cli_fail_with(files->json, ERR_CONFIG,
+                                  "%s was made by another program; renew it with that program, and then the other "
+                                  "certificates with `coracle cert node|client NAME --renew`",
+                                  path);
+    }
+    certificate_free(old);
+    return exit_code;
+}
+
+static int make_directory(const struct cert_files *files)
+{
+    struct os_disk disk;
+    os_disk_init(&disk);
+    enum error error = disk_make_directories(&disk.port, files->directory);
+    int exit_code = error == ERR_OK ? CLI_OK : cli_fail_with(files->json, error, "%s", disk.port.error_text);
+    os_disk_destroy(&disk);
+    return exit_code;
+}
+
+int cert_files_create(struct cert_files *files, struct cert_result *out)
+{
+    files->authority = (struct certificate_pair){0};
+    *out = (struct cert_result){.path = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".crt")};
+    bool is_new = !is_there(out->path);
+    int exit_code = is_new ? make_directory(files) : cert_files_open(files);
+    bool is_late = exit_code == CLI_OK && !is_new && files->renew &&
+                   files->authority.certificate->end_s < files->now_s + (int64_t)files->days * DAY_S;
+    if (is_late) exit_code = check_renewal(files, out->path);
+    if (exit_code == CLI_OK && (is_new || is_late)) exit_code = make_authority(files, out);
+    if (exit_code == CLI_OK) out->certificate = certificate_of_x509(files->authority.certificate->x509);
+    if (exit_code != CLI_OK) cert_result_free(out);
+    return exit_code;
+}
+
+void cert_files_close(struct cert_files *files)
+{
+    certificate_pair_free(&files->authority);
+}

@@ -1,0 +1,60 @@
+/*
+ * cert_files.h - a directory with a certificate authority, and with the certificates and keys that it signed.
+ *
+ *     DIR/ca.crt, ca.key        the authority. Nodes and clients need ca.crt; only new certificates need ca.key.
+ *     DIR/NAME.crt, NAME.key    a node or a client
+ *
+ * An existing certificate is kept if it is still good, so every step can be repeated. A renewed certificate keeps its
+ * key. So a node that reads the files again never finds a certificate and a key that don't match, and the key can be on
+ * another machine.
+ *
+ * Functions that return an exit code have printed the reason if it isn't CLI_OK.
+ */
+#ifndef CORACLE_CLI_RUN_CERT_FILES_H
+#define CORACLE_CLI_RUN_CERT_FILES_H
+
+#include "os/certificate.h"
+
+#define CERT_FILES_AUTHORITY "ca"
+#define CERT_FILES_ADMINISTRATOR "root" /* the user who may do everything */
+#define CERT_FILES_AUTHORITY_DAYS 3650
+
+struct cert_files {
+    const char *directory; /* borrowed */
+    uint64_t days;         /* how long new certificates of nodes and clients are valid */
+    int64_t now_s;         /* Unix time */
+    bool renew;            /* replace existing certificates */
+    bool json;             /* print errors as JSON */
+    struct certificate_pair authority;
+};
+
+enum cert_outcome { CERT_KEPT, CERT_MADE, CERT_RENEWED };
+
+struct cert_result {
+    enum cert_outcome outcome;
+    char *path; /* of the certificate */
+    struct certificate *certificate;
+};
+void cert_result_free(struct cert_result *result);
+
+/* Reads the authority. The caller must call cert_files_close, also after a failure. */
+int cert_files_open(struct cert_files *files);
+/* Makes the directory and the authority if they are missing, and reads the authority. If `renew` is set, an authority
+   that would end before the new certificates is renewed. */
+int cert_files_create(struct cert_files *files, struct cert_result *out);
+void cert_files_close(struct cert_files *files);
+
+/* Checks what cert_files_add_node will be given, and makes nothing. */
+int cert_files_check_node(const char *name, const char *hosts);
+/* A node's certificate covers its name, `hosts` ("HOST,HOST", or ""), and localhost. A renewed one also covers the
+   hosts that it covered before. */
+int cert_files_add_node(struct cert_files *files, const char *name, const char *hosts, struct cert_result *out);
+int cert_files_add_client(struct cert_files *files, const char *name, struct cert_result *out);
+
+/* Renews the certificates of all nodes in the directory, and calls `add` for each. */
+int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, struct cert_result *result), void *user);
+
+/* Returns "DIR/NAME.crt", owned by the caller. */
+char *cert_files_path(const char *directory, const char *name, const char *extension);
+
+#endif

@@ -1,0 +1,565 @@
+#define _GNU_SOURCE 1
+#include "cli/run/local_cluster.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/cli.h"
+#include "cli/run/cert_files.h"
+#include "codec/json.h"
+#include "node/cut_switch.h"
+#include "node/join_static.h"
+#include "os/keys.h"
+#include "os/net_address.h"
+
+#define POLL_MS 10u
+#define CUT_PATIENCE_MS 10000u
+#define CERTIFICATES "certs"
+#define SECRET "cluster.secret"
+#define COMMAND_LINE_BYTES_MAX 8192
+
+/* ---- files ---- */
+
+const char *local_cluster_default_directory(void)
+{
+    const char *directory = getenv("CORACLE_CLUSTER_DIR");
+    return directory != NULL && directory[0] != '\0' ? directory : "local-cluster";
+}
+
+char *local_cluster_path(const char *directory, const char *first, const char *second)
+{
+    struct buffer path = {0};
+    buffer_append_format(&path, "%s/%s", directory, first);
+    if (second != NULL) buffer_append_format(&path, "/%s", second);
+    buffer_append_byte(&path, '\0');
+    return (char *)path.data;
+}
+
+static bool make_directory(const char *path)
+{
+    if (mkdir(path, 0755) == 0 || errno == EEXIST) return true;
+    cli_fail(CLI_FAILED, "can't make the directory %s: %s", path, strerror(errno));
+    return false;
+}
+
+/* Makes the directory and its parents. */
+static bool make_directories(const char *path)
+{
+    char *partial = mem_copy_string(path);
+    bool good = true;
+    for (char *at = partial + 1; good && *at != '\0'; at++) {
+        if (*at != '/') continue;
+        *at = '\0';
+        good = make_directory(partial);
+        *at = '/';
+    }
+    if (good) good = make_directory(partial);
+    mem_free(partial);
+    return good;
+}
+
+static char *absolute(const char *path)
+{
+    char *resolved = realpath(path, NULL);
+    if (resolved == NULL) return NULL;
+    char *copy = mem_copy_string(resolved);
+    free(resolved);
+    return copy;
+}
+
+/* Frees `text`. */
+static bool write_and_free(const char *path, struct buffer *text)
+{
+    FILE *stream = fopen(path, "we");
+    bool good = stream != NULL && fwrite(text->data, 1, text->size, stream) == text->size;
+    good = stream != NULL && fclose(stream) == 0 && good;
+    if (!good) cli_fail(CLI_FAILED, "can't write %s: %s", path, strerror(errno));
+    buffer_free(text);
+    return good;
+}
+
+/* Writes a new secret that only the owner can read. An interrupted `init` may have left one behind. */
+static bool create_secret(const char *directory)
+{
+    char *path = local_cluster_path(directory, SECRET, NULL);
+    char secret[KEY_TEXT_BYTES];
+    os_key_make_text(secret);
+    unlink(path);
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    bool good = fd >= 0 && dprintf(fd, "%s\n", secret) == KEY_TEXT_BYTES;
+    good = fd >= 0 && close(fd) == 0 && good;
+    if (!good) cli_fail(CLI_FAILED, "can't write %s: %s", path, strerror(errno));
+    mem_free(path);
+    return good;
+}
+
+bool local_cluster_is_secure(const struct configuration *members)
+{
+    return members->items[0].client_urls.items[0].https;
+}
+
+/* These nodes are for trying things out, so their certificates are valid as long as their authority. */
+static bool create_certificates(const char *directory, const struct configuration *members)
+{
+    char *certificates = local_cluster_path(directory, CERTIFICATES, NULL);
+    struct cert_files files = {
+        .directory = certificates, .days = CERT_FILES_AUTHORITY_DAYS, .now_s = (int64_t)time(NULL)};
+    struct cert_result result;
+    int exit_code = cert_files_create(&files, &result);
+    for (uint32_t i = 0; exit_code == CLI_OK && i < members->count; i++) {
+        cert_result_free(&result);
+        exit_code = cert_files_add_node(&files, members->items[i].node_id, "", &result);
+    }
+    if (exit_code == CLI_OK) {
+        cert_result_free(&result);
+        exit_code = cert_files_add_client(&files, CERT_FILES_ADMINISTRATOR, &result);
+    }
+    if (exit_code == CLI_OK) cert_result_free(&result);
+    cert_files_close(&files);
+    mem_free(certificates);
+    return exit_code == CLI_OK;
+}
+
+static char *certificate_path(const char *directory, const char *name, const char *extension)
+{
+    char *certificates = local_cluster_path(directory, CERTIFICATES, NULL);
+    char *path = cert_files_path(certificates, name, extension);
+    mem_free(certificates);
+    return path;
+}
+
+/* Makes the node show its certificate on both ports, and ask for one. `node` has its other settings already. */
+static void add_security(struct buffer *node, const char *directory, const char *node_id)
+{
+    static const struct {
+        const char *field, *name, *extension; /* if the name is NULL, it is the node's */
+    } files[] = {
+        {"cert_file", NULL, ".crt"},
+        {"key_file", NULL, ".key"},
+        {"trusted_ca_file", CERT_FILES_AUTHORITY, ".crt"},
+        {"peer_cert_file", NULL, ".crt"},
+        {"peer_key_file", NULL, ".key"},
+        {"peer_trusted_ca_file", CERT_FILES_AUTHORITY, ".crt"},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
+        const char *name = files[i].name != NULL ? files[i].name : node_id;
+        char *path = certificate_path(directory, name, files[i].extension);
+        json_append_format(node, ",\n  %s: %s", files[i].field, path);
+        mem_free(path);
+    }
+    /* Clients have certificates of the same authority, but only those of nodes cover a host. */
+    buffer_append_string(node, ",\n  \"client_cert_auth\": true,\n  \"peer_cert_allowed_hostname\": \"localhost\"");
+}
+
+static struct buffer cluster_json(const struct configuration *members)
+{
+    struct buffer out = {0};
+    buffer_append_byte(&out, '[');
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *member = &members->items[i];
+        char rpc[ADDRESS_TEXT_BYTES], api[ADDRESS_TEXT_BYTES + sizeof "https://"];
+        const struct member_url *peer = &member->peer_urls.items[0], *client = &member->client_urls.items[0];
+        address_format(rpc, sizeof rpc, peer->host, peer->port);
+        size_t scheme = (size_t)snprintf(api, sizeof api, "%s", client->https ? "https://" : "");
+        address_format(api + scheme, sizeof api - scheme, client->host, client->port);
+        json_append_format(&out, ",\n  {'node_id': %s, 'rpc_url': %s, 'api_url': %s", member->node_id, rpc, api);
+        buffer_append_string(&out, member->witness ? ", \"witness\": true}" : "}");
+    }
+    buffer_append_string(&out, "\n]\n");
+    return out;
+}
+
+/* The ports are those of the cluster configuration. */
+static struct buffer node_json(const char *directory, const char *cluster_file, const struct configured_member *member)
+{
+    struct buffer out = {0};
+    char *data = local_cluster_path(directory, member->node_id, "data");
+    char *secret = local_cluster_path(directory, SECRET, NULL);
+    json_append_format(&out,
+                       "{\n  'node_id': %s,\n  'cluster_mode': 'static',\n  'cluster_config_path': %s,\n"
+                       "  'cluster_secret_file': %s,\n  'data_dir': %s",
+                       member->node_id, cluster_file, secret, data);
+    if (member->client_urls.items[0].https) add_security(&out, directory, member->node_id);
+    buffer_append_string(&out, "\n}\n");
+    mem_free(secret);
+    mem_free(data);
+    return out;
+}
+
+static bool create_node(const char *directory, const char *cluster_file, const struct configured_member *member)
+{
+    char *node = local_cluster_path(directory, member->node_id, NULL);
+    char *file = local_cluster_path(directory, member->node_id, "config.json");
+    struct buffer text = node_json(directory, cluster_file, member);
+    bool good = make_directory(node) && write_and_free(file, &text);
+    mem_free(node);
+    mem_free(file);
+    return good;
+}
+
+static bool is_new(const char *cluster_file, const char *directory)
+{
+    if (access(cluster_file, F_OK) != 0) return true;
+    cli_fail(CLI_FAILED, "there is a cluster in %s already; `coracle cluster up --cluster-dir=%s` runs it", directory,
+             directory);
+    return false;
+}
+
+bool local_cluster_create(const char *directory, const struct configuration *members)
+{
+    if (!make_directories(directory)) return false;
+    char *base = absolute(directory);
+    if (base == NULL) {
+        cli_fail(CLI_FAILED, "can't find %s: %s", directory, strerror(errno));
+        return false;
+    }
+    char *cluster_file = local_cluster_path(base, "cluster.json", NULL);
+    bool good = is_new(cluster_file, directory) && create_secret(base);
+    if (good && local_cluster_is_secure(members)) good = create_certificates(base, members);
+    for (uint32_t i = 0; good && i < members->count; i++) {
+        good = create_node(base, cluster_file, &members->items[i]);
+    }
+    if (good) { /* written last, since this file shows that the cluster exists */
+        struct buffer list = cluster_json(members);
+        good = write_and_free(cluster_file, &list);
+    }
+    mem_free(cluster_file);
+    mem_free(base);
+    return good;
+}
+
+/* ---- ports ---- */
+
+bool local_cluster_write_ports(const struct local_cluster *cluster)
+{
+    char *cluster_file = local_cluster_path(cluster->directory, "cluster.json", NULL);
+    struct buffer list = cluster_json(&cluster->members);
+    bool good = write_and_free(cluster_file, &list);
+    mem_free(cluster_file);
+    return good;
+}
+
+/* Returns true if another program has the port, so that the node couldn't use it. The node itself reports other
+   problems with the address. */
+static bool is_taken(const char *host, uint16_t port)
+{
+    struct os_addresses addresses;
+    int on = 1;
+    if (!os_addresses_numeric(host, port, &addresses)) return false;
+    const struct sockaddr_storage *address = &addresses.at[0];
+    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) return false;
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    bool taken = bind(fd, (const struct sockaddr *)address, os_address_size(address)) != 0 && errno == EADDRINUSE;
+    close(fd);
+    return taken;
+}
+
+#define PORT_TRIES 20
+#define PORT_RETRY_US 50000
+
+/* A node that was just killed keeps its ports until its last thread has exited. */
+static bool stays_taken(const struct member_url *url)
+{
+    for (int tries = 1; is_taken(url->host, url->port); tries++) {
+        if (tries == PORT_TRIES) return true;
+        usleep(PORT_RETRY_US);
+    }
+    return false;
+}
+
+bool local_cluster_ports_are_free(const struct local_cluster *cluster)
+{
+    bool all_free = true;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        const struct configured_member *member = &cluster->members.items[i];
+        const struct member_url *client = &member->client_urls.items[0], *peer = &member->peer_urls.items[0];
+        if (cluster->nodes[i].pid != 0) continue;
+        bool api = stays_taken(client);
+        if (!api && !stays_taken(peer)) continue;
+        all_free = false;
+        cli_fail(CLI_FAILED, "%s can't have port %u: another program uses it", member->node_id,
+                 api ? client->port : peer->port);
+    }
+    if (all_free) return true;
+    cli_fail(CLI_FAILED, "nothing was started; end that program, or give other ports, for instance with "
+                         "--api-port-start=17777 --rpc-port-start=16666");
+    return false;
+}
+
+/* Returns the absolute path of a directory that may not exist yet. */
+static char *absolute_new(const char *path)
+{
+    char *found = absolute(path);
+    char *here = found == NULL && path[0] != '/' ? absolute(".") : NULL;
+    if (found == NULL) found = here != NULL ? local_cluster_path(here, path, NULL) : mem_copy_string(path);
+    mem_free(here);
+    return found;
+}
+
+static void print_json(const char *directory, const char *first, const char *second, struct buffer text)
+{
+    char *path = local_cluster_path(directory, first, second);
+    puts(path);
+    cli_print_and_free(&text);
+    mem_free(path);
+}
+
+bool local_cluster_print(const char *directory, const struct configuration *members)
+{
+    char *base = absolute_new(directory);
+    char *cluster_file = local_cluster_path(base, "cluster.json", NULL);
+    bool good = is_new(cluster_file, directory);
+    for (uint32_t i = 0; good && i < members->count; i++) {
+        const struct configured_member *member = &members->items[i];
+        print_json(base, member->node_id, "config.json", node_json(base, cluster_file, member));
+    }
+    if (good) print_json(base, "cluster.json", NULL, cluster_json(members));
+    if (good) printf("%s/" SECRET "\na random secret, which admits new and wiped nodes\n", base);
+    if (good && local_cluster_is_secure(members)) {
+        printf("%s/" CERTIFICATES
+               "\nan authority, and certificates of the nodes and of the user " CERT_FILES_ADMINISTRATOR "\n",
+               base);
+    }
+    mem_free(cluster_file);
+    mem_free(base);
+    return good;
+}
+
+bool local_cluster_open(const char *directory, struct local_cluster *out)
+{
+    *out = (struct local_cluster){0};
+    out->directory = absolute(directory);
+    char *file = local_cluster_path(out->directory != NULL ? out->directory : directory, "cluster.json", NULL);
+    bool good = out->directory != NULL && access(file, F_OK) == 0;
+    if (!good) {
+        cli_fail(CLI_FAILED, "there is no cluster in %s; `coracle cluster init --cluster-dir=%s` makes one", directory,
+                 directory);
+    } else {
+        struct buffer problems = {0};
+        good = join_static_read(file, &out->members, &problems);
+        cli_print_error(buffer_bytes(&problems));
+        buffer_free(&problems);
+    }
+    mem_free(file);
+    if (!good) {
+        mem_free(out->directory);
+        return false;
+    }
+    for (uint32_t i = 0; i < out->members.count; i++) {
+        const char *node_id = out->members.items[i].node_id;
+        out->nodes[i].config_file = local_cluster_path(out->directory, node_id, "config.json");
+        out->nodes[i].log_file = local_cluster_path(out->directory, node_id, "server.log");
+        out->nodes[i].pid_file = local_cluster_path(out->directory, node_id, "pid");
+        out->nodes[i].cut_file = local_cluster_path(out->directory, node_id, "cut");
+        out->nodes[i].data = local_cluster_path(out->directory, node_id, "data");
+    }
+    if (local_cluster_is_secure(&out->members)) {
+        out->authority = certificate_path(out->directory, CERT_FILES_AUTHORITY, ".crt");
+        out->certificate = certificate_path(out->directory, CERT_FILES_ADMINISTRATOR, ".crt");
+        out->key = certificate_path(out->directory, CERT_FILES_ADMINISTRATOR, ".key");
+    }
+    local_cluster_look(out);
+    return true;
+}
+
+void local_cluster_close(struct local_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        mem_free(cluster->nodes[i].config_file);
+        mem_free(cluster->nodes[i].log_file);
+        mem_free(cluster->nodes[i].pid_file);
+        mem_free(cluster->nodes[i].cut_file);
+        mem_free(cluster->nodes[i].data);
+    }
+    mem_free(cluster->authority);
+    mem_free(cluster->certificate);
+    mem_free(cluster->key);
+    mem_free(cluster->directory);
+}
+
+/* ---- processes ---- */
+
+/* Returns true if the process lives and was started with this configuration. The pid alone may belong to another
+   process by now. A process that ended and wasn't waited for has an empty command line. */
+static bool is_node(pid_t pid, const char *config_file)
+{
+    char path[64];
+    char line[COMMAND_LINE_BYTES_MAX];
+    snprintf(path, sizeof path, "/proc/%d/cmdline", (int)pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return false;
+    ssize_t size = read(fd, line, sizeof line);
+    close(fd);
+    return size > 0 && memmem(line, (size_t)size, config_file, strlen(config_file) + 1) != NULL;
+}
+
+static pid_t read_pid(const char *path)
+{
+    int pid = 0;
+    FILE *stream = fopen(path, "re");
+    if (stream == NULL) return 0;
+    if (fscanf(stream, "%d", &pid) != 1 || pid <= 1) pid = 0;
+    fclose(stream);
+    return pid;
+}
+
+void local_cluster_look(struct local_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        struct local_node *node = &cluster->nodes[i];
+        pid_t pid = read_pid(node->pid_file);
+        node->pid = pid > 0 && is_node(pid, node->config_file) ? pid : 0;
+        node->is_cut = node->pid != 0 && access(node->cut_file, F_OK) == 0;
+    }
+}
+
+uint32_t local_cluster_running_count(const struct local_cluster *cluster)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) count += cluster->nodes[i].pid != 0;
+    return count;
+}
+
+uint32_t local_cluster_connected_count(const struct local_cluster *cluster)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        count += cluster->nodes[i].pid != 0 && !cluster->nodes[i].is_cut;
+    }
+    return count;
+}
+
+/* Called in the new process, which becomes the node. */
+static _Noreturn void become_node(const char *program, const struct local_node *node, bool bound, pid_t parent)
+{
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    setsid();
+    if (bound) {
+        prctl(PR_SET_PDEATHSIG, SIGTERM);
+        if (getppid() != parent) _exit(CLI_FAILED); /* the parent ended before the line above */
+    }
+    int null = open("/dev/null", O_RDONLY);
+    int log = open(node->log_file, O_WRONLY | O_CREAT | O_APPEND, 0644);
+    if (null < 0 || log < 0 || dup2(null, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0) {
+        perror(node->log_file);
+        _exit(CLI_FAILED);
+    }
+    if (null > 2) close(null);
+    if (log > 2) close(log);
+    setenv(CUT_SWITCH_VARIABLE, node->cut_file, 1);
+    execl(program, "coracle", "serve", "--config-file", node->config_file, (char *)NULL);
+    perror(program);
+    _exit(CLI_FAILED);
+}
+
+bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bound)
+{
+    struct local_node *node = &cluster->nodes[i];
+    char *program = cli_program_path();
+    pid_t parent = getpid();
+    unlink(node->cut_file); /* a cut ends with its process */
+    fflush(NULL);
+    pid_t pid = fork();
+    if (pid == 0) become_node(program, node, bound, parent);
+    mem_free(program);
+    if (pid < 0) {
+        cli_fail(CLI_FAILED, "can't start a process: %s", strerror(errno));
+        return false;
+    }
+    node->pid = pid;
+    node->is_child = true;
+    FILE *stream = fopen(node->pid_file, "we");
+    bool written = stream != NULL && fprintf(stream, "%d\n", (int)pid) > 0;
+    if (stream != NULL && fclose(stream) != 0) written = false;
+    if (!written) cli_fail(CLI_FAILED, "can't write %s: %s", node->pid_file, strerror(errno));
+    return written;
+}
+
+/* Returns false after printing that the process can't be signalled, since another user started it. */
+static bool signal_node(const struct local_cluster *cluster, uint32_t i, int signal_number)
+{
+    pid_t pid = cluster->nodes[i].pid;
+    if (pid == 0 || kill(pid, signal_number) == 0 || errno == ESRCH) return true;
+    cli_fail(CLI_FAILED, "can't %s %s, process %d: %s",
+             signal_number == SIGTERM || signal_number == SIGKILL ? "stop" : "signal",
+             cluster->members.items[i].node_id, (int)pid, strerror(errno));
+    return false;
+}
+
+static bool signal_all(const struct local_cluster *cluster, int signal_number)
+{
+    bool good = true;
+    for (uint32_t i = 0; i < cluster->members.count; i++) good = signal_node(cluster, i, signal_number) && good;
+    return good;
+}
+
+void local_cluster_notice_ended(struct local_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->members.count; i++) {
+        struct local_node *node = &cluster->nodes[i];
+        if (node->pid == 0) continue;
+        pid_t waited = waitpid(node->pid, NULL, WNOHANG);
+        bool child_lives = waited == 0;
+        bool other_lives = waited < 0 && is_node(node->pid, node->config_file);
+        if (child_lives || other_lives) continue;
+        node->pid = 0;
+        unlink(node->pid_file);
+    }
+}
+
+bool local_cluster_kill_node(struct local_cluster *cluster, uint32_t i)
+{
+    if (!signal_node(cluster, i, SIGKILL)) return false;
+    while (cluster->nodes[i].pid != 0) {
+        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+        local_cluster_notice_ended(cluster);
+    }
+    return true;
+}
+
+bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut)
+{
+    struct local_node *node = &cluster->nodes[i];
+    for (uint64_t waited_ms = 0; node->is_cut != cut; waited_ms += POLL_MS) {
+        if (node->pid == 0 || waited_ms >= CUT_PATIENCE_MS) {
+            cli_fail(CLI_FAILED, "%s hasn't confirmed that it is %s; see its log, %s",
+                     cluster->members.items[i].node_id, cut ? "cut off" : "joined again", node->log_file);
+            return false;
+        }
+        /* The signal is repeated, since a node that is still starting ignores it. */
+        if (!signal_node(cluster, i, cut ? CUT_SWITCH_CUT_SIGNAL : CUT_SWITCH_JOIN_SIGNAL)) return false;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
+        local_cluster_notice_ended(cluster);
+        node->is_cut = access(node->cut_file, F_OK) == 0;
+    }
+    node->rejoins = !cut;
+    return true;
+}
+
+bool local_cluster_stop(struct local_cluster *cluster, uint64_t patience_ms)
+{
+    bool patient = true;
+    if (!signal_all(cluster, SIGTERM)) return false;
+    for (uint64_t waited_ms = 0; local_cluster_running_count(cluster) > 0; waited_ms += POLL_MS) {
+        if (patient && waited_ms >= patience_ms) {
+            patient = false;
+            signal_all(cluster, SIGKILL);
+        }
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
+        local_cluster_notice_ended(cluster);
+    }
+    return patient;
+}

@@ -1,0 +1,102 @@
+/*
+ * serve.c - `coracle serve`, which also runs if there are flags and no command.
+ */
+#define _GNU_SOURCE 1
+#include "cli/run/serve.h"
+
+#include "cli/cli.h"
+#include "cli/commands.h"
+#include "node/config_check.h"
+#include "node/config_read.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "node/context.h"
+
+static const char usage[] =
+    "Usage: coracle serve --id=NAME [flags]     (or: coracle --id=NAME [flags])\n\n"
+    "Runs one node until it gets SIGTERM, SIGINT or SIGHUP. Then the node hands over leadership and stops\n"
+    "in order; a second signal stops it at once.\n"
+    "Exit code 0: it was stopped; 1: it failed, and the log on stderr says why; 2: the configuration is\n"
+    "wrong, and all that is wrong with it was printed.\n\n"
+    "A setting comes from its flag. Without the flag, it comes from its environment variable (for\n"
+    "--api-port that is CORACLE_API_PORT), then from the file of --config-file, and then it is the\n"
+    "default in brackets. There are also the variables NODE_ID, CLUSTER_CONFIG_PATH and\n"
+    "RUNNING_IN_K8S_ENV.\n\n"
+    "Flags:\n";
+
+static const char examples[] =
+    "\n"
+    "Examples:\n"
+    "  coracle --id=one                                   one node alone, data in ./one.coracle\n"
+    "  coracle serve --id=node-1 --cluster-config-path=cluster.json --data-dir=/var/lib/coracle\n"
+    "  coracle serve --config-file=/etc/coracle/coracle.json --check\n";
+
+static int print_help(void)
+{
+    struct buffer text = {0};
+    buffer_append_string(&text, usage);
+    config_help(&text);
+    buffer_append_string(&text, examples);
+    cli_print_and_free(&text);
+    return NODE_EXIT_OK;
+}
+
+static int print_config(const struct config *config)
+{
+    struct buffer text = {0};
+    config_print(config, &text);
+    cli_print_and_free(&text);
+    return NODE_EXIT_OK;
+}
+
+int serve_run(const struct config *config, const struct configuration *cluster, const struct join_listen *listen)
+{
+    struct lifecycle_error error = {0};
+    struct context *context = context_new(config, cluster, listen, cli_version());
+    int exit_code = NODE_EXIT_FAILED;
+    if (context_start(context, &error)) exit_code = context_run(context);
+    enum error code = lifecycle_error_code(&error);
+    if (code == ERR_REMOVED || code == ERR_CONFIG) exit_code = NODE_EXIT_CONFIG; /* a restart wouldn't help */
+    bool stopped = context_destroy(context, &error);
+    return !stopped && exit_code == NODE_EXIT_OK ? NODE_EXIT_FAILED : exit_code;
+}
+
+int serve_command(int argument_count, char **arguments)
+{
+    struct config config;
+    struct configuration cluster;
+    struct buffer problems = {0};
+    char listen_host[ADDRESS_BYTES_MAX + 1];
+    int exit_code;
+
+    config_load(&config, argument_count, arguments, environ, &problems);
+    if (config.help) {
+        exit_code = print_help();
+    } else if (config.version) {
+        printf("coracle %s\n", cli_version());
+        exit_code = NODE_EXIT_OK;
+    } else {
+        join_resolve(&config, &cluster, listen_host, &problems);
+        config_check_paths(&config, &problems);
+        if (config.check) join_check_listen_host(&config, &problems);
+        if (problems.size > 0) {
+            cli_print_error(buffer_bytes(&problems));
+            exit_code = NODE_EXIT_CONFIG;
+        } else if (config.print_config) {
+            exit_code = print_config(&config);
+        } else if (config.check) {
+            cli_print_error(buffer_bytes(&config.warnings));
+            puts("ok");
+            exit_code = NODE_EXIT_OK;
+        } else {
+            struct join_listen listen = join_listen_on(&config, listen_host);
+            exit_code = serve_run(&config, &cluster, &listen);
+        }
+    }
+    buffer_free(&problems);
+    config_free(&config);
+    return exit_code;
+}

@@ -1,0 +1,98 @@
+/*
+ * protobuf_message.h - unpacks whole messages into protobuf-c's structs, after a check that makes this safe.
+ *
+ * protobuf-c recurses, copies, and takes up to a hundred times a message's bytes. So each message is checked first,
+ * without allocation. The check limits its depth, and the memory that it would take. Strings must be
+ * UTF-8 (as proto3 says) without zero bytes (which C's strings can't hold). A singular submessage may come only once
+ * (no encoder writes it twice, and protobuf-c's merging takes quadratic time).
+ *
+ * Unknown fields are ignored. A known field with another wire type makes the message malformed.
+ */
+#ifndef CORACLE_CODEC_PROTOBUF_MESSAGE_H
+#define CORACLE_CODEC_PROTOBUF_MESSAGE_H
+
+#include <protobuf-c/protobuf-c.h>
+
+#include "base/arena.h"
+#include "base/bytes.h"
+
+/*
+ * The limit for nested messages. etcd allows at most 128 nested transactions, which take two levels each, plus the
+ * levels of their contents. protobuf-c needs about 1 KiB of stack for a level, and twice that with sanitizers.
+ */
+#define PROTOBUF_DEPTH_MAX 320u
+
+/*
+ * The most memory that one message may unpack to, in addition to its own size. The largest request that etcd accepts
+ * has 1.5 MiB. Unpacked, it needs 38 MiB if it consists of the smallest possible puts, and 3 MiB if their values have
+ * 256 bytes.
+ */
+#define PROTOBUF_MEMORY_BYTES_MAX (64u << 20)
+
+enum protobuf_verdict {
+    PROTOBUF_GOOD,
+    PROTOBUF_MALFORMED,
+    PROTOBUF_TOO_DEEP,  /* more than PROTOBUF_DEPTH_MAX levels; deeper ones weren't checked */
+    PROTOBUF_TOO_LARGE, /* the message would take more memory than allowed */
+};
+
+/*
+ * Checks that `message` may be unpacked as `type`. Sets *memory_bytes (if not NULL) to the most memory that it may take
+ * in an arena. If the check fails, appends a sentence for the client to *problem (if not NULL).
+ */
+enum protobuf_verdict protobuf_check(const ProtobufCMessageDescriptor *type, struct bytes message,
+                                     size_t memory_bytes_max, size_t *memory_bytes, struct buffer *problem);
+
+/* Does the same check for a message that is read in place: without a limit for memory, and with zero bytes in strings. */
+bool protobuf_is_well_formed(const ProtobufCMessageDescriptor *type, struct bytes message, struct buffer *problem);
+
+/*
+ * Checks and unpacks a message. *out is a struct of `type`. All of it is in `arena`, so it is freed when the arena is
+ * reset, and never by protobuf-c's free. The result doesn't refer to `message`.
+ */
+enum protobuf_verdict protobuf_unpack(const ProtobufCMessageDescriptor *type, struct bytes message,
+                                      size_t memory_bytes_max, struct arena *arena, ProtobufCMessage **out,
+                                      struct buffer *problem);
+
+/* Returns true if the field's values are numbers, which a list may pack into one field. The others have a length: strings,
+   bytes and messages. */
+static inline bool protobuf_is_number(const ProtobufCFieldDescriptor *field)
+{
+    return field->type != PROTOBUF_C_TYPE_STRING && field->type != PROTOBUF_C_TYPE_BYTES &&
+           field->type != PROTOBUF_C_TYPE_MESSAGE;
+}
+
+static inline bool protobuf_is_repeated(const ProtobufCFieldDescriptor *field)
+{
+    return field->label == PROTOBUF_C_LABEL_REPEATED;
+}
+
+static inline bool protobuf_is_oneof(const ProtobufCFieldDescriptor *field)
+{
+    return (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
+}
+
+/* Returns the members of the field's oneof as one bit for each index in type->fields, or 0 if it is in none. */
+static inline uint64_t protobuf_oneof_members(const ProtobufCMessageDescriptor *type,
+                                              const ProtobufCFieldDescriptor *field)
+{
+    uint64_t members = 0;
+    for (unsigned i = 0; protobuf_is_oneof(field) && i < type->n_fields; i++) {
+        members |= (uint64_t)(type->fields[i].quantifier_offset == field->quantifier_offset) << i;
+    }
+    return members;
+}
+
+/* Returns the size of one value in protobuf-c's structs. Strings and messages are pointers. */
+static inline size_t protobuf_value_bytes(const ProtobufCFieldDescriptor *field)
+{
+    if (field->type == PROTOBUF_C_TYPE_BYTES) return sizeof(ProtobufCBinaryData);
+    bool is_small = field->type == PROTOBUF_C_TYPE_INT32 || field->type == PROTOBUF_C_TYPE_UINT32 ||
+                    field->type == PROTOBUF_C_TYPE_BOOL || field->type == PROTOBUF_C_TYPE_ENUM;
+    return is_small ? sizeof(uint32_t) : sizeof(uint64_t);
+}
+
+/* Appends a message as protobuf. The message may have at most PROTOBUF_DEPTH_MAX levels. */
+void protobuf_pack(const ProtobufCMessage *message, struct buffer *out);
+
+#endif

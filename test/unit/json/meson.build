@@ -1,9 +1,0 @@
-json_tests = [
-    'base64',
-    'json',
-    'json_parse',
-    'protobuf',
-    'protobuf_message',
-    'transcode',
-    'utf8',
-]

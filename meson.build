@@ -87,11 +87,11 @@ endif
 cmocka = dependency('cmocka', required: false)
 unit_tests = get_option('unit_tests') and cmocka.found()
 
-# "folder/header.h" from src/; "sim/header.h" and the generated "proto/*.pb-c.h" from the root.
+# "folder/header.h" from src/; "test/sim/header.h" and the generated "proto/*.pb-c.h" from the root.
 include_roots = include_directories('.', 'src')
 
 subdir('proto')
-subdir('sim')
+subdir('test/sim')
 subdir('src')
 # Here and not in src/cli, so that the binary is BUILD/coracle.
 if filesystem.exists('src/cli/main.c')
@@ -100,7 +100,7 @@ if filesystem.exists('src/cli/main.c')
         ['src/cli/main.c', is_static ? 'deploy/static_program.c' : []],
         dependencies: get_option('simulation') ? [cli_dep, sim_dep] : cli_dep, # planted bugs belong to the simulator
         link_args: [
-            '-Wl,-Map=coracle.map', # for test/layers/test_link_maps.py and tools/sbom.py
+            '-Wl,-Map=coracle.map', # for test/unit/layers/test_link_maps.py and tools/sbom.py
             is_static ? ['-static-pie', '-Wl,--wrap=dlopen,--wrap=X509_get_default_cert_file'] : [],
         ],
         install: true,
@@ -113,17 +113,17 @@ if filesystem.exists('src/cli/main.c')
 endif
 subdir('bench')
 if get_option('chaos')
-    subdir('chaos')
+    subdir('test/chaos')
 endif
 
 # Only tests, `./dev sim` and `./dev sweeps` run these programs.
-coracle_sim = executable('coracle-sim', 'sim/program/main.c', dependencies: simulator_dep)
+coracle_sim = executable('coracle-sim', 'test/sim/program/main.c', dependencies: simulator_dep)
 foreach name : sim_programs
     set_variable(
         'sim_' + name + '_program',
         executable(
             'sim_' + name,
-            'sim/program' / name + '.c',
+            'test/sim/program' / name + '.c',
             dependencies: sim_dep,
             link_args: '-Wl,-Map=sim_@0@.map'.format(name),
             build_by_default: unit_tests,
@@ -133,5 +133,5 @@ endforeach
 
 subdir('test')
 if get_option('fuzz') or unit_tests
-    subdir('fuzz')
+    subdir('test/fuzz')
 endif

@@ -1,4 +1,4 @@
-# Each bench/bench_NAME.c is a separate program. ./dev bench runs bench/run.
+# Each bench/bench_NAME.c is a separate program. ./dev bench runs bench/run.py.
 # The target `benches` builds them. A build with unit tests always builds them, so that they continue to
 # compile.
 bench_programs = [

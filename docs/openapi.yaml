@@ -1,4 +1,4 @@
-# The REST interface of api_port. test/openapi compares this file with a running server.
+# The REST interface of api_port. test/compat/openapi compares this file with a running server.
 openapi: 3.1.0
 info:
   title: Coracle

@@ -1,6 +1,6 @@
 # Each folder is one static library. Its meson.build holds the list of its sources, FOLDER_sources, and
 # where it uses a library from outside FOLDER_dependencies. What a folder may include is set here, and
-# test/layers checks it.
+# test/unit/layers checks it.
 
 folders = {
     'base': [],

@@ -12,23 +12,22 @@ subdir('sim/archive')
 
 if unit_tests
     subdir('unit')
-    subdir('porcupine')
-    subdir('etcd')
-    subdir('grpc')
-    subdir('s3')
+    subdir('compat/porcupine')
+    subdir('compat/etcd')
+    subdir('compat/grpc')
+    subdir('compat/s3')
 
-    # test/FOLDER/test_NAME.py, or chaos/test_NAME.py. ./dev test tells them which programs to run.
+    # test/FOLDER/test_NAME.py. ./dev test tells them which programs to run.
     python_tests = {
-        'layers': ['circles', 'dependencies', 'includes', 'link_maps', 'scripts', 'symbols'],
-        'porcupine': ['porcupine'],
-        'console': ['console'],
-        'etcd': ['archive', 'beside', 'differential', 'etcdctl', 'migration', 'place', 'suite', 'users', 'wire'],
+        'unit/layers': ['circles', 'dependencies', 'includes', 'link_maps', 'scripts', 'symbols'],
+        'compat/porcupine': ['porcupine'],
+        'compat/etcd': ['archive', 'beside', 'differential', 'etcdctl', 'migration', 'place', 'suite', 'users', 'wire'],
         'explore': ['bounds', 'mutants'],
-        'grpc': ['grpc'],
-        's3': ['credentials', 'requests', 'target'],
-        's3-servers': ['moto', 'seaweedfs'],
+        'compat/grpc': ['grpc'],
+        'compat/s3': ['credentials', 'requests', 'target'],
+        'compat/s3-servers': ['moto', 'seaweedfs'],
         'sim': ['archive', 'mutants', 'runner', 'seeds', 'sweeps'],
-        'openapi': ['openapi'],
+        'compat/openapi': ['openapi'],
         'e2e': [
             'admission',
             'archive',
@@ -44,11 +43,13 @@ if unit_tests
             'cli',
             'compare',
             'config',
+            'console',
             'coordination',
             'copies',
             'deploy',
             'doctor',
             'drill',
+            'embed',
             'endurance',
             'evidence',
             'forced_start',
@@ -79,43 +80,42 @@ if unit_tests
             'witness',
             'usage',
         ],
-        'replays': ['consul', 'etcd34', 'etcd35', 'nats', 'page', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],
-        'embed': ['counter'],
-        'install': ['dev', 'image', 'package', 'texts'],
-        'fresh': ['debian12', 'debian13'],
+        'chaos/replays': ['consul', 'etcd34', 'etcd35', 'nats', 'page', 'planted', 'redis', 'tigerbeetle', 'zookeeper'],
+        'packaging/install': ['dev', 'image', 'package', 'texts'],
+        'packaging/fresh': ['debian12', 'debian13'],
         'chaos': ['judges', 'lossyfs', 'run'],
-        'clients': ['etcdctl', 'go', 'node', 'prometheus', 'python'],
-        'recipes': ['go', 'mixed', 'python', 'shell'],
-        'clients-built': ['java', 'kubernetes', 'rust'],
-        'kubernetes': ['control_plane', 'kubeadm'],
-        'release': ['arm64', 'packages', 'reproducible', 'static'],
+        'compat/clients': ['etcdctl', 'go', 'node', 'prometheus', 'python'],
+        'e2e/recipes': ['go', 'mixed', 'python', 'shell'],
+        'compat/clients-built': ['java', 'kubernetes', 'rust'],
+        'compat/kubernetes': ['control_plane', 'kubeadm'],
+        'packaging/release': ['arm64', 'packages', 'reproducible', 'static'],
     }
     # What the tests run, by the name of a test or else of its folder. First the targets of this build, which has sanitizers.
     depends = {
-        'layers': [coracle, coracle_sim, sim_one_seed_program, sim_sweeps_program],
-        'porcupine': [porcupine_histories],
-        'etcd/suite': [],
-        'etcd/wire': [wire_echo],
+        'unit/layers': [coracle, coracle_sim, sim_one_seed_program, sim_sweeps_program],
+        'compat/porcupine': [porcupine_histories],
+        'compat/etcd/suite': [],
+        'compat/etcd/wire': [wire_echo],
         'explore/bounds': [],
         'explore/mutants': [unit_programs['replog/scripts']],
-        'grpc': [grpc_server, grpc_client],
-        's3': [coracle, target_tool],
-        's3-servers': [coracle, target_tool],
+        'compat/grpc': [grpc_server, grpc_client],
+        'compat/s3': [coracle, target_tool],
+        'compat/s3-servers': [coracle, target_tool],
         'sim': [coracle_sim, sim_sweeps_program],
         'sim/archive': [archive_sim],
-        'replays': [],
-        'release': [],
-        'fresh': [],
-        'install/dev': [],
+        'chaos/replays': [],
+        'packaging/release': [],
+        'packaging/fresh': [],
+        'packaging/install/dev': [],
     }
     # Then the targets of other builds, as BUILD:TARGET. Meson can't make these, but passes them on to ./dev test. Flags decide which
     # builds `binary` and `simulator` are; usually release and sim. `dist` is what ./dev release makes.
     with_next_release = 'binary:coracle binary:coracle-next'
-    with_lossyfs = 'binary:coracle chaos:chaos/lossyfs'
+    with_lossyfs = 'binary:coracle chaos:test/chaos/lossyfs'
     depends_elsewhere = {
-        'layers': '',
-        'fresh': '',
-        'install/dev': '',
+        'unit/layers': '',
+        'packaging/fresh': '',
+        'packaging/install/dev': '',
         'explore/bounds': 'release:test/explore/coracle-explore',
         'explore/mutants': 'sim:test/explore/coracle-explore',
         'sim': 'simulator:coracle-sim',
@@ -125,30 +125,29 @@ if unit_tests
         'e2e/endurance': with_next_release,
         'e2e/upgrade': with_next_release,
         'e2e/upgrade_from_0_4': with_next_release,
-        'replays': with_lossyfs,
-        'replays/planted': with_lossyfs + ' sim:coracle',
-        'replays/tigerbeetle': with_lossyfs + ' binary:coracle-next',
-        'embed': 'binary:all',
-        'install/image': 'binary:coracle release:coracle',
-        'install/package': 'binary:coracle release:all',
-        'chaos': with_lossyfs + ' chaos:chaos/chaos_judge sim:coracle',
-        'release': 'binary:coracle dist:all',
+        'chaos/replays': with_lossyfs,
+        'chaos/replays/planted': with_lossyfs + ' sim:coracle',
+        'chaos/replays/tigerbeetle': with_lossyfs + ' binary:coracle-next',
+        'e2e/embed': 'binary:all',
+        'packaging/install/image': 'binary:coracle release:coracle',
+        'packaging/install/package': 'binary:coracle release:all',
+        'chaos': with_lossyfs + ' chaos:test/chaos/chaos_judge sim:coracle',
+        'packaging/release': 'binary:coracle dist:all',
     }
     # These tests run last, and alone: a request that timed out would end the comparison with etcd, and the two Kubernetes tests
     # would build the same packages at the same time. A fresh system uses all cores. The other tests mostly wait, and have their own
     # ports and directories.
-    fresh = ['fresh/debian12', 'fresh/debian13']
-    alone = fresh + ['etcd/differential', 'etcd/users', 'kubernetes/control_plane', 'kubernetes/kubeadm']
-    # The first run of the folder kubernetes builds Kubernetes, `etcd/suite` has a limit for each of its many functions, and
+    fresh = ['packaging/fresh/debian12', 'packaging/fresh/debian13']
+    alone = fresh + ['compat/etcd/differential', 'compat/etcd/users', 'compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm']
+    # The first run of the folder kubernetes builds Kubernetes, `compat/etcd/suite` has a limit for each of its many functions, and
     # `e2e/endurance` and `e2e/archive_s3` run for a given time. The long `explore/bounds` ends by itself.
-    without_timeout = fresh + ['kubernetes/control_plane', 'kubernetes/kubeadm', 'etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
-    # The longest test would otherwise still run when all others have finished. `etcd/beside` compiles etcd into Go's cache, before
+    without_timeout = fresh + ['compat/kubernetes/control_plane', 'compat/kubernetes/kubeadm', 'compat/etcd/suite', 'e2e/endurance', 'e2e/archive_s3', 'explore/bounds']
+    # The longest test would otherwise still run when all others have finished. `compat/etcd/beside` compiles etcd into Go's cache, before
     # several tests would each do that at the same time.
-    first = ['install/package', 'etcd/beside']
+    first = ['packaging/install/package', 'compat/etcd/beside']
     python = find_program('python3')
     test_environment.set('CORACLE_BUILD_DIR', meson.project_build_root())
     foreach folder, names : python_tests
-        folder_path = folder == 'chaos' ? '../chaos' : folder
         foreach name : names
             own_environment = test_environment
             own_environment.set(
@@ -158,8 +157,8 @@ if unit_tests
             test(
                 folder / name,
                 python,
-                args: ['-B', files(folder_path / 'test_@0@.py'.format(name)), '-v'],
-                suite: folder,
+                args: ['-B', files(folder / 'test_@0@.py'.format(name)), '-v'],
+                suite: folder.split('/')[-1],
                 depends: depends.get(folder / name, depends.get(folder, [coracle])),
                 env: own_environment,
                 workdir: meson.project_source_root(),

@@ -49,7 +49,7 @@ RESULTS = {
 }
 FAILURE = (
     r"^(?:seed \d+ (?:violated|stuck|crashed)|FAILED \(\w+\) in round|# A rule is broken|# Given up|not caught: |chaos can't run"
-    r"|dev: |bench/run: ).*"
+    r"|dev: |bench/run.py: ).*"
 )
 FAILED_TEST = r"^ *\d+/\d+ .* (\S+/\S+) +(?:FAIL|TIMEOUT|ERROR) "
 

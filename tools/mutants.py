@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the simulator finds the planted bugs (sim/mutant.h), and counts how many seeds this takes.
+"""Checks that the simulator finds the planted bugs (test/sim/mutant.h), and counts how many seeds this takes.
 
 For each mutant, runs the recorded seed that catches it, and then new seeds until one catches it. A seed catches a mutant if it is
 clean without the mutant, but ends with a violation, gets stuck or crashes with it. Exit code: 0 if all mutants are caught, 1 if
@@ -18,9 +18,9 @@ import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-SEEDS_FILE = ROOT / "test" / "data" / "sim" / "mutants.seeds"
+SEEDS_FILE = ROOT / "test" / "sim" / "seeds" / "mutants.seeds"
 HEAD = """coracle-seeds 1
-# For each mutant of sim/mutant.h a seed that catches it. `./dev mutants --record` writes this file: a change of what seeds draw
+# For each mutant of test/sim/mutant.h a seed that catches it. `./dev mutants --record` writes this file: a change of what seeds draw
 # takes most of them away, and then they are found anew.
 """
 CAUGHT = {3: "violated", 4: "stuck", 5: "crashed"}
@@ -108,7 +108,7 @@ def main():
     parser.add_argument(
         "--bounded", type=int, metavar="N", help="only N new seeds for a mutant that its recorded seed still catches"
     )
-    parser.add_argument("--record", action="store_true", help="write the seeds that caught a mutant to test/data/sim/mutants.seeds")
+    parser.add_argument("--record", action="store_true", help="write the seeds that caught a mutant to test/sim/seeds/mutants.seeds")
     options = parser.parse_args()
     simulator = str((ROOT / options.simulator).resolve())
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Copies the sources to build/mutants, and plants the bugs of sim/mutants/*.patch in the copy. The simulator is built there.
+"""Copies the sources to build/mutants, and plants the bugs of test/sim/mutants/*.patch in the copy. The simulator is built there.
 
 If the sources have changed near a patch, it no longer applies. Then add its lines to the copy by hand, and run `./dev
 mutants --renew`, which writes the patches again from the copy.
@@ -15,9 +15,9 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 COPY = ROOT / "build" / "mutants"
 PLANTED = ROOT / "build" / "mutants.planted"  # an empty file whose time is that of the copy
-PATCHES = ROOT / "sim" / "mutants"
+PATCHES = ROOT / "test" / "sim" / "mutants"
 # The files that a build without unit tests reads.
-NEEDED = ["meson.build", "meson_options.txt", "bench", "docs/replog.3", "include", "proto", "sim", "src", "test"]
+NEEDED = ["meson.build", "meson_options.txt", "bench", "docs/replog.3", "include", "proto", "src", "test"]
 
 
 def needed_files():

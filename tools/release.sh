@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # release.sh - makes all files of a release in build/dist. ./dev release runs it.
 #
-# The files depend only on the commit, on build/static/downloads, and on the versions of Debian's tools. test/release checks that.
+# The files depend only on the commit, on build/static/downloads, and on the versions of Debian's tools. test/packaging/release checks that.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

@@ -18,7 +18,7 @@ import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-NOT_IN_CI = ("clients-built/", "fresh/", "kubernetes/", "release/", "s3-servers/")
+NOT_IN_CI = ("compat/clients-built/", "compat/kubernetes/", "compat/s3-servers/", "packaging/fresh/", "packaging/release/")
 
 
 def introspect(build_dir, what):
@@ -28,7 +28,7 @@ def introspect(build_dir, what):
 def select(build_dir, *parts):
     names = [test["name"] for test in introspect(build_dir, "tests")]
     if build_dir.endswith("tsan"):  # it can't find anything in programs with one thread
-        names = [name for name in names if name.startswith(("unit/", "e2e/", "embed/", "clients/"))]
+        names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/")) and "/layers/" not in name]
     for name in names:
         if any(part in name for part in parts) or not (parts or name.startswith(NOT_IN_CI)):
             print(name)
@@ -37,9 +37,9 @@ def select(build_dir, *parts):
 def needs(*names):
     for name in names:
         folder, _, program = name.rpartition("/")
-        for path in (ROOT / "test" / folder / f"test_{program}.py", ROOT / folder / f"test_{program}.py"):
-            if path.exists():
-                print(*re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE))
+        path = ROOT / "test" / folder / f"test_{program}.py"
+        if path.exists():
+            print(*re.findall(r"^# needs: (.*)$", path.read_text(), re.MULTILINE))
 
 
 def builds(build_dir, *names):

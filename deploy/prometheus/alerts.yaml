@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Each one says what to look at first. test/clients/test_prometheus.py makes the cause of each alert, and checks that it fires.
+# Alerts for Prometheus. Each one says what to look at first. test/compat/clients/test_prometheus.py makes the cause of each alert, and checks that it fires.
 # The alerts find the nodes by the name of their job, which must contain "coracle", as in prometheus.yaml.
 groups:
   - name: coracle

@@ -1,6 +1,6 @@
 /*
  * protobuf_wire.h - reads and writes protobuf's wire format by hand, for the hot path: key-value requests, responses
- * and events, and log replication. Everything else uses protobuf-c. test/layers lists the files that may include this.
+ * and events, and log replication. Everything else uses protobuf-c. test/unit/layers lists the files that may include this.
  *
  * The caller reads a message in a loop over its fields. Nothing is allocated: bytes are views into the message. A field
  * is skipped if the caller's switch has no case for it. So is a known field with another wire type, as the format

@@ -21,7 +21,7 @@ static int version_command(int argument_count, char **arguments);
 static int help_command(int argument_count, char **arguments);
 
 /* A row without a name is the heading of a group. `coracle help` leaves out the last group, and `coracle help --all` lists
-   it, too. Commands that have only a name here are in the table of calls (cli/calls). */
+   it, too. Commands that have only a name here are in the table of calls (cli/call_table.c). */
 static const char rarely_needed[] = "Rarely needed";
 static const struct cli_subcommand commands[] = {
     {"", NULL, "Run"},

@@ -37,7 +37,7 @@ struct load_answer {
 typedef void load_answered(void *user, struct load_caller *caller, const struct load_answer *answer);
 
 /* Reads one response to the caller's method, and calls `answered` once, or once for each event of a watch. This is the
-   part of load_calls_feed that fuzz/fuzz_kv_responses.c compares with protobuf-c. */
+   part of load_calls_feed that test/fuzz/fuzz_kv_responses.c compares with protobuf-c. */
 void load_caller_take_response(struct load_caller *caller, struct bytes message, load_answered *answered, void *user);
 
 /* `secured` is as in http2_client_new. `token` identifies the user, and is borrowed. NULL means no user. */

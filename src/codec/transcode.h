@@ -16,7 +16,7 @@
  * The kinds of fields that etcd's messages have are supported. There are no maps, floats, fixed numbers or well-known
  * types.
  *
- * Source: protobuf.dev, 'ProtoJSON Format'; test/etcd/wire compares with Go's protojson.
+ * Source: protobuf.dev, 'ProtoJSON Format'; test/compat/etcd/wire compares with Go's protojson.
  */
 #ifndef CORACLE_CODEC_TRANSCODE_H
 #define CORACLE_CODEC_TRANSCODE_H

@@ -11,7 +11,7 @@
  * bare LF or NUL in a header, white space before a colon, obsolete folding, an absent or repeated Host in HTTP/1.1, a
  * malformed chunk extension, anything above its limit, CONNECT, a version other than 1.0 and 1.1. Without either length
  * header the body is empty (§6.3), for all methods. A few empty lines before a request are skipped (§2.2). An HTTP/1.0
- * connection is closed after its first response. fuzz/fuzz_http1_llhttp.c compares the parser with llhttp.
+ * connection is closed after its first response. test/fuzz/fuzz_http1_llhttp.c compares the parser with llhttp.
  */
 #ifndef CORACLE_HTTP_HTTP1_H
 #define CORACLE_HTTP_HTTP1_H

@@ -5,7 +5,7 @@
  * bootstrap, then the writer. `struct disk_queue` runs jobs on the writer and reports on the core thread, so that disk
  * work doesn't block the core thread while the node serves.
  *
- * Real: os/disk.c and os/disk_queue.c. Simulated, sector by sector: sim/ports/sim_disk.c.
+ * Real: os/disk.c and os/disk_queue.c. Simulated, sector by sector: test/sim/ports/sim_disk.c.
  *
  * Errors: every operation returns ERR_OK or one of the errors that are named with it. If an operation fails,
  * disk->error_text says what failed, with path and cause ("fdatasync /d/log/…: Input/output error"). A failed write or

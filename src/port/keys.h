@@ -1,7 +1,7 @@
 /*
  * keys.h - the port to signatures with private keys (Ed25519, RFC 8032).
  *
- * Real: os/keys.c (OpenSSL). Simulated: sim/ports/sim_keys.c, whose signatures cost nothing and prove nothing.
+ * Real: os/keys.c (OpenSSL). Simulated: test/sim/ports/sim_keys.c, whose signatures cost nothing and prove nothing.
  */
 #ifndef CORACLE_PORT_KEYS_H
 #define CORACLE_PORT_KEYS_H

@@ -5,7 +5,7 @@
  * once, before it sleeps. `turn_end` does the work that many events share, such as one disk write or one send for all
  * requests of the turn. So batches grow with the load.
  *
- * Real: os/loop.c (libuv). Simulated: sim/sim_world.c.
+ * Real: os/loop.c (libuv). Simulated: test/sim/sim_world.c.
  */
 #ifndef CORACLE_PORT_LOOP_H
 #define CORACLE_PORT_LOOP_H

@@ -5,7 +5,7 @@
  * stream. No function here calls a callback before it returns. After `closed` was called, or after net_close or
  * net_abort returned, the stream must not be used, and gets no callback.
  *
- * Real: os/net.c (TCP, no delay; names resolved off the core thread). Simulated: sim/ports/sim_net.c.
+ * Real: os/net.c (TCP, no delay; names resolved off the core thread). Simulated: test/sim/ports/sim_net.c.
  */
 #ifndef CORACLE_PORT_NET_H
 #define CORACLE_PORT_NET_H

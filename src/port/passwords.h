@@ -1,7 +1,7 @@
 /*
  * passwords.h - the port to password hashing. A hash takes tens of milliseconds on purpose.
  *
- * Real: os/passwords.c (bcrypt, on threads of its own). Simulated: sim/ports/sim_passwords.c.
+ * Real: os/passwords.c (bcrypt, on threads of its own). Simulated: test/sim/ports/sim_passwords.c.
  */
 #ifndef CORACLE_PORT_PASSWORDS_H
 #define CORACLE_PORT_PASSWORDS_H

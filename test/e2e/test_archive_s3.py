@@ -22,7 +22,7 @@ import time
 
 import cluster as e2e
 
-sys.path.insert(0, str(e2e.REPOSITORY / "test/s3"))
+sys.path.insert(0, str(e2e.REPOSITORY / "test/compat/s3"))
 
 import s3_servers  # noqa: E402
 

@@ -475,7 +475,7 @@ class KeysTest(CommandLine):
 
 
 class EtcdctlTest(CommandLine):
-    """Tests the program under the name `etcdctl`. test/etcd/test_etcdctl.py compares all of its commands with the real one."""
+    """Tests the program under the name `etcdctl`. test/compat/etcd/test_etcdctl.py compares all of its commands with the real one."""
 
     def setUp(self):
         super().setUp()

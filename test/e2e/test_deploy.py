@@ -275,12 +275,12 @@ class ComposeTest(e2e.TestCase):
 class TestsTest(e2e.TestCase):
     """./dev test must run every test that test/meson.build lists, and install the packages that each test names."""
 
-    FILES = [*e2e.REPOSITORY.glob("test/*/test_*.py"), *e2e.REPOSITORY.glob("chaos/test_*.py")]
+    FILES = sorted(e2e.REPOSITORY.glob("test/**/test_*.py"))
 
     def test_every_test_is_listed(self):
-        lists = re.findall(r"^        '([a-z0-9-]+)': \[([^]]*)\]", (e2e.REPOSITORY / "test/meson.build").read_text(), re.MULTILINE)
+        lists = re.findall(r"^        '([a-z0-9/-]+)': \[([^]]*)\]", (e2e.REPOSITORY / "test/meson.build").read_text(), re.MULTILINE)
         listed = {(folder, name) for folder, names in lists for name in re.findall(r"'(\w+)'", names)}
-        self.assertEqual(listed, {(file.parent.name, file.stem.removeprefix("test_")) for file in self.FILES})
+        self.assertEqual(listed, {(str(file.parent.relative_to(e2e.REPOSITORY / "test")), file.stem.removeprefix("test_")) for file in self.FILES})
 
     def test_who_runs_go_says_so(self):
         texts = {file: file.read_text() for file in self.FILES if file.name != "test_deploy.py"}

@@ -44,14 +44,14 @@ class PageTest(unittest.TestCase):
         programs = [*e2e.REPOSITORY.glob("test/**/test_*.py"), *e2e.REPOSITORY.glob("test/unit/**/test_*.c")]
         tests = " ".join(str(path.relative_to(e2e.REPOSITORY / "test")).replace("/test_", "/") for path in programs)
         tests += " ".join(re.findall(r"'(unit/\S+)'", "".join(map(read, e2e.REPOSITORY.glob("test/*/meson.build")))))
-        sections = re.findall(r'"(\w+)": Bench\.', read("bench/run"))
+        sections = re.findall(r'"(\w+)": Bench\.', read("bench/run.py"))
         parsers = {
-            "sim": "sim/program/sim_options.c",
-            "sweeps": "sim/program/sweeps.c",
+            "sim": "test/sim/program/sim_options.c",
+            "sweeps": "test/sim/program/sweeps.c",
             "mutants": "tools/mutants.py",
             "explore": "test/explore/main.c",
-            "chaos": "chaos/run",
-            "bench": "bench/run",
+            "chaos": "test/chaos/run.py",
+            "bench": "bench/run.py",
         }
         for row in self.rows:
             with self.subTest(row.name):

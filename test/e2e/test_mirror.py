@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """`coracle mirror` with sources that lose their history, with the largest keys and values, and with rotated credentials.
-test/etcd/test_beside.py runs it against an etcd."""
+test/compat/etcd/test_beside.py runs it against an etcd."""
 
 import base64
 import contextlib

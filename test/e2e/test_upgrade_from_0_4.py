@@ -1,4 +1,4 @@
-"""Tests that data directories of release 0.4 start, and that its backups and archives restore. test/data/0.4/make.py describes the
+"""Tests that data directories of release 0.4 start, and that its backups and archives restore. test/e2e/data/0.4/make.py describes the
 fixtures."""
 
 import json
@@ -14,7 +14,7 @@ class Fixture:
     def setUp(self):
         super().setUp()
         self.files = self.directory()
-        e2e.run("tar", "--no-same-owner", "-xf", e2e.REPOSITORY / f"test/data/0.4/{self.NAME}.tar.xz", "-C", self.files)
+        e2e.run("tar", "--no-same-owner", "-xf", e2e.REPOSITORY / f"test/e2e/data/0.4/{self.NAME}.tar.xz", "-C", self.files)
         self.contents = json.loads((self.files / "contents.json").read_text())
         self.members = self.cluster(3, {"cluster-secret-file": self.files / "secret"} if self.USER else {})
         for node in self.members.nodes:

@@ -4,7 +4,7 @@
 
 #include "base/options.h"
 #include "search.h"
-#include "sim/mutant.h"
+#include "test/sim/mutant.h"
 #include "way.h"
 
 enum { EXIT_CLEAN, EXIT_GAVE_UP, EXIT_USAGE, EXIT_BROKEN };
@@ -76,7 +76,7 @@ static const struct option_row rows[] = {
 
     OPT_SWITCH("long", &is_long, "Run the larger prepared bounds instead."),
     OPT_TEXT("rule", &rule_name, "NAME", "Check only this rule. `list` names them."),
-    OPT_TEXT("mutant", &mutant, "NAME", "Switch on a planted bug of sim/mutant.h."),
+    OPT_TEXT("mutant", &mutant, "NAME", "Switch on a planted bug of test/sim/mutant.h."),
     OPT_NUMBER("states", &options.states_max, "N", "Give up after N states. Each takes about 25 bytes of memory."),
     OPT_SIZE("frontier-memory", &options.frontier_bytes, "SIZE", "The rest of the frontier goes to a file in TMPDIR."),
     OPT_NUMBER("threads", &threads, "N", "By default one for each core.", .high = 64),
@@ -88,7 +88,7 @@ static const struct option_table table = {
     .description =
         "Tries all orders of events in a small cluster, with the raft that ships, and checks each state.\n"
         "Without --terms it runs the prepared bounds, which take about two minutes on two cores.\n"
-        "If a rule is broken, it prints the shortest way there as a script for test/data/raft.\n"
+        "If a rule is broken, it prints the shortest way there as a script for test/unit/replog/scripts.\n"
         "Exit codes: 0 no rule is broken, 1 it gave up, 2 usage, 3 a rule is broken. See docs/SIMULATION.md.\n",
     .examples = "./dev explore --terms=2 --proposals=1 --crashes=1\n"
                 "./dev explore --terms=1 --mutant=VOTES_TWICE\n",

@@ -62,7 +62,7 @@ class Mutants(unittest.TestCase):
         printed = explore("--mutant=COMMIT_BEYOND_VERIFIED --terms=2").stdout
         self.assertIn("\nBREACH: ", printed)
         with tempfile.TemporaryDirectory() as directory:
-            script = pathlib.Path(directory, "test/data/raft/found.txt")
+            script = pathlib.Path(directory, "test/unit/replog/scripts/found.txt")
             script.parent.mkdir(parents=True)
             script.write_text(printed)
             done = subprocess.run([SCRIPTS], cwd=directory, env={**os.environ, "CORACLE_REWRITE": "1"}, capture_output=True, text=True)

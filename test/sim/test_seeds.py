@@ -21,7 +21,7 @@ class Seeds(unittest.TestCase):
         self.assert_clean(sim(f"--seeds={100 if simulator.QUICK else 1000}", "--seconds=60", *marks))
 
     def test_past_failures(self):
-        self.assert_clean(sim("--seed-file=test/data/sim/regressions.seeds"))
+        self.assert_clean(sim("--seed-file=test/sim/seeds/regressions.seeds"))
 
     def test_three_replicas_and_ten_thousand_writes_twice(self):
         """The time limit only ends a run without progress: one of the seeds has storms in which hardly any leader lasts."""

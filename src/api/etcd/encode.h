@@ -2,7 +2,7 @@
  * encode.h - encodes the hot path's responses: those to Range, Put, DeleteRange and Txn, and the events of watches.
  *
  * The code is written by hand: it writes straight from the store's records, and computes all sizes first, so that no
- * bytes have to be moved. fuzz/fuzz_kv_responses.c checks that protobuf-c writes the same bytes. Other responses take
+ * bytes have to be moved. test/fuzz/fuzz_kv_responses.c checks that protobuf-c writes the same bytes. Other responses take
  * only their header or a record from here, and leave their own fields to protobuf-c.
  */
 #ifndef CORACLE_API_ETCD_ENCODE_H

@@ -5,7 +5,7 @@
  * The results are views into the message, or are allocated in the arena. A message that isn't valid protobuf is refused
  * with ETCD_ERROR_MALFORMED. After an error, a range, put or delete has the fields that could be read.
  *
- * These are the hot path, and are read by hand. fuzz/fuzz_kv_requests.c compares the results with protobuf-c's.
+ * These are the hot path, and are read by hand. test/fuzz/fuzz_kv_requests.c compares the results with protobuf-c's.
  */
 #ifndef CORACLE_API_ETCD_REQUEST_H
 #define CORACLE_API_ETCD_REQUEST_H

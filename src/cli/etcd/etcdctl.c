@@ -3,7 +3,7 @@
  * under the name `etcdctl`. This file finds the row for the arguments, in the table of calls (cli/call.h) and among
  * the commands that only etcdctl has.
  *
- * Flags, ETCDCTL_ variables, exit codes and stdout are the same as etcdctl's, to the byte; test/etcd/test_etcdctl.py
+ * Flags, ETCDCTL_ variables, exit codes and stdout are the same as etcdctl's, to the byte; test/compat/etcd/test_etcdctl.py
  * compares the two. The messages on stderr are our own, except for texts from servers.
  */
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* Watch: the messages of streams, and when they are held back. test/etcd/differential compares the answers with
+/* Watch: the messages of streams, and when they are held back. test/compat/etcd/differential compares the answers with
    etcd's. */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /*
  * test_aws.c - the parts of the S3 client that need no server: XML, profiles, addresses, and credential_process.
- * test/s3 has the others.
+ * test/compat/s3 has the others.
  */
 #define _GNU_SOURCE 1
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /*
- * test_target.c - an archive's target in a directory, with and without a key. test/s3 has the tests with a server.
+ * test_target.c - an archive's target in a directory, with and without a key. test/compat/s3 has the tests with a server.
  */
 #define _GNU_SOURCE 1
 #include <setjmp.h>

@@ -1,6 +1,6 @@
 /*
  * Answers as etcdctl 3.7 prints them. The expected texts come from `etcdctl -w json` and `-w fields`.
- * test/etcd/test_etcdctl.py compares many more, with a running server.
+ * test/compat/etcd/test_etcdctl.py compares many more, with a running server.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-/* test/etcd/wire compares the single rules with Go's protojson. These tests cover the rest. */
+/* test/compat/etcd/wire compares the single rules with Go's protojson. These tests cover the rest. */
 #include "codec/transcode.h"
 
 #include <setjmp.h>

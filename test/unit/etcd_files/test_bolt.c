@@ -1,4 +1,4 @@
-/* bbolt's pages: everything that is written can be read back, and reading is safe for any damage. test/etcd checks that
+/* bbolt's pages: everything that is written can be read back, and reading is safe for any damage. test/compat/etcd checks that
    bbolt itself agrees. */
 #include "etcd_files/bolt_format.h"
 

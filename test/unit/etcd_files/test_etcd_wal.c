@@ -1,5 +1,5 @@
 /* etcd's log: records across files, entries that replace others, incomplete ends, and damage.
-   test/etcd/test_migration.py reads real logs. */
+   test/compat/etcd/test_migration.py reads real logs. */
 #include "etcd_files/etcd_wal.h"
 
 #include <setjmp.h>

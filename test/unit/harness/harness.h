@@ -21,8 +21,8 @@
 #include "kv/kv.h"
 #include "log_disk.h"
 #include "replog/peers/peer_codec.h"
-#include "sim/checks/sim_checker.h"
-#include "sim/checks/sim_history.h"
+#include "test/sim/checks/sim_checker.h"
+#include "test/sim/checks/sim_history.h"
 
 #define HARNESS_CLUSTER_ID 0xc0ac1eull
 #define HARNESS_KEYS 32

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "harness_internal.h"
-#include "sim/checks/sim_contents.h"
+#include "test/sim/checks/sim_contents.h"
 
 void harness_key_text(uint32_t key, char *out)
 {

@@ -1,6 +1,6 @@
 /*
  * The client and the server of this project, with bytes carried by the test. Frames written by hand play servers that
- * behave unusually. test/grpc tests both sides with other implementations.
+ * behave unusually. test/compat/grpc tests both sides with other implementations.
  */
 #include "http/http2_client.h"
 

@@ -9,7 +9,7 @@
 #define CORACLE_TEST_SERVER_DISK_RIG_H
 
 #include "base/logger.h"
-#include "sim/ports/sim_disk.h"
+#include "test/sim/ports/sim_disk.h"
 
 #define RIG_BAD_FILES 8
 

@@ -8,7 +8,7 @@
 #define CORACLE_TEST_REPLOG_PEER_RIG_H
 
 #include "replog/peers/peer_connections.h"
-#include "sim/ports/sim_net.h"
+#include "test/sim/ports/sim_net.h"
 
 #define PEER_RIG_STEP (5 * TIME_NS_PER_MS)
 #define PEER_RIG_CLUSTER 77

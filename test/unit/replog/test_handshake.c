@@ -11,7 +11,7 @@
 
 #include "os/keys.h"
 #include "peer_rig.h"
-#include "sim/ports/sim_keys.h"
+#include "test/sim/ports/sim_keys.h"
 
 static const struct private_key token = {"a join token"};
 

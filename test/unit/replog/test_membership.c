@@ -10,7 +10,7 @@
 #include "../harness/harness.h"
 #include "disk_rig.h"
 #include "replog/cluster/membership.h"
-#include "sim/ports/sim_keys.h"
+#include "test/sim/ports/sim_keys.h"
 
 #define STATE "/data/state"
 #define CLUSTER 77

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "peer_rig.h"
-#include "sim/ports/sim_keys.h"
+#include "test/sim/ports/sim_keys.h"
 
 static struct peer_rig rig;
 static struct fake_script member; /* the other one */

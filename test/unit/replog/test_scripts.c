@@ -1,4 +1,4 @@
-/* Runs the scripts in test/data/raft; ../harness/script.h describes them. If CORACLE_REWRITE=1 is set in the
+/* Runs the scripts in test/unit/replog/scripts; ../harness/script.h describes them. If CORACLE_REWRITE=1 is set in the
    environment, the current trace replaces the expected one in the scripts. */
 #include <dirent.h>
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 #include "../harness/script.h"
 #include "base/mem.h"
 
-#define SCRIPTS "test/data/raft"
+#define SCRIPTS "test/unit/replog/scripts"
 #define SCRIPTS_MAX 200
 
 static void read_file(const char *path, struct buffer *out)

@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "disk_rig.h"
 #include "replog/log/log_format.h"
-#include "sim/ports/sim_keys.h"
+#include "test/sim/ports/sim_keys.h"
 
 #define STATE "/data/state"
 #define LOG "/data/log"

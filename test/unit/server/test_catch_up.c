@@ -1,5 +1,5 @@
 /* A member lacks entries that the log no longer has, in a simulated cluster whose clients continue to write. */
-#include "sim/sweeps/sim_script.h"
+#include "test/sim/sweeps/sim_script.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

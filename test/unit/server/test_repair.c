@@ -12,9 +12,9 @@
 #include "replog/files/slots.h"
 #include "replog/log/log_format.h"
 #include "replog/log/log_metadata.h"
-#include "sim/clients/sim_workload.h"
-#include "sim/ports/sim_damage.h"
-#include "sim/sim_cluster.h"
+#include "test/sim/clients/sim_workload.h"
+#include "test/sim/ports/sim_damage.h"
+#include "test/sim/sim_cluster.h"
 
 #define STATE "/data/state"
 #define LOG "/data/log/"

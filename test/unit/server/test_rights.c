@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "sim/sweeps/sim_script.h"
+#include "test/sim/sweeps/sim_script.h"
 
 #define NODES 3u
 

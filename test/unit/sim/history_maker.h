@@ -10,7 +10,7 @@
 #define CORACLE_TEST_HISTORY_MAKER_H
 
 #include "base/random.h"
-#include "sim/checks/sim_history.h"
+#include "test/sim/checks/sim_history.h"
 
 #define HISTORY_KEYS_MAX 8u
 #define HISTORY_CLIENTS_MAX 8u

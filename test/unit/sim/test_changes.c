@@ -1,5 +1,5 @@
 /* Collects all changes from several stores that apply the same changes at different times. */
-#include "sim/checks/sim_changes.h"
+#include "test/sim/checks/sim_changes.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

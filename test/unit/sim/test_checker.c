@@ -1,5 +1,5 @@
 /* The checker of clusters, with fake nodes. For each rule, one case obeys it and one breaks it. */
-#include "sim/checks/sim_checker.h"
+#include "test/sim/checks/sim_checker.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

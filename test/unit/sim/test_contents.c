@@ -1,6 +1,6 @@
 /* Compares the contents of stores with each other and with a history. For each rule, one case obeys it and one breaks
    it. */
-#include "sim/checks/sim_contents.h"
+#include "test/sim/checks/sim_contents.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

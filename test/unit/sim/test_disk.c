@@ -1,5 +1,5 @@
 /* The simulated disk: possible and impossible results of a power loss. */
-#include "sim/ports/sim_disk.h"
+#include "test/sim/ports/sim_disk.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "sim/ports/sim_damage.h"
+#include "test/sim/ports/sim_damage.h"
 
 static struct sim_world world;
 static struct sim_disk disk;

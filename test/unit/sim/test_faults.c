@@ -1,5 +1,5 @@
 /* The table of faults, and lists of faults in the form that a user writes. */
-#include "sim/faults/sim_faults.h"
+#include "test/sim/faults/sim_faults.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /* The checker of histories, with histories that are known to be valid or invalid. */
-#include "sim/checks/sim_history.h"
+#include "test/sim/checks/sim_history.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * Compares the checker of histories with a very simple one that tries every order of the operations. Both must agree on
  * thousands of tiny histories, with and without mistakes.
  */
-#include "sim/checks/sim_history.h"
+#include "test/sim/checks/sim_history.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* The keeper decides which members may be damaged at a time, makes sure that the damage can be noticed, and knows when
    a member has recovered. */
-#include "sim/faults/sim_keeper.h"
+#include "test/sim/faults/sim_keeper.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,8 +12,8 @@
 #include "base/mem.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/log_format.h"
-#include "sim/clients/sim_workload.h"
-#include "sim/ports/sim_damage.h"
+#include "test/sim/clients/sim_workload.h"
+#include "test/sim/ports/sim_damage.h"
 
 #define STATE "/data/state"
 

@@ -1,6 +1,6 @@
 /* The box between members forwards whole frames, however the stream is cut. Frames are dropped or repeated only by its
    rules. */
-#include "sim/faults/sim_middle_box.h"
+#include "test/sim/faults/sim_middle_box.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* The simulated network: streams are ordered and lossless, however they are cut. Partitions delay them, and crashes
    reset them. */
-#include "sim/ports/sim_net.h"
+#include "test/sim/ports/sim_net.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

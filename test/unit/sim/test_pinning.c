@@ -8,9 +8,9 @@
 
 #include "../quick.h"
 #include "replog/files/slots.h"
-#include "sim/clients/sim_tokens.h"
-#include "sim/faults/sim_attacker.h"
-#include "sim/sweeps/sim_script.h"
+#include "test/sim/clients/sim_tokens.h"
+#include "test/sim/faults/sim_attacker.h"
+#include "test/sim/sweeps/sim_script.h"
 
 #define WITHIN (60 * TIME_NS_PER_S)
 #define FOUNDERS 3u

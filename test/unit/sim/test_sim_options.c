@@ -12,7 +12,7 @@
 #include <stdio.h>
 
 #include "base/types.h"
-#include "sim/program/sim_options.h"
+#include "test/sim/program/sim_options.h"
 
 struct reading {
     struct sim_options options;

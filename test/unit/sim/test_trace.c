@@ -1,6 +1,6 @@
 #define _GNU_SOURCE 1
 /* The ring of trace lines, the nodes that a text names, and the lines that are shown after a failure. */
-#include "sim/sim_trace.h"
+#include "test/sim/sim_trace.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

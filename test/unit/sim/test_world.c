@@ -1,5 +1,5 @@
 /* Simulated time: the order of events, cancelling, pauses, and the same trace for the same seed. */
-#include "sim/ports/sim_loop.h"
+#include "test/sim/ports/sim_loop.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

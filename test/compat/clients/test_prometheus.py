@@ -1,0 +1,334 @@
+#!/usr/bin/env python3
+"""Tests the alerts of deploy/prometheus and the dashboard of deploy/grafana. Prometheus' own promtool evaluates them with the
+metrics of real nodes.
+
+An alert may need ten minutes. The test doesn't wait for them: each reading of the metrics counts as a minute. So the cause of an
+alert is created again and again, with a reading after each time.
+"""
+
+# needs: promtool
+
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(REPOSITORY / "test/e2e"))
+
+import backup_reports as reports  # noqa: E402
+import cluster as e2e  # noqa: E402
+
+DEPLOY = REPOSITORY / "deploy/prometheus"
+ALERTS = (DEPLOY / "alerts.yaml").read_text()
+PROMTOOL = shutil.which("promtool") or str(REPOSITORY / "build/promtool/usr/bin/promtool")
+DASHBOARD = (REPOSITORY / "deploy/grafana/coracle.json").read_text()
+METRICS = set(re.findall(r"\b(?:etcd|grpc_server|coracle|process)_\w+", ALERTS + DASHBOARD))
+JOB = "coracle-etcd"
+
+# Replaces functions of the C library, to make syncs slow.
+# Disables io_uring, as in many containers, because the kernel's own writes can't be slowed down here.
+SLOW_SYNC = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/uio.h>
+#include <unistd.h>
+static void *slow(const char *name)
+{
+    if (access(getenv("SLOW_SYNC_WHILE"), F_OK) == 0) usleep(600000);
+    return dlsym(RTLD_NEXT, name);
+}
+int fdatasync(int file)
+{
+    return ((int (*)(int))slow("fdatasync"))(file);
+}
+ssize_t pwritev64v2(int file, const struct iovec *parts, int count, off64_t offset, int flags)
+{
+    void *own = flags & RWF_DSYNC ? slow("pwritev64v2") : dlsym(RTLD_NEXT, "pwritev64v2");
+    return ((ssize_t (*)(int, const struct iovec *, int, off64_t, int))own)(file, parts, count, offset, flags);
+}
+int io_uring_queue_init(unsigned entries, void *ring, unsigned flags)
+{
+    return -EPERM;
+}
+"""
+
+
+def metrics_of(node):
+    """Returns None if the node doesn't answer."""
+    try:
+        return node.metrics() if node.running() else None
+    except e2e.Unavailable:
+        return None
+
+
+class Recording:
+    """The data that Prometheus would have stored about some nodes: for each series a value, or none, for each minute."""
+
+    def __init__(self, nodes):
+        self.nodes = nodes
+        self.minutes = 0
+        self.series = {}
+
+    def note(self, series, node, value):
+        name, _, labels = series.partition("{")
+        labels = labels.rstrip("}")
+        key = f'{name}{{job="{JOB}",instance="{node.name}"{"," if labels else ""}{labels}}}'
+        values = self.series.setdefault(key, [])
+        values += ["_"] * (self.minutes - len(values)) + [repr(value)]
+
+    def minute(self, days_later=0):
+        """`days_later` is added to the ages that the nodes report."""
+        for node in self.nodes:
+            found = metrics_of(node)
+            self.note("up", node, 0 if found is None else 1)
+            for series, value in (found or {}).items():
+                if series.partition("{")[0] in METRICS:
+                    self.note(series, node, value + days_later * 86400 * ("_age_seconds" in series))
+        self.minutes += 1
+
+    def judge(self, selector, alerts):
+        """Returns "" if exactly these alerts fired among those that the selector matches. Otherwise returns promtool's
+        output."""
+        expression = f'group by (alertname) (last_over_time(ALERTS{{alertstate="firing"{selector}}}[1d]))'
+        return self.evaluate({expression: [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in alerts]})
+
+    def evaluate(self, expected):
+        """Returns "" if each expression has the expected samples. Otherwise returns promtool's output."""
+        series = [{"series": name, "values": " ".join(values)} for name, values in self.series.items()]
+        now = f"{self.minutes}m"
+        expected = [{"expr": expression, "eval_time": now, "exp_samples": samples} for expression, samples in expected.items()]
+        test = {
+            "rule_files": [str(DEPLOY / "alerts.yaml")],
+            "evaluation_interval": "1m",
+            "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": expected}],
+        }
+        with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+            json.dump(test, file)  # JSON is also YAML
+            file.flush()
+            result = subprocess.run([PROMTOOL, "test", "rules", file.name], capture_output=True, text=True)
+        return "" if result.returncode == 0 else result.stdout + result.stderr
+
+
+class AlertsTest(e2e.TestCase):
+    def assert_fire(self, recording, *alerts):
+        self.assertEqual(recording.judge(f',alertname=~"{"|".join(alerts)}"', alerts), "")
+
+    def assert_quiet(self, recording):
+        self.assertEqual(recording.judge("", []), "")
+
+    def started(self, size, settings=None):
+        cluster = self.cluster(size, settings).start()
+        cluster.wait_until_writable()
+        return cluster
+
+    def put(self, node, key, value="1"):
+        """Puts a key over gRPC."""
+        return e2e.coracle("put", key, value, f"--endpoints={node.endpoint()}").returncode
+
+    def back_up(self, node):
+        """Makes a backup, and reports a healthy archive that has passed its drill."""
+        self.assertEqual(e2e.coracle("backup", self.directory() / "today.snap", f"--endpoints={node.endpoint()}").returncode, 0)
+        self.assertTrue(reports.report(node, reports.SAFE, "s3://good"))
+        self.assertTrue(reports.report(node, reports.DRILL_PASSED, "s3://good"))
+
+    def test_files(self):
+        for command in (["check", "rules", "alerts.yaml"], ["check", "config", "prometheus.yaml"]):
+            subprocess.run([PROMTOOL, *command], cwd=DEPLOY, check=True, capture_output=True)
+        self.assertIn(f"job_name: {JOB}", (DEPLOY / "prometheus.yaml").read_text())
+
+    def test_each_alert_is_tested(self):
+        fired = set(re.findall(r'"(Coracle\w+)"', pathlib.Path(__file__).read_text()))
+        self.assertEqual(fired, set(re.findall(r"- alert: (\w+)", ALERTS)))
+
+    def test_ordinary_load(self):
+        """Includes a restart."""
+        cluster = self.started(3)
+        recording = Recording(cluster.nodes)
+        stopped = cluster.followers()[0]
+        for minute in range(40):
+            if minute % 10 == 0:
+                self.back_up(cluster.wait_for_leader())
+            if minute == 20:
+                stopped.stop()
+            if minute == 22:
+                stopped.start()
+                cluster.wait_until_writable()
+            for node in cluster.running():
+                self.assertEqual(self.put(node, f"by-{node.name}", str(minute)), 0)
+                with node.client() as client:
+                    self.assertEqual(client.put(f"{minute}", "x" * 100).status, 200)
+                    self.assertEqual(client.get(f"by-{node.name}").status, 200)
+            recording.minute()
+        self.assert_quiet(recording)
+
+    def test_members_that_are_away(self):
+        cluster = self.started(3)
+        recording = Recording(cluster.nodes)
+        first, second = cluster.followers()
+        first.kill()
+        for _ in range(8):
+            recording.minute()
+        second.kill()
+        (left,) = cluster.running()
+        e2e.wait_until(lambda: left.metrics()["etcd_server_has_leader"] == 0, "the last member steps down")
+        for _ in range(8):
+            recording.minute()
+        self.assert_fire(
+            recording, "CoracleMemberDown", "CoraclePeerUnreachable", "CoracleMajorityLost", "CoracleNoLeader"
+        )
+
+    def test_dashboard(self):
+        """Each query of the dashboard must return something, and may only use existing metrics."""
+        queries = [target["expr"] for panel in json.loads(DASHBOARD)["panels"] for target in panel["targets"]]
+        self.assertGreater(len(queries), 10)
+        cluster = self.started(3)
+        recording = Recording(cluster.nodes)
+        away = cluster.followers()[0]
+        self.back_up(away)
+        for minute in range(15):
+            if minute == 3:
+                away.stop()
+            for number in range(5):
+                self.assertEqual(self.put(cluster.running()[0], f"{number}"), 0)
+            recording.minute()
+        shown = {series.partition("{")[0] for series in recording.series} | {"up"}
+        self.assertEqual(METRICS - shown, {"coracle_certificate_days_left"})  # only nodes with TLS have this one
+        present = [{"labels": "{}", "value": 1}]
+        expressions = [query.replace("$job", JOB).replace("$__rate_interval", "5m") for query in queries]
+        self.assertEqual(recording.evaluate({f"count({expression}) > bool 0": present for expression in expressions}), "")
+
+    def test_archives_in_trouble(self):
+        """The healthy archives hide nothing."""
+        (node,) = self.started(1).nodes
+        self.back_up(node)
+        self.assertTrue(reports.report(node, reports.SAFE, 'host:/a "dead" \\ one', age_s=600))
+        self.assertTrue(reports.report(node, reports.UNRESTORABLE, "s3://taken"))
+        self.assertTrue(reports.report(node, reports.DRILL_FAILED, "s3://drilled"))
+        for number in range(16):
+            self.assertTrue(reports.report(node, reports.SAFE, f"s3://{number}"))
+        recording = Recording([node])
+        for _ in range(8):
+            recording.minute()
+        self.assert_fire(
+            recording, "CoracleArchiveBehind", "CoracleArchiveProblem", "CoracleRestoreDrillFailed", "CoracleArchiveNotMonitored"
+        )
+
+    def test_timers_that_have_stopped(self):
+        (node,) = self.started(1).nodes
+        self.back_up(node)
+        recording = Recording([node])
+        for _ in range(8):
+            recording.minute(days_later=15)
+        self.assert_fire(recording, "CoracleBackupOverdue", "CoracleRestoreDrillOverdue")
+
+    def test_leaders_that_change(self):
+        cluster = self.started(3)
+        recording = Recording(cluster.nodes)
+        recording.minute()
+        for _ in range(5):
+            leader = cluster.wait_for_leader()
+            target = next(node for node in cluster.nodes if node is not leader)
+            (series,) = [name for name in target.metrics() if name.startswith("etcd_server_id{")]
+            number = int(series.split('"')[1], 16)
+            body = {"targetID": str(number)}
+            answer = leader.request("POST", "/v3/maintenance/transfer-leadership", body)
+            self.assertEqual(answer.status, 200, answer.body)
+            e2e.wait_until(lambda: cluster.leader() is target, "the other one leads")
+            recording.minute()
+        self.assert_fire(recording, "CoracleManyLeaderChanges")
+
+    def test_a_store_that_grows(self):
+        """The store grows up to its quota, and then clients continue to write."""
+        cluster = self.started(1, {"quota-bytes": 2 << 20})
+        (node,) = cluster.nodes
+        recording = Recording(cluster.nodes)
+        refused = 0
+        while refused < 10:
+            self.assertLess(recording.minutes, 100, "the quota isn't enforced")
+            number = recording.minutes
+            answer = node.request("POST", "/v3/kv/put", {"key": f"{number:04}", "value": "x" * 80000})
+            refused += answer.status != 200
+            recording.minute()
+        self.assert_fire(
+            recording, "CoracleQuotaReachedSoon", "CoracleQuotaNearlyReached", "CoracleAlarm", "CoracleRequestsFail"
+        )
+
+    def test_slow_disks(self):
+        cluster = self.cluster(3)
+        library, mark = cluster.directory / "slow_sync.so", cluster.directory / "slow"
+        source = cluster.directory / "slow_sync.c"
+        source.write_text(SLOW_SYNC)
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+        for node in cluster.nodes:
+            sanitizers = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+            node.environment = {"LD_PRELOAD": str(library), "SLOW_SYNC_WHILE": str(mark), "ASAN_OPTIONS": sanitizers}
+        cluster.start()
+        cluster.wait_until_writable()
+        recording = Recording(cluster.nodes)
+        recording.minute()
+        mark.touch()
+        for _ in range(12):
+            self.assertEqual(self.put(cluster.nodes[0], "k"), 0)
+            recording.minute()
+        self.assert_fire(recording, "CoracleDiskSlow", "CoracleRequestsSlow")
+
+    def test_members_that_answer_slowly(self):
+        cluster = self.started(3, {"election-timeout": 5000})
+        recording = Recording(cluster.nodes)
+        recording.minute()
+        leader, followers = cluster.wait_for_leader(), cluster.followers()
+        for _ in range(12):
+            for node in followers:
+                node.pause()
+            reader = threading.Thread(target=leader.request, args=("GET", "/v1/data/are-you-there"))
+            reader.start()
+            reader.join(0.4)
+            for node in followers:
+                node.resume()
+            reader.join()
+            recording.minute()
+        self.assert_fire(recording, "CoraclePeersSlow")
+
+    def test_a_certificate_that_ends(self):
+        directory = self.directory()
+        for command in (["init"], ["node", "n1", "--days=13"]):
+            self.assertEqual(e2e.coracle("cert", *command, f"--cert-dir={directory}").returncode, 0)
+        cluster = self.cluster(1)
+        flags = (f"--peer-cert-file={directory}/n1.crt", f"--peer-key-file={directory}/n1.key")
+        cluster.nodes[0].flags = [*cluster.nodes[0].flags, *flags]
+        cluster.start().wait_until_writable()
+        recording = Recording(cluster.nodes)
+        for _ in range(62):
+            recording.minute()
+        self.assert_fire(recording, "CoracleCertificateEnds")
+
+    def test_a_log_that_is_damaged(self):
+        """The other members would have to tell the member what it lost, but one of them is down."""
+        cluster = self.started(3)
+        for number in range(30):
+            self.assertEqual(cluster.nodes[0].request("PUT", f"/v1/data/{number}", b"x" * 1000).status, 200)
+        cluster.wait_until_equal()
+        damaged, away = cluster.followers()
+        away.kill()
+        damaged.kill()
+        with open(damaged.data / "log/log-0000000000000001.seg", "r+b") as file:
+            file.seek(12000)
+            file.write(b"\xff" * 12000)
+        damaged.start()
+        e2e.wait_until(lambda: (metrics_of(damaged) or {}).get("coracle_raft_recovering") == 1, "it knows of its damage")
+        recording = Recording(cluster.nodes)
+        for _ in range(20):
+            recording.minute()
+        self.assert_fire(recording, "CoracleMemberUncertain", "CoracleDamage")
+
+
+if __name__ == "__main__":
+    e2e.main()

@@ -1,0 +1,306 @@
+#!/usr/bin/env python3
+"""Runs etcd's own end-to-end tests, unchanged. The tests start this program under the name `etcd`, with etcd's flags.
+
+`./dev test --etcd` runs all of the tests below. Without it, only those in COMMON run, unencrypted, and those in A_FEW.
+
+Each test runs alone, in a copy of etcd's folders and with its own network. As many run at once as there are cores. If all
+subtests of a test were skipped, it fails here, because it has tested nothing. The output of each test is in LOGS.
+
+157 of the 220 functions of tests/e2e are listed below. These are left out, because they can't pass:
+
+- Failpoints. These tests need a special build of etcd. With a release of etcd, they are skipped completely or partly:
+  TestCtlV3ConsistentMemberList, TestDefragNoSpace, TestFailoverOnDefrag, TestIssue20271, TestLeaseRevoke…,
+  TestRecoverSnapshotBackend, TestReproduce17780, TestReproduce19406, TestResumeCompactionOnTombstone, TestSnapDB….
+- etcd's previous release, in the same cluster or on the same data. Without it, these tests are skipped too:
+  TestClusterUpgradeAfterPromotingMembers, TestDowngrade…, TestMixVersions…, TestReleaseUpgrade…,
+  TestV2DeprecationSnapshot….
+- etcd's own files. These tests damage or read its database: TestBreakConsistentIndexNewerThanSnapshot,
+  TestCompactHashCheckDetectCorruption…, TestEtcdCorruptHash, TestPeriodicCheckDetectsCorruption, TestEtctlutlMigrate,
+  TestForceNewCluster_MemberCount, TestRestoreCompactionRevBump, TestHTTPLivezReadyzHandler.
+- Messages of Go's libraries in the log: TestV2DeprecationNotYet. A setting of the v2 store, which doesn't exist here:
+  TestV2DeprecationEnforceDefaultValue.
+- Metrics of Go's runtime and of bbolt: TestNoMetricsMissing.
+- Clusters without all founders: TestEtcdPeerCNAuth, …MultiCNAuth and …NameAuth found a cluster of three with two members,
+  and TestEtcdPeerLocalAddr with one. Here all founders have to meet (docs/RECOVERY.md).
+- TestHTTPHealthHandler fills the quota with versions of one key, but here history is compacted to make room. The test also
+  cuts off a member with a proxy in front of it, but this member's own connections don't use the proxy.
+- TestCtlV3GetFormat expects the cluster id that etcd would generate.
+- Parts of etcd that Coracle doesn't have (docs/ETCD.md): TestGateway, and …UsingV3Discovery….
+- TestGrpcproxyAndCommonName and TestGrpcproxyAndListenCipherSuite test the flags of etcd's gRPC proxy, which doesn't exist
+  here. etcd's own proxy works with our nodes: see E2E_PROXY.
+- TestWatchDelay… allow 150 ms for an event while ten clients read as much as they can. On a busy machine, they also fail
+  with a real etcd."""
+
+# needs: go
+
+import concurrent.futures
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import time
+import unittest
+
+HERE = pathlib.Path(__file__).resolve().parent
+BINARY = os.environ.get("CORACLE_BINARY", str(HERE.parents[2] / "build" / "release" / "coracle"))
+MODULE = "go.etcd.io/etcd/tests/v3"
+
+COMMON = """
+    TestAlarmlistOnMemberRestart TestCompact TestDefragOnline TestEndpointHashKV TestEndpointHealth TestEndpointStatus
+    TestKVDelete TestKVGet TestKVGetNoQuorum TestKVGetStream TestKVPut TestLeaseGrantAndList TestLeaseGrantKeepAliveOnce
+    TestLeaseGrantRevoke TestLeaseGrantTimeToLive TestLeaseGrantTimeToLiveExpired TestMemberAdd TestMemberList
+    TestMemberRemove TestStatus TestTxnFail TestTxnSucc TestVerifyHashKVAfterCompactAndDefrag TestWaitLeader TestWatch
+"""
+COMMON_SLOW = """
+    TestVerifyHashKVAfterCompact TestVerifyHashKVAfterCompactOnLastTombstone
+    TestVerifyHashKVAfterTwoCompactsOnTombstone TestWaitLeader_MemberStop
+"""
+E2E = """
+    TestBootstrapDefragFlag TestClusterVersion TestCtlV3CompletionBash TestCtlV3DefragOffline
+    TestCtlV3LeaseKeepAliveNoTLS TestCtlV3LeaseKeepAliveNoTLSDisableFastKeepAlive TestCtlV3LinearizableRead
+    TestCtlV3MemberAddAsLearnerWithOneMemberDown TestCtlV3MemberListSerializable TestCtlV3MemberUpdateNoTLS
+    TestCtlV3SerializableRead TestCtlV3Snapshot TestCtlV3SnapshotCorrupt TestCtlV3SnapshotStatusBeforeRestore
+    TestCtlV3SnapshotVersion TestCtlV3WatchInteractiveNoTLS TestCtlV3WatchNoTLS
+    TestCurlV3_MaxStreams_BelowLimit_NoTLS_Medium TestCurlV3_MaxStreams_BelowLimit_NoTLS_Small
+    TestCurlV3_MaxStreams_ReachLimit_NoTLS_Medium TestCurlV3_MaxStreams_ReachLimit_NoTLS_Small
+    TestCurlV3_MaxStreamsNoTLS_BelowLimit_Large TestCurlV3CampaignNoTLS TestCurlV3ClusterOperations
+    TestCurlV3ElectionLeader TestCurlV3KVBasicOperation TestCurlV3KVCompact TestCurlV3KVTxn TestCurlV3LeaseGrantNoTLS
+    TestCurlV3LeaseKeepAliveNoTLS TestCurlV3LeaseLeasesNoTLS TestCurlV3LeaseRevokeNoTLS TestCurlV3LockOperations
+    TestCurlV3MaintenanceAlarmMissiongAlarm TestCurlV3MaintenanceDefragment TestCurlV3MaintenanceDowngrade
+    TestCurlV3MaintenanceHash TestCurlV3MaintenanceHashKV TestCurlV3MaintenanceMoveleader TestCurlV3MaintenanceSnapshot
+    TestCurlV3MaintenanceStatus TestCurlV3ProclaimMissiongLeaderKeyNoTLS TestCurlV3ResignMissiongLeaderKeyNoTLS
+    TestEtcdAdvertiseClientUnix TestEtcdDeprecatedFlags TestEtcdExampleConfig
+    TestEtcdHealthyWithTinySnapshotCatchupEntries TestEtcdMultiPeer TestEtcdUnixPeers TestForceNewCluster
+    TestForceNewCluster_AddLearner_MemberCount TestGracefulShutdown TestInPlaceRecovery TestIssue6361 TestMemberReplace
+    TestMemberReplaceWithLearner TestRemoveNonExistingMember TestReproduce20340 TestRuntimeReconfigDecreaseClusterSize
+    TestRuntimeReconfigGrowClusterSize TestRuntimeReconfigRollingUpgrade TestServerJsonLogging
+    TestSnapshotCatchupEntriesFlag TestTxnRangeConsistency TestUtlV3CompletionBash TestWarningApplyDuration
+"""
+# These tests create users and roles.
+COMMON_USERS = """
+    TestAuthAlarm TestAuthCompact TestAuthDisable TestAuthEnable TestAuthGracefulDisable TestAuthJWTExpire
+    TestAuthJWTOnly TestAuthLeaseGrantLeases TestAuthLeaseKeepAlive TestAuthLeaseLeases TestAuthLeaseRevoke
+    TestAuthLeaseTimeToLive TestAuthLeaseTimeToLiveExpired TestAuthMemberAdd TestAuthMemberList TestAuthMemberRemove
+    TestAuthPrefixPerm TestAuthRevisionConsistency TestAuthRevokeWithDelete TestAuthRoleGet TestAuthRoleList
+    TestAuthRoleRevokeDuringOps TestAuthRoleUpdate TestAuthStatus TestAuthTestCacheReload TestAuthTestInvalidMgmt
+    TestAuthTxn TestAuthUserDeleteDuringOps TestAuthUserGet TestAuthWriteKey TestDefragmentWithInvalidAuth
+    TestDefragmentWithNoAuth TestDefragmentWithRootAuth TestDefragmentWithUserAuth TestHashKVWithInvalidAuth
+    TestHashKVWithNoAuth TestHashKVWithRootAuth TestHashKVWithUserAuth TestRoleAdd_Error TestRoleAdd_Simple
+    TestRoleDelete TestRoleGrantRevokePermission TestRootRole TestStatusWithInvalidAuth TestStatusWithNoAuth
+    TestStatusWithRootAuth TestStatusWithUserAuth TestUserAdd_DuplicateUserNotAllowed TestUserAdd_Simple
+    TestUserChangePassword TestUserDelete TestUserList
+"""
+E2E_USERS = """
+    TestAuth_CVE_2021_28235 TestAuthCluster TestCtlV3AuthAndWatch TestCtlV3AuthAndWatchJWT TestCtlV3AuthCertCN
+    TestCtlV3AuthCertCNAndUsername TestCtlV3AuthCertCNAndUsernameNoPassword
+    TestCtlV3AuthCertCNWithWithConcurrentOperation TestCtlV3AuthEndpointHealth TestCtlV3AuthFromKeyPerm
+    TestCtlV3AuthMemberUpdate TestCtlV3AuthSnapshot TestCtlV3AuthSnapshotJWT TestCtlV3GetAuthStatus
+    TestCtlV3MemberPromoteWithAuthFromFollower TestCtlV3MemberPromoteWithAuthFromLeader TestCtlV3RoleAddTimeout
+    TestCurlV3Auth TestCurlV3AuthClientTLSCertAuth TestCurlV3AuthEnableDisableStatus TestCurlV3AuthRoleBasicOperations
+    TestCurlV3AuthRoleManagePermission TestCurlV3AuthUserBasicOperations TestCurlV3AuthUserGrantRevokeRoles
+    TestWatchWithLowPermissionUser
+"""
+# In these tests, clients, members or both use TLS.
+E2E_ENCRYPTED = """
+    TestConnectionMultiplexing TestConnectionRejectMessage TestCtlV3DelTimeout TestCtlV3DialWithHTTPScheme
+    TestCtlV3Elect TestCtlV3GetCountOnly TestCtlV3GetKeysOnly TestCtlV3GetMinMaxCreateModRev TestCtlV3GetRev
+    TestCtlV3GetRevokedCRL TestCtlV3GetRevokedCRLGRPCOnly TestCtlV3GetTimeout TestCtlV3LeaseKeepAlive
+    TestCtlV3LeaseKeepAliveClientAutoTLS TestCtlV3LeaseKeepAliveClientAutoTLSDisableFastKeepAlive
+    TestCtlV3LeaseKeepAliveClientTLS TestCtlV3LeaseKeepAliveClientTLSDisableFastKeepAlive
+    TestCtlV3LeaseKeepAliveDisableFastKeepAlive TestCtlV3LeaseKeepAlivePeerTLS
+    TestCtlV3LeaseKeepAlivePeerTLSDisableFastKeepAlive TestCtlV3Lock TestCtlV3LockWithCmd TestCtlV3MakeMirror
+    TestCtlV3MakeMirrorModifyDestPrefix TestCtlV3MakeMirrorNoDestPrefix TestCtlV3MakeMirrorWithWatchRev
+    TestCtlV3MemberAdd TestCtlV3MemberAddAsLearner TestCtlV3MemberList TestCtlV3MemberListWithHex TestCtlV3MemberUpdate
+    TestCtlV3MemberUpdateClientAutoTLS TestCtlV3MemberUpdateClientTLS TestCtlV3MemberUpdatePeerTLS
+    TestCtlV3MoveLeaderScenarios TestCtlV3PutClientTLSFlagByEnv TestCtlV3PutIgnoreLease TestCtlV3PutIgnoreValue
+    TestCtlV3PutTimeout TestCtlV3Version TestCtlV3Watch TestCtlV3WatchClientTLS TestCtlV3WatchInteractive
+    TestCtlV3WatchInteractiveClientTLS TestCtlV3WatchInteractivePeerTLS TestCtlV3WatchPeerTLS TestCtlV3WatchTimeout
+    TestCurlV3_MaxStreams_BelowLimit_TLS_Medium TestCurlV3_MaxStreams_BelowLimit_TLS_Small
+    TestCurlV3_MaxStreams_ReachLimit_TLS_Medium TestCurlV3_MaxStreams_ReachLimit_TLS_Small
+    TestCurlV3CipherSuitesMismatch TestCurlV3CipherSuitesValid TestCurlV3Watch TestCurlWatchIssue19509
+    TestDeleteEventDrop_Issue18089 TestEtcdListenMetricsURLsWithMissingClientTLSInfo TestEtcdTLSVersion
+    TestNoErrorLogsDuringNormalOperations TestStartWatcherFromCompactedRevision TestV3LearnerMetricApplyFromSnapshotTest
+    TestV3LearnerMetricRecover TestV3MetricsInsecure TestV3MetricsSecure
+"""
+# These tests run etcd's proxy in front of our nodes.
+E2E_PROXY = "TestGrpcProxyAutoSync TestGrpcProxyTLSVersions"
+# etcd's robustness tests: its own checkers examine clusters whose nodes are killed, replaced or cut off (robustness/).
+ROBUSTNESS = """
+    TestCutOffPuts TestDelayKubernetes TestDropKubernetes TestKillKubernetes TestKillPuts TestReplaceKubernetes
+    TestReplacePuts
+"""
+# The same checkers, with two data members and a witness.
+ROBUSTNESS_WITNESS = """
+    TestWitnessCutOffPuts TestWitnessDelayKubernetes TestWitnessDropKubernetes TestWitnessKillKubernetes
+    TestWitnessKillPuts TestWitnessLostDiskKubernetes TestWitnessLostDiskPuts TestWitnessReplacePuts
+"""
+
+# These run with users, or both with and without encryption.
+A_FEW = "TestAuthLeaseRevoke TestAuthPrefixPerm TestAuthTxn TestRoleAdd_Simple TestTxnSucc TestWatch"
+
+QUICK = bool(os.environ.get("CORACLE_TEST_QUICK"))
+# Skips the subtests with "TLS_" in their names, at any depth.
+UNENCRYPTED = "-test.skip=/TLS_|/./TLS_|/././TLS_|/./././TLS_"
+
+
+# The complete output of each function, also while it runs.
+LOGS = pathlib.Path(os.environ.get("CORACLE_BUILD_DIR", HERE.parents[2] / "build")) / "etcd-suite"
+MINUTES_MAX = 15  # a function that takes longer is ended, and reports where it hung
+# The lowest cost for hashing passwords, as in etcd's integration tests. With the default, tests miss deadlines on a busy
+# machine.
+ENVIRONMENT = {**os.environ, "ETCD_BCRYPT_COST": "4"}
+ATTEMPTS = 3
+BUSY = 0.5  # share of the time in which a process waited for a core
+TOO_LATE = re.compile(r"deadline exceeded|timed? ?out|took too long", re.IGNORECASE)
+
+
+def own_network():
+    """Returns the beginning of a command that gives it its own network and processes, if this user may do that.
+
+    etcd's tests use fixed ports, and leave processes behind when they fail.
+    """
+    prefix = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    prefix += ["sh", "-c", 'ip link set lo up && "$@"', "sh"]
+    works = shutil.which("unshare") and subprocess.run([*prefix, "true"], capture_output=True).returncode == 0
+    return prefix if works else []
+
+
+OWN_NETWORK = own_network()
+
+
+def cores_waited_for():
+    """Returns for how many seconds since the machine's start a process had to wait for a core."""
+    try:
+        pressure = pathlib.Path("/proc/pressure/cpu").read_text()
+    except OSError:  # unknown: then the machine counts as busy
+        return time.monotonic()
+    return int(re.search(r"^some .*total=(\d+)", pressure)[1]) / 1e6
+
+
+def go(*words):
+    return subprocess.run(["go", *words], cwd=HERE, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+class Suite(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        if hasattr(Suite, "programs"):  # both classes share it
+            return
+        directory = tempfile.TemporaryDirectory()
+        unittest.addModuleCleanup(directory.cleanup)
+        Suite.directory = pathlib.Path(directory.name)
+        Suite.programs = Suite.directory / "bin"
+        cls.programs.mkdir()
+        (cls.programs / "etcd").symlink_to(pathlib.Path(BINARY).resolve())
+        # creates the data from which `etcd` starts
+        (cls.programs / "etcdutl").symlink_to(pathlib.Path(BINARY).resolve())
+        go("build", "-o", str(cls.programs / "etcdctl"), "go.etcd.io/etcd/etcdctl/v3")
+        cls.copy_folders()
+
+    @classmethod
+    def copy_folders(cls):
+        """Copies the folders as they are in etcd's repository, because the tests write to them, and one reads a file in
+        the root."""
+        Suite.tests = cls.directory / "tests"
+        module = json.loads(go("mod", "download", "-json", MODULE))
+        root = json.loads(go("mod", "download", "-json", f"go.etcd.io/etcd/v3@{module['Version']}"))["Dir"]
+        shutil.copytree(pathlib.Path(module["Dir"]) / "fixtures", cls.tests / "fixtures", copy_function=shutil.copyfile)
+        shutil.copyfile(pathlib.Path(root) / "etcd.conf.yml.sample", cls.tests.parent / "etcd.conf.yml.sample")
+
+    def run_package(self, package, names, *options, programs=None):
+        program = self.programs / f"{package}.test"
+        if not program.exists():
+            target = "./robustness" if package == "robustness" else f"{MODULE}/{package}"
+            go("test", "-c", "-tags=e2e,suite", "-o", str(program), target)
+        options = [f"-bin-dir={programs or self.programs}", "-test.v", f"-test.timeout={MINUTES_MAX}m", *options]
+        logs = LOGS / self._testMethodName
+        shutil.rmtree(logs, ignore_errors=True)
+        logs.mkdir(parents=True)
+
+        def run(name):
+            """Runs one function. Returns whether it passed, and whether it should run again. Its output goes to a file."""
+            start, waited = time.monotonic(), cores_waited_for()
+            # Some functions leave data in the folder in which they run.
+            with tempfile.TemporaryDirectory(dir=self.tests) as folder, open(logs / name, "w") as log:
+                command = [*OWN_NETWORK, program, f"-test.run=^{name}$", *options]
+                done = subprocess.run(command, cwd=folder, env=ENVIRONMENT, stdout=log, stderr=subprocess.STDOUT)
+            seconds = time.monotonic() - start
+            output = (logs / name).read_text(errors="replace")
+            skipped = "    --- SKIP: " in output and "    --- PASS: " not in output
+            # Two functions end a node without waiting for it. Each function runs alone here, so this final check also
+            # fails with a real etcd.
+            ended = done.returncode == 0 or "Unexpected goroutines running after all test" in output
+            passed = ended and re.search(rf"^--- PASS: {name} ", output, re.MULTILINE) and not skipped
+            busy = cores_waited_for() - waited > BUSY * seconds
+            print(f"{'passed' if passed else 'FAILED'} {name} {seconds:.0f} s", flush=True)
+            return passed, busy and TOO_LATE.search(output)
+
+        names = names.split()
+        with concurrent.futures.ThreadPoolExecutor(os.cpu_count() if OWN_NETWORK else 1) as pool:
+            outcomes = dict(zip(names, pool.map(run, names)))
+        # etcd's tests have deadlines. If a function missed one on a busy machine, it is repeated alone.
+        for attempt in range(1, ATTEMPTS):
+            for name, (passed, again) in outcomes.items():
+                if not passed and again:
+                    (logs / name).rename(logs / f"{name}.{attempt}")
+                    outcomes[name] = run(name)
+        failed = [name for name, (passed, _) in outcomes.items() if not passed]
+        ends = [(logs / name).read_text(errors="replace")[-20000:] for name in failed]
+        self.assertEqual(failed, [], f"see {logs}\n" + "\n".join(ends))
+
+
+class Common(Suite):
+    def test_common(self):
+        self.run_package("common", *([COMMON, UNENCRYPTED] if QUICK else [COMMON + COMMON_SLOW]))
+
+    def test_common_users(self):
+        self.run_package("common", A_FEW if QUICK else COMMON_USERS)
+
+
+if not QUICK:  # ./dev test --etcd
+
+    class EndToEnd(Suite):
+        def test_e2e(self):
+            self.run_package("e2e", E2E)
+
+        def test_e2e_users(self):
+            self.run_package("e2e", E2E_USERS)
+
+        def test_e2e_encrypted(self):
+            self.run_package("e2e", E2E_ENCRYPTED)
+
+        def test_e2e_proxy(self):
+            with tempfile.TemporaryDirectory() as directory:
+                programs = pathlib.Path(directory)
+                go("build", "-o", str(programs / "real-etcd"), "go.etcd.io/etcd/server/v3")
+                (programs / "etcdctl").symlink_to(self.programs / "etcdctl")
+                (programs / "etcd").write_text(f"""#!/bin/sh
+[ "$1" != grpc-proxy ] || exec {programs}/real-etcd "$@"
+exec {pathlib.Path(BINARY).resolve()} etcd "$@"
+""")
+                (programs / "etcd").chmod(0o755)
+                self.run_package("e2e", E2E_PROXY, programs=programs)
+
+        def test_robustness(self):
+            self.run_package("robustness", ROBUSTNESS)
+
+        def test_robustness_witness(self):
+            self.run_package("robustness", ROBUSTNESS_WITNESS)
+
+        def test_our_etcdctl(self):
+            """Repeats the tests of etcdctl with our program under that name."""
+            with tempfile.TemporaryDirectory() as directory:
+                programs = pathlib.Path(directory)
+                for tool in ("etcd", "etcdctl"):
+                    (programs / tool).symlink_to(pathlib.Path(BINARY).resolve())
+                (programs / "etcdutl").symlink_to(self.programs / "etcdutl")
+                # Our etcdctl says at once that a certificate was revoked, and these tests wait for a timeout's text.
+                names = re.findall(r"TestCtlV3(?!GetRevokedCRL)\w+", E2E + E2E_USERS + E2E_ENCRYPTED)
+                self.run_package("e2e", " ".join(names), programs=programs)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,57 @@
+#!/usr/bin/env python3
+"""Checks docs/openapi.yaml against a node: Schemathesis derives good and bad requests from it, and compares the answers."""
+
+# needs: python3-venv
+
+import os
+import pathlib
+import subprocess
+import sys
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(ROOT / "test" / "e2e"))
+
+import cluster as e2e  # noqa: E402
+
+SCHEMATHESIS = "schemathesis==4.32.5"
+# Every run sends the same requests by default. CORACLE_OPENAPI_SEED selects others, and CORACLE_OPENAPI_EXAMPLES sets their
+# number.
+SEED = os.environ.get("CORACLE_OPENAPI_SEED", "1")
+EXAMPLES = os.environ.get("CORACLE_OPENAPI_EXAMPLES", "5" if e2e.QUICK else "10")
+
+
+def schemathesis():
+    """Returns the program, which is installed in its own environment and kept after the test."""
+    folder = ROOT / "build" / "openapi" / SCHEMATHESIS
+    program = folder / "bin" / "schemathesis"
+    if not program.exists():
+        subprocess.run([sys.executable, "-m", "venv", "--clear", folder], check=True)
+        subprocess.run([folder / "bin" / "pip", "install", "--quiet", SCHEMATHESIS], check=True)
+    return program
+
+
+class OpenApi(e2e.TestCase):
+    def test_a_node_does_what_the_file_says(self):
+        cluster = self.cluster(1, {}).start()
+        cluster.wait_for_leader()
+        done = subprocess.run(
+            [
+                *[schemathesis(), "--no-color", "--config-file", pathlib.Path(__file__).with_name("schemathesis.toml")],
+                *["run", ROOT / "docs" / "openapi.yaml", "--url", f"http://{cluster.nodes[0].endpoint()}"],
+                *["--exclude-operation-id", "watch"],  # the answer never ends
+                *["--phases", "examples,coverage,fuzzing", "--max-examples", EXAMPLES, "--continue-on-failure"],
+                *["--generation-database", "none", "--seed", SEED],
+            ],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            env={**os.environ, "SCHEMATHESIS_HOOKS": str(pathlib.Path(__file__).with_name("hooks.py"))},
+        )
+        print(done.stdout)
+        self.assertEqual(done.returncode, 0)
+        cluster.assert_alive()
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,374 @@
+#!/usr/bin/env python3
+"""Uses the console in a real browser, against real nodes."""
+
+# needs: chromium chromium-driver libnss3-tools openssl
+
+import base64
+import json
+import pathlib
+import tempfile
+import threading
+import time
+import unittest
+
+import cluster as e2e
+from browser import Browser
+
+KEYS = 20_000 if e2e.QUICK else 1_000_000
+CHANGES_A_SECOND = 5000
+
+
+def encode(data):
+    return base64.b64encode(data).decode()
+
+
+class Console(e2e.TestCase):
+    def setUp(self):
+        self.browser = Browser()
+        self.addCleanup(self.browser.close)
+
+    def begin(self, size=3, **settings):
+        cluster = e2e.Cluster(size, settings)
+        self.addCleanup(cluster.close)
+        cluster.start().wait_until_writable()
+        return cluster
+
+    def open(self, node, page="cluster", scheme="http"):
+        self.browser.open(f"{scheme}://localhost:{node.api_port}/console/#/{page}")
+
+    def put(self, node, key, value):
+        return node.request("PUT", f"/v1/data/{key}", value.encode()).status
+
+    def value(self, node, key):
+        return node.request("GET", f"/v1/data/{key}").json()["v"]
+
+    def call(self, node, method, request):
+        answer = node.request("POST", f"/v3/{method}", json.dumps(request).encode())
+        self.assertEqual(answer.status, 200, answer.body)
+        return answer.json()
+
+    def tearDown(self):
+        self.assertEqual(self.browser.errors(), [])
+
+
+class Cluster(Console):
+    def test_the_first_sentence(self):
+        """A well cluster, one without a member, one without a quorum, and one that is well again."""
+        cluster = self.begin()
+        a, b, c = cluster.nodes
+        self.open(a)
+        self.browser.wait_for("All 3 members serve.", "h1")
+        c.kill()
+        self.browser.wait_for("2 of 3 members serve. The cluster can't lose another one.", "h1")
+        self.browser.wait_for("node-3 can't be reached")
+        b.kill()
+        self.browser.wait_for("Only 1 of 3 members is up.", "h1")
+        b.start()
+        c.start()
+        self.browser.wait_for("All 3 members serve.", "h1")
+
+    def test_an_alarm(self):
+        cluster = self.begin(1, **{"quota-bytes": "1MiB"})
+        node = cluster.nodes[0]
+        self.open(node)
+        self.browser.wait_for("The only member serves.", "h1")
+        for i in range(40):
+            self.put(node, f"large/{i}", "x" * 60_000)
+        self.browser.wait_for("Writes are refused.", "h1")
+        self.browser.wait_for("coracle alarm disarm")
+
+    def begin_with_tls(self, directory, **settings):
+        """Starts a node whose certificates end in nine days."""
+        certs = directory / "certs"
+        e2e.run(e2e.BINARY, "cert", "init", "node-1=127.0.0.1", f"--cert-dir={certs}", "--days=9")
+        files = {"cert-file": certs / "node-1.crt", "key-file": certs / "node-1.key"}
+        cluster = e2e.Cluster(1, {**files, **settings})
+        self.addCleanup(cluster.close)
+        node = cluster.start().nodes[0]
+        e2e.wait_until(lambda: not e2e.is_free(node.api_host, node.api_port), "the node")
+        return node
+
+    def test_a_certificate_that_ends(self):
+        with tempfile.TemporaryDirectory() as directory:
+            node = self.begin_with_tls(pathlib.Path(directory))
+            self.open(node, scheme="https")
+            self.browser.wait_for("The only member serves.", "h1")
+            self.browser.wait_for("A certificate of node-1 ends in 8 days")
+            self.browser.wait_for("coracle cert node node-1 --renew")
+
+    def test_client_certificates(self):
+        """The browser has root's certificate. A policy chooses it, as a person would in the browser's dialog."""
+        policy = pathlib.Path("/etc/chromium/policies/managed/coracle-test.json")
+        with tempfile.TemporaryDirectory() as directory:
+            directory = pathlib.Path(directory)
+            node = self.begin_with_tls(directory, **{"client-cert-auth": "true", "trusted-ca-file": directory / "certs/ca.crt"})
+            store, pack = directory / ".pki" / "nssdb", directory / "root.p12"
+            store.mkdir(parents=True)
+            pair = ("-in", str(directory / "certs/root.crt"), "-inkey", str(directory / "certs/root.key"))
+            e2e.run("openssl", "pkcs12", "-export", *pair, "-out", str(pack), "-passout", "pass:")
+            e2e.run("certutil", "-N", "-d", f"sql:{store}", "--empty-password")
+            e2e.run("pk12util", "-i", str(pack), "-d", f"sql:{store}", "-W", "")
+            policy.parent.mkdir(parents=True, exist_ok=True)
+            policy.write_text(json.dumps({"AutoSelectCertificateForUrls": [json.dumps({"pattern": "https://localhost", "filter": {}})]}))
+            self.addCleanup(policy.unlink)
+            with Browser(home=directory) as browser:
+                browser.open(f"https://localhost:{node.api_port}/console/")
+                browser.wait_for("The only member serves.", "h1")
+                browser.open(f"https://localhost:{node.api_port}/console/#/live")
+                browser.wait_for("0 so far")
+
+    def test_the_leader_dies(self):
+        cluster = self.begin()
+        leader = cluster.wait_for_leader()
+        self.open(cluster.followers()[0])
+        self.browser.wait_for(f"{leader.name} leads")
+        leader.kill()
+        next_leader = cluster.wait_for_leader()
+        self.browser.wait_for(f"{next_leader.name} leads")
+
+
+class Keys(Console):
+    def test_two_people_edit_one_key(self):
+        cluster = self.begin(1)
+        node = cluster.nodes[0]
+        self.put(node, "app/colour", "blue")
+        self.open(node, "keys/app/?key=app/colour")
+        self.browser.click("Edit")
+        self.browser.type("textarea", "green")
+        self.browser.click("Review the change")
+        self.browser.wait_for("− blue", "dialog:last-of-type")
+        self.put(node, "app/colour", "red")
+        self.browser.click("Save")
+        self.browser.wait_for("Somebody else has changed this key meanwhile.", "dialog:last-of-type")
+        self.assertEqual(self.value(node, "app/colour"), "red")
+
+        self.open(node, "keys/app/?key=app/colour")
+        self.browser.wait_for("red")
+        self.browser.click("Put back")
+        self.browser.wait_for("blue", "dialog")
+        self.browser.click("Put back")
+        e2e.wait_until(lambda: self.value(node, "app/colour") == "blue", "the old value")
+
+    def test_a_folder_is_deleted(self):
+        cluster = self.begin(1)
+        node = cluster.nodes[0]
+        for key in ("app/tmp/1", "app/tmp/2", "app/keep"):
+            self.put(node, key, "x")
+        self.open(node, "keys/app/tmp/")
+        self.browser.click("Delete folder")
+        self.browser.wait_for("Delete 2 keys?", "dialog")
+        self.browser.type("dialog input", "app/")
+        self.browser.click("Delete 2 keys")
+        self.browser.wait_for("The name isn't the same.", "dialog")
+        self.browser.type("dialog input", "app/tmp/")
+        self.browser.click("Delete 2 keys")
+        self.browser.wait_for("Nothing is here any more.")
+        self.assertEqual(self.value(node, "app/keep"), "x")
+
+    def test_hostile_texts(self):
+        """Keys and values with markup, control characters, no UTF-8, and a megabyte."""
+        cluster = self.begin(1)
+        node = cluster.nodes[0]
+        markup = "<img src=x onerror=alert(1)><script>document.title='broken'</script>"
+        values = {
+            markup.encode().replace(b"/", b""): markup.encode(),
+            b"controls \x01\x1b[31m \xe2\x80\xae": b"\x00\x07\x1b[2J",
+            b"\xff\xfe": bytes(range(256)),
+            b"large": b"x" * (1 << 20),
+        }
+        for key, value in values.items():
+            self.call(node, "kv/put", {"key": encode(key), "value": encode(value)})
+        self.open(node, "keys")
+        self.browser.wait_for("<img src=x onerror=alert(1)>")
+        self.browser.wait_for("controls ␁␛[31m ⟨U+202E⟩")
+        shown = {"<img": markup, "controls": "␀␇␛[2J", "0xfffe": "000000  00 01 02", "large": "Show all 1.0 MB"}
+        for name, text in shown.items():
+            self.browser.click(name)
+            self.browser.wait_for(text)
+        self.browser.click("Show all")
+        e2e.wait_until(lambda: len(self.browser.text("pre")) == 1 << 20, "the whole value")
+        self.assertEqual(self.browser.run("return document.title"), "Coracle")
+
+    def test_a_user_who_may_see_one_prefix(self):
+        cluster = self.begin(1)
+        node = cluster.nodes[0]
+        self.put(node, "app/colour", "blue")
+        self.put(node, "secret", "x")
+        for name in ("root", "alice"):
+            self.call(node, "auth/user/add", {"name": name, "password": "sesame"})
+        self.call(node, "auth/role/add", {"name": "app"})
+        permission = {"permType": "READ", "key": encode(b"app/"), "range_end": encode(b"app0")}
+        self.call(node, "auth/role/grant", {"name": "app", "perm": permission})
+        self.call(node, "auth/user/grant", {"user": "alice", "role": "app"})
+        self.call(node, "auth/user/grant", {"user": "root", "role": "root"})
+        self.call(node, "auth/enable", {})
+        self.open(node, "keys")
+        self.browser.type("dialog input[name=username]", "alice")
+        self.browser.type("dialog input[name=password]", "wrong")
+        self.browser.click("Sign in")
+        self.browser.wait_for("authentication failed", "dialog .problem")
+        self.browser.type("dialog input[name=password]", "sesame")
+        self.browser.click("Sign in")
+        self.browser.wait_for("alice may read:")
+        self.browser.click("app/")
+        self.browser.click("colour")
+        self.browser.wait_for("blue")
+        self.browser.click("Edit")
+        self.browser.type("textarea", "green")
+        self.browser.click("Review the change")
+        self.browser.click("Save")
+        self.browser.wait_for("permission", "dialog:last-of-type")
+        self.browser.run("document.querySelectorAll('dialog').forEach((dialog) => dialog.close())")
+        self.browser.click("Sign out")
+        self.browser.wait_for("Sign in", "dialog")
+
+    def test_many_keys(self):
+        cluster = self.begin(1)
+        node = cluster.nodes[0]
+        e2e.coracle("bench", "--grpc", "--quiet", "--keep", "--op=fill", f"--keys={KEYS}", f"--endpoints={node.endpoint()}", seconds=600)
+        self.open(node, "keys")
+        self.browser.wait_for("Next page")
+        self.assertLessEqual(self.browser.run("return document.querySelectorAll('.keys li').length"), 100)
+        before = self.browser.run("return performance.memory.usedJSHeapSize")
+        for _ in range(10):
+            first = self.browser.text(".keys li")
+            self.browser.click("Next page")
+            e2e.wait_until(lambda: self.browser.text(".keys li") not in ("", first), "the next page")
+        self.assertLess(self.browser.run("return performance.memory.usedJSHeapSize"), before + (20 << 20))
+
+
+class Past(Console):
+    def setUp(self):
+        super().setUp()
+        self.node = self.begin(1).nodes[0]
+
+    def contents(self, prefix):
+        return {item["k"]: item["v"] for item in self.node.request("GET", f"/v1/data?prefix={prefix}&limit=10000").json()["data"]}
+
+    def put_many(self, count):
+        for first in range(0, count, 125):
+            puts = [{"request_put": {"key": encode(b"app/%05d" % i), "value": encode(b"old")}} for i in range(first, min(first + 125, count))]
+            self.call(self.node, "kv/txn", {"success": puts})
+
+    def test_the_history_of_a_key_goes_across_a_deletion(self):
+        self.put(self.node, "app/colour", "first")
+        self.node.request("DELETE", "/v1/data/app/colour")
+        for i in range(10):
+            self.put(self.node, "app/colour", f"shade {i}")
+        self.node.request("DELETE", "/v1/data/app/colour")
+        self.open(self.node, "keys/app/")
+        self.browser.wait_for("deleted", ".keys ul")
+        self.browser.click("colour")
+        self.browser.wait_for("There is no key app/colour.")
+        self.browser.click("Older versions")
+        self.browser.wait_for("first", ".history")
+        changes = self.node.request("GET", "/v1/history?key=app/colour").json()["changes"]
+        shown = self.browser.run("return [...document.querySelectorAll('.history time')].map((time) => [time.dateTime, time.innerText.slice(-8, -6)])")
+        self.assertEqual(shown, [[change["time"], change["time"][-3:-1]] for change in changes])
+        self.assertEqual(self.browser.text(".history").count("deleted"), 2)
+        self.browser.click("Put back")
+        self.browser.wait_for("first", "dialog")
+        self.browser.click("Put back")
+        self.browser.wait_for("Changed")
+        self.assertEqual(self.value(self.node, "app/colour"), "first")
+
+    def test_a_deleted_folder_comes_back_without_a_loss_for_others(self):
+        self.put_many(300)
+        markup = "<img src=x onerror=alert(1)>"
+        for lease, key in ((1, markup), (2, "held"), (3, "released")):
+            self.call(self.node, "lease/grant", {"ID": lease, "TTL": 3600})
+            self.call(self.node, "kv/put", {"key": encode(f"app/{key}".encode()), "value": encode(b"old"), "lease": lease})
+        before = self.contents("app/")
+        self.node.request("DELETE", "/v1/data?prefix=app/")
+        self.call(self.node, "lease/revoke", {"ID": 1})
+        self.open(self.node, "keys")
+        self.browser.wait_for("deleted", ".keys ul")
+        self.browser.click("app/")
+        self.browser.wait_for("Nothing is here any more.")
+        self.browser.click("Undo…")
+        self.browser.wait_for("100 keys or more deleted", "dialog")
+        self.call(self.node, "kv/put", {"key": encode(b"app/held"), "value": encode(b"new"), "lease": 2})
+        self.browser.click("Show what would change")
+        self.browser.wait_for(f"lease ended  app/{markup}", "dialog:last-of-type")
+        self.put(self.node, "app/00150", "newer")
+        self.browser.click("Change 300 keys")
+        self.browser.wait_for("299 put back, 1 left alone because their lease has ended, 2 left alone because they have a lease", "dialog")
+        self.browser.wait_for("changed meanwhile  app/00150", "dialog")
+        del before[f"app/{markup}"], before["app/released"]
+        self.assertEqual(self.contents("app/"), {**before, "app/00150": "newer", "app/held": "new"})
+        self.browser.wait_for("301 keys · ")
+
+    def test_a_folder_goes_back_to_a_time(self):
+        for key in ("app/changed", "app/deleted", "app/same"):
+            self.put(self.node, key, "old")
+        before, second = self.contents("app/"), int(time.time()) + 1
+        e2e.wait_until(lambda: time.time() > second + 1, "a later second")
+        for key in ("app/changed", "app/new", "apple"):
+            self.put(self.node, key, "new")
+        self.node.request("DELETE", "/v1/data/app/deleted")
+        self.open(self.node, "keys/app/")
+        self.browser.click("Undo…")
+        self.browser.wait_for("app/deleted deleted", "dialog")
+        choose = "const field = document.querySelector('[type=datetime-local]'); field.value = arguments[0]; field.dispatchEvent(new Event('input'))"
+        self.browser.run(choose, time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(second + 86400)))
+        self.browser.click("Show what would change")
+        self.browser.wait_for("this time is in the future", "dialog .problem")
+        self.browser.run(choose, time.strftime("%Y-%m-%dT%H:%M:%S", time.localtime(second)))
+        self.browser.click("Show what would change")
+        self.browser.wait_for("Unchanged", "dialog:last-of-type")
+        plan = "Put back 1 Overwrite 1 Delete 1 Lease ended 0 Unchanged 1 delete app/new overwrite app/changed put back app/deleted"
+        self.assertIn(plan, " ".join(self.browser.text("dialog:last-of-type").split()))
+        changed = self.contents("app")
+        self.browser.click("Change 3 keys")
+        self.browser.wait_for("1 put back, 1 overwritten, 1 deleted.", "dialog")
+        self.assertEqual(self.contents("app"), {**before, "apple": "new"})
+        self.run_command()
+        self.assertEqual(self.contents("app"), changed)
+
+    def run_command(self):
+        """Runs the command that the dialog shows."""
+        program, *arguments = self.browser.text("dialog:last-of-type .command").split()
+        self.assertEqual((program, e2e.coracle(*arguments, "--yes", f"--endpoints={self.node.endpoint()}").returncode), ("coracle", 0))
+
+    def test_a_large_folder_is_left_to_the_command(self):
+        self.put_many(10_001)
+        self.open(self.node, "keys")
+        self.browser.wait_for("In all", ".usage")
+        self.assertIn("app/ 10,001 120 KB 120 KB 10,001", " ".join(self.browser.text(".usage").split()))
+        self.node.request("DELETE", "/v1/data?prefix=app/")
+        self.browser.click("app/")
+        self.browser.click("Undo…")
+        self.browser.click("Show what would change")
+        self.browser.wait_for("too large for the page", "dialog:last-of-type")
+        self.run_command()
+        self.assertEqual(self.node.request("GET", "/v1/usage?prefix=app/").json()["keys"], 10_001)
+
+
+class Live(Console):
+    def test_many_changes(self):
+        cluster = self.begin(1)
+        node = cluster.nodes[0]
+        self.open(node, "live")
+        self.browser.wait_for("0 so far")
+        before = node.cluster()["revision"]
+        seconds = 5 if e2e.QUICK else 30
+        load = threading.Thread(
+            target=e2e.coracle,
+            args=("bench", "--grpc", "--quiet", "--keep", "--op=put", f"--rate={CHANGES_A_SECOND}", f"--duration={seconds}", f"--endpoints={node.endpoint()}"),
+        )
+        load.start()
+        self.browser.wait_for("changes a second")
+        load.join()
+        total = node.cluster()["revision"] - before
+        self.browser.wait_for(f"{total:,} so far")
+        self.assertLessEqual(self.browser.run("return document.querySelectorAll('.live tr').length"), 500)
+        self.browser.click("Pause")
+        self.put(node, "app/colour", "blue")
+        self.browser.wait_for(f"{total + 1:,} so far · paused")
+        self.assertNotIn("app/colour", self.browser.text())
+        self.browser.click("Go on")
+        self.browser.wait_for("app/colour")
+
+
+if __name__ == "__main__":
+    unittest.main()

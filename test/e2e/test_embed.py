@@ -1,0 +1,177 @@
+#!/usr/bin/env python3
+"""Builds examples/counter.c as a user of the library would: against the installed libreplog, shared and static. Its processes are
+killed while they count."""
+
+import os
+import pathlib
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "test/e2e"))
+
+import cluster as e2e  # noqa: E402
+
+BUILD = pathlib.Path(os.environ.get("CORACLE_BINARY", ROOT / "build" / "release" / "coracle")).resolve().parent
+LIMIT = 2000
+KILLS = 12
+WAIT_S = 120
+
+
+class Counter(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.directory = pathlib.Path(tempfile.mkdtemp(prefix="coracle-embed-"))
+        cls.addClassCleanup(shutil.rmtree, cls.directory)
+        cls.root = cls.directory / "root"
+        environment = {**os.environ, "DESTDIR": str(cls.root)}
+        subprocess.run(
+            ["meson", "install", "-C", BUILD, "--no-rebuild", "--quiet"], check=True, env=environment, capture_output=True
+        )
+        cls.libraries = next(cls.root.rglob("libreplog.so")).parent
+
+    def flags(self, *options):
+        """Returns pkg-config's output. It looks where it always does, but below the root of our installation, and then for libuv and others."""
+        usual = subprocess.run(
+            ["pkg-config", "--variable=pc_path", "pkg-config"], check=True, capture_output=True, text=True
+        ).stdout.strip()
+        environment = {
+            **os.environ,
+            "PKG_CONFIG_SYSROOT_DIR": str(self.root),
+            "PKG_CONFIG_PATH": ":".join(f"{self.root}{path}" for path in usual.split(":")),
+        }
+        done = subprocess.run(
+            ["pkg-config", *options, "replog"], check=True, env=environment, capture_output=True, text=True
+        )
+        return done.stdout.split()
+
+    def compile(self, name, *libraries, source=ROOT / "examples" / "counter.c"):
+        program = self.directory / name
+        warnings = ["-std=c11", "-Wall", "-Wextra", "-Werror"]
+        command = ["cc", *warnings, source, *self.flags("--cflags"), *libraries, "-o", program]
+        subprocess.run(command, check=True)
+        return program
+
+    def count(self, program, data):
+        """Runs three processes that count, and kills them meanwhile. Returns the output of each one's last run."""
+        ports = e2e.free_ports(3)
+        members = [f"{name}=127.0.0.1:{port}" for name, port in zip("abc", ports)]
+        environment = {**os.environ, "LD_LIBRARY_PATH": str(self.libraries)}
+        chance = random.Random(1)
+        running = {}
+
+        def start(name):
+            log = open(data / f"{name}.out", "wb")
+            command = [program, name, data / name, str(LIMIT), *members]
+            running[name] = subprocess.Popen(command, stdout=log, env=environment)
+            log.close()
+
+        def has_told(name):
+            return (data / f"{name}.out").read_text() == f"all have counted: {3 * LIMIT}\n"
+
+        try:
+            for name in "abc":
+                start(name)
+            for _ in range(KILLS):
+                time.sleep(chance.uniform(0.05, 0.5))
+                victims = chance.sample("abc", chance.choice([1, 1, 2, 3]))
+                for name in victims:
+                    running[name].send_signal(signal.SIGKILL)
+                    running[name].wait()
+                for name in victims:
+                    start(name)
+            end = time.monotonic() + WAIT_S
+            while not all(map(has_told, "abc")):
+                self.assertLess(time.monotonic(), end, [(data / f"{name}.out").read_text() for name in "abc"])
+                self.assertEqual([process.poll() for process in running.values()], [None] * 3)
+                time.sleep(0.05)
+            for process in running.values():
+                process.send_signal(signal.SIGTERM)
+            self.assertEqual([process.wait(WAIT_S) for process in running.values()], [0] * 3)
+        finally:
+            for process in running.values():
+                process.kill()
+                process.wait()
+
+    def test_shared(self):
+        program = self.compile("counter", *self.flags("--libs"))
+        data = self.directory / "shared"
+        data.mkdir()
+        self.count(program, data)
+
+    def test_static(self):
+        """A program may have functions with the same names as the library's internal ones."""
+        libraries = self.flags("--static", "--libs")
+        archive = ["-l:libreplog.a" if flag == "-lreplog" else flag for flag in libraries]
+        program = self.compile("counter-static", *archive)
+        needed = subprocess.run(["readelf", "-d", program], check=True, capture_output=True, text=True).stdout
+        self.assertNotIn("libreplog", needed)
+        data = self.directory / "static"
+        data.mkdir()
+        self.count(program, data)
+
+    def test_only_the_header_s_functions_are_visible(self):
+        header = next(self.root.rglob("replog.h")).read_text()
+        for name, options in (("libreplog.so", ["-D"]), ("libreplog.a", ["-g"])):
+            library = next(self.root.rglob(name))
+            listed = subprocess.run(
+                ["nm", *options, "--defined-only", "--format=posix", library], check=True, capture_output=True, text=True
+            ).stdout
+            symbols = {line.split()[0] for line in listed.splitlines() if len(line.split()) > 2}
+            self.assertTrue(symbols)
+            for symbol in symbols:
+                self.assertIn(f"{symbol}(", header)
+
+    def test_limits(self):
+        program = self.compile("limits", *self.flags("--libs"), source=ROOT / "test" / "e2e" / "embed_limits.c")
+        environment = {**os.environ, "LD_LIBRARY_PATH": str(self.libraries)}
+        command = [program, str(e2e.free_ports(1)[0]), self.directory / "limits-data"]
+        done = subprocess.run(command, capture_output=True, text=True, env=environment, timeout=WAIT_S)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        said = done.stdout.splitlines()
+        self.assertEqual(said[0], "open: give the functions apply, save and load")
+        self.assertIn("open: member 1: its name may only have letters", said[1])
+        self.assertCountEqual(
+            said[2:],
+            [
+                "one byte more: the command is too large",
+                "applied 0",
+                "applied 1",
+                f"applied {64 << 20}",
+                "the largest: done",
+            ],
+        )
+
+    def test_what_is_wrong_is_said(self):
+        program = self.compile("counter", *self.flags("--libs"))
+        environment = {**os.environ, "LD_LIBRARY_PATH": str(self.libraries)}
+
+        def complaint(*arguments):
+            done = subprocess.run([program, *arguments], capture_output=True, text=True, env=environment, timeout=WAIT_S)
+            self.assertEqual(done.returncode, 1)
+            return done.stderr
+
+        data = self.directory / "wrong"
+        self.assertIn('"x" isn\'t the name of one of the members', complaint("x", data, "1", "a=127.0.0.1:1"))
+        self.assertIn("give a directory", complaint("a", "", "1", "a=127.0.0.1:1"))
+        self.assertIn("two members have the name", complaint("a", data, "1", "a=127.0.0.1:1", "a=127.0.0.1:2"))
+        self.assertIn("neither a host name nor an IP address", complaint("a", data, "1", "a=no host:1"))
+        file = self.directory / "file"
+        file.write_text("")
+        self.assertIn(str(file), complaint("a", file, "1", "a=127.0.0.1:1"))
+        with socket.socket() as taken:
+            taken.bind(("127.0.0.1", 0))
+            taken.listen()
+            port = taken.getsockname()[1]
+            self.assertIn(str(port), complaint("a", data, "1", f"a=127.0.0.1:{port}"))
+
+
+if __name__ == "__main__":
+    unittest.main()

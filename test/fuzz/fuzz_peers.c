@@ -1,0 +1,111 @@
+/*
+ * fuzz_peers.c - sends any frames to a real `struct peers`, on two connections, while a member is connected on a third.
+ * A peer without a credential must not reach the member, learn anything, or disturb the other connection.
+ *
+ * The first byte has the flags below. The rest is a sequence of steps: a byte with the connection (bit 0) and the action,
+ * a byte with a size, and that many bytes.
+ */
+#include "base/check.h"
+#include "base/crc32c.h"
+#include "test/sim/ports/sim_keys.h"
+#include "test/unit/replog/peer_rig.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+#define STEPS_MAX 32u
+
+enum { NODE_DIALS = 1, HAS_SECRET = 2, MEMBER_IS_AWAY = 4, VERDICT_SHIFT = 3 };
+enum action {
+    SEND_HANDSHAKE, /* the bytes, as a frame */
+    SEND_MESSAGE,   /* likewise */
+    SEND_BYTES,
+    SEND_AUTHENTICATE, /* a correct one */
+    SEND_HELLO,        /* likewise */
+    RECONNECT,
+    WAIT,
+    REMOVE_MEMBER,
+    ACTION_COUNT,
+};
+
+static struct peer_rig rig;
+
+static void send_frame(struct fake_peer *fake, enum peer_frame_kind kind, struct bytes content)
+{
+    struct buffer frame = {0};
+    peer_handshake_frame_append(content, &frame);
+    put_u32(frame.data + 12, kind);
+    put_u32(frame.data + 4, crc32c(0, frame.data + 8, frame.size - 8));
+    fake_send_bytes(fake, buffer_bytes(&frame));
+    buffer_free(&frame);
+}
+
+static void act(struct fake_peer **fake, const struct fake_script *script, enum action action, struct bytes content)
+{
+    struct handshake_message message = {.kind = HANDSHAKE_HELLO, .hello = script->hello};
+    if (action == SEND_AUTHENTICATE) message = fake_authenticate(*fake, script);
+    if (action == SEND_AUTHENTICATE || action == SEND_HELLO) fake_send(*fake, &message);
+    if (action == SEND_HANDSHAKE) send_frame(*fake, PEER_FRAME_HANDSHAKE, content);
+    if (action == SEND_MESSAGE) send_frame(*fake, PEER_FRAME_MESSAGE, content);
+    if (action == SEND_BYTES && content.size > 0) fake_send_bytes(*fake, content);
+    if (action == WAIT) peer_rig_run(&rig, rig.config.rpc_timeout / 4);
+    if (action == RECONNECT) {
+        fake_abort(*fake);
+        *fake = fake_connect(&rig, HOST_THIRD, NULL);
+    }
+    if (action == REMOVE_MEMBER && rig.members.count > 1) {
+        configuration_remove(&rig.members, rig.members.items[HOST_OTHER].id);
+        rig.members.index++;
+        peer_rig_refresh(&rig);
+    }
+    peer_rig_run(&rig, 2 * PEER_RIG_STEP);
+}
+
+static void check_unauthenticated(const struct fake_peer *fake)
+{
+    struct handshake_message message;
+    unsigned count = fake_received(fake, HANDSHAKE_AUTHENTICATE, &message);
+    CHECK(count <= 1 && fake_frame_count(fake) == count + (fake_rejection(fake) != ERR_OK));
+    if (count == 1 && fake->is_client)
+        CHECK(public_key_is_none(&message.authenticate.proofs[PROOF_OF_CLUSTER_SECRET].key));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct reader reader = reader_of(bytes_of(data, size));
+    uint8_t flags = reader_u8(&reader);
+    peer_rig_init(&rig, &sim_keys, flags & NODE_DIALS);
+    rig.verdict = (enum handshake_state)(HANDSHAKE_ESTABLISHED - (flags >> VERDICT_SHIFT) % 4);
+    struct fake_script script = fake_script_of(rig.other, &peer_rig_unknown_key);
+    if (flags & HAS_SECRET) script.keys[PROOF_OF_CLUSTER_SECRET] = &peer_rig_secret;
+
+    fake_listen(&rig, NULL);
+    peer_rig_start(&rig);
+    fake_connect(&rig, HOST_THIRD, NULL);
+    if (!(flags & NODE_DIALS)) fake_connect(&rig, HOST_THIRD, NULL);
+    peer_rig_settle(&rig);
+    struct fake_peer *fakes[] = {rig.fakes[0], rig.fakes[1]}, *member = NULL;
+    if (!(flags & (MEMBER_IS_AWAY | NODE_DIALS))) {
+        struct fake_script pinned = fake_script_of(rig.other, &peer_rig_other_key);
+        member = fake_connect(&rig, HOST_OTHER, &pinned);
+        peer_rig_settle(&rig);
+    }
+
+    for (unsigned i = 0; i < STEPS_MAX && reader_left(&reader) >= 2; i++) {
+        uint8_t step = reader_u8(&reader), content_bytes = reader_u8(&reader);
+        size_t left = reader_left(&reader);
+        struct bytes content = reader_bytes(&reader, content_bytes < left ? content_bytes : left);
+        if (member != NULL) fake_send(member, &(struct handshake_message){.kind = HANDSHAKE_STATUS});
+        act(&fakes[step % 2], &script, (enum action)(step / 2 % ACTION_COUNT), content);
+    }
+
+    CHECK(member == NULL || member->stream != NULL || rig.members.count == 1);
+    if (!(flags & HAS_SECRET)) {
+        CHECK(rig.rejected_count + rig.message_count == 0);
+        CHECK(member != NULL || rig.judged_count == 0);
+        for (unsigned i = 0; i < rig.fake_count; i++) {
+            if (rig.fakes[i] != member) check_unauthenticated(rig.fakes[i]);
+        }
+    }
+    peer_rig_free(&rig);
+    return 0;
+}

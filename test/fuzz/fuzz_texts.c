@@ -1,0 +1,110 @@
+/*
+ * fuzz_texts.c - reads any bytes as each kind of text that users write: settings (including etcd's), lists of members,
+ * join tokens, endpoints, times, transactions and seeds.
+ *
+ * If a reader rejects a text, it must give a reason.
+ */
+#define _GNU_SOURCE /* for memfd_create */
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "backup/moment.h"
+#include "base/check.h"
+#include "cli/etcd/etcd_config_file.h"
+#include "cli/keys/txn_text.h"
+#include "client/endpoints.h"
+#include "node/config_read.h"
+#include "node/join_k8s.h"
+#include "node/join_static.h"
+#include "node/join_token.h"
+#include "test/sim/program/sim_seeds.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* Checks that there are problems exactly if the text was rejected. Then clears them. */
+static void check_verdict(bool good, struct buffer *problems)
+{
+    CHECK(good == (problems->size == 0));
+    buffer_clear(problems);
+}
+
+static void read_settings(struct bytes text, struct buffer *problems)
+{
+    int file = memfd_create("settings", 0);
+    CHECK(file >= 0 && write(file, text.data, text.size) == (ssize_t)text.size);
+    char flag[64];
+    snprintf(flag, sizeof flag, "--config-file=/proc/self/fd/%d", file);
+    char *arguments[] = {flag, NULL}, *environment[] = {NULL};
+    struct config config;
+    check_verdict(config_load(&config, 1, arguments, environment, problems), problems);
+    config_free(&config);
+    close(file);
+}
+
+static void read_members(struct bytes text, struct buffer *problems)
+{
+    struct configuration cluster;
+    check_verdict(join_static_parse(text, "members.json", &cluster, problems), problems);
+    CHECK(cluster.count <= VOTERS_MAX);
+    check_verdict(join_k8s_parse(text, bytes_of_string("default"), 1, 2, &cluster, problems), problems);
+    CHECK(cluster.count <= VOTERS_MAX);
+    check_verdict(join_k8s_parse(bytes_of_string("raft-cluster/id=\"a\"\nraft-cluster/size=\"1\"\n"
+                                                 "raft-cluster/svcName=\"s\"\n"),
+                                 text, 1, 2, &cluster, problems),
+                  problems);
+}
+
+/* A token has only one text, and always names a member. */
+static void read_join_token(struct bytes text)
+{
+    struct join_credential token;
+    char again[JOIN_TOKEN_TEXT_BYTES];
+    if (!join_token_parse(text, &token)) return;
+    join_token_format(&token, again);
+    CHECK(bytes_equal(text, bytes_of_string(again)));
+}
+
+static void read_etcd_file(struct bytes text, struct buffer *problems)
+{
+    struct etcd_file_value values[ETCD_FLAG_COUNT] = {0};
+    struct buffer warnings = {0};
+    check_verdict(etcd_config_file_parse(text, "etcd.yaml", values, problems, &warnings), problems);
+    buffer_free(&warnings);
+    etcd_config_file_free(values);
+}
+
+static void read_arguments(struct bytes text, struct buffer *problems)
+{
+    struct buffer copy = {0};
+    if (text.size > 0) buffer_append(&copy, text.data, text.size);
+    buffer_append_byte(&copy, 0);
+    struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = client_endpoints_parse((const char *)copy.data, CLIENT_PORT_DEFAULT, endpoints, problems);
+    CHECK(count <= CLIENT_ENDPOINTS_MAX);
+    check_verdict(count > 0, problems);
+    int64_t seconds;
+    check_verdict(moment_read((const char *)copy.data, INT32_MAX, &seconds, problems), problems);
+    buffer_free(&copy);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct bytes text = bytes_of(data, size);
+    struct buffer problems = {0};
+    read_settings(text, &problems);
+    read_members(text, &problems);
+    read_join_token(text);
+    read_arguments(text, &problems);
+    read_etcd_file(text, &problems);
+
+    struct arena arena = {0};
+    check_verdict(txn_text_read(text, &arena, &problems) != NULL, &problems);
+    arena_free(&arena);
+
+    struct sim_seeds seeds = {0};
+    check_verdict(sim_seeds_read(text, "seeds", &seeds, &problems), &problems);
+    sim_seeds_free(&seeds);
+    buffer_free(&problems);
+    return 0;
+}

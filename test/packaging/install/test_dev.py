@@ -1,0 +1,158 @@
+#!/usr/bin/env python3
+"""Tests what ./dev does on systems that aren't ours: one without apt, and one whose compiler has more warnings."""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(REPOSITORY / "test/packaging/fresh"))
+
+import bare  # noqa: E402
+
+# Like the real project, it has a test that runs the release binary.
+SMALL_PROJECT = """
+project('small', 'c')
+executable('coracle', 'old.c', 'main.c')
+test('e2e/small', find_program('true'), env: {'CORACLE_TEST_DEPENDS': 'binary:coracle'})
+"""
+
+# The warning appears only with LTO, so only in the build that ./dev test shares with ./dev build and ./dev run.
+NEWER_COMPILER = """#!/bin/sh
+echo "$*" >>"$0.log"
+case "$*" in *-flto*) exec cc -Wunused-macros "$@" ;; *) exec cc "$@" ;; esac
+"""
+
+
+class Checkout(unittest.TestCase):
+    """./dev and its tools in an empty directory."""
+
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="coracle-dev-")))
+        for name in "dev", "tools", "meson_options.txt":
+            (self.root / name).symlink_to(REPOSITORY / name)
+        self.environment = {name: value for name, value in os.environ.items() if name != "CC" and not name.startswith("PKG_CONFIG")}
+
+    def run_command(self, *command):
+        return subprocess.run(command, cwd=self.root, env=self.environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def succeed(self, *command):
+        done = self.run_command(*command)
+        self.assertEqual(done.returncode, 0, done.stdout)
+        return done.stdout
+
+    def hide(self, commands=(), modules=()):
+        """Restricts PATH and PKG_CONFIG_LIBDIR to everything else."""
+        module_path = self.succeed("pkg-config", "--variable=pc_path", "pkg-config").strip()
+        searches = ("PATH", "/usr/bin:/usr/sbin", commands), ("PKG_CONFIG_LIBDIR", module_path, [f"{name}.pc" for name in modules])
+        for variable, path, hidden in searches:
+            visible = self.root / variable
+            visible.mkdir()
+            files = {file.name: file for directory in path.split(":") for file in pathlib.Path(directory).glob("*")}
+            for name in files.keys() - set(hidden):
+                (visible / name).symlink_to(files[name])
+            self.environment[variable] = str(visible)
+
+
+class WithoutAptTest(Checkout):
+    def missing(self, command):
+        done = self.run_command("./dev", command)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertFalse((self.root / "build").exists())
+        return done.stdout
+
+    def test_everything_that_is_missing_is_named_at_once(self):
+        self.hide(["apt-get", "curl", "protoc-c"], ["jansson", "libnghttp2", "cmocka"])
+        output = self.missing("run")
+        self.assertEqual(re.findall(r"^  (\S+)", output, re.MULTILINE), ["curl", "jansson", "libnghttp2", "protoc-c"])
+        self.assertIn("Fedora: dnf install curl jansson-devel libnghttp2-devel protobuf-c-compiler\n", output)
+        self.assertIn("Alpine: apk add curl jansson-dev nghttp2-dev protobuf-c-compiler\n", output)
+        self.assertIn("Alpine: apk add cmocka-dev jansson-dev nghttp2-dev protobuf-c-compiler\n", self.missing("test"))
+
+    def test_a_library_that_is_too_old(self):
+        self.hide(["apt-get"], ["jansson"])
+        (self.root / "PKG_CONFIG_LIBDIR/jansson.pc").write_text("Name: jansson\nDescription: old\nVersion: 2.9\n")
+        self.assertIn("\n  jansson >= 2.14\nOn Fedora: dnf install jansson-devel\n", self.missing("build"))
+
+    def test_no_compiler(self):
+        self.hide(["apt-get", "cc", "clang"])
+        self.assertRegex(self.missing("fuzz"), r"apk add clang gcc musl-dev linux-headers bsd-compat-headers compiler-rt\b")
+
+    def test_nothing_is_missing(self):
+        self.hide(["apt-get", "dpkg-query"])
+        (self.root / "meson.build").write_text("project('small', 'c')\nexecutable('coracle', 'main.c')\n")
+        (self.root / "main.c").write_text("int main(void) { return 0; }\n")
+        self.assertIn("built build/release/coracle", self.succeed("./dev", "build"))
+
+    def test_the_table_has_the_packages_of_the_common_commands(self):
+        lists = re.findall(r"^readonly (?:BUILD|TEST|FUZZ|CHAOS)_PACKAGES=\(([^)]*)\)", (REPOSITORY / "dev").read_text(), re.MULTILINE)
+        rows = self.succeed("bash", "-c", 'source tools/setup.sh; echo "$PACKAGE_TABLE"').strip().splitlines()
+        self.assertEqual(len(lists), 4)
+        self.assertEqual(set(" ".join(lists).split()) - {row.split()[0] for row in rows}, set())
+
+
+class PackageNamesTest(unittest.TestCase):
+    def test_no_name_has_a_version(self):
+        """Such as libclang-rt-14-dev or python3.11. A digit that is part of the name, as in libuv1-dev, is the same in every Debian."""
+        packages = bare.packages_of_all_commands()
+        self.assertLessEqual({"libclang-rt-dev", "wrk", "chromium"}, set(packages))
+        self.assertEqual([name for name in packages if re.search(r"-\d+(-dev|-jdk.*)?$|\d\.\d|t64$", name)], [])
+
+
+class WarningsTest(Checkout):
+    def setUp(self):
+        super().setUp()
+        compiler = self.root / "newer-cc"
+        compiler.write_text(NEWER_COMPILER)
+        compiler.chmod(0o755)
+        self.environment["CC"] = str(compiler)
+        (self.root / "meson.build").write_text(SMALL_PROJECT)
+        (self.root / "main.c").write_text("int main(void) { return 0; }\n")
+        (self.root / "build/llhttp/usr/share/llhttp").mkdir(parents=True)  # so that ./dev test downloads nothing
+        (self.root / "old.c").write_text("#define UNUSED\nint old;\n")
+
+    def compiled(self):
+        """Returns the sources that were compiled for build/release since the last call."""
+        log = self.root / "newer-cc.log"
+        sources = re.findall(r"-flto.* -c \.\./\.\./(\w+\.c)$", log.read_text(), re.MULTILINE)
+        log.write_text("")
+        return sorted(sources)
+
+    def test_only_dev_test_fails(self):
+        self.assertIn("the compiler printed warnings", self.succeed("./dev", "build"))
+        self.assertEqual(self.compiled(), ["main.c", "old.c"])
+
+        for _ in range(2):
+            done = self.run_command("./dev", "test", "small")
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertIn("[-Wunused-macros]", done.stdout)
+            self.assertEqual(self.compiled(), ["old.c"])
+        self.assertIn(" -Werror ", (self.root / "build/debug/build.ninja").read_text())
+
+        # After the fix, alternating between the commands compiles nothing.
+        (self.root / "old.c").write_text("int old;\n")
+        output = self.succeed("./dev", "test", "small")
+        self.assertRegex(output, r"(?s) s  build/release\n.* s  .*e2e/small\n.*\n1 passed, 0 failed\n$")
+        self.assertEqual(self.compiled(), ["old.c"])
+        self.succeed("./dev", "build")
+        self.succeed("./dev", "test", "small")
+        self.assertEqual(self.compiled(), [])
+
+    def test_an_existing_build_loses_werror(self):
+        self.succeed("meson", "setup", "build/release", "-Db_lto=true", "-Dwerror=true")
+        self.assertNotEqual(self.run_command("ninja", "-C", "build/release").returncode, 0)
+        self.succeed("./dev", "build")
+
+    def test_plain_meson_needs_neither_a_quiet_compiler_nor_cmocka(self):
+        self.hide(["cmake"], ["cmocka"])  # Meson would also ask CMake
+        self.environment["CFLAGS"] = "-Wpadded"
+        self.assertIn("cmocka found: NO", self.succeed("meson", "setup", "plain", REPOSITORY))
+        self.assertIn("[-Wpadded]", self.succeed("ninja", "-C", "plain", "src/libcoracle_base.a.p/base_options.c.o"))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,47 @@
+"""The files that `./dev release` has made. `./dev test release/` makes them first."""
+
+import pathlib
+import platform
+import subprocess
+import sys
+import tarfile
+
+REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
+sys.path[:0] = [str(REPOSITORY / "test" / folder) for folder in ("e2e", "packaging/install", "compat/s3")]
+
+import cluster as e2e  # noqa: E402
+import test_readme  # noqa: E402
+
+DIRECTORY = REPOSITORY / "build/dist"
+CPUS = {"amd64": "x86_64", "arm64": "aarch64"}
+NATIVE = {cpu: architecture for architecture, cpu in CPUS.items()}[platform.machine()]
+
+
+def file(pattern):
+    (path,) = DIRECTORY.glob(pattern)
+    return path
+
+
+def unpack(test, architecture=NATIVE):
+    """Returns the program, beside the other files of its tar file."""
+    place = test.directory()
+    with tarfile.open(file(f"*-linux-{architecture}.tar.gz")) as archive:
+        archive.extractall(place)
+    (program,) = place.glob("*/coracle")
+    return program
+
+
+# What `./dev run` does before the README's tour.
+BEFORE_TOUR = """
+export CORACLE_CLUSTER_DIR=$PWD/cluster CORACLE_ENDPOINTS=127.0.0.1:7777,127.0.0.1:7778,127.0.0.1:7779
+{ coracle cluster init && coracle cluster up --detach && coracle put greeting hello; } >&2
+"""
+
+
+def take_tour(test, preparation, shell):
+    """Pastes the README's tour into `shell`, in new namespaces in which `preparation` has run."""
+    namespaces = ["unshare", "--map-root-user", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"]
+    command = [*namespaces, "sh", "-ec", f"ip link set lo up; {preparation}; exec {shell}"]
+    done = subprocess.run(command, input=BEFORE_TOUR + test_readme.tour(0), cwd=test.directory(), env=e2e.clean_environment(),
+                          capture_output=True, text=True, timeout=e2e.WAIT_S)
+    test_readme.check_tour(test, 0, done.stdout, done.stderr)

@@ -1,0 +1,63 @@
+/*
+ * sim_asker.h - sends a simulated client's request for one key and reads the answer, over REST (sim_rest.h) or over the
+ * etcd interface (client/client.h). The etcd interface returns more details and supports conditions.
+ *
+ * One request is under way at a time. The answer uses the terms of the history (sim_history.h).
+ */
+#ifndef CORACLE_SIM_CLIENTS_SIM_ASKER_H
+#define CORACLE_SIM_CLIENTS_SIM_ASKER_H
+
+#include "client/client.h"
+#include "test/sim/checks/sim_history.h"
+#include "test/sim/clients/sim_rest.h"
+
+struct sim_question {
+    enum sim_operation_kind kind;
+    struct bytes key, value; /* copied */
+    /* Makes a put happen only if `expected` is the key's mod revision, or is 0 and the key doesn't exist. Otherwise the
+       request reads the key. Only over the etcd interface. */
+    bool conditional;
+    store_revision expected;
+    time_ns timeout;
+};
+
+struct sim_answer {
+    enum sim_operation_outcome outcome;
+    bool condition_failed;                                  /* of a conditional put: the rest is the answer to a get */
+    bool existed;                                           /* get, delete: the key existed */
+    struct bytes value;                                     /* get: valid until the callback returns */
+    store_revision revision, mod_revision, create_revision; /* as in struct sim_operation */
+    int64_t version;
+    int status; /* of HTTP or gRPC */
+    enum error error;
+    const struct client_endpoint *endpoint; /* the node that answered, or was tried last */
+    const char *problem;                    /* why no server should answer like this, or NULL */
+};
+
+/* The callback may send the next request, but must not free the asker. */
+typedef void sim_answered(void *user, const struct sim_answer *answer);
+
+struct sim_asker;
+
+/* `net` and `loop` are borrowed. The endpoints are copied; `first` is the index of the first one to try. */
+struct sim_asker *sim_asker_new(struct net *net, struct loop *loop, const struct client_endpoint *endpoints,
+                                uint32_t endpoint_count, uint32_t first, bool etcd);
+/* Sets the user for all requests. Both strings are copied. */
+void sim_asker_set_user(struct sim_asker *asker, const char *name, const char *password);
+/* A request that is under way gets no answer. */
+void sim_asker_free(struct sim_asker *asker);
+void sim_asker_ask(struct sim_asker *asker, const struct sim_question *question, sim_answered *answered, void *user);
+/* Sends any other request over REST, in JSON. */
+void sim_asker_post(struct sim_asker *asker, const char *path, const char *body, time_ns timeout, sim_rest_done *done,
+                    void *user);
+/* Must be called at the end of each turn of the loop. Does what is due, and returns the time of the next call at the
+   latest. */
+time_ns sim_asker_turn(struct sim_asker *asker);
+
+/* Sets the outcome that an error of the etcd interface stands for. Returns false, with SIM_UNKNOWN, if no server should
+   answer with this error. */
+bool sim_asker_outcome(enum error error, enum sim_operation_outcome *outcome);
+/* Reads the number after `name` in a flat JSON object. Returns false if there is none. */
+bool sim_asker_read_number(struct bytes body, const char *name, int64_t *out);
+
+#endif

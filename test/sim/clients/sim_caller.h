@@ -1,0 +1,53 @@
+/*
+ * sim_caller.h - lets simulated clients call the etcd interface, with the client that ships (client/client.h).
+ *
+ * A sim_call is a unary call, with structs for request and answer. There is one at a time. A sim_caller is a whole
+ * process beside the clients of sim_workload.h: a loop, a host, a connection, and one event for its next action.
+ */
+#ifndef CORACLE_SIM_CLIENTS_SIM_CALLER_H
+#define CORACLE_SIM_CLIENTS_SIM_CALLER_H
+
+#include "client/client.h"
+#include "client/methods.h"
+#include "test/sim/ports/sim_loop.h"
+#include "test/sim/ports/sim_net.h"
+
+/* `answer` has the method's answer type, and is valid until the callback returns. `answer` is NULL if the call failed,
+   or if the answer can't be decoded (then the outcome is ERR_OK). The callback may start the next call. */
+typedef void sim_call_done(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome);
+
+/* All zeros before the first call. */
+struct sim_call {
+    enum client_method method;
+    struct buffer message;
+    struct arena arena;
+    sim_call_done *done;
+    void *user;
+};
+
+/* Copies the request. No call may be under way. */
+void sim_call_ask(struct sim_call *call, struct client *client, enum client_method method,
+                  const ProtobufCMessage *request, time_ns timeout, sim_call_done *done, void *user);
+/* No call may be under way, unless its client has been freed. */
+void sim_call_free(struct sim_call *call);
+
+struct sim_caller {
+    struct sim_world *world;
+    unsigned process;
+    struct sim_loop loop;
+    struct net *net;
+    struct client *client;
+    struct sim_call call;
+    struct random random;
+    struct sim_event plan;
+    void (*due)(struct sim_caller *caller); /* called at the planned time */
+};
+
+/* The struct must not move until it is freed. No other process may have the number `process`. */
+void sim_caller_init(struct sim_caller *caller, struct sim_world *world, struct sim_net *network, unsigned process,
+                     const struct client_endpoint *endpoints, uint32_t endpoint_count,
+                     void (*due)(struct sim_caller *caller));
+void sim_caller_free(struct sim_caller *caller);
+void sim_caller_plan(struct sim_caller *caller, time_ns in);
+
+#endif

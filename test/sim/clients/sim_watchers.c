@@ -1,0 +1,420 @@
+#include "test/sim/clients/sim_watchers.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "client/answer_error.h"
+#include "test/sim/clients/sim_asker.h"
+
+#define COMPACT_TIMEOUT (3 * TIME_NS_PER_S)
+/* The most revisions that a compaction leaves in the history. */
+#define KEPT_REVISIONS_MAX 200u
+
+static unsigned number_of(const struct sim_watcher *watcher)
+{
+    return watcher->caller.process - SIM_NODES_MAX + 1;
+}
+
+/* ---- the expected events ---- */
+
+static bool is_wanted(const struct sim_watcher *watcher, const struct sim_change *change)
+{
+    if (change->now.revision < watcher->next) return false; /* the watch began later */
+    if (sim_change_deletes(change) ? watcher->no_delete : watcher->no_put) return false;
+    return sim_change_is_within(change, watcher->key, watcher->range_end);
+}
+
+/* Moves *at to the next change that the watcher must receive, and returns it. Returns NULL if there is none. */
+static const struct sim_change *wanted_from(const struct sim_watcher *watcher, uint32_t *at)
+{
+    const struct sim_changes *changes = watcher->all->changes;
+    while (*at < changes->count && !is_wanted(watcher, &changes->list[*at])) ++*at;
+    return *at < changes->count ? &changes->list[*at] : NULL;
+}
+
+static const struct sim_change *next_wanted(struct sim_watcher *watcher)
+{
+    return wanted_from(watcher, &watcher->at);
+}
+
+static void goes_on_from(struct sim_watcher *watcher, store_revision next)
+{
+    watcher->next = next;
+    watcher->at = sim_changes_from(watcher->all->changes, next);
+}
+
+/* ---- checking the events ---- */
+
+static bool is_change(const Mvccpb__Event *event, const struct sim_change *change)
+{
+    bool deletes = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
+    return deletes == sim_change_deletes(change) && bytes_equal(proto_bytes(event->kv->key), sim_change_key(change)) &&
+           sim_version_is(&change->now, event->kv, false);
+}
+
+/* Returns true if the event contains the correct version from before the change. */
+static bool previous_is_right(const struct sim_watcher *watcher, const Mvccpb__Event *event,
+                              const struct sim_change *change)
+{
+    const Mvccpb__KeyValue *told = event->prev_kv;
+    bool created = change->now.version == 1;
+    if (!watcher->wants_previous || created) return told == NULL;
+    if (change->before.revision == 0) return true; /* the list doesn't contain it either */
+    if (told == NULL) return watcher->all->changes->compacted >= change->now.revision;
+    return bytes_equal(proto_bytes(told->key), sim_change_key(change)) && sim_version_is(&change->before, told, false);
+}
+
+static void told_of_event(struct sim_watcher *watcher, const Mvccpb__Event *event)
+{
+    struct sim_checker *checker = watcher->all->checker;
+    store_revision revision = event->kv->mod_revision;
+    sim_world_fold(watcher->all->world, (uint64_t)revision);
+    watcher->all->events++;
+    if (revision < watcher->all->changes->complete_from) return;
+    const struct sim_change *change = next_wanted(watcher);
+    int key_bytes = (int)(event->kv->key.len < 40 ? event->kv->key.len : 40);
+    const char *key = (const char *)event->kv->key.data;
+    if (change == NULL || change->now.revision > revision) {
+        sim_checker_violated(checker, "client-%u watches, and was told of revision %lld (key %.*s) again, or too early",
+                             number_of(watcher), (long long)revision, key_bytes, key);
+    } else if (change->now.revision < revision) {
+        sim_checker_violated(checker, "client-%u watches, and wasn't told of revision %lld, but of revision %lld",
+                             number_of(watcher), (long long)change->now.revision, (long long)revision);
+    } else if (!is_change(event, change)) {
+        sim_checker_violated(checker, "client-%u watches, and was told of another change than revision %lld made: %.*s",
+                             number_of(watcher), (long long)revision, key_bytes, key);
+    } else if (!previous_is_right(watcher, event, change)) {
+        sim_checker_violated(checker,
+                             "client-%u watches, and was told wrongly what revision %lld replaced (key %.*s): %lld",
+                             number_of(watcher), (long long)revision, key_bytes, key,
+                             (long long)(event->prev_kv != NULL ? event->prev_kv->mod_revision : 0));
+    }
+    watcher->at++;
+}
+
+static void told_of_events(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *answer)
+{
+    store_revision last = answer->events[answer->n_events - 1]->kv->mod_revision;
+    for (size_t i = 0; i < answer->n_events; i++) told_of_event(watcher, answer->events[i]);
+    if (answer->fragment && watcher->fragments) return;
+    const struct sim_change *change = next_wanted(watcher);
+    if (answer->fragment || answer->header->revision < last || (change != NULL && change->now.revision == last)) {
+        sim_checker_violated(watcher->all->checker, "client-%u watches, and was told of a part of revision %lld",
+                             number_of(watcher), (long long)last);
+    }
+    watcher->next = last + 1;
+}
+
+static void told_of_progress(struct sim_watcher *watcher, store_revision revision)
+{
+    const struct sim_change *change = next_wanted(watcher);
+    watcher->all->notified++;
+    if (change != NULL && change->now.revision <= revision) {
+        sim_checker_violated(
+            watcher->all->checker,
+            "client-%u watches, and was told that it knows all up to revision %lld, but not of revision "
+            "%lld",
+            number_of(watcher), (long long)revision, (long long)change->now.revision);
+    }
+    if (revision + 1 < watcher->next) {
+        sim_checker_violated(watcher->all->checker,
+                             "client-%u watches, and was told of progress to revision %lld after that to %lld",
+                             number_of(watcher), (long long)revision, (long long)watcher->next - 1);
+    }
+    watcher->next = revision + 1;
+}
+
+static void stop_watching(struct sim_watcher *watcher)
+{
+    if (watcher->stream != NULL) client_cancel(watcher->stream);
+    watcher->stream = NULL;
+    watcher->created = false;
+}
+
+static void told_of_end(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *answer)
+{
+    store_revision compacted = answer->compact_revision;
+    if (client_wants_token(client_cancel_reason(answer->cancel_reason))) {
+        /* The stream was opened before there were users. */
+        client_renew_token(watcher->caller.client);
+        stop_watching(watcher);
+        return;
+    }
+    if (compacted <= watcher->next || compacted > watcher->all->changes->compacted) {
+        sim_checker_violated(watcher->all->checker,
+                             "client-%u watches from revision %lld on, and was cancelled (compacted: %lld): %s",
+                             number_of(watcher), (long long)watcher->next, (long long)compacted, answer->cancel_reason);
+    }
+    watcher->all->cancelled++;
+    watcher->created = watcher->asked = false;
+    goes_on_from(watcher, compacted);
+}
+
+static void sim_watchers_stream_message(void *user, struct bytes message)
+{
+    struct sim_watcher *watcher = user;
+    struct sim_world *world = watcher->all->world;
+    arena_reset(&watcher->arena);
+    const Etcdserverpb__WatchResponse *answer = (const Etcdserverpb__WatchResponse *)client_unpack(
+        client_method_row(ETCD_WATCH)->answer, message, &watcher->arena);
+    if (answer == NULL || answer->header == NULL || (!watcher->created && !answer->created)) {
+        sim_checker_violated(watcher->all->checker, "client-%u watches, and was told what makes no sense",
+                             number_of(watcher));
+        return;
+    }
+    store_revision revision = answer->header->revision;
+    if (revision > watcher->seen) watcher->seen = revision;
+    sim_world_note(world, watcher->caller.process, "watch: %zu events, revision %lld%s%s%s, compacted %lld",
+                   answer->n_events, (long long)revision, answer->created ? ", created" : "",
+                   answer->canceled ? ", canceled" : "", answer->fragment ? ", a fragment" : "",
+                   (long long)answer->compact_revision);
+    if (answer->created) {
+        watcher->created = true;
+        if (watcher->next == 0) goes_on_from(watcher, revision + 1);
+    }
+    if (answer->canceled) {
+        told_of_end(watcher, answer);
+    } else if (answer->n_events > 0) {
+        told_of_events(watcher, answer);
+    } else if (!answer->created) {
+        told_of_progress(watcher, revision);
+    }
+}
+
+static void sim_watchers_stream_closed(void *user, const struct client_outcome *outcome)
+{
+    struct sim_watcher *watcher = user;
+    enum sim_operation_outcome result;
+    watcher->stream = NULL;
+    watcher->leaves = true;
+    if (sim_asker_outcome(outcome->error, &result)) return;
+    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d to a watch: %.*s", number_of(watcher),
+                         (int)outcome->status, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
+                         (const char *)outcome->text.data);
+}
+
+static const struct client_handler stream_handler = {.message = sim_watchers_stream_message,
+                                                     .closed = sim_watchers_stream_closed};
+
+/* ---- requests ---- */
+
+static void send(struct sim_watcher *watcher, const Etcdserverpb__WatchRequest *request)
+{
+    struct buffer packed = {0};
+    client_pack(&request->base, &packed);
+    client_send(watcher->stream, buffer_bytes(&packed));
+    buffer_free(&packed);
+}
+
+static void ask_for_progress(struct sim_watcher *watcher)
+{
+    Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
+    request.progress_request = &progress;
+    send(watcher, &request);
+}
+
+static void watch(struct sim_watcher *watcher)
+{
+    if (watcher->leaves) client_next_endpoint(watcher->caller.client);
+    watcher->leaves = false;
+    watcher->asked = true;
+    if (watcher->stream == NULL) {
+        watcher->stream = client_open(watcher->caller.client, &(struct client_request){
+                                                                  .path = client_method_row(ETCD_WATCH)->path,
+                                                                  .handler = &stream_handler,
+                                                                  .user = watcher,
+                                                                  .timeout = TIME_NS_NEVER,
+                                                                  .idempotent = true,
+                                                                  .has_leader = true,
+                                                              });
+    }
+    Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
+    Etcdserverpb__WatchCreateRequest__FilterType filters[2];
+    create.key = proto_binary(watcher->key);
+    create.range_end = proto_binary(watcher->range_end);
+    create.start_revision = watcher->next;
+    create.prev_kv = watcher->wants_previous;
+    create.fragment = watcher->fragments;
+    create.progress_notify = watcher->notifies;
+    create.filters = filters;
+    if (watcher->no_put) filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
+    if (watcher->no_delete) filters[create.n_filters++] = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NODELETE;
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
+    request.create_request = &create;
+    send(watcher, &request);
+    if (watcher->next != 0) goes_on_from(watcher, watcher->next);
+    /* The request may come before the watcher has received what it missed. */
+    if (random_chance(&watcher->caller.random, 300)) ask_for_progress(watcher);
+    sim_world_note(watcher->all->world, watcher->caller.process, "watches \"%.*s\" from revision %lld on%s%s%s%s",
+                   (int)watcher->key.size, (const char *)watcher->key.data, (long long)watcher->next,
+                   watcher->no_put ? ", no puts" : "", watcher->no_delete ? ", no deletes" : "",
+                   watcher->wants_previous ? ", previous values" : "", watcher->fragments ? ", fragments" : "");
+}
+
+/* Starts with another range, from another revision on. */
+static void begin_anew(struct sim_watcher *watcher)
+{
+    static const struct {
+        struct bytes key, range_end;
+    } ranges[] = {
+        {{(const uint8_t *)"", 1}, {(const uint8_t *)"", 1}},           /* all keys */
+        {{(const uint8_t *)"dir/", 4}, {(const uint8_t *)"dir0", 4}},   /* a prefix */
+        {{(const uint8_t *)"k", 1}, {(const uint8_t *)"", 1}},          /* all keys from "k" on */
+        {{(const uint8_t *)"lock/", 5}, {(const uint8_t *)"lock0", 5}}, /* several keys of one revision */
+        {{(const uint8_t *)"lock/0", 6}, {NULL, 0}},                    /* one key */
+    };
+    struct random *random = &watcher->caller.random;
+    size_t range = (size_t)random_below(random, ARRAY_COUNT(ranges) + 2);
+    if (range >= ARRAY_COUNT(ranges)) range = 0;
+    watcher->key = ranges[range].key;
+    watcher->range_end = ranges[range].range_end;
+    watcher->wants_previous = random_chance(random, 500);
+    watcher->notifies = random_chance(random, 500);
+    watcher->fragments = random_chance(random, 300);
+    watcher->no_put = random_chance(random, 100);
+    watcher->no_delete = !watcher->no_put && random_chance(random, 100);
+    store_revision now = watcher->all->changes->revision;
+    watcher->next = 0;
+    if (random_chance(random, 500)) watcher->next = (store_revision)random_between(random, 1, (uint64_t)now + 1);
+    if (random_chance(random, 100)) watcher->next = now + (store_revision)random_below(random, 50);
+    watcher->lists = random_chance(random, 300);
+    stop_watching(watcher);
+}
+
+static void listed(void *user, store_revision revision)
+{
+    struct sim_watcher *watcher = user;
+    watcher->all->listed += revision != 0;
+    watcher->next = revision != 0 ? revision + 1 : 0;
+    watcher->lists = watcher->listing = false;
+}
+
+static void compaction_answered(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome)
+{
+    struct sim_watcher *watcher = user;
+    enum sim_operation_outcome result;
+    watcher->asking = false;
+    sim_world_note(watcher->all->world, watcher->caller.process, "compaction: %s", error_code(outcome->error));
+    if (sim_asker_outcome(outcome->error, &result) && (result != SIM_DONE || answer != NULL)) return;
+    if (outcome->error == ERR_COMPACTED) return;
+    sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d to a compaction: %.*s",
+                         number_of(watcher), (int)outcome->status,
+                         (int)(outcome->text.size < 200 ? outcome->text.size : 200), (const char *)outcome->text.data);
+}
+
+static void ask_for_compaction(struct sim_watcher *watcher)
+{
+    Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
+    request.revision = watcher->seen - (store_revision)random_below(&watcher->caller.random, KEPT_REVISIONS_MAX);
+    if (watcher->asking || request.revision <= 0) return;
+    request.physical = random_chance(&watcher->caller.random, 300);
+    watcher->asking = true;
+    sim_call_ask(&watcher->caller.call, watcher->caller.client, ETCD_COMPACT, &request.base, COMPACT_TIMEOUT,
+                 compaction_answered, watcher);
+}
+
+/* ---- what they do ---- */
+
+static void do_something(struct sim_watcher *watcher)
+{
+    struct random *random = &watcher->caller.random;
+    bool hold = random_chance(random, 100);
+    if (watcher->held != hold) client_hold(watcher->caller.client, hold);
+    watcher->held = hold;
+    switch (random_below(random, 12)) {
+    case 0:
+        if (!watcher->listing) begin_anew(watcher);
+        break;
+    case 1:
+    case 2: /* resumes through another node */
+        stop_watching(watcher);
+        watcher->leaves = true;
+        watcher->all->resumed++;
+        break;
+    case 3:
+        if (watcher->all->compact) ask_for_compaction(watcher);
+        break;
+    case 4:
+    case 5:
+        if (watcher->created && watcher->stream != NULL) ask_for_progress(watcher);
+        break;
+    default:
+        break;
+    }
+}
+
+static void due(struct sim_caller *caller)
+{
+    struct sim_watcher *watcher = CONTAINER_OF(caller, struct sim_watcher, caller);
+    if (watcher->all->active) do_something(watcher);
+    if (watcher->stream == NULL) watcher->created = watcher->asked = false;
+    if (watcher->lists && !watcher->listing) {
+        watcher->listing = true;
+        sim_listing_begin(&watcher->list, watcher->key, watcher->range_end, listed, watcher);
+    }
+    if (!watcher->lists && !watcher->asked) watch(watcher);
+    sim_caller_plan(caller, (time_ns)random_below(&caller->random, 2 * (uint64_t)TIME_NS_PER_S) + TIME_NS_PER_MS);
+}
+
+void sim_watchers_init(struct sim_watchers *watchers, struct sim_world *world, struct sim_net *network,
+                       struct sim_checker *checker, const struct sim_changes *changes, unsigned process, unsigned count,
+                       bool compact, const struct client_endpoint *endpoints, uint32_t endpoint_count)
+{
+    *watchers = (struct sim_watchers){
+        .world = world, .checker = checker, .changes = changes, .count = count, .compact = compact};
+    for (unsigned i = 0; i < count; i++) {
+        struct sim_watcher *watcher = &watchers->watchers[i];
+        watcher->all = watchers;
+        watcher->list = (struct sim_listing){.caller = &watcher->caller, .checker = checker, .changes = changes};
+        sim_caller_init(&watcher->caller, world, network, process + i, endpoints, endpoint_count, due);
+        begin_anew(watcher);
+    }
+}
+
+void sim_watchers_free(struct sim_watchers *watchers)
+{
+    for (unsigned i = 0; i < watchers->count; i++) {
+        sim_caller_free(&watchers->watchers[i].caller);
+        sim_listing_free(&watchers->watchers[i].list);
+        arena_free(&watchers->watchers[i].arena);
+    }
+}
+
+void sim_watchers_run(struct sim_watchers *watchers)
+{
+    watchers->active = true;
+    for (unsigned i = 0; i < watchers->count; i++) sim_caller_plan(&watchers->watchers[i].caller, 0);
+}
+
+void sim_watchers_quiet(struct sim_watchers *watchers)
+{
+    watchers->active = false;
+    for (unsigned i = 0; i < watchers->count; i++) {
+        struct sim_watcher *watcher = &watchers->watchers[i];
+        if (watcher->held) client_hold(watcher->caller.client, false);
+        watcher->held = false;
+    }
+}
+
+void sim_watchers_end(struct sim_watchers *watchers)
+{
+    for (unsigned i = 0; i < watchers->count; i++) {
+        sim_world_cancel(watchers->world, &watchers->watchers[i].caller.plan);
+        stop_watching(&watchers->watchers[i]);
+    }
+}
+
+bool sim_watchers_are_current(const struct sim_watchers *watchers, const struct sim_watcher **behind)
+{
+    for (unsigned i = 0; i < watchers->count; i++) {
+        const struct sim_watcher *watcher = &watchers->watchers[i];
+        uint32_t at = watcher->at;
+        if (watcher->stream != NULL && watcher->created && wanted_from(watcher, &at) == NULL) continue;
+        if (behind != NULL) *behind = watcher;
+        return false;
+    }
+    return true;
+}

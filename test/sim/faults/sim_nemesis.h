@@ -1,0 +1,40 @@
+/*
+ * sim_nemesis.h - injects faults into a cluster at random times. Each seed gives the kinds of faults new weights, some
+ * of them 0.
+ */
+#ifndef CORACLE_SIM_FAULTS_SIM_NEMESIS_H
+#define CORACLE_SIM_FAULTS_SIM_NEMESIS_H
+
+#include "test/sim/clients/sim_workload.h"
+#include "test/sim/faults/sim_ambush.h"
+#include "test/sim/faults/sim_faults.h"
+#include "test/sim/faults/sim_keeper.h"
+#include "test/sim/faults/sim_storm.h"
+
+struct sim_nemesis {
+    struct sim_cluster *cluster;
+    struct sim_net *network;
+    struct sim_workload *workload;
+    struct sim_keeper keeper;
+    struct sim_ambush ambush;
+    struct sim_storm storm;
+    struct random random;
+    struct sim_event next, turn, heal, disks_heal, versions_heal;
+    sim_fault_set allowed;
+    unsigned weights[SIM_FAULT_COUNT];
+    time_ns interval; /* mean time between faults; 0: no faults */
+    time_ns disk_latency_max;
+    bool will_ruin; /* the last fault of the run damages every copy */
+    uint64_t counts[SIM_FAULT_COUNT];
+};
+
+/* Draws weights and intervals from the world's seed. Only kinds in `allowed` are injected. */
+void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_cluster *cluster, struct sim_net *network,
+                      struct sim_workload *workload, sim_fault_set allowed);
+void sim_nemesis_start(struct sim_nemesis *nemesis);
+/* Stops the faults and repairs links, disks and processes, but not damaged data. With `minority_down`, a random
+   minority stays down or cut off; the keeper decides how large it may be. If every copy was damaged, the cluster need
+   not recover: see sim_keeper.h. */
+void sim_nemesis_end(struct sim_nemesis *nemesis, bool minority_down);
+
+#endif

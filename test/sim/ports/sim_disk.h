@@ -1,0 +1,165 @@
+/*
+ * sim_disk.h - implements port/disk.h with simulated sectors: one node's disk, and what a crash leaves on it.
+ *
+ * Written bytes are in the cache until they are synced. For each sector of SIM_SECTOR_BYTES, the device holds what the
+ * last sync wrote. After a power loss, each unsynced sector has the new content, the old one, an older unsynced one, or
+ * (rarely) was cut in the middle. This is decided for each sector on its own. Changes of a file's size, and creations,
+ * renames and removals in a directory that wasn't synced, are lost or kept in the same way. Directories themselves are
+ * durable at once, as os/disk.c makes them.
+ *
+ * If only the process ends, the cache stays: unsynced data is still readable, and still not durable.
+ *
+ * A failed sync makes some of the sectors durable and forgets the others: they stay in the cache, no later sync writes
+ * them, and a DISK_UNCACHED read doesn't see them. If they came from a DISK_UNCACHED write, that read also removes them
+ * from the cache. In os/disk.c, they were never there with O_DIRECT, and without it, the read evicts them.
+ *
+ * Operations that change something are counted, so that a fault can be set for the k-th of them. Operations that only
+ * look (open, read, size, list, free space) are counted separately. A write that fails, or that reaches the end of the
+ * disk, may have written a part of its data.
+ *
+ * For damage behind the file system's back, see sim_damage.h. If a sector is unreadable, every read of it fails until
+ * it is written again.
+ */
+#ifndef CORACLE_SIM_PORTS_SIM_DISK_H
+#define CORACLE_SIM_PORTS_SIM_DISK_H
+
+#include <sys/queue.h>
+
+#include "port/disk.h"
+#include "test/sim/sim_world.h"
+
+#define SIM_SECTOR_BYTES 512u
+#define SIM_PAGE_BYTES 4096u
+#define SIM_PAGE_SECTORS (SIM_PAGE_BYTES / SIM_SECTOR_BYTES)
+
+struct sim_inode;
+struct sim_page;
+struct sim_shadow;
+struct sim_version;
+
+struct sim_name {
+    char *path;
+    struct sim_inode *inode;
+};
+
+struct sim_names {
+    struct sim_name *names; /* sorted by their bytes */
+    uint32_t count, capacity;
+};
+
+struct sim_directory_change; /* a creation, rename or removal that isn't synced yet */
+
+struct sim_disk_counters {
+    uint64_t operations, writes, syncs, power_losses;
+    uint64_t sectors_lost, sectors_kept, sectors_older, sectors_cut; /* of unsynced ones, at power losses */
+    uint64_t directory_changes_lost, sizes_lost, failures;
+    uint64_t looks, unreadable; /* operations that change nothing; reads that hit an unreadable sector */
+};
+
+/* Called from within an operation, for damage that happens with a read or a write. Each may be NULL. */
+struct sim_disk_hooks {
+    /* An operation is about to fail because of fail_at or fail_look_at. */
+    void (*failing)(void *user, unsigned node, const char *operation, const char *path, bool looks);
+    /* Gets the bytes that a read returns, and may change them. */
+    void (*reading)(void *user, unsigned node, const char *path, uint64_t offset, uint8_t *data, size_t size);
+    /* A sync of the file begins. The hook may call sim_damage_lose. */
+    void (*syncing)(void *user, unsigned node, const char *path);
+};
+
+struct sim_disk {
+    struct disk disk;
+    struct sim_world *world;
+    unsigned node;
+    struct random random;
+
+    uint64_t crash_at; /* the power fails when the count of operations reaches this; 0: never */
+    uint64_t fail_at;  /* this operation fails with fail_with; 0: none */
+    enum error fail_with;
+    uint64_t fail_look_at;   /* the same for operations that change nothing; they fail with ERR_IO */
+    uint64_t capacity_bytes; /* 0 if there is no limit */
+    bool dead;               /* the power failed or the process ended: every operation fails until the restart */
+    void (*crashed)(void *user, unsigned node); /* called from within the operation that reached crash_at */
+    void *crashed_user;
+    bool copied;                        /* somebody copies the files, so that disk_is_copied returns true */
+    const struct sim_disk_hooks *hooks; /* NULL if there are none */
+    void *hooks_user;
+
+    struct sim_disk_counters counters;
+
+    struct sim_names current, durable;
+    char **directories;
+    uint32_t directory_count, directory_capacity;
+    TAILQ_HEAD(, sim_directory_change) changes;
+    LIST_HEAD(, sim_inode) inodes;
+    uint64_t inode_count; /* number of inodes ever created */
+    LIST_HEAD(, disk_file) files;
+    LIST_HEAD(, disk_lock) locks;
+    struct sim_page *free_pages;
+    LIST_HEAD(, sim_shadow) free_shadows;
+    struct sim_version *free_versions;
+};
+
+void sim_disk_init(struct sim_disk *disk, struct sim_world *world, unsigned node);
+void sim_disk_free(struct sim_disk *disk);
+
+/* Announces the end of the process: all operations fail from now on, except closing. */
+void sim_disk_kill(struct sim_disk *disk);
+/* Ends the process: closes its files and releases its locks. With power_loss, the cache is lost as well. */
+void sim_disk_restart(struct sim_disk *disk, bool power_loss);
+
+/* Replaces the disk by an empty one. No process may be using it. */
+void sim_disk_wipe(struct sim_disk *disk);
+
+/* Replaces the files on `to` by a copy of those of `from`, as they are at this moment. Everything is durable then. No
+   process may be using `to`. If `same_files` is set, the disk as a whole is copied or restored, and the files keep their
+   identity. */
+void sim_disk_copy(struct sim_disk *to, const struct sim_disk *from, bool same_files);
+/* Copies a part of one file, as it is at this moment. Returns false if the file has no more after it. If the file has
+   disappeared, the copy does, too. */
+bool sim_disk_copy_part(struct sim_disk *to, const struct sim_disk *from, const char *path, uint64_t offset,
+                        uint64_t size);
+
+/* Returns the file of that name, or NULL if there is none. For sim_damage.c. */
+struct sim_inode *sim_disk_find(const struct sim_disk *disk, const char *path);
+/* Like disk_identity. The file must exist. */
+uint64_t sim_disk_identity(const struct sim_disk *disk, const char *path);
+void sim_disk_set_identity(struct sim_disk *disk, const char *path, uint64_t identity);
+
+/* Returns the number of bytes that the files take. */
+uint64_t sim_disk_used_bytes(const struct sim_disk *disk);
+/* Returns true if something isn't durable yet. */
+bool sim_disk_is_dirty(const struct sim_disk *disk);
+/* Returns true if the file's contents and its name are all on the device, or if there is no such file. */
+bool sim_disk_file_is_durable(const struct sim_disk *disk, const char *path);
+/* Reads what would at least be left of the file after a power loss, from `offset` on. Returns the number of bytes. */
+size_t sim_disk_read_durable(const struct sim_disk *disk, const char *path, uint64_t offset, void *data, size_t size);
+/* Calls `visit` for each file whose path begins with `prefix`, sorted by bytes. */
+void sim_disk_each_file(const struct sim_disk *disk, const char *prefix, void (*visit)(void *user, const char *path),
+                        void *user);
+/* Makes everything durable at once, as if it were all synced. */
+void sim_disk_sync_all(struct sim_disk *disk);
+
+/* ---- the queue ---- */
+
+struct sim_disk_queue {
+    struct disk_queue queue;
+    struct sim_disk *disk;
+    struct random random;
+    struct disk_jobs urgent, normal, finished;
+    struct disk_job *running;
+    struct sim_event run_event, done_event, held_event;
+    time_ns latency_min, latency_max; /* of a job; one job in a hundred takes up to ten times as long */
+    time_ns stalled_until;
+    time_ns normal_held_until; /* jobs that aren't urgent don't start before this time */
+    uint64_t jobs;
+};
+
+void sim_disk_queue_init(struct sim_disk_queue *queue, struct sim_disk *disk);
+/* Makes jobs that aren't urgent wait until this time. A time in the past ends the wait. Must not be called from within
+   an event of the node's process. */
+void sim_disk_queue_hold_normal(struct sim_disk_queue *queue, time_ns until);
+/* Drops all jobs when the process has ended: waiting jobs never run, and finished ones aren't reported. */
+void sim_disk_queue_drop(struct sim_disk_queue *queue);
+bool sim_disk_queue_idle(const struct sim_disk_queue *queue);
+
+#endif

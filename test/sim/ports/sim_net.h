@@ -1,0 +1,114 @@
+/*
+ * sim_net.h - implements port/net.h for all hosts of a simulation: byte streams like those of TCP, over links that
+ * fail.
+ *
+ * A stream is ordered and lossless while both ends live. Bytes arrive after the link's latency, cut at random points,
+ * so that parsers see every possible split. At most SIM_NET_WINDOW_BYTES are under way; the rest is queued at the
+ * sender.
+ *
+ * A blocked link lets nothing through in that direction. The bytes arrive when it is open again, as TCP retransmits
+ * them. If a process ends, the other ends of its streams notice it after a latency. If a machine loses power, they
+ * notice nothing until it is up again and they send something. Other faults:
+ *
+ *   - a clogged link is slower for a while. When blocked links open again, the bytes of different connections arrive in
+ *     any order;
+ *   - streams are reset, or become half open: nothing passes in either direction, and neither end is told (as if a
+ *     firewall forgot them);
+ *   - attempts to connect hang: they are neither accepted nor refused while the fault lasts;
+ *   - a host reads slowly, a little at a time and with pauses, so that senders have to queue;
+ *   - on streams to the peer port, a middle box changes whole frames (sim_middle_box.h);
+ *   - a connection to the peer port reaches another host than the one that was named (sim_attacker.h).
+ *
+ * Each host runs one process, which has the same number. Everything that arrives at the host is an event of that
+ * process.
+ */
+#ifndef CORACLE_SIM_PORTS_SIM_NET_H
+#define CORACLE_SIM_PORTS_SIM_NET_H
+
+#include <sys/queue.h>
+
+#include "port/net.h"
+#include "test/sim/faults/sim_middle_box.h"
+#include "test/sim/sim_world.h"
+
+#define SIM_HOSTS_MAX SIM_PROCESSES_MAX
+#define SIM_NET_WINDOW_BYTES (256u * 1024)
+
+struct sim_connection;
+
+struct sim_host {
+    struct net net;
+    struct sim_net *network;
+    unsigned number;
+    char name[64];
+    bool present;
+    bool has_power; /* if false, packets to the host are lost */
+    LIST_HEAD(, net_listener) listeners;
+    uint16_t next_port;
+    time_ns slow_until; /* until then, its process reads at most slow_bytes at a time, every slow_gap */
+    time_ns slow_gap;
+    size_t slow_bytes;
+    uint32_t version_min, version_max; /* versions written into its Authenticate; 0: unchanged */
+};
+
+struct sim_link {
+    bool blocked;
+    time_ns latency;      /* the minimum */
+    time_ns clog_latency; /* added until clogged_until */
+    time_ns clogged_until;
+    time_ns hangs_until;      /* until then, attempts to connect hang */
+    struct sim_box_rules box; /* for streams to the peer port, until box_until */
+    time_ns box_until;
+};
+
+struct sim_net_counters {
+    uint64_t connections, refused, resets, chunks, bytes, half_open;
+    struct sim_box_counters box;
+};
+
+struct sim_net {
+    struct sim_world *world;
+    struct random random;
+    time_ns jitter;           /* upper limit of a random delay that is added to each latency */
+    unsigned split_per_mille; /* chance that arriving bytes are split */
+    uint16_t peer_port;       /* streams to this port and the next one pass a middle box; 0: none */
+    /* Returns the host that a new connection to these ports reaches instead of `to`. May be NULL. */
+    unsigned (*route)(void *user, unsigned from, unsigned to);
+    void *route_user;
+    struct sim_host hosts[SIM_HOSTS_MAX];
+    struct sim_link links[SIM_HOSTS_MAX][SIM_HOSTS_MAX];
+    LIST_HEAD(, sim_connection) connections, grave;
+    uint64_t last_connection_id;
+    struct sim_net_counters counters;
+};
+
+void sim_net_init(struct sim_net *network, struct sim_world *world);
+void sim_net_free(struct sim_net *network);
+
+/* `name` is the name that others connect to. */
+struct net *sim_net_host(struct sim_net *network, unsigned host, const char *name);
+
+void sim_net_block(struct sim_net *network, unsigned from, unsigned to, bool blocked);
+/* Repairs all links and hosts, and releases all held frames. Bytes that were lost on half-open streams stay lost. The
+   caller must restore the versions. */
+void sim_net_heal(struct sim_net *network);
+void sim_net_clog(struct sim_net *network, unsigned from, unsigned to, time_ns latency, time_ns until);
+/* Resets the streams between two hosts. */
+void sim_net_reset(struct sim_net *network, unsigned a, unsigned b);
+/* Makes streams between the two hosts half open, each with this chance. */
+void sim_net_half_open(struct sim_net *network, unsigned a, unsigned b, unsigned per_mille);
+/* Makes attempts to connect from one host to the other hang until this time. */
+void sim_net_hang(struct sim_net *network, unsigned from, unsigned to, time_ns until);
+void sim_net_slow(struct sim_net *network, unsigned host, size_t bytes, time_ns gap, time_ns until);
+/* Puts a middle box on streams to the peer port, in this direction. */
+void sim_net_meddle(struct sim_net *network, unsigned from, unsigned to, const struct sim_box_rules *rules,
+                    time_ns until);
+
+/* Must be called when the host's process has ended, or the machine if `power_loss` is set. The owner may still close
+   the process's streams, without effect, until it calls sim_net_host_forget. */
+void sim_net_host_down(struct sim_net *network, unsigned host, bool power_loss);
+/* Tells the network that no handles of the ended process are left. */
+void sim_net_host_forget(struct sim_net *network, unsigned host);
+void sim_net_host_up(struct sim_net *network, unsigned host);
+
+#endif

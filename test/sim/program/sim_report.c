@@ -1,0 +1,261 @@
+#include "test/sim/program/sim_report.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "cli/cli.h"
+#include "codec/json.h"
+#include "test/sim/program/commit.h"
+#include "test/sim/program/sim_options.h"
+
+const char *sim_report_commit(void)
+{
+    return CORACLE_COMMIT;
+}
+
+const char *sim_outcome_word(enum sim_run_outcome outcome)
+{
+    static const char *const words[] = {"clean", "violated", "stuck", "crashed"};
+    return words[outcome];
+}
+
+/* ---- figures ---- */
+
+void sim_totals_add(struct sim_totals *totals, const struct sim_result *result)
+{
+    totals->seeds++;
+    sim_run_report_add(&totals->sum, &result->report);
+    for (unsigned i = 0; i < result->logged.count; i++) {
+        sim_marks_add(&totals->logged, result->logged.marks[i].event, result->logged.marks[i].count);
+    }
+    for (unsigned i = 0; i < MARK_COUNT; i++) {
+        totals->marks[i] += result->marks[i];
+        totals->mark_seeds[i] += result->marks[i] > 0;
+    }
+    totals->hash += result->report.trace_hash;
+}
+
+unsigned sim_totals_marks_missed(const struct sim_totals *totals)
+{
+    unsigned missed = 0;
+    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) missed += totals->marks[i] == 0;
+    return missed;
+}
+
+void sim_totals_missed(const struct sim_totals *totals, unsigned limit, struct buffer *out)
+{
+    unsigned missed = sim_totals_marks_missed(totals), named = 0;
+    for (unsigned i = 0; i < MARK_COUNT && named < missed && named < limit; i++) {
+        if (totals->marks[i] != 0) continue;
+        buffer_append_format(out, "%s%s", named > 0 ? ", " : "", mark_name((enum mark)i));
+        named++;
+    }
+    if (named < missed) buffer_append_format(out, " and %u more", missed - named);
+}
+
+static double simulated_s(const struct sim_totals *totals)
+{
+    return (double)totals->sum.simulated / 1e9;
+}
+
+static double speed(const struct sim_totals *totals)
+{
+    return totals->seconds > 0 ? simulated_s(totals) / totals->seconds : 0;
+}
+
+static double core_speed(const struct sim_totals *totals)
+{
+    return totals->cpu_seconds > 0 ? simulated_s(totals) / totals->cpu_seconds : 0;
+}
+
+static uint64_t fault_count(const struct sim_totals *totals)
+{
+    uint64_t count = 0;
+    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) count += totals->sum.faults[i];
+    return count;
+}
+
+/* ---- progress ---- */
+
+unsigned sim_report_progress(const struct sim_totals *totals, uint64_t seeds_of, unsigned jobs, uint64_t failures,
+                             struct buffer *out)
+{
+    unsigned lines = 2;
+    buffer_append_format(out,
+                         "%" PRIu64 " of %" PRIu64
+                         " seed%s, %.0f simulated s in %.0f s (%.0f times as fast, %u job%s), %" PRIu64 " failed\n",
+                         totals->seeds, seeds_of, cli_plural(seeds_of), simulated_s(totals), totals->seconds,
+                         speed(totals), jobs, cli_plural(jobs), failures);
+    buffer_append_format(out, "  %" PRIu64 " faults:", fault_count(totals));
+    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
+        if (totals->sum.faults[i] == 0) continue;
+        buffer_append_format(out, " %s %" PRIu64, sim_fault_name((enum sim_fault)i), totals->sum.faults[i]);
+    }
+    buffer_append_byte(out, '\n');
+    if (!mark_is_built()) return lines;
+    unsigned missed = sim_totals_marks_missed(totals);
+    buffer_append_format(out, "  %u of %u states reached", MARK_COUNT - missed, MARK_COUNT);
+    if (missed > 0) buffer_append_string(out, "; not yet: ");
+    sim_totals_missed(totals, 4, out);
+    buffer_append_byte(out, '\n');
+    return lines + 1;
+}
+
+/* ---- the report ---- */
+
+static int compare_logged(const void *a, const void *b)
+{
+    return strcmp(((const struct sim_mark *)a)->event, ((const struct sim_mark *)b)->event);
+}
+
+static void append_marks(const struct sim_totals *totals, struct buffer *out)
+{
+    buffer_append_string(out, "\nmarks: times, seeds, what was reached\n");
+    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) {
+        buffer_append_format(out, "  %10" PRIu64 " %7" PRIu64 "  %-32s %s\n", totals->marks[i], totals->mark_seeds[i],
+                             mark_name((enum mark)i), mark_text((enum mark)i));
+    }
+    struct sim_marks logged = totals->logged;
+    qsort(logged.marks, logged.count, sizeof *logged.marks, compare_logged);
+    buffer_append_string(out, "\nwhat nodes logged: times, event\n");
+    for (unsigned i = 0; i < logged.count; i++) {
+        buffer_append_format(out, "  %10" PRIu64 "  %s\n", logged.marks[i].count, logged.marks[i].event);
+    }
+}
+
+void sim_report_text(const struct sim_totals *totals, bool with_marks, struct buffer *out)
+{
+    const struct sim_run_report *sum = &totals->sum;
+    const struct sim_disk_counters *disks = &sum->disks;
+    buffer_append_format(out,
+                         "%" PRIu64
+                         " seed%s, %.0f simulated s in %.1f s (%.0f times as fast, %.0f for each core), %" PRIu64
+                         " events, %" PRIu64 " checks; hash %016" PRIx64 ", commit %s\n",
+                         totals->seeds, cli_plural(totals->seeds), simulated_s(totals), totals->seconds, speed(totals),
+                         core_speed(totals), sum->events, sum->checks, totals->hash, sim_report_commit());
+    buffer_append_format(out,
+                         "  clients: %" PRIu64 " acknowledged writes of %" PRIu64 " keys, %" PRIu64 " reads, %" PRIu64
+                         " outcomes unknown, %" PRIu64 " refused; %" PRIu64 " keys too hard to decide\n",
+                         sum->writes, sum->keys, sum->reads, sum->unknown, sum->nothing_done, sum->keys_undecided);
+    buffer_append_format(out,
+                         "  nodes: %" PRIu64 " leaders elected, %" PRIu64 " kills, %" PRIu64
+                         " losses of power, %" PRIu64 " stops, %" PRIu64 " starts that failed\n",
+                         sum->elections, sum->crashes, sum->power_losses, sum->stops, sum->failed_starts);
+    buffer_append_format(out,
+                         "  disks: %" PRIu64 " operations, %" PRIu64 " syncs, %" PRIu64
+                         " failures; unsynced sectors: %" PRIu64 " kept, %" PRIu64 " lost, %" PRIu64 " older, %" PRIu64
+                         " cut; %" PRIu64 " directory changes and %" PRIu64 " sizes lost\n",
+                         disks->operations, disks->syncs, disks->failures, disks->sectors_kept, disks->sectors_lost,
+                         disks->sectors_older, disks->sectors_cut, disks->directory_changes_lost, disks->sizes_lost);
+    buffer_append_format(out, "  faults: %" PRIu64 "\n", fault_count(totals));
+    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
+        if (sum->faults[i] == 0) continue;
+        buffer_append_format(out, "  %10" PRIu64 "  %-16s %s\n", sum->faults[i], sim_fault_name((enum sim_fault)i),
+                             sim_fault_text((enum sim_fault)i));
+    }
+    if (mark_is_built()) {
+        unsigned missed = sim_totals_marks_missed(totals);
+        buffer_append_format(out, "  states: %u of %u reached", MARK_COUNT - missed, MARK_COUNT);
+        if (missed > 0) buffer_append_string(out, "; not ");
+        sim_totals_missed(totals, 8, out);
+        buffer_append_byte(out, '\n');
+    } else {
+        buffer_append_string(out, "  this binary has neither marks nor mutants; ./dev sim builds one that has\n");
+    }
+    if (with_marks) append_marks(totals, out);
+}
+
+static void append_replay(const struct sim_failure *failure, enum mutant mutant, struct buffer *out)
+{
+    buffer_append_string(out, "./dev sim ");
+    sim_options_replay(&failure->job.run, mutant, out);
+    /* Only if the second run is the one that failed. */
+    if (strncmp(failure->report.text, SIM_RUNS_DIFFER, strlen(SIM_RUNS_DIFFER)) == 0)
+        buffer_append_string(out, " --twice");
+}
+
+void sim_report_failure(const struct sim_failure *failure, enum mutant mutant, struct buffer *out)
+{
+    const struct sim_run_report *report = &failure->report;
+    if (failure->trace.size > 0) {
+        buffer_append_string(
+            out,
+            "\nEvents before the failure: time, node, event (one column for each node; --trace prints all events)\n\n");
+        buffer_append(out, failure->trace.data, failure->trace.size);
+    }
+    buffer_append_format(out, "\nseed %" PRIu64 " %s: %s\n", failure->job.run.seed, sim_outcome_word(report->outcome),
+                         report->text);
+    buffer_append_format(out, "commit: %s\n", sim_report_commit());
+    if (report->drawn[0] != '\0') buffer_append_format(out, "it drew: %s\n", report->drawn);
+    buffer_append_string(out, "replay: ");
+    append_replay(failure, mutant, out);
+    buffer_append_byte(out, '\n');
+}
+
+/* ---- JSON ---- */
+
+static void append_failure(const struct sim_failure *failure, enum mutant mutant, struct buffer *out)
+{
+    struct buffer replay = {0};
+    append_replay(failure, mutant, &replay);
+    json_append_format(out,
+                       "{'seed': %" PRIu64 ", 'outcome': %s, 'text': %s, 'drew': %s, 'replay': ", failure->job.run.seed,
+                       sim_outcome_word(failure->report.outcome), failure->report.text, failure->report.drawn);
+    json_write_string(out, buffer_bytes(&replay));
+    buffer_append_string(out, ", \"trace\": ");
+    json_append_lines(out, buffer_bytes(&failure->trace));
+    buffer_append_byte(out, '}');
+    buffer_free(&replay);
+}
+
+void sim_report_json(const struct sim_totals *totals, const struct sim_failure *failures, size_t failure_count,
+                     enum mutant mutant, struct buffer *out)
+{
+    const struct sim_run_report *sum = &totals->sum;
+    char hash[24];
+    snprintf(hash, sizeof hash, "%016" PRIx64, totals->hash);
+    json_append_format(out,
+                       "{\n  'commit': %s,\n  'mutant': %s,\n  'seeds': %" PRIu64 ",\n  'hash': %s,\n"
+                       "  'simulated_seconds': %.9g,\n  'seconds': %.9g,\n  'cpu_seconds': %.9g,\n"
+                       "  'speed': %.9g,\n  'core_speed': %.9g",
+                       sim_report_commit(), mutant == MUTANT_NONE ? NULL : mutant_name(mutant), totals->seeds, hash,
+                       simulated_s(totals), totals->seconds, totals->cpu_seconds, speed(totals), core_speed(totals));
+    const struct {
+        const char *name;
+        uint64_t value;
+    } figures[] = {
+        {"events", sum->events},
+        {"checks", sum->checks},
+        {"writes", sum->writes},
+        {"reads", sum->reads},
+        {"unknown", sum->unknown},
+        {"refused", sum->nothing_done},
+        {"keys", sum->keys},
+        {"keys_undecided", sum->keys_undecided},
+        {"contents_compared", sum->contents_compared},
+        {"elections", sum->elections},
+        {"kills", sum->crashes},
+        {"power_losses", sum->power_losses},
+        {"stops", sum->stops},
+        {"failed_starts", sum->failed_starts},
+        {"disk_operations", sum->disks.operations},
+        {"syncs", sum->disks.syncs},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(figures); i++) {
+        json_append_format(out, ",\n  %s: %" PRIu64, figures[i].name, figures[i].value);
+    }
+    buffer_append_string(out, ",\n  \"faults\": {");
+    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
+        json_append_format(out, ",\n    %s: %" PRIu64, sim_fault_name((enum sim_fault)i), sum->faults[i]);
+    }
+    buffer_append_string(out, "\n  },\n  \"marks\": {");
+    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) {
+        json_append_format(out, ",\n    %s: %" PRIu64, mark_name((enum mark)i), totals->marks[i]);
+    }
+    buffer_append_string(out, "\n  },\n  \"failures\": [");
+    for (size_t i = 0; i < failure_count; i++) {
+        json_append_format(out, ",\n    ");
+        append_failure(&failures[i], mutant, out);
+    }
+    buffer_append_string(out, "]\n}\n");
+}

@@ -1,0 +1,526 @@
+#include "test/sim/sim_cluster.h"
+
+#include <limits.h>
+
+#include "base/check.h"
+#include "base/mark.h"
+#include "base/release.h"
+#include "base/version.h"
+#include "test/sim/ports/sim_keys.h"
+
+#define START_AGAIN_NS_MAX (2 * TIME_NS_PER_S)
+
+/* ---- what nodes log ---- */
+
+void sim_marks_add(struct sim_marks *marks, const char *event, uint64_t count)
+{
+    if (marks == NULL) return;
+    for (unsigned i = 0; i < marks->count; i++) {
+        if (strcmp(marks->marks[i].event, event) == 0) {
+            marks->marks[i].count += count;
+            return;
+        }
+    }
+    if (marks->count == SIM_MARKS_MAX) return;
+    struct sim_mark *mark = &marks->marks[marks->count++];
+    snprintf(mark->event, sizeof mark->event, "%s", event);
+    mark->count = count;
+}
+
+static bool is_copy(const struct sim_node *node)
+{
+    return node->number == node->cluster->node_count;
+}
+
+static bool names_a_file(const char *text)
+{
+    return strstr(text, "/data/") != NULL || strstr(text, ".seg at ") != NULL;
+}
+
+static void note_complaint(char complaint[512], const char *event, const char *text)
+{
+    snprintf(complaint, 512, "%.100s: %.400s", event, text);
+}
+
+static void node_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
+{
+    struct sim_node *node = CONTAINER_OF(logger, struct sim_node, logger);
+    struct sim_world *world = node->cluster->world;
+    if (level >= LOGGER_LEVEL_INFO) {
+        sim_world_fold_bytes(world, event, strlen(event));
+        sim_world_fold_bytes(world, fields, strlen(fields));
+        sim_marks_add(node->cluster->marks, event, 1);
+        const struct sim_cluster_hooks *hooks = node->cluster->hooks;
+        if (hooks != NULL && hooks->logged != NULL && !is_copy(node)) {
+            hooks->logged(node->cluster->hooks_user, node->number, level, event, fields);
+        }
+    }
+    if (level >= LOGGER_LEVEL_WARN && (names_a_file(fields) || strstr(fields, "damage") != NULL)) {
+        note_complaint(node->complaint, event, fields);
+    }
+    bool waits = strstr(fields, "missing=\"node-") != NULL || strstr(event, "asked to be added") != NULL ||
+                 strstr(event, "looking for a member") != NULL || strstr(event, "rejects this node") != NULL;
+    if (level >= LOGGER_LEVEL_WARN && strstr(fields, "`coracle member replace") != NULL) node->locked_out = true;
+    if (waits) note_complaint(node->waits_for, event, fields);
+    const char *prefix = level == LOGGER_LEVEL_ERROR ? "ERROR: " : level == LOGGER_LEVEL_WARN ? "warning: " : "";
+    sim_world_note(world, node->number, "%s%s %s", prefix, event, fields);
+}
+
+/* ---- the end of a process ---- */
+
+static void node_take_down(struct sim_node *node)
+{
+    struct sim_cluster *cluster = node->cluster;
+    bool power_lost = node->power_lost;
+    sim_world_cancel(cluster->world, &node->end);
+    if (!is_copy(node)) sim_checker_stopped(&cluster->checker, node->number);
+    /* Stops everything around the server first, so that its destructor can't send or save anything. */
+    sim_net_host_down(cluster->network, node->number, power_lost);
+    sim_disk_kill(&node->disk);
+    sim_disk_queue_drop(&node->queue);
+    sim_passwords_drop(&node->passwords);
+    sim_loop_detach(&node->loop);
+    sim_world_pause(cluster->world, node->number, 0);
+    if (node->server != NULL) server_free(node->server);
+    node->server = NULL;
+    sim_net_host_forget(cluster->network, node->number);
+    sim_disk_restart(&node->disk, power_lost);
+    node->state = SIM_NODE_DOWN;
+    node->power_lost = false;
+    node->stopping = false;
+    if (!is_copy(node)) sim_world_schedule(cluster->world, &node->start, cluster->world->now + node->down_for);
+}
+
+static void end_event(struct sim_event *event)
+{
+    node_take_down(CONTAINER_OF(event, struct sim_node, end));
+}
+
+/* Ends the process after the current event. Until then, nothing else happens to it. */
+static void node_end_soon(struct sim_node *node, bool power_loss, time_ns down_for)
+{
+    struct sim_world *world = node->cluster->world;
+    node->state = SIM_NODE_ENDING;
+    node->power_lost = power_loss;
+    node->down_for = down_for;
+    sim_world_pause(world, node->number, world->now + 1);
+    sim_world_schedule(world, &node->end, world->now);
+}
+
+static void disk_crashed(void *user, unsigned number)
+{
+    struct sim_cluster *cluster = user;
+    struct sim_node *node = &cluster->nodes[number];
+    ++*(node->crash_is_kill ? &cluster->crashes : &cluster->power_losses);
+    if (node->state != SIM_NODE_UP) return; /* during the start, which then fails */
+    time_ns down_for = (time_ns)random_below(&cluster->random, (uint64_t)START_AGAIN_NS_MAX);
+    node_end_soon(node, !node->crash_is_kill, down_for);
+}
+
+static void tell_end(const struct sim_node *node, int exit_code, const char *text)
+{
+    const struct sim_cluster_hooks *hooks = node->cluster->hooks;
+    if (hooks == NULL || hooks->ended == NULL || (node->stopping && exit_code == 0) || is_copy(node)) return;
+    hooks->ended(node->cluster->hooks_user, node->number, exit_code, text);
+}
+
+/* Returns true if the node ends because it was removed from the cluster, as it should. */
+static bool was_removed(struct sim_node *node, const char *text)
+{
+    const struct configuration *members = sim_cluster_members(node->cluster);
+    member_id id = node->cluster->checker.nodes[node->number].self;
+    if (strstr(text, "removed from") == NULL || members == NULL || configuration_find(members, id) != NULL)
+        return false;
+    node->absent = node->stay_down = true;
+    return true;
+}
+
+/* Returns true if a new node came too early. Its disk was emptied, and the others still take the earlier process of the
+   same name for running. */
+static bool came_too_early(const char *text)
+{
+    return strstr(text, "can't join the cluster") != NULL;
+}
+
+static void sim_cluster_server_ended(void *user, int exit_code, const char *text)
+{
+    struct sim_node *node = user;
+    struct sim_cluster *cluster = node->cluster;
+    sim_world_note(cluster->world, node->number, "ended with code %d: %s", exit_code, text);
+    if (node->state == SIM_NODE_ENDING) return;
+    tell_end(node, exit_code, text);
+    bool removed = was_removed(node, text);
+    if (exit_code != 0 && !node->may_fail && !node->disk.dead && !is_copy(node) && !came_too_early(text)) {
+        sim_checker_violated(&cluster->checker, "node-%u ended by itself, with code %d: %s", node->number + 1,
+                             exit_code, text);
+    }
+    if (exit_code == 0 && !node->stopping && !removed && !is_copy(node)) {
+        sim_checker_violated(&cluster->checker, "node-%u ended in order without being asked", node->number + 1);
+    }
+    time_ns down_for =
+        node->stopping ? node->down_for : (time_ns)random_below(&cluster->random, (uint64_t)START_AGAIN_NS_MAX);
+    node_end_soon(node, node->end_cuts_power, down_for);
+}
+
+static const struct server_handler server_handler = {.ended = sim_cluster_server_ended};
+
+/* ---- the start ---- */
+
+/* Names the founders, or all nodes that may exist if the node joins. */
+static void name_members(const struct sim_cluster *cluster, struct configuration *out, unsigned count, bool joins)
+{
+    *out = (struct configuration){.count = count, .joins = joins, .release = release_of(version_string())};
+    for (unsigned i = 0; i < count; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "node-%u", i + 1);
+        configured_member_set_name(&out->items[i], name);
+        out->items[i].peer_urls = member_urls_of(name, cluster->nodes[i].rpc_port);
+        out->items[i].client_urls = member_urls_of(name, SIM_API_PORT);
+    }
+}
+
+/* The list of founders never changes. A node that joins knows only what it is itself. */
+static void name_witness(const struct sim_cluster *cluster, struct configuration *out, unsigned member)
+{
+    for (unsigned i = 0; i < out->count; i++) {
+        out->items[i].witness =
+            out->joins ? i == member && cluster->nodes[i].witness : cluster->config.member.members.items[i].witness;
+    }
+}
+
+static void set_credentials(struct sim_node *node, struct member_config *config)
+{
+    const struct sim_cluster *cluster = node->cluster;
+    const struct configuration *members = sim_cluster_members(cluster);
+    if (cluster->without_secret >> node->member & 1) config->secret = NULL;
+    node->has_secret = config->secret != NULL;
+    if (node->has_token) config->token = &node->token;
+    if (config->expected_nodes != NULL && node->joins && !node->has_token) MARK(EXPECTED_NODE_JOINS);
+
+    node->started_under_credentials = members != NULL && members->policy == ADMISSION_CREDENTIALS && !node->damaged &&
+                                      cluster->checker.nodes[node->member].known;
+    node->has_had_leader = false;
+}
+
+static void node_start(struct sim_node *node)
+{
+    struct sim_cluster *cluster = node->cluster;
+    if (node->state != SIM_NODE_DOWN || node->awaits_token) return;
+    sim_world_cancel(cluster->world, &node->start);
+    sim_net_host_up(cluster->network, node->number);
+    node->starts++;
+    node->power_lost = false;
+    const struct sim_disk *disk = &node->disk;
+    if (disk->fail_at == 0 && disk->fail_look_at == 0 && disk->capacity_bytes == 0) node->may_fail = false;
+    struct server_config config = cluster->config;
+    snprintf(config.member.node_id, sizeof config.member.node_id, "node-%u", node->member + 1);
+    bool joins = cluster->nodes[node->member].joins;
+    name_members(cluster, &config.member.members, joins ? cluster->node_count : config.member.members.count, joins);
+    config.member.priority = node->priority;
+    config.member.force_start |= node->force_start;
+    set_credentials(node, &config.member);
+    config.member.learns = joins && config.serves_as_learner;
+    const char *host = cluster->network->hosts[node->number].name;
+    name_witness(cluster, &config.member.members, node->member);
+    config.listen = member_urls_of(host, SIM_API_PORT);
+    config.member.listen = member_urls_of(host, node->rpc_port);
+    struct server_ports ports = {
+        .disk = &node->disk.disk,
+        .disk_queue = &node->queue.queue,
+        .net = node->net,
+        .loop = &node->loop.loop,
+        .keys = &sim_keys,
+        .logger = &node->logger,
+        .passwords = &node->passwords.port,
+    };
+    char text[ERROR_TEXT_BYTES] = "";
+    sim_world_note(cluster->world, node->number, "starts");
+    node->server = server_new(&config, &ports, &server_handler, node);
+    enum error error = server_start(node->server, text);
+    sim_world_fold(cluster->world, (uint64_t)error);
+    if (error == ERR_OK && !node->disk.dead) {
+        node->state = SIM_NODE_UP;
+        if (!is_copy(node)) sim_checker_started(&cluster->checker, node->number);
+        return;
+    }
+    cluster->failed_starts++;
+    sim_world_note(cluster->world, node->number, "does not start: %s: %s", error_code(error), text);
+    if (error != ERR_OK && !node->disk.dead) tell_end(node, 1, text);
+    if (error == ERR_OK || node->disk.dead) {
+        node->power_lost = node->disk.dead && !node->crash_is_kill;
+    } else if (node->damaged && error == ERR_DAMAGED && names_a_file(text)) {
+        node->beyond_repair = true;
+        note_complaint(node->complaint, "does not start", text);
+    } else if (error == ERR_REMOVED && was_removed(node, text)) {
+        sim_world_note(cluster->world, node->number, "is no member any more");
+    } else if (!node->may_fail && !is_copy(node)) {
+        sim_checker_violated(&cluster->checker, "node-%u does not start: %s: %s", node->number + 1, error_code(error),
+                             text);
+    }
+    node->down_for = (time_ns)random_below(&cluster->random, (uint64_t)START_AGAIN_NS_MAX);
+    node_take_down(node);
+}
+
+static void start_event(struct sim_event *event)
+{
+    struct sim_node *node = CONTAINER_OF(event, struct sim_node, start);
+    if (!node->stay_down) node_start(node);
+}
+
+/* ---- the cluster ---- */
+
+static const struct replog *replog_of(void *user, unsigned number)
+{
+    const struct sim_node *node = &((struct sim_cluster *)user)->nodes[number];
+    return node->server == NULL || node->state == SIM_NODE_DOWN ? NULL : server_replog(node->server);
+}
+
+static void turn_ended(void *user, unsigned number)
+{
+    struct sim_cluster *cluster = user;
+    if (number == cluster->node_count) return;
+    /* Also checks a turn in which the node ended, because it may have acknowledged something before. */
+    if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_look(&cluster->checker, number);
+    const struct replog *replog = replog_of(cluster, number);
+    if (replog != NULL && replog_moment(replog)->leader != 0) {
+        cluster->nodes[number].has_had_leader = true;
+        cluster->nodes[number].locked_out = false;
+    }
+    if (cluster->changes != NULL && replog != NULL && !cluster->nodes[number].witness)
+        sim_changes_look(cluster->changes, kv_store(server_kv(cluster->nodes[number].server)));
+    if (cluster->hooks != NULL && cluster->hooks->turned != NULL) cluster->hooks->turned(cluster->hooks_user, number);
+}
+
+static bool status_of(void *user, unsigned number, struct replog_status *out)
+{
+    const struct replog *replog = replog_of(user, number);
+    if (replog != NULL) replog_status(replog, out);
+    return replog != NULL;
+}
+
+static bool entry_of(void *user, unsigned number, raft_index index, raft_term *term, uint32_t *chain)
+{
+    const struct replog *replog = replog_of(user, number);
+    return replog != NULL && replog_entry_at(replog, index, term, chain);
+}
+
+static uint32_t applied_chain_of(void *user, unsigned number)
+{
+    return replog_applied_chain(replog_of(user, number));
+}
+
+static const struct configuration *members_of(void *user, unsigned number)
+{
+    return replog_members(replog_of(user, number));
+}
+
+static const struct sim_disk *disk_of(void *user, unsigned number)
+{
+    return &((struct sim_cluster *)user)->nodes[number].disk;
+}
+
+static void init_node(struct sim_cluster *cluster, unsigned number, const char *host)
+{
+    struct sim_world *world = cluster->world;
+    struct sim_node *node = &cluster->nodes[number];
+    node->logger.level = world->trace != NULL ? LOGGER_LEVEL_DEBUG : LOGGER_LEVEL_INFO;
+    node->logger.write = node_log;
+    node->cluster = cluster;
+    node->number = node->member = number;
+    sim_loop_init(&node->loop, world, number);
+    node->loop.turn_ended = turn_ended;
+    node->loop.turn_ended_user = cluster;
+    sim_disk_init(&node->disk, world, number);
+    node->disk.crashed = disk_crashed;
+    node->disk.crashed_user = cluster;
+    sim_disk_queue_init(&node->queue, &node->disk);
+    sim_passwords_init(&node->passwords, world, node->number);
+    node->net = sim_net_host(cluster->network, number, host);
+    node->end = (struct sim_event){.run = end_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
+    node->start = (struct sim_event){.run = start_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
+}
+
+static void copy_end_event(struct sim_event *event)
+{
+    struct sim_cluster *cluster = CONTAINER_OF(event, struct sim_cluster, copy_end);
+    sim_cluster_crash(cluster, cluster->node_count, false, 0);
+}
+
+void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, struct sim_net *network,
+                      const struct server_config *config, unsigned node_count, struct sim_marks *marks)
+{
+    CHECK(node_count >= 1 && node_count <= VOTERS_MAX && node_count <= SIM_NODES_MAX);
+    memset(cluster, 0, sizeof *cluster);
+    cluster->world = world;
+    cluster->network = network;
+    cluster->config = *config;
+    cluster->node_count = cluster->voters = node_count;
+    cluster->marks = marks;
+    sim_world_random(world, "cluster", 0, &cluster->random);
+    sim_checker_init(&cluster->checker, world, node_count);
+    cluster->checker.view = (struct sim_checker_view){.status = status_of,
+                                                      .entry = entry_of,
+                                                      .applied_chain = applied_chain_of,
+                                                      .members = members_of,
+                                                      .disk = disk_of};
+    cluster->checker.user = cluster;
+    struct server_config *shared = &cluster->config;
+    shared->member.log_fill_bytes = 1024 * 1024; /* more steps would take time and show nothing new */
+    shared->member.log_directory = "/data/log";
+    shared->member.log_metadata_file = "/data/log/metadata";
+    shared->member.raft_state_file = "/data/state";
+    shared->member.snapshot_directory = "/data/snapshot";
+    shared->member.lock_file = "/data/lock";
+    shared->member.version = version_string();
+    for (unsigned i = 0; i <= node_count; i++) cluster->nodes[i].rpc_port = SIM_RPC_PORT;
+    name_members(cluster, &shared->member.members, node_count, false);
+    for (unsigned i = 0; i < node_count; i++) init_node(cluster, i, shared->member.members.items[i].node_id);
+    init_node(cluster, node_count, "copy");
+    cluster->copy_end = (struct sim_event){.run = copy_end_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
+}
+
+void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count)
+{
+    cluster->config.member.members.count = cluster->voters = count;
+    for (unsigned i = count; i < cluster->node_count; i++) {
+        cluster->nodes[i].absent = cluster->nodes[i].stay_down = true;
+    }
+}
+
+void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node)
+{
+    cluster->nodes[node].witness = cluster->config.member.members.items[node].witness = true;
+}
+
+void sim_cluster_expect_all(struct sim_cluster *cluster)
+{
+    name_members(cluster, &cluster->expected_nodes, cluster->node_count, false);
+    cluster->config.member.expected_nodes = &cluster->expected_nodes;
+}
+
+void sim_cluster_give_token(struct sim_cluster *cluster, unsigned number, const struct private_key *key)
+{
+    struct sim_node *node = &cluster->nodes[number];
+    const struct configuration *members = sim_cluster_members(cluster);
+    node->token = (struct join_credential){.key = *key};
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct configured_member *member = &members->items[i];
+        if (member->token_ends == 0 && !public_key_is_none(&member->key))
+            node->token.members[node->token.member_count++] = key_id_of(&member->key);
+    }
+    node->has_token = true;
+    node->locked_out = false;
+}
+
+bool sim_cluster_had_witness(const struct sim_cluster *cluster)
+{
+    const struct configuration *founders = &cluster->config.member.members;
+    for (unsigned i = 0; i < founders->count; i++) {
+        if (founders->items[i].witness) return true;
+    }
+    return false;
+}
+
+void sim_cluster_free(struct sim_cluster *cluster)
+{
+    for (unsigned i = 0; i <= cluster->node_count; i++) {
+        struct sim_node *node = &cluster->nodes[i];
+        if (node->state != SIM_NODE_DOWN) node_take_down(node);
+        sim_world_cancel(cluster->world, &node->start);
+        sim_disk_free(&node->disk);
+    }
+    sim_checker_free(&cluster->checker);
+}
+
+void sim_cluster_start(struct sim_cluster *cluster, unsigned node)
+{
+    cluster->nodes[node].stay_down = false;
+    node_start(&cluster->nodes[node]);
+}
+
+void sim_cluster_crash(struct sim_cluster *cluster, unsigned number, bool power_loss, time_ns down_for)
+{
+    struct sim_node *node = &cluster->nodes[number];
+    if (node->state == SIM_NODE_DOWN) return;
+    sim_world_note(cluster->world, number, power_loss ? "loses power" : "is killed");
+    if (power_loss) {
+        cluster->power_losses++;
+    } else {
+        cluster->crashes++;
+    }
+    node->power_lost = power_loss || (node->disk.dead && !node->crash_is_kill);
+    node->down_for = down_for;
+    node_take_down(node);
+}
+
+void sim_cluster_stop(struct sim_cluster *cluster, unsigned number, time_ns down_for)
+{
+    struct sim_node *node = &cluster->nodes[number];
+    if (node->state != SIM_NODE_UP || node->stopping) return;
+    sim_world_note(cluster->world, number, "is asked to stop");
+    cluster->stops++;
+    node->stopping = true;
+    node->down_for = down_for;
+    server_stop(node->server);
+    if (node->loop.handler != NULL) cluster->world->touched[number](cluster->world->touched_user[number]);
+}
+
+void sim_cluster_move(struct sim_cluster *cluster, unsigned number, time_ns down_for)
+{
+    struct sim_node *node = &cluster->nodes[number];
+    node->rpc_port = node->rpc_port == SIM_RPC_PORT ? SIM_RPC_PORT + 1 : SIM_RPC_PORT;
+    sim_world_note(cluster->world, number, "moves to port %u", node->rpc_port);
+    sim_cluster_stop(cluster, number, down_for);
+}
+
+bool sim_cluster_run_copy(struct sim_cluster *cluster, unsigned number, time_ns duration)
+{
+    struct sim_node *copy = &cluster->nodes[cluster->node_count];
+    copy->member = number;
+    node_start(copy);
+    sim_world_schedule(cluster->world, &cluster->copy_end, cluster->world->now + duration);
+    return copy->state == SIM_NODE_UP;
+}
+
+bool sim_cluster_is_copied(const struct sim_cluster *cluster, unsigned number)
+{
+    const struct sim_node *copy = &cluster->nodes[cluster->node_count];
+    return copy->state != SIM_NODE_DOWN && copy->member == number;
+}
+
+static const struct replog *replog_if_up(const struct sim_cluster *cluster, unsigned number)
+{
+    const struct sim_node *node = &cluster->nodes[number];
+    return node->state == SIM_NODE_UP && node->server != NULL ? server_replog(node->server) : NULL;
+}
+
+bool sim_cluster_status(const struct sim_cluster *cluster, unsigned number, struct replog_status *out)
+{
+    const struct replog *replog = replog_if_up(cluster, number);
+    if (replog != NULL) replog_status(replog, out);
+    return replog != NULL;
+}
+
+uint32_t sim_cluster_peers(const struct sim_cluster *cluster, unsigned number, struct raft_peer_status *out)
+{
+    const struct replog *replog = replog_if_up(cluster, number);
+    return replog == NULL ? 0 : replog_peers(replog, out);
+}
+
+const struct configuration *sim_cluster_members(const struct sim_cluster *cluster)
+{
+    return cluster->checker.newest_members.count > 0 ? &cluster->checker.newest_members : NULL;
+}
+
+unsigned sim_cluster_leader(const struct sim_cluster *cluster)
+{
+    unsigned leader = UINT_MAX;
+    raft_term term = 0;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        struct replog_status status;
+        if (!sim_cluster_status(cluster, i, &status) || !status.raft.may_serve || status.raft.term < term) continue;
+        leader = i;
+        term = status.raft.term;
+    }
+    return leader;
+}

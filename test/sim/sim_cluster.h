@@ -1,0 +1,154 @@
+/*
+ * sim_cluster.h - a cluster in one process: N nodes with the server that ships, on simulated ports.
+ *
+ * Starts, stops and crashes nodes, and writes their log lines to the trace. If a node refuses to start or ends by
+ * itself, and no fault explains it, that is a violation. The same applies if a node refuses to start because of damage
+ * but doesn't name the file.
+ */
+#ifndef CORACLE_SIM_CLUSTER_H
+#define CORACLE_SIM_CLUSTER_H
+
+#include "server/server.h"
+#include "test/sim/checks/sim_changes.h"
+#include "test/sim/checks/sim_checker.h"
+#include "test/sim/ports/sim_disk.h"
+#include "test/sim/ports/sim_loop.h"
+#include "test/sim/ports/sim_net.h"
+#include "test/sim/ports/sim_passwords.h"
+
+#define SIM_API_PORT 7777
+#define SIM_RPC_PORT 6666 /* a node that has moved may use the next port: see sim_cluster_move */
+
+enum sim_node_state { SIM_NODE_DOWN, SIM_NODE_UP, SIM_NODE_ENDING };
+
+struct sim_cluster;
+
+struct sim_node {
+    struct logger logger;
+    struct sim_cluster *cluster;
+    unsigned number;
+    unsigned member; /* the member that it runs as: itself, or another one if it is a copy */
+    enum sim_node_state state;
+    bool may_fail;       /* an injected fault may end it or keep it from starting */
+    bool power_lost;     /* its end cuts the machine's power, not only the process */
+    bool stopping;       /* server_stop was called */
+    bool stay_down;      /* not restarted automatically; nothing is expected of it any more */
+    bool absent;         /* not a member: it never was one, or was removed */
+    bool joins;          /* not a founder: it asks the others to add it, or has done so */
+    bool witness;        /* it starts as a witness; may change only together with an empty disk */
+    bool damaged;        /* its disk is damaged: it may refuse to start if it names the file */
+    bool beyond_repair;  /* it refused to start because of damage */
+    char complaint[512]; /* its last message about damage */
+    char waits_for[512]; /* its last message about missing members */
+    bool crash_is_kill;  /* if its disk crashes, only the process ends */
+    bool end_cuts_power; /* if the process ends by itself, the machine loses power as well */
+    struct sim_loop loop;
+    struct sim_disk disk;
+    struct sim_disk_queue queue;
+    struct sim_passwords passwords;
+    struct net *net;
+    uint16_t rpc_port; /* where the other members find it; see sim_cluster_move */
+    struct server *server;
+    struct sim_event end, start;
+    time_ns down_for; /* how long it stays down after the current end */
+    uint64_t starts;
+    uint32_t priority;
+
+    /* The credentials that it was last started with. */
+    bool has_secret, has_token;
+    struct join_credential token;
+    bool force_start;  /* a setting of its next starts */
+    bool locked_out;   /* it has logged that it needs a credential, and has had no leader since */
+    bool awaits_token; /* it doesn't start until the operator has made one (sim_tokens.h) */
+
+    /* About its current process. */
+    bool started_under_credentials; /* with intact files, after the cluster had committed that policy */
+    bool has_had_leader;
+};
+
+/* How often each log event occurred, over all nodes. This shows which states were reached. */
+#define SIM_MARKS_MAX 256u
+struct sim_mark {
+    char event[128];
+    uint64_t count;
+};
+
+struct sim_marks {
+    struct sim_mark marks[SIM_MARKS_MAX];
+    unsigned count;
+};
+
+/* Callbacks for other modules. Each may be NULL. */
+struct sim_cluster_hooks {
+    /* A node logged a line of level INFO or above. */
+    void (*logged)(void *user, unsigned node, enum logger_level level, const char *event, const char *fields);
+    /* A node's turn ended and was checked. */
+    void (*turned)(void *user, unsigned node);
+    /* A process ended by itself, or failed to start. */
+    void (*ended)(void *user, unsigned node, int exit_code, const char *text);
+};
+
+struct sim_cluster {
+    struct sim_world *world;
+    struct sim_net *network;
+    struct sim_checker checker;
+    struct server_config config;         /* shared by all nodes; each node's own fields are set when it starts */
+    uint32_t without_secret;             /* the nodes that are started without config.member.secret, one bit each */
+    struct configuration expected_nodes; /* see sim_cluster_expect_all */
+    unsigned node_count;
+    unsigned voters; /* the smaller of the current and the future number of voters; maintained by the caller */
+    /* If the node at index node_count runs, it is a copy of another node. Nothing is expected of it. */
+    struct sim_node nodes[SIM_NODES_MAX];
+    struct sim_event copy_end;
+    struct random random;
+    struct sim_marks *marks;     /* owned by the caller; NULL if events aren't counted */
+    struct sim_changes *changes; /* owned by the caller; collects the applied changes; may be NULL */
+    uint64_t crashes, power_losses, stops, failed_starts;
+    const struct sim_cluster_hooks *hooks; /* NULL if there are none */
+    void *hooks_user;
+};
+
+/* `config` holds the limits and times; this function fills in the members. All nodes are down at first. */
+void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, struct sim_net *network,
+                      const struct server_config *config, unsigned node_count, struct sim_marks *marks);
+/* Makes only the first `count` nodes founders of the cluster. The others are absent. */
+void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count);
+/* Makes this founder the witness. Must be called before any node starts. */
+void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node);
+/* Lists all nodes, as the pods of a StatefulSet are: under ADDRESSES, each may join without a credential. */
+void sim_cluster_expect_all(struct sim_cluster *cluster);
+/* Gives the node, which must be down, a join token with this key and the keys of the committed members. */
+void sim_cluster_give_token(struct sim_cluster *cluster, unsigned node, const struct private_key *key);
+/* Returns true if the cluster was founded with a witness. */
+bool sim_cluster_had_witness(const struct sim_cluster *cluster);
+/* Ends all nodes at once. */
+void sim_cluster_free(struct sim_cluster *cluster);
+
+/* Starts the node now. Has no effect if it runs. */
+void sim_cluster_start(struct sim_cluster *cluster, unsigned node);
+/* Kills the process, or cuts the machine's power. The node starts again after `down_for`. Has no effect if the node is
+   down. Must not be called from within an event of the node's process. */
+void sim_cluster_crash(struct sim_cluster *cluster, unsigned node, bool power_loss, time_ns down_for);
+/* Asks the node to stop in order. The node starts again after `down_for`. */
+void sim_cluster_stop(struct sim_cluster *cluster, unsigned node, time_ns down_for);
+
+/* Stops the node in order. The node starts again at another address for the other members, which aren't told. Only one
+   node of a cluster may do this: if two moved, neither might find the other one again. */
+void sim_cluster_move(struct sim_cluster *cluster, unsigned node, time_ns down_for);
+
+/* Starts another process for a while, on a host of its own. It runs as the member `node`, and the disk of the node at
+   index node_count has a copy of its files. Returns false if the process doesn't start. */
+bool sim_cluster_run_copy(struct sim_cluster *cluster, unsigned node, time_ns duration);
+bool sim_cluster_is_copied(const struct sim_cluster *cluster, unsigned node);
+
+bool sim_cluster_status(const struct sim_cluster *cluster, unsigned node, struct replog_status *out);
+/* Like replog_peers. Returns 0 if the node has no log. */
+uint32_t sim_cluster_peers(const struct sim_cluster *cluster, unsigned node, struct raft_peer_status *out);
+/* Returns the newest configuration that any running node knows to be committed, or NULL if no node has a log. */
+const struct configuration *sim_cluster_members(const struct sim_cluster *cluster);
+/* Returns the node that may serve as leader, or UINT_MAX if there is none. */
+unsigned sim_cluster_leader(const struct sim_cluster *cluster);
+
+void sim_marks_add(struct sim_marks *marks, const char *event, uint64_t count);
+
+#endif

@@ -1,0 +1,861 @@
+#include "test/sim/sim_run.h"
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "test/sim/checks/sim_contents.h"
+#include "test/sim/clients/sim_holders.h"
+#include "test/sim/clients/sim_intruder.h"
+#include "test/sim/clients/sim_members.h"
+#include "test/sim/clients/sim_tokens.h"
+#include "test/sim/clients/sim_users.h"
+#include "test/sim/clients/sim_watchers.h"
+#include "test/sim/faults/sim_attacker.h"
+#include "test/sim/mutant.h"
+
+/* Limits of simulated time for a repaired cluster: to have a leader that serves, to answer every read, and to agree.
+   These limits are far longer than necessary. A cluster that exceeds one is stuck. */
+#define LEADER_WITHIN_S 60
+#define QUIET_WITHIN_S 30
+#define READ_WITHIN_S 300
+#define WRITE_WITHIN_S 60
+#define AGREE_WITHIN_S 60
+#define WATCHED_WITHIN_S 60
+#define DROPPED_WITHIN_S 60
+/* A lease may live longer than its TTL, by the time that a few changes of the leader take. */
+#define EXPIRED_WITHIN_S (SIM_HOLDERS_TTL_MAX_S + 60)
+/* A member reports every 30 s what it waits for. Clients send requests only for a part of this time. */
+#define RUINED_FOR_S 75
+#define RUINED_ASKED_S 15
+/* The interval at which the end of a part is checked. */
+#define LOOK_EVERY (20 * TIME_NS_PER_MS)
+
+struct run {
+    struct sim_world world;
+    struct sim_net network;
+    struct sim_cluster cluster;
+    struct sim_workload workload;
+    struct sim_nemesis nemesis;
+    /* Only in some seeds, beside the workload's clients. */
+    struct sim_changes changes;
+    struct sim_holders holders;
+    struct sim_watchers watchers;
+    struct sim_members members;
+    struct sim_users users;
+    struct sim_tokens tokens;
+    struct sim_attacker attacker;
+    struct sim_intruder intruder;
+    /* A change of the nodes that lack the secret. */
+    time_ns secret_change_at; /* TIME_NS_NEVER if there is none to come */
+    uint32_t without_secret_afterward;
+};
+
+#define PICK(random, ...)                                                                                              \
+    ((uint64_t[]){__VA_ARGS__})[random_below((random), sizeof((uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))]
+
+/* The average log size of an operation, and its size in the file if it is alone in a block. */
+#define OPERATION_LOG_BYTES 100u
+#define OPERATION_FILE_BYTES 4096u
+/* Upper limits for the operations in the kept log, and for the size of a segment. With more, a run would spend most of
+   its time on recovery. */
+#define OPERATIONS_KEPT_MAX 5000u
+#define SEGMENT_BYTES_MAX (4u << 20)
+
+/* Returns the expected number of client operations. The limits of the log are derived from it, so that every run has
+   some segments and snapshots, but not too many. */
+static uint64_t operations_of(uint32_t load, uint64_t seconds)
+{
+    uint64_t count = (20 + (uint64_t)load) * seconds;
+    return count < OPERATIONS_KEPT_MAX ? count : OPERATIONS_KEPT_MAX;
+}
+
+static void draw_config(struct random *random, uint32_t load, struct server_config *config)
+{
+    server_config_defaults(config);
+    config->member.election_timeout = (time_ns)PICK(random, 100, 200, 300, 500, 1000) * TIME_NS_PER_MS;
+    config->member.heartbeat_interval = config->member.election_timeout / (time_ns)random_between(random, 4, 10);
+    config->member.rpc_timeout = config->member.election_timeout * (time_ns)random_between(random, 1, 3);
+    config->api_timeout = (time_ns)PICK(random, 500, 1000, 2000) * TIME_NS_PER_MS;
+    config->member.forward_timeout = config->api_timeout * 3 / 4;
+    config->member.segment_bytes = operations_of(load, PICK(random, 1, 2, 4, 8, 16)) * OPERATION_FILE_BYTES;
+    if (config->member.segment_bytes > SEGMENT_BYTES_MAX) config->member.segment_bytes = SEGMENT_BYTES_MAX;
+    config->member.snapshot_log_bytes_min =
+        operations_of(load, PICK(random, 1, 2, 3, 5, 8, 13, 21, 1000)) * OPERATION_FILE_BYTES;
+    config->member.snapshot_state_percent = (uint32_t)PICK(random, 0, 50, 200);
+    config->member.cache_bytes_max = PICK(random, 1, 16, 256, 8192) * 1024;
+    config->member.unapplied_bytes_max = config->member.cache_bytes_max * 64;
+    config->member.log_tail_bytes = operations_of(load, PICK(random, 0, 1, 2, 5, 10, 1000)) * OPERATION_LOG_BYTES;
+    config->member.offer = operations_of(load, PICK(random, 1, 2, 5, 10, 20, 1000)) * OPERATION_LOG_BYTES;
+    config->member.scrub_interval = (time_ns)PICK(random, 0, 1, 2, 5) * TIME_NS_PER_S;
+    config->member.scrub_bytes_per_second = PICK(random, 1, 4, 64) * 1024 * 1024;
+    /* With one entry or a few in each message, the entries of one message are durable while the next one is on its
+       way. */
+    config->member.append_bytes_max = PICK(random, 1, 1, 500, 4096, 512 * 1024, 512 * 1024);
+    config->member.inflight_bytes_max = PICK(random, 1, 4096, 64 * 1024, 4096 * 1024, 4096 * 1024, 4096 * 1024);
+    /* Small snapshots take several turns as well, and entries are applied between them. */
+    config->snapshot_slice_bytes = PICK(random, 2, 16, 256) * 1024;
+}
+
+/* Slices have few keys, because few are live at a time. Slices are frequent, because runs are short. */
+static void draw_content_scrub(struct random *random, struct content_scrub_limits *limits)
+{
+    limits->interval = (uint32_t)PICK(random, 3, 10, 30, 100);
+    limits->keys_max = (uint32_t)PICK(random, 1, 2, 5, 64);
+    limits->bytes_max = (uint32_t)PICK(random, 1, 1000, 64 * 1024);
+}
+
+/* Operations a second that one client can always complete, even in a slow cluster. */
+#define CLIENT_RATE 30u
+
+static void draw_workload(struct random *random, uint32_t load, struct sim_workload_options *options)
+{
+    unsigned clients = (unsigned)random_between(random, 4, 16);
+    if (clients < load / CLIENT_RATE)
+        clients = load / CLIENT_RATE < SIM_CLIENTS_MAX ? load / CLIENT_RATE : SIM_CLIENTS_MAX;
+    *options = (struct sim_workload_options){
+        .client_count = clients,
+        .rate = load,
+        .put_weight = (unsigned)random_between(random, 4, 10),
+        .get_weight = (unsigned)random_between(random, 0, 6),
+        .delete_weight = (unsigned)random_between(random, 0, 2),
+        .window_keys = (uint32_t)random_between(random, 2, 12),
+        .operations_per_key = (uint32_t)random_between(random, 10, 50),
+        .value_bytes_max = (uint32_t)PICK(random, 0, 16, 256, 2000),
+        .large_per_mille = (unsigned)PICK(random, 0, 0, 2, 10),
+        .value_bytes_large = (uint32_t)PICK(random, 10000, 100000, 600000),
+        .timeout = (time_ns)random_between(random, 1, 6) * TIME_NS_PER_S,
+    };
+}
+
+/* Share of seeds whose clients use the etcd interface. These seeds take longer than others. */
+#define ETCD_SEEDS_PER_MILLE 130u
+
+/* Uses a generator of its own, so that other seeds keep their results. */
+static void draw_etcd(const struct sim_world *world, struct sim_workload_options *options)
+{
+    struct random random;
+    sim_world_random(world, "etcd", 0, &random);
+    if (!random_chance(&random, ETCD_SEEDS_PER_MILLE)) return;
+    options->etcd_per_mille = (unsigned)PICK(&random, 300, 300, 1000);
+    options->conditional_per_mille = (unsigned)PICK(&random, 100, 300, 700);
+}
+
+/* Share of these seeds that have users (sim_users.h). */
+#define USERS_PER_MILLE 400u
+
+static bool draw_users(const struct sim_world *world, struct sim_workload_options *options)
+{
+    struct random random;
+    sim_world_random(world, "users", 0, &random);
+    bool any = options->etcd_per_mille > 0 && random_chance(&random, USERS_PER_MILLE);
+    if (any) options->root_password = SIM_USERS_ROOT_PASSWORD;
+    return any;
+}
+
+/* Uses a generator of its own, too. With the smallest limit, each entry has its own turn. */
+static void draw_turns(const struct sim_world *world, struct server_config *config)
+{
+    struct random random;
+    sim_world_random(world, "turns", 0, &random);
+    uint64_t apply_looks_max = PICK(&random, 0, 0, 0, 1, 40, 1000);
+    if (apply_looks_max > 0) config->member.apply_work_max = apply_looks_max;
+}
+
+/* Share of seeds in which members join and leave. */
+#define MEMBERS_PER_MILLE 250u
+
+static unsigned draw_members(const struct sim_world *world, const struct sim_run_options *options)
+{
+    struct random random;
+    sim_world_random(world, "members", 0, &random);
+    bool any = random_chance(&random, MEMBERS_PER_MILLE) && sim_faults_have(options->faults, SIM_FAULT_MEMBERS);
+    unsigned room = VOTERS_MAX - options->node_count;
+    return any && room > 0 ? (unsigned)random_between(&random, 1, room) : 0;
+}
+
+/* Share of the seeds with the etcd interface in which a learner serves clients until the faults end. */
+#define SECOND_SITE_PER_MILLE 300u
+
+static bool draw_second_site(const struct sim_world *world, const struct sim_run_options *options,
+                             const struct sim_workload_options *load)
+{
+    struct random random;
+    sim_world_random(world, "second site", 0, &random);
+    bool can_join = sim_faults_have(options->faults, SIM_FAULT_MEMBERS) && options->node_count < VOTERS_MAX;
+    return can_join && load->etcd_per_mille > 0 && random_chance(&random, SECOND_SITE_PER_MILLE);
+}
+
+/* Share of seeds in which the nodes have priorities. The pause between two moves is short, because runs are. */
+#define PRIORITIES_PER_MILLE 200u
+
+static void draw_priorities(struct sim_cluster *cluster)
+{
+    struct random random;
+    sim_world_random(cluster->world, "priorities", 0, &random);
+    if (!random_chance(&random, PRIORITIES_PER_MILLE)) return;
+    cluster->config.member.priority_pause = (time_ns)PICK(&random, 300, 1000, 5000) * TIME_NS_PER_MS;
+    cluster->config.member.steady_time = (time_ns)PICK(&random, 0, 100, 1000) * TIME_NS_PER_MS;
+    for (unsigned i = 0; i < cluster->node_count; i++)
+        cluster->nodes[i].priority = (uint32_t)PICK(&random, 0, 1, 50, 100);
+}
+
+/* Share of seeds with an attacker. */
+#define ATTACKED_PER_MILLE 600u
+
+/* Draws how nodes are admitted, and returns that as text. Without the secret, users change the policy to CREDENTIALS.
+   Unless every node has the secret, some need an operator who makes tokens. */
+static const char *draw_admission(struct run *run, time_ns duration, bool has_operator)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    run->secret_change_at = TIME_NS_NEVER;
+    static const struct private_key secret = {"the simulated cluster's secret"};
+    struct random random;
+    sim_world_random(cluster->world, "admission", 0, &random);
+    uint64_t percent = has_operator ? random_below(&random, 100) : 99;
+    if (percent < 25) return "a bare list";
+    if (percent < 40) {
+        sim_cluster_expect_all(cluster);
+        return "expected nodes";
+    }
+
+    cluster->config.member.secret = &secret;
+    if (percent >= 70) return "a secret";
+    run->secret_change_at = (time_ns)random_below(&random, (uint64_t)duration / 2 + 1);
+    run->without_secret_afterward = (uint32_t)random_between(&random, 1, (1u << cluster->node_count) - 1);
+    if (percent >= 60) return "a secret that some nodes lose";
+    cluster->without_secret = UINT32_MAX;
+    return "a secret that some nodes get later";
+}
+
+/* Longer than the others need to restart and to change the policy. */
+#define MISSES_THE_CHANGE_FOR (3 * TIME_NS_PER_S)
+
+/* Restarts the nodes that gain or lose the secret. One other node is down meanwhile, and comes back stale. */
+static void change_secrets(struct run *run)
+{
+    struct sim_cluster *cluster = &run->cluster;
+    uint32_t changed = cluster->without_secret ^ run->without_secret_afterward;
+    cluster->without_secret = run->without_secret_afterward;
+    run->secret_change_at = TIME_NS_NEVER;
+    sim_world_note(&run->world, SIM_NO_PROCESS, "nodes without the secret from now on: 0x%x", cluster->without_secret);
+    if (!sim_faults_have(run->nemesis.allowed, SIM_FAULT_KILL_ONE)) return;
+
+    bool one_is_away = false;
+    for (unsigned i = 0; i < cluster->node_count; i++) {
+        if (changed >> i & 1) {
+            sim_cluster_crash(cluster, i, false, 0);
+        } else if (!one_is_away) {
+            sim_cluster_crash(cluster, i, false, MISSES_THE_CHANGE_FOR);
+            one_is_away = true;
+        }
+    }
+}
+
+static const struct store *store_of(const struct sim_node *node)
+{
+    bool running = node->state == SIM_NODE_UP && node->server != NULL && server_replog(node->server) != NULL;
+    return running ? kv_store(server_kv(node->server)) : NULL;
+}
+
+static void change_made(void *user, const struct sim_change *change)
+{
+    sim_holders_look(&((struct run *)user)->holders, change);
+}
+
+/* If clients use the etcd interface, adds some that hold leases and some that watch, as long as there are free process
+   numbers. */
+static void begin_holders_and_watchers(struct run *run, const struct client_endpoint *endpoints,
+                                       uint32_t endpoint_count)
+{
+    struct random random;
+    sim_world_random(&run->world, "holders and watchers", 0, &random);
+    unsigned process = SIM_NODES_MAX + run->workload.options.client_count, free = SIM_PROCESSES_MAX - process;
+    bool any = run->workload.options.etcd_per_mille > 0;
+    unsigned holders = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_HOLDERS_MAX) : 0;
+    unsigned watchers = any ? (unsigned)PICK(&random, 0, 2, 4, SIM_WATCHERS_MAX) : 0;
+    bool compact = random_chance(&random, 300);
+    if (run->cluster.config.serves_as_learner) { /* watchers matter most, and the operator needs a process */
+        watchers = SIM_WATCHERS_MAX;
+        if (free > 0) free--;
+    }
+    if (holders > free) holders = free;
+    if (watchers > free - holders) watchers = free - holders;
+    sim_holders_init(&run->holders, &run->world, &run->network, &run->cluster.checker, process, holders, endpoints,
+                     endpoint_count);
+    sim_watchers_init(&run->watchers, &run->world, &run->network, &run->cluster.checker, &run->changes,
+                      process + holders, watchers, compact, endpoints, endpoint_count);
+    if (holders + watchers == 0) return;
+    run->changes.made = change_made;
+    run->changes.user = run;
+    run->cluster.changes = &run->changes;
+}
+
+/* Runs until the condition holds. Returns false if the time limit is reached first. */
+static bool run_until(struct run *run, time_ns limit, bool (*condition)(struct run *run))
+{
+    struct sim_world *world = &run->world;
+    time_ns end = world->now + limit;
+    while (world->now < end) {
+        if (run->cluster.checker.violated || run->workload.violated || condition(run)) return true;
+        time_ns until = world->now + LOOK_EVERY;
+        while (sim_world_step(world, until) && !run->cluster.checker.violated && !run->workload.violated) {}
+    }
+    return condition(run);
+}
+
+static uint64_t writes_of(const struct run *run)
+{
+    return run->workload.puts_done + run->workload.deletes_done;
+}
+
+static bool is_quiet(struct run *run)
+{
+    return sim_workload_is_quiet(&run->workload) && sim_members_are_settled(&run->members) &&
+           sim_users_are_settled(&run->users);
+}
+
+static bool has_leader(struct run *run)
+{
+    unsigned leader = sim_cluster_leader(&run->cluster);
+    return leader < run->cluster.node_count && !run->cluster.nodes[leader].witness;
+}
+
+static bool never(struct run *run)
+{
+    (void)run;
+    return false;
+}
+
+static bool has_written_through(struct run *run)
+{
+    return sim_workload_has_written_through(&run->workload);
+}
+
+static bool has_read_all(struct run *run)
+{
+    return sim_workload_has_read_all(&run->workload);
+}
+
+static bool leases_are_gone(struct run *run)
+{
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        const struct sim_node *node = &run->cluster.nodes[i];
+        if (node->stay_down || node->witness) continue;
+        const struct store *store = store_of(node);
+        if (store == NULL || sim_contents_leases(store) > 0) return false;
+    }
+    return true;
+}
+
+static bool watchers_are_current(struct run *run)
+{
+    return sim_watchers_are_current(&run->watchers, NULL);
+}
+
+/* Returns true if all nodes that should be up are running and have applied the same entries. */
+static bool agrees(struct run *run)
+{
+    bool first = true;
+    struct replog_status reference;
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        struct replog_status status;
+        if (run->cluster.nodes[i].stay_down) continue;
+        if (!sim_cluster_status(&run->cluster, i, &status) || status.raft.recovering) return false;
+        if (status.raft.applied != status.raft.last_index) return false;
+        if (first) reference = status;
+        first = false;
+        if (status.raft.applied != reference.raft.applied) return false;
+    }
+    return true;
+}
+
+__attribute__((format(printf, 2, 3))) static void stuck(struct sim_run_report *report, const char *format, ...)
+{
+    report->outcome = SIM_RUN_STUCK;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(report->text, sizeof report->text, format, arguments);
+    va_end(arguments);
+}
+
+static unsigned node_of(const struct run *run, member_id id)
+{
+    unsigned node = 0;
+    while (node < run->cluster.node_count && run->cluster.checker.nodes[node].self != id) node++;
+    return node;
+}
+
+/* Returns true if the witness has only one segment of its log left, or if a data member is away, which may need more. */
+static bool witness_has_dropped(struct run *run)
+{
+    const struct sim_cluster *cluster = &run->cluster;
+    const struct configuration *members = sim_cluster_members(cluster);
+    bool is_short = true;
+    for (uint32_t i = 0; i < members->count; i++) {
+        unsigned node = node_of(run, members->items[i].id);
+        bool is_away = node == cluster->node_count || cluster->nodes[node].stay_down;
+        if (is_away && !members->items[i].witness) return true;
+        if (!is_away && members->items[i].witness) is_short &= sim_keeper_segments(&run->nemesis.keeper, node) == 1;
+    }
+    return is_short;
+}
+
+/* Writes for example " members 1 2 (3) 4". Learners are in brackets. 0 is a member that hasn't started yet, or not
+   since its disk was emptied. */
+static size_t describe_members(struct run *run, const struct configuration *members, char *out, size_t size)
+{
+    size_t at = (size_t)snprintf(out, size, " members");
+    for (uint32_t i = 0; i < members->count && at < size; i++) {
+        unsigned node = node_of(run, members->items[i].id), number = node < run->cluster.node_count ? node + 1 : 0;
+        const char *format = members->items[i].role == MEMBER_VOTER ? " %u" : " (%u)";
+        at += (size_t)snprintf(out + at, size - at, format, number);
+    }
+    return at;
+}
+
+/* Adds a line for each node to the report of a run that is stuck. */
+static void describe(struct run *run, struct sim_run_report *report)
+{
+    size_t at = strlen(report->text);
+    for (unsigned i = 0; i < run->cluster.node_count && at < sizeof report->text; i++) {
+        struct replog_status status;
+        if (!sim_cluster_status(&run->cluster, i, &status)) {
+            at += (size_t)snprintf(report->text + at, sizeof report->text - at, "\n  node-%u: %s", i + 1,
+                                   run->cluster.nodes[i].state == SIM_NODE_DOWN ? "down" : "waits for the others");
+            continue;
+        }
+        const struct raft_status *raft = &status.raft;
+        at += (size_t)snprintf(report->text + at, sizeof report->text - at,
+                               "\n  node-%u: %s%s term %llu first %llu applied %llu commit %llu durable %llu last "
+                               "%llu/%llu hash %016llx%s%s%s",
+                               i + 1, run->cluster.nodes[i].witness ? "witness, " : "", raft_role_name(raft->role),
+                               (unsigned long long)raft->term, (unsigned long long)raft->first_index,
+                               (unsigned long long)raft->applied, (unsigned long long)raft->commit,
+                               (unsigned long long)raft->durable_index, (unsigned long long)raft->last_index,
+                               (unsigned long long)raft->last_term, (unsigned long long)status.apply_hash,
+                               raft->recovering ? " recovering" : "", raft->may_serve ? " serves" : "",
+                               status.disk_full ? " full" : "");
+        if (at < sizeof report->text)
+            at += describe_members(run, status.members, report->text + at, sizeof report->text - at);
+        struct raft_peer_status peers[MEMBERS_MAX];
+        uint32_t peer_count = raft->role == RAFT_LEADER ? sim_cluster_peers(&run->cluster, i, peers) : 0;
+        for (uint32_t j = 0; j < peer_count && at < sizeof report->text; j++) {
+            const struct raft_peer_status *peer = &peers[j];
+            at += (size_t)snprintf(
+                report->text + at, sizeof report->text - at, "\n    sees node-%u: match %llu next %llu%s%s%s",
+                node_of(run, peer->id) + 1, (unsigned long long)peer->match, (unsigned long long)peer->next,
+                peer->recently_active ? " active" : " silent", peer->needs_snapshot ? ", needs the snapshot" : "",
+                peer->recovering ? ", recovering" : "");
+        }
+    }
+}
+
+static bool violated(struct run *run, struct sim_run_report *report)
+{
+    const char *text = run->cluster.checker.violated ? run->cluster.checker.text
+                       : run->workload.violated      ? run->workload.text
+                                                     : NULL;
+    if (text == NULL) return false;
+    report->outcome = SIM_RUN_WRONG;
+    snprintf(report->text, sizeof report->text, "%s", text);
+    describe(run, report);
+    return true;
+}
+
+static bool begins_with(struct bytes key, const char *text)
+{
+    struct bytes prefix = bytes_of_string(text);
+    return key.size >= prefix.size && bytes_equal(bytes_of(key.data, prefix.size), prefix);
+}
+
+/* Returns true if the key isn't one of the workload's. */
+static bool is_others(struct bytes key)
+{
+    return begins_with(key, SIM_HOLDERS_PREFIX) || begins_with(key, SIM_USERS_PREFIX);
+}
+
+/* Compares all stores with one another and with the history. This completes the history. */
+static bool check_contents(struct run *run, struct sim_run_report *report)
+{
+    static const struct sim_contents_reader reader = {
+        .key = sim_workload_read_key, .value = sim_workload_read_value, .foreign = is_others};
+    struct sim_contents_verdict verdict = {0};
+    const struct store *first = NULL;
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        const struct sim_node *node = &run->cluster.nodes[i];
+        if (node->state != SIM_NODE_UP || node->stay_down || node->witness) continue;
+        const struct store *store = kv_store(server_kv(node->server));
+        if (first == NULL) {
+            first = store;
+            sim_contents_explain(store, &reader, &run->workload.history, &verdict);
+        } else {
+            sim_contents_compare(first, store, &verdict);
+        }
+    }
+    report->contents_compared = verdict.keys + verdict.changes;
+    if (!verdict.violated) return true;
+    report->outcome = SIM_RUN_WRONG;
+    snprintf(report->text, sizeof report->text, "%s", verdict.text);
+    describe(run, report);
+    return false;
+}
+
+/* Draws the options that are left open, with a generator of its own, so that options don't change other draws. */
+static void draw_options(const struct sim_world *world, struct sim_run_options *options)
+{
+    struct random random;
+    sim_world_random(world, "options", 0, &random);
+    unsigned node_count = (unsigned)PICK(&random, 1, 3, 3, 3, 3, 3, 5, 5, 5, 3);
+    /* A few runs have no load, or very little. */
+    uint32_t load = (uint32_t)random_between(&random, 0, SIM_LOAD_DRAWN_MAX);
+    if (random_chance(&random, 100)) load /= 20;
+    uint64_t tenths = random_between(&random, 0, 20);
+    bool has_witness = random_below(&random, 3) == 0;
+    if (options->witness == SIM_WITNESS_YES && node_count == 1) node_count = 3;
+    if (options->node_count == 0) options->node_count = node_count;
+    if (options->witness == SIM_WITNESS_DRAWN && has_witness && options->node_count >= 3)
+        options->witness = SIM_WITNESS_YES;
+    if (options->node_count == 1) options->witness = SIM_WITNESS_NO;
+    if (options->load == SIM_LOAD_DRAWN) options->load = load;
+    if (options->duration_is_mean) options->duration = options->duration / 10 * (time_ns)tenths;
+}
+
+/* Share of the seeds with a witness that have small segments and frequent snapshots. */
+#define SHORT_LOG_PER_MILLE 500u
+
+/* The limit of the witness's log is mostly small, so that a short absence of a data member exceeds it. */
+static void draw_witness(struct sim_cluster *cluster, const struct sim_run_options *options)
+{
+    struct random random;
+    sim_world_random(cluster->world, "witness", 0, &random);
+    sim_cluster_set_witness(cluster, (unsigned)random_below(&random, options->node_count));
+    if (options->defaults) return;
+    struct member_config *config = &cluster->config.member;
+    if (random_chance(&random, SHORT_LOG_PER_MILLE)) {
+        config->segment_bytes = operations_of(options->load, 1) * OPERATION_FILE_BYTES / PICK(&random, 1, 2, 4);
+        config->snapshot_log_bytes_min = config->segment_bytes * random_between(&random, 1, 4);
+    }
+    config->witness_log_bytes_max = config->segment_bytes * PICK(&random, 0, 0, 1, 2, 1000);
+}
+
+static void describe_drawn(const struct sim_run_options *options, const struct server_config *config,
+                           const char *admission, char *out, size_t size)
+{
+    snprintf(out, size,
+             "%u node%s%s, %s, %u operations/s for %lld s, election timeout %lld ms, heartbeat %lld ms, segments of "
+             "%llu KiB, "
+             "snapshots from %llu KiB of log, cache of %llu KiB, tail of %llu KiB",
+             options->node_count, options->node_count == 1 ? "" : "s",
+             options->witness == SIM_WITNESS_YES ? " with a witness" : "", admission, options->load,
+             (long long)(options->duration / TIME_NS_PER_S),
+             (long long)(config->member.election_timeout / TIME_NS_PER_MS),
+             (long long)(config->member.heartbeat_interval / TIME_NS_PER_MS),
+             (unsigned long long)config->member.segment_bytes / 1024,
+             (unsigned long long)config->member.snapshot_log_bytes_min / 1024,
+             (unsigned long long)config->member.cache_bytes_max / 1024,
+             (unsigned long long)config->member.log_tail_bytes / 1024);
+}
+
+static void check_history(struct run *run, struct sim_run_report *report)
+{
+    struct sim_verdict verdict;
+    sim_history_check(&run->workload.history, &verdict);
+    report->keys_undecided = verdict.keys_undecided;
+    if (verdict.violated) {
+        report->outcome = SIM_RUN_WRONG;
+        snprintf(report->text, sizeof report->text, "%s", verdict.text);
+        describe(run, report);
+    }
+}
+
+/* Runs a cluster in which every copy is damaged. Answers must be correct if there are any, and a member that doesn't
+   take part must give the reason. */
+static void run_ruined(struct run *run, struct sim_run_report *report)
+{
+    run_until(run, RUINED_ASKED_S * TIME_NS_PER_S, never);
+    sim_workload_quiet(&run->workload);
+    run_until(run, (RUINED_FOR_S - RUINED_ASKED_S) * TIME_NS_PER_S, never);
+    run_until(run, QUIET_WITHIN_S * TIME_NS_PER_S, is_quiet);
+    if (violated(run, report)) return;
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        struct replog_status status;
+        if (run->cluster.nodes[i].absent || run->cluster.nodes[i].awaits_token) continue;
+        bool takes_part = sim_cluster_status(&run->cluster, i, &status) && !status.raft.recovering;
+        if (takes_part || sim_keeper_complaint(&run->nemesis.keeper, i)[0] != 0) continue;
+        stuck(report, "every copy was damaged; node-%u doesn't take part, and names no file and no entry", i + 1);
+        describe(run, report);
+        return;
+    }
+}
+
+static void run_parts(struct run *run, const struct sim_run_options *options, struct sim_run_report *report,
+                      struct random *random)
+{
+    struct sim_world *world = &run->world;
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        if (!run->cluster.nodes[i].absent) sim_cluster_start(&run->cluster, i);
+    }
+    /* In half of the seeds, the cluster first elects a leader. */
+    if (random_chance(random, 500)) run_until(run, 10 * TIME_NS_PER_S, has_leader);
+    sim_nemesis_start(&run->nemesis);
+    sim_workload_run(&run->workload);
+    sim_holders_run(&run->holders);
+    sim_watchers_run(&run->watchers);
+    sim_members_run(&run->members);
+    sim_users_run(&run->users);
+    sim_intruder_run(&run->intruder);
+    time_ns end = world->now + options->duration;
+    while (world->now < end && !run->cluster.checker.violated && !run->workload.violated &&
+           (options->writes_max == 0 || writes_of(run) < options->writes_max)) {
+        sim_world_step(world, end);
+        /* Initial members must agree on the secret until they have bootstrapped. */
+        if (world->now >= run->secret_change_at && run->cluster.checker.commit > 0) change_secrets(run);
+    }
+    if (violated(run, report)) return;
+
+    CHECK(!MUTANT(ABORT));
+    static uint64_t runs; /* must not influence a run */
+    if (MUTANT(RUNS_DIFFER)) sim_world_fold(world, runs++);
+    sim_world_note(world, SIM_NO_PROCESS, "faults end");
+    sim_nemesis_end(&run->nemesis, random_chance(random, 250));
+    run->attacker.intercepts_running = false;
+    sim_holders_quiet(&run->holders);
+    sim_watchers_quiet(&run->watchers);
+    sim_members_quiet(&run->members);
+    sim_users_quiet(&run->users);
+    if (run->nemesis.keeper.ruined) {
+        sim_watchers_end(&run->watchers);
+        run_ruined(run, report);
+        if (report->outcome == SIM_RUN_CLEAN) check_history(run, report);
+        return;
+    }
+    sim_workload_quiet(&run->workload);
+    bool quiet = run_until(run, QUIET_WITHIN_S * TIME_NS_PER_S, is_quiet);
+    if (violated(run, report)) return;
+    if (!quiet) {
+        stuck(report, "clients still wait for answers %d s after the faults ended", QUIET_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    bool led = run_until(run, LEADER_WITHIN_S * TIME_NS_PER_S, has_leader);
+    if (violated(run, report)) return;
+    if (!led) {
+        stuck(report, "no leader %d s after the faults ended", LEADER_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    sim_workload_read_all(&run->workload);
+    bool read = run_until(run, READ_WITHIN_S * TIME_NS_PER_S, has_read_all);
+    if (violated(run, report)) return;
+    if (!read) {
+        stuck(report, "%u of %u keys could not be read within %d s after the faults ended", run->workload.read_left,
+              run->workload.key_count, READ_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    sim_workload_quiet(&run->workload);
+    uint32_t nodes = 0;
+    for (unsigned i = 0; i < run->cluster.node_count; i++) {
+        member_id self = run->cluster.checker.nodes[i].self;
+        /* A removed node may take a moment to end. */
+        bool removed = self != 0 && configuration_find(&run->cluster.checker.newest_members, self) == NULL;
+        if (!run->cluster.nodes[i].stay_down && !removed && !run->cluster.nodes[i].witness) nodes |= 1u << i;
+    }
+    sim_workload_write_through(&run->workload, nodes);
+    bool written = run_until(run, WRITE_WITHIN_S * TIME_NS_PER_S, has_written_through);
+    if (violated(run, report)) return;
+    if (!written) {
+        stuck(report, "nodes that take no write %d s after the last read (one bit each): 0x%x", WRITE_WITHIN_S,
+              run->workload.write_through & ~run->workload.written_through);
+        describe(run, report);
+        return;
+    }
+    bool expired = run->holders.count == 0 || run_until(run, EXPIRED_WITHIN_S * TIME_NS_PER_S, leases_are_gone);
+    if (violated(run, report)) return;
+    if (!expired) {
+        stuck(report, "there are leases %d s after the last renewal", EXPIRED_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    bool watched = run_until(run, WATCHED_WITHIN_S * TIME_NS_PER_S, watchers_are_current);
+    if (violated(run, report)) return;
+    if (!watched) {
+        const struct sim_watcher *behind = NULL;
+        sim_watchers_are_current(&run->watchers, &behind);
+        stuck(report, "client-%u watches from revision %lld on, and wasn't told all %d s after the last write",
+              behind->caller.process - SIM_NODES_MAX + 1, (long long)behind->next, WATCHED_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    bool agreed = run_until(run, AGREE_WITHIN_S * TIME_NS_PER_S, agrees);
+    if (violated(run, report)) return;
+    if (!agreed) {
+        stuck(report, "the nodes have not applied the same %d s after the last write", AGREE_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    bool dropped = run_until(run, DROPPED_WITHIN_S * TIME_NS_PER_S, witness_has_dropped);
+    if (violated(run, report)) return;
+    if (!dropped) {
+        stuck(report, "the witness keeps log that all data members have, %d s after the last write", DROPPED_WITHIN_S);
+        describe(run, report);
+        return;
+    }
+    sim_workload_quiet(&run->workload);
+    if (!check_contents(run, report)) return;
+    check_history(run, report);
+}
+
+/* The workload already logs in as root. */
+static void ask_as_root(struct run *run)
+{
+    const char *password = SIM_USERS_ROOT_PASSWORD;
+    for (unsigned i = 0; i < run->holders.count; i++)
+        client_set_user(run->holders.holders[i].caller.client, "root", password);
+    for (unsigned i = 0; i < run->watchers.count; i++)
+        client_set_user(run->watchers.watchers[i].caller.client, "root", password);
+    if (run->members.cluster != NULL) client_set_user(run->members.caller.client, "root", password);
+    if (run->tokens.cluster != NULL) sim_rest_set_user(&run->tokens.rest, "root", password);
+}
+
+static void add_disk(struct sim_disk_counters *sum, const struct sim_disk_counters *one)
+{
+    sum->operations += one->operations;
+    sum->writes += one->writes;
+    sum->syncs += one->syncs;
+    sum->power_losses += one->power_losses;
+    sum->sectors_lost += one->sectors_lost;
+    sum->sectors_kept += one->sectors_kept;
+    sum->sectors_older += one->sectors_older;
+    sum->sectors_cut += one->sectors_cut;
+    sum->directory_changes_lost += one->directory_changes_lost;
+    sum->sizes_lost += one->sizes_lost;
+    sum->failures += one->failures;
+}
+
+void sim_run_report_add(struct sim_run_report *sum, const struct sim_run_report *one)
+{
+    sum->events += one->events;
+    sum->simulated += one->simulated;
+    sum->writes += one->writes;
+    sum->reads += one->reads;
+    sum->unknown += one->unknown;
+    sum->nothing_done += one->nothing_done;
+    sum->keys += one->keys;
+    sum->keys_undecided += one->keys_undecided;
+    sum->contents_compared += one->contents_compared;
+    sum->elections += one->elections;
+    sum->checks += one->checks;
+    sum->crashes += one->crashes;
+    sum->power_losses += one->power_losses;
+    sum->stops += one->stops;
+    sum->failed_starts += one->failed_starts;
+    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) sum->faults[i] += one->faults[i];
+    add_disk(&sum->disks, &one->disks);
+}
+
+void sim_run(const struct sim_run_options *given, struct sim_marks *logged, struct sim_run_report *report)
+{
+    *report = (struct sim_run_report){.outcome = SIM_RUN_CLEAN};
+    struct run *run = mem_alloc_zero(sizeof *run);
+    struct random random;
+    struct server_config config;
+    struct sim_workload_options load;
+    struct client_endpoint endpoints[SIM_NODES_MAX];
+    struct sim_run_options options = *given;
+    sim_world_init(&run->world, options.seed);
+    run->world.trace = options.trace;
+    draw_options(&run->world, &options);
+    sim_world_random(&run->world, "run", 0, &random);
+    draw_config(&random, options.load, &config);
+    draw_turns(&run->world, &config);
+    struct random own; /* a generator of its own, so that other draws stay the same */
+    sim_world_random(&run->world, "content scrub", 0, &own);
+    draw_content_scrub(&own, &config.content_scrub);
+    if (options.defaults) server_config_defaults(&config);
+    draw_workload(&random, options.load, &load);
+    draw_etcd(&run->world, &load);
+    bool has_users = draw_users(&run->world, &load);
+    sim_world_random(&run->world, "progress", 0, &own);
+    config.watch_progress_interval = (time_ns)PICK(&own, 1, 3, 10) * TIME_NS_PER_S;
+    report->node_count = options.node_count;
+    sim_net_init(&run->network, &run->world);
+    run->network.peer_port = SIM_RPC_PORT;
+    config.serves_as_learner = draw_second_site(&run->world, &options, &load);
+    unsigned further = config.serves_as_learner ? 1 : draw_members(&run->world, &options);
+    unsigned node_count = options.node_count + further;
+    if (further > 0) config.member.steady_time = (time_ns)PICK(&own, 0, 100, 1000) * TIME_NS_PER_MS;
+    sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
+    if (further > 0) sim_cluster_set_founders(&run->cluster, options.node_count);
+    /* In half of the runs, an operator has left this setting on all nodes. It must never take effect. */
+    run->cluster.config.member.force_new_cluster = options.node_count > 1 && run->world.seed % 2 == 1;
+    draw_priorities(&run->cluster);
+    if (options.witness == SIM_WITNESS_YES) draw_witness(&run->cluster, &options);
+    for (unsigned i = 0; i < node_count; i++) {
+        snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
+        endpoints[i].port = SIM_API_PORT;
+    }
+    sim_workload_init(&run->workload, &run->world, &run->network, &load, endpoints, node_count);
+    begin_holders_and_watchers(run, endpoints, node_count);
+    sim_nemesis_init(&run->nemesis, &run->cluster, &run->network, &run->workload, options.faults);
+    unsigned last = SIM_PROCESSES_MAX - 1;
+    bool has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
+    if (further > 0 && has_process) {
+        sim_members_init(&run->members, &run->cluster, &run->network, &run->nemesis.keeper, last, endpoints,
+                         node_count);
+    }
+    last -= 2;
+    has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
+    if (has_users && has_process)
+        sim_users_init(&run->users, &run->world, &run->network, &run->cluster.checker, last, endpoints, node_count);
+    last--;
+    has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
+    if (has_users && has_process)
+        sim_intruder_init(&run->intruder, &run->cluster, &run->users, last, endpoints, node_count);
+    last -= 2;
+    has_process = SIM_NODES_MAX + load.client_count + run->holders.count + run->watchers.count <= last;
+    const char *admission = draw_admission(run, options.duration, has_process);
+    if (has_process) sim_tokens_init(&run->tokens, &run->nemesis.keeper, last + 1, endpoints, node_count);
+    sim_world_random(&run->world, "attacked", 0, &own);
+    if (has_process && sim_faults_have(options.faults, SIM_FAULT_ATTACKER) && random_chance(&own, ATTACKED_PER_MILLE))
+        sim_attacker_init(&run->attacker, &run->cluster, last);
+    if (has_users) ask_as_root(run);
+    describe_drawn(&options, &run->cluster.config, admission, report->drawn, sizeof report->drawn);
+    /* If a run must reach a number of writes, not all members may be damaged. */
+    if (options.writes_max != 0) run->nemesis.keeper.rule = SIM_KEEPER_MINORITY;
+
+    run_parts(run, &options, report, &random);
+
+    report->trace_hash = run->world.trace_hash;
+    report->events = run->world.event_count;
+    report->simulated = run->world.now;
+    report->writes = writes_of(run);
+    report->reads = run->workload.gets_done;
+    report->unknown = run->workload.unknown;
+    report->nothing_done = run->workload.nothing_done;
+    report->keys = run->workload.key_count;
+    report->elections = run->cluster.checker.elections;
+    report->checks = run->cluster.checker.checks;
+    report->crashes = run->cluster.crashes;
+    report->power_losses = run->cluster.power_losses;
+    report->stops = run->cluster.stops;
+    report->failed_starts = run->cluster.failed_starts;
+    memcpy(report->faults, run->nemesis.counts, sizeof report->faults);
+    report->faults[SIM_FAULT_MEMBERS] = run->members.joined + run->members.removed;
+    report->faults[SIM_FAULT_ATTACKER] = run->attacker.connections;
+    for (unsigned i = 0; i < node_count; i++) add_disk(&report->disks, &run->cluster.nodes[i].disk.counters);
+
+    sim_members_free(&run->members);
+    sim_intruder_free(&run->intruder);
+    sim_users_free(&run->users);
+    sim_tokens_free(&run->tokens);
+    sim_attacker_free(&run->attacker);
+    sim_keeper_free(&run->nemesis.keeper);
+    sim_cluster_free(&run->cluster);
+    sim_holders_free(&run->holders);
+    sim_watchers_free(&run->watchers);
+    sim_changes_free(&run->changes);
+    sim_workload_free(&run->workload);
+    sim_net_free(&run->network);
+    sim_world_free(&run->world);
+    mem_free(run);
+}

@@ -1,0 +1,41 @@
+#!/usr/bin/env python3
+"""Checks that the table in docs/DEPENDENCIES.md has exactly the libraries of the build files, and names code that exists."""
+
+import pathlib
+import re
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+LIBRARY = re.compile(r"""\b(?:dependency|find_library)\(\s*'([^']+)'|'-l(\w+)'""")
+
+
+def libraries_in(text):
+    return {by_name or by_flag for by_name, by_flag in LIBRARY.findall(text)}
+
+
+def documented(own_code):
+    """Returns the names in the second column: of the rows for our own code, or of those for libraries."""
+    page = (ROOT / "docs/DEPENDENCIES.md").read_text()
+    table = re.search(r"^\| part \|.*\n(?:\|.*\n)+", page, re.MULTILINE)[0]
+    cells = [row.split("|")[2].strip() for row in table.splitlines()]
+    return {name for cell in cells if cell.startswith("own") == own_code for name in re.findall(r"`([^`]+)`", cell)}
+
+
+class Dependencies(unittest.TestCase):
+    def test_the_table_has_the_libraries_of_the_build(self):
+        folders = [folder for folder in ROOT.iterdir() if (folder / "meson.build").exists()]
+        files = [ROOT / "meson.build", *(path for folder in folders for path in folder.rglob("meson.build"))]
+        self.assertEqual(libraries_in("".join(path.read_text() for path in files)), documented(own_code=False))
+
+    def test_the_own_code_exists(self):
+        paths = [name for name in documented(own_code=True) if "/" in name]
+        self.assertIn("src/api/jwt.h", paths)
+        self.assertEqual([path for path in paths if not (ROOT / path).exists()], [])
+
+    def test_each_way_to_name_a_library_is_found(self):
+        text = "dependency('a', version: '>=1') compiler.find_library('b') declare_dependency(link_args: '-lc')"
+        self.assertEqual(libraries_in(text), {"a", "b", "c"})
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+"""Checks the shell scripts for pipelines that fail by chance, and that tests declare the binaries that they run.
+
+A reader that exits early, such as `head` or `grep -q`, kills its writer with SIGPIPE, and under `pipefail` the pipeline then fails.
+Whether it does depends on the scheduler. Give such a reader a file or a here-string, or use one that reads to the end.
+"""
+
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+BUILD_DIR = os.environ.get("CORACLE_BUILD_DIR", ROOT / "build" / "debug")
+
+ARGUMENTS = r"""(?:'[^']*'|"[^"]*"|[^|;&\n'"])*?"""
+EARLY_READER = re.compile(
+    r"(?<!\|)\|&?(?!\|)\s*(?:\w+=\S* +)*(?:"
+    r"(?:head|read|cmp)\b"
+    rf"|[ef]?grep\b{ARGUMENTS} (?:-[a-zA-Z]*[qmlL]|--(?:quiet|silent|max-count|files-with))"
+    rf"|sed\b{ARGUMENTS}['\" ](?:[^'\"\n]*[0-9/;{{])?[qQ]\b"
+    rf"|awk\b{ARGUMENTS}'[^']*\bexit\b"
+    r")"
+)
+
+
+def early_readers(script):
+    """Returns the beginnings of all commands that read from a pipe and may exit before its end."""
+    code = re.sub(r"(?m)^\s*#.*$", "", script).replace("\\\n", " ")
+    return [match[0] for match in EARLY_READER.finditer(code)]
+
+
+def shell_scripts():
+    for directory, directories, names in os.walk(ROOT):
+        if directory == str(ROOT):
+            directories[:] = set(directories) - {".git", "build", "local-cluster"}
+        for path in (pathlib.Path(directory, name) for name in names):
+            if path.is_file():
+                with open(path, "rb") as file:
+                    if path.suffix in (".sh", ".bash") or re.match(rb"#!.*\b(ba)?sh\b", file.readline(100)):
+                        yield path
+
+
+class Pipelines(unittest.TestCase):
+    def test_no_reader_of_a_pipe_exits_early(self):
+        scripts = {str(path.relative_to(ROOT)): path.read_text() for path in shell_scripts()}
+        self.assertLessEqual({"dev", "tools/setup.sh", "examples/shell/common.sh"}, set(scripts))
+        self.assertEqual([(name, found) for name, text in scripts.items() for found in early_readers(text)], [])
+
+    def test_the_check(self):
+        for reader in "head -n 1", "grep -qvE 'a|b'", "grep -E 'a|b' -m1", "LC_ALL=C grep --quiet a", "sed 1q", "sed -n '/a/{p;q}'":
+            self.assertTrue(early_readers(f"x | {reader}"), reader)
+        for script in "x |\n    head", "x | \\\n    read -r a", "x | awk '{ print; exit }'":
+            self.assertTrue(early_readers(script), script)
+        for script in "x || grep -q a file", "x | grep a; ls -l", "x | sed -n 1p", "x | while read -r a; do :; done", "# x | head":
+            self.assertEqual(early_readers(script), [], script)
+
+
+class Dependencies(unittest.TestCase):
+    def builds(self, *names):
+        command = [sys.executable, "-B", ROOT / "tools/tests.py", "builds", BUILD_DIR, *names]
+        lines = subprocess.run(command, check=True, capture_output=True, text=True).stdout.splitlines()
+        return {build: targets for build, *targets in map(str.split, lines)}
+
+    def test_a_unit_test_needs_only_its_binary(self):
+        self.assertEqual(self.builds("unit/base/mem"), {"checked": ["test/unit/test_base_mem"]})
+
+    def test_the_needs_of_several_tests_are_merged(self):
+        self.assertEqual(
+            self.builds("e2e/upgrade", "compat/s3/target"),
+            {"checked": ["coracle", "test/compat/s3/target_tool"], "binary": ["coracle", "coracle-next"]},
+        )
+
+    def test_who_runs_the_next_release_says_so(self):
+        paths = [path for path in ROOT.glob("test/**/test_*.py") if re.search(r"e2e\.BINARY_NEXT\b", path.read_text())]
+        self.assertTrue(paths)
+        for path in paths:
+            self.assertIn("coracle-next", self.builds(f"{path.parent.name}/{path.stem.removeprefix('test_')}")["binary"], path)
+
+
+if __name__ == "__main__":
+    unittest.main()

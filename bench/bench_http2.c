@@ -17,7 +17,7 @@
 /* How many calls arrive and are answered in one turn. */
 static const uint32_t batches[] = {1, 16, 256};
 
-static uint64_t calls_answered;
+static uint64_t calls_responded;
 
 static double cpu_seconds(void)
 {
@@ -113,7 +113,7 @@ static void on_closed(void *user, struct http2_stream *call, uint32_t error)
     (void)user;
     (void)call;
     CHECK(error == NGHTTP2_NO_ERROR);
-    calls_answered++;
+    calls_responded++;
 }
 
 static void on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
@@ -149,7 +149,7 @@ static void bench(uint32_t batch, long calls)
     http2_out(grpc, &out, SIZE_MAX, 0);
     size_t memory_first = http2_memory_bytes(grpc);
 
-    calls_answered = 0;
+    calls_responded = 0;
     double seconds = 0;
     time_ns now = 0;
     size_t out_bytes = 0, credit = 0;
@@ -171,11 +171,11 @@ static void bench(uint32_t batch, long calls)
         out_bytes += out.size;
         credit += batch * (5 + MESSAGE_BYTES);
     }
-    CHECK(calls_answered > 0 && !http2_done(grpc));
+    CHECK(calls_responded > 0 && !http2_done(grpc));
     printf("unary call, %3u in a turn: %6.0f ns  (%llu calls, %zu bytes out each; the connection: %zu bytes, at first "
            "%zu)\n",
-           batch, seconds / (double)calls_answered * 1e9, (unsigned long long)calls_answered,
-           out_bytes / calls_answered, http2_memory_bytes(grpc), memory_first);
+           batch, seconds / (double)calls_responded * 1e9, (unsigned long long)calls_responded,
+           out_bytes / calls_responded, http2_memory_bytes(grpc), memory_first);
     http2_free(grpc);
     buffer_free(&in);
     buffer_free(&out);

@@ -139,26 +139,26 @@ static void append_key_value(struct buffer *out, struct bytes value, uint64_t re
 
 static void bench_answers(struct bytes value, long rounds)
 {
-    struct buffer answer = {0};
+    struct buffer response = {0};
     double begin = cpu_seconds();
     for (long i = 0; i < rounds; i++) {
-        if (i % KEY_COUNT == 0) buffer_clear(&answer);
-        append_key_value(&answer, value, 123456789 + (uint64_t)i);
+        if (i % KEY_COUNT == 0) buffer_clear(&response);
+        append_key_value(&response, value, 123456789 + (uint64_t)i);
     }
     report("a KeyValue of a RangeResponse: written by hand", cpu_seconds() - begin, rounds);
 
-    buffer_clear(&answer);
-    for (uint64_t i = 0; i < KEY_COUNT; i++) append_key_value(&answer, value, 123456789 + i);
+    buffer_clear(&response);
+    for (uint64_t i = 0; i < KEY_COUNT; i++) append_key_value(&response, value, 123456789 + i);
     struct buffer json = {0};
     long passes = rounds / KEY_COUNT + 1;
     begin = cpu_seconds();
     for (long i = 0; i < passes; i++) {
         buffer_clear(&json);
-        CHECK(transcode_to_json(&etcdserverpb__range_response__descriptor, buffer_bytes(&answer), &json, NULL));
+        CHECK(transcode_to_json(&etcdserverpb__range_response__descriptor, buffer_bytes(&response), &json, NULL));
     }
     report("a KeyValue of a RangeResponse: protobuf to JSON", cpu_seconds() - begin, passes * KEY_COUNT);
     buffer_free(&json);
-    buffer_free(&answer);
+    buffer_free(&response);
 }
 
 int main(int argc, char **argv)
@@ -206,17 +206,17 @@ int main(int argc, char **argv)
     bench_from_json("a compare-and-set: JSON to protobuf", &etcdserverpb__txn_request__descriptor, buffer_bytes(&txn),
                     rounds);
 
-    struct buffer answer = {0};
+    struct buffer response = {0};
     const uint64_t header[] = {14841639068965178418u, 10276657743932975437u, 123456789, 7};
     struct buffer header_message = {0};
     for (uint32_t i = 0; i < 4; i++) protobuf_append_number(&header_message, i + 1, header[i]);
-    protobuf_append_bytes(&answer, 1, buffer_bytes(&header_message));
-    bench_to_json("PutResponse: protobuf to JSON", &etcdserverpb__put_response__descriptor, buffer_bytes(&answer),
+    protobuf_append_bytes(&response, 1, buffer_bytes(&header_message));
+    bench_to_json("PutResponse: protobuf to JSON", &etcdserverpb__put_response__descriptor, buffer_bytes(&response),
                   rounds);
     bench_answers(value, rounds);
 
     buffer_free(&header_message);
-    buffer_free(&answer);
+    buffer_free(&response);
     buffer_free(&json);
     buffer_free(&txn_message);
     buffer_free(&txn);

@@ -15,7 +15,7 @@
 #define BUFFER_BYTES 65536
 /* The sizes of four ranges over gRPC, and of their answers with values of 256 bytes. */
 #define REQUEST_BYTES 240
-#define ANSWER_BYTES 1300
+#define RESPONSE_BYTES 1300
 
 struct pair {
     SSL *server, *client;
@@ -53,14 +53,14 @@ static struct pair connect_pair(SSL_CTX *server, SSL_CTX *client)
 
 static void write_record(SSL *from, size_t size)
 {
-    static const uint8_t bytes[ANSWER_BYTES];
+    static const uint8_t bytes[RESPONSE_BYTES];
     size_t written;
     if (SSL_write_ex(from, bytes, size, &written) != 1) die("a write failed");
 }
 
 static void read_record(SSL *to)
 {
-    uint8_t bytes[ANSWER_BYTES];
+    uint8_t bytes[RESPONSE_BYTES];
     size_t size;
     if (SSL_read_ex(to, bytes, sizeof bytes, &size) != 1) die("a read failed");
 }
@@ -83,14 +83,14 @@ int main(int argc, char **argv)
         double begin = now_us();
         for (int i = 0; i < CONNECTIONS; i++) read_record(pairs[i].server);
         double middle = now_us();
-        for (int i = 0; i < CONNECTIONS; i++) write_record(pairs[i].server, ANSWER_BYTES);
+        for (int i = 0; i < CONNECTIONS; i++) write_record(pairs[i].server, RESPONSE_BYTES);
         reading_us += middle - begin;
         writing_us += now_us() - middle;
         for (int i = 0; i < CONNECTIONS; i++) read_record(pairs[i].client);
     }
     printf("%s, %s\n", OpenSSL_version(OPENSSL_VERSION), SSL_get_cipher(pairs[0].server));
     printf("record of %d bytes read: %.2f us; of %d written: %.2f us\n", REQUEST_BYTES,
-           reading_us / ROUNDS / CONNECTIONS, ANSWER_BYTES, writing_us / ROUNDS / CONNECTIONS);
+           reading_us / ROUNDS / CONNECTIONS, RESPONSE_BYTES, writing_us / ROUNDS / CONNECTIONS);
     for (int i = 0; i < CONNECTIONS; i++) {
         SSL_free(pairs[i].server);
         SSL_free(pairs[i].client);

@@ -77,7 +77,7 @@ static void transactions(struct store *store, uint64_t keys)
 {
     uint8_t key[KEY_BYTES];
     struct arena arena = {.chunks = NULL};
-    struct txn_answer answer;
+    struct txn_response response;
     struct update update;
     uint64_t succeeded = 0;
     for (int awaited = 0; awaited <= 1; awaited++) {
@@ -88,8 +88,8 @@ static void transactions(struct store *store, uint64_t keys)
             if (store_get(store, name, 0, &record) != ERR_OK) abort();
             arena_reset(&arena);
             update_of(&update, name, record->mod_revision);
-            if (txn_apply(store, &update.txn, awaited ? &arena : NULL, &answer) != ERR_OK) abort();
-            succeeded += awaited && answer.succeeded;
+            if (txn_apply(store, &update.txn, awaited ? &arena : NULL, &response) != ERR_OK) abort();
+            succeeded += awaited && response.succeeded;
         }
         report(awaited ? "update, answer collected (with the get before)" : "update (with the get before)", TXNS,
                start);
@@ -101,8 +101,8 @@ static void transactions(struct store *store, uint64_t keys)
     for (uint64_t i = 0; i < TXNS; i++) {
         arena_reset(&arena);
         update_of(&update, key_of(random_mix(i) % keys, key), 1);
-        if (txn_apply(store, &update.txn, &arena, &answer) != ERR_OK) abort();
-        succeeded -= answer.answers[0].record_count;
+        if (txn_apply(store, &update.txn, &arena, &response) != ERR_OK) abort();
+        succeeded -= response.responses[0].record_count;
     }
     report("update that fails and gets, answer collected", TXNS, start);
     if (succeeded != 0) abort();

@@ -36,7 +36,7 @@ struct api_encryption {
     bool is_unguarded; /* other machines need neither a certificate nor the cluster's secret there */
     bool has_certificate;
     double certificate_days_left;
-    uint64_t certificates_refused; /* how often changed certificate files were refused */
+    uint64_t certificates_rejected; /* how often changed certificate files were refused */
 };
 enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
 
@@ -65,7 +65,7 @@ struct api_host {
     uint64_t lease_ids;      /* counts the lease ids that this node has chosen */
     uint64_t member_ids;     /* counts the member ids that this node has chosen */
     const struct member_config *member_config;
-    struct member_figures member;
+    struct member_stats member;
     struct disk_space disk_space;
     struct replog_status log; /* if this member leads, log_peers has what it knows of its peers; see api.refresh_log */
     struct raft_peer_status log_peers[MEMBERS_MAX];
@@ -87,7 +87,7 @@ struct api_host {
     uint64_t client_bytes_sent, client_bytes_received;
     uint64_t requests_total, requests_failed;
     uint64_t over_budget[API_BUDGET_COUNT];         /* requests and connections that were refused, or ended */
-    uint64_t logins_refused;                        /* logins with a wrong password or an unknown user */
+    uint64_t logins_rejected;                       /* logins with a wrong password or an unknown user */
     struct api_method_calls calls[API_METHODS_MAX]; /* indexed by etcd_method_number */
     time_ns watch_progress_interval; /* between progress notifications to watchers that asked for them; 0 means never */
     uint64_t watch_memory_max;       /* limit for all watchers together, estimated; 0 means no limit */
@@ -164,7 +164,7 @@ enum api_needs {
  *
  * Errors, which all mean that nothing was done:
  *   ERR_NO_LEADER, ERR_NOT_READY    the node waits for a leader, or for a replog or entries
- *   ERR_SHUTTING_DOWN, ERR_CORRUPT  the node will never catch up
+ *   ERR_SHUTTING_DOWN, ERR_DIVERGED  the node will never catch up
  */
 enum error api_check_state(const struct api *api, enum api_needs needs);
 /* Returns true if api_check_state fails now, but may succeed later. The host then holds the request for a while. */
@@ -294,7 +294,7 @@ struct api_call {
     bool is_from_script; /* a page in a browser has sent the request, and not a person who could answer a dialog */
     bool only_checks;    /* answers only health and metrics; set once by the host */
     /* Where the answer's head goes. NULL means before the body, as in HTTP/1.1. Set once by the host. */
-    struct http_answer *answer;
+    struct http_response *response;
     struct awaited_request awaited_request; /* what the call waits for, if it does */
     struct etcd_call *etcd;                 /* for the JSON gateway; NULL before its first call on this connection */
     /* For answers in pieces. The host sets the first two fields once. `status` and `content_type` are set before the

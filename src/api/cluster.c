@@ -14,7 +14,7 @@
 
 const struct member_urls *api_client_urls(const struct api_host *host, const struct configured_member *member)
 {
-    const struct peer_figures *peer = api_find_peer(host, member->id);
+    const struct peer_stats *peer = api_find_peer(host, member->id);
     const struct member_urls *own = member->id == host->log.self ? host->client_urls : NULL;
     if (peer != NULL) own = &peer->client_urls;
     return own != NULL && own->count > 0 ? own : &member->client_urls;
@@ -76,7 +76,7 @@ static void write_member(struct buffer *out, const struct api *api, const struct
 {
     static const struct member_urls nowhere;
     bool self = member->id == status->self, withheld = is_withheld(api, self);
-    const struct peer_figures *peer = api_find_peer(api->host, member->id);
+    const struct peer_stats *peer = api_find_peer(api->host, member->id);
     json_append_format(out, ",{'node_id':%s,'member_id':'%016" PRIx64 "'", member->node_id, member->id);
     write_address(out, "rpc_address", withheld ? &nowhere : &member->peer_urls);
     const struct member_urls *client_urls = withheld ? &nowhere : api_client_urls(api->host, member);

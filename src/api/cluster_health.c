@@ -8,7 +8,7 @@
 #include "base/work.h"
 #include "codec/json.h"
 
-const struct peer_figures *api_find_peer(const struct api_host *host, member_id id)
+const struct peer_stats *api_find_peer(const struct api_host *host, member_id id)
 {
     for (uint32_t i = 0; i < host->member.peer_count; i++) {
         if (host->member.peers[i].id == id) return &host->member.peers[i];
@@ -76,7 +76,7 @@ static void report_progress(const struct api_host *host, struct member_progress 
         (struct member_progress){.id = host->log.self, .entries_behind = excess(raft->commit, raft->durable_index)};
     for (uint32_t i = 0; i < host->log_peer_count && i + 1 < MEMBERS_MAX; i++) {
         const struct raft_peer_status *status = &host->log_peers[i];
-        const struct peer_figures *peer = api_find_peer(host, status->id);
+        const struct peer_stats *peer = api_find_peer(host, status->id);
         out[i + 1] = (struct member_progress){.id = status->id,
                                               .entries_behind = excess(raft->commit, status->match),
                                               .round_trip_us = peer != NULL ? (uint64_t)peer->round_trip / 1000 : 0};
@@ -91,7 +91,7 @@ static bool has_other_secret(const struct api_host *host)
 
 static struct backup_clock clock_of(const struct api *api)
 {
-    return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_moment(api->replog)->now};
+    return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_time(api->replog)->now};
 }
 
 static struct member_report own_report(const struct api *api)
@@ -149,7 +149,7 @@ bool api_find_report(const struct api *api, member_id id, struct member_report *
         *out = own_report(api);
         return true;
     }
-    const struct peer_figures *peer = api_find_peer(api->host, id);
+    const struct peer_stats *peer = api_find_peer(api->host, id);
     return peer != NULL && peer->reachable && peer->report.size > 0 && member_report_decode(peer->report, out);
 }
 
@@ -224,7 +224,7 @@ static void describe(struct api *api, struct cluster_state *state, struct member
     api_backup_status(api, &state->backups);
     for (uint32_t i = 0; i < state->member_count; i++) {
         const struct configured_member *member = &log->members->items[i];
-        const struct peer_figures *peer = api_find_peer(api->host, member->id);
+        const struct peer_stats *peer = api_find_peer(api->host, member->id);
         bool is_self = member->id == log->self;
         struct member_state *out = &state->members[i];
         *out = (struct member_state){.member = member,

@@ -13,7 +13,7 @@ void api_report_member(struct api *api, struct buffer *out);
 
 /* Returns what the last api.refresh_member has found out about another member. Returns NULL if nothing is known, or if
    `id` is this member. */
-const struct peer_figures *api_find_peer(const struct api_host *host, member_id id);
+const struct peer_stats *api_find_peer(const struct api_host *host, member_id id);
 
 struct disk_room {
     uint64_t free_bytes;

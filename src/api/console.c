@@ -21,7 +21,7 @@ enum api_wait api_console(struct api_call *call, const struct http1_request *req
     if (name.size == 0) name = bytes_of_string("index.html");
     for (const struct console_file *file = console_files; call->api->host->has_console && file->name != NULL; file++) {
         if (!bytes_equal(name, bytes_of_string(file->name))) continue;
-        struct http_answer answer = {
+        struct http_response response = {
             .status = 200,
             .content_type = file->content_type,
             .content_encoding = "gzip",
@@ -29,7 +29,7 @@ enum api_wait api_console(struct api_call *call, const struct http1_request *req
             .no_store = true,
             .no_sniff = true,
         };
-        return api_reply(call, &answer, bytes_of(file->data, file->size));
+        return api_reply(call, &response, bytes_of(file->data, file->size));
     }
     return api_fail(call, ERR_NO_ROUTE, NULL);
 }
@@ -39,6 +39,7 @@ enum api_wait api_root(struct api_call *call, const struct http1_request *reques
     struct bytes accept = http1_request_header(request, "accept");
     bool is_browser = accept.size > 0 && memmem(accept.data, accept.size, "text/html", strlen("text/html")) != NULL;
     if (!call->api->host->has_console || !is_browser) return api_fail(call, ERR_NO_ROUTE, NULL);
-    struct http_answer answer = {.status = 302, .content_type = API_TEXT, .location = CONSOLE_PATH, .no_store = true};
-    return api_reply(call, &answer, bytes_of(NULL, 0));
+    struct http_response response = {
+        .status = 302, .content_type = API_TEXT, .location = CONSOLE_PATH, .no_store = true};
+    return api_reply(call, &response, bytes_of(NULL, 0));
 }

@@ -471,7 +471,7 @@ static void say_who_is_awaited(const struct cluster_state *cluster, unsigned mis
 
 /* `voters` and `serving` count the members with data. */
 static void summarize_with_witness(unsigned voters, unsigned serving, bool witness_votes, unsigned spare,
-                                   const char *refused, struct findings *out)
+                                   const char *rejected, struct findings *out)
 {
     char who[48], margin[48] = "";
     set(who, sizeof who, "%u of %u data members serve%s", serving, voters, serving == 1 ? "s" : "");
@@ -483,7 +483,7 @@ static void summarize_with_witness(unsigned voters, unsigned serving, bool witne
         if (spare == 0) set(margin, sizeof margin, " The cluster can't lose another member.");
     }
     set(out->sentence, sizeof out->sentence, "%s, %s.%s%s", who,
-        witness_votes ? "and the witness votes" : "but the witness doesn't vote", margin, refused);
+        witness_votes ? "and the witness votes" : "but the witness doesn't vote", margin, rejected);
 }
 
 static void summarize(const struct cluster_state *cluster, struct findings *out)
@@ -518,17 +518,18 @@ static void summarize(const struct cluster_state *cluster, struct findings *out)
         return;
     }
     out->level = out->count == 0 ? FINDING_NOTE : out->items[0].level;
-    const char *refused = cluster->is_over_quota || cluster->is_corrupt ? " Writes are refused." : "";
+    const char *rejected = cluster->is_over_quota || cluster->is_corrupt ? " Writes are refused." : "";
     unsigned spare = serving - quorum;
     if (witnesses > 0) {
-        summarize_with_witness(voters - witnesses, serving - witnesses_up, witnesses_up > 0, spare, refused, out);
+        summarize_with_witness(voters - witnesses, serving - witnesses_up, witnesses_up > 0, spare, rejected, out);
     } else if (serving == voters) {
-        if (voters == 1) set(sentence, size, "The only member serves.%s", refused);
-        if (voters > 1) set(sentence, size, "All %u members serve.%s", voters, refused);
+        if (voters == 1) set(sentence, size, "The only member serves.%s", rejected);
+        if (voters > 1) set(sentence, size, "All %u members serve.%s", voters, rejected);
     } else if (spare == 0) {
-        set(sentence, size, "%u of %u members serve. The cluster can't lose another one.%s", serving, voters, refused);
+        set(sentence, size, "%u of %u members serve. The cluster can't lose another one.%s", serving, voters, rejected);
     } else {
-        set(sentence, size, "%u of %u members serve. The cluster can lose %u more.%s", serving, voters, spare, refused);
+        set(sentence, size, "%u of %u members serve. The cluster can lose %u more.%s", serving, voters, spare,
+            rejected);
     }
 }
 

@@ -28,9 +28,9 @@ static enum api_wait reply_health(const struct api_call *call, const char *reaso
     bool healthy = reason[0] == 0;
     struct buffer body = {0};
     json_append_format(&body, "{'health':%s,'reason':%s}\n", healthy ? "true" : "false", reason);
-    struct http_answer answer = {
+    struct http_response response = {
         .status = healthy ? 200 : 503, .content_type = API_JSON, .retry_after_s = healthy ? 0 : 1};
-    api_reply(call, &answer, buffer_bytes(&body));
+    api_reply(call, &response, buffer_bytes(&body));
     buffer_free(&body);
     return API_DONE;
 }
@@ -123,7 +123,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
     const struct replog_status *log = api_log(api);
     switch (check) {
     case CHECK_DATA_CORRUPTION:
-        return log->diverged ? error_text(ERR_CORRUPT) : NULL;
+        return log->diverged ? error_text(ERR_DIVERGED) : NULL;
     case CHECK_LINEARIZABLE_READ:
         if (read != ERR_OK) return error_text(read);
         return log->raft.leader == 0 ? error_text(ERR_NO_LEADER) : NULL;
@@ -156,9 +156,9 @@ static enum api_wait reply_checks(const struct api_call *call, enum error read)
         if ((call->flags & IS_VERBOSE) == 0) buffer_clear(&body);
         buffer_append_string(&body, "ok\n");
     }
-    struct http_answer answer = {
+    struct http_response response = {
         .status = passed ? 200 : 503, .content_type = API_TEXT, .no_sniff = true, .retry_after_s = passed ? 0 : 1};
-    api_reply(call, &answer, buffer_bytes(&body));
+    api_reply(call, &response, buffer_bytes(&body));
     buffer_free(&body);
     return API_DONE;
 }

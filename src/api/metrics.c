@@ -218,17 +218,17 @@ static void write_disk(struct buffer *out, const struct api *api)
             host->member.snapshots_installed);
 }
 
-static void write_damage(struct buffer *out, const struct api_host *host)
+static void write_corruption(struct buffer *out, const struct api_host *host)
 {
     static const char found[] = "coracle_damage_found_total";
-    static const char *const files[DAMAGED_FILE_COUNT] = {"state", "log_metadata", "snapshot_metadata", "log",
+    static const char *const files[CORRUPT_FILE_COUNT] = {"state", "log_metadata", "snapshot_metadata", "log",
                                                           "snapshot"};
     describe(out, found, "counter", "Slots, log segments and snapshots that were found damaged.");
-    for (uint32_t i = 0; i < DAMAGED_FILE_COUNT; i++) {
-        buffer_append_format(out, "%s{file=\"%s\"} %" PRIu64 "\n", found, files[i], host->member.damage.found[i]);
+    for (uint32_t i = 0; i < CORRUPT_FILE_COUNT; i++) {
+        buffer_append_format(out, "%s{file=\"%s\"} %" PRIu64 "\n", found, files[i], host->member.corruption.found[i]);
     }
     counter(out, "coracle_damage_repaired_total", "Damaged slots, log segments and snapshots that were repaired.",
-            host->member.damage.repaired);
+            host->member.corruption.repaired);
     counter(out, "coracle_scrub_passes_total", "Passes of the scrub over all files.", host->member.scrub_passes);
     counter(out, "coracle_scrub_bytes_total", "Bytes that the scrub read.", host->member.scrub_bytes);
     describe(out, "coracle_scrub_last_pass_timestamp_seconds", "gauge",
@@ -253,7 +253,7 @@ static void peer_row(struct buffer *out, const char *name, const char *label, me
 }
 
 /* Writes which members this one knows, and which of them it is connected to. */
-static void write_connections(struct buffer *out, member_id self, const struct member_figures *member)
+static void write_connections(struct buffer *out, member_id self, const struct member_stats *member)
 {
     static const char *const names[] = {"etcd_network_known_peers", "etcd_network_active_peers"},
                              *const helps[] = {"The members that this one knows.",
@@ -261,14 +261,14 @@ static void write_connections(struct buffer *out, member_id self, const struct m
     for (size_t name = 0; name < ARRAY_COUNT(names); name++) {
         describe(out, names[name], "gauge", helps[name]);
         for (uint32_t i = 0; i < member->peer_count; i++) {
-            const struct peer_figures *peer = &member->peers[i];
+            const struct peer_stats *peer = &member->peers[i];
             buffer_append_format(out, "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"} %d\n", names[name], self,
                                  peer->id, name == 0 || peer->reachable);
         }
     }
 }
 
-static void write_peers(struct buffer *out, const struct peer_figures *peers, uint32_t count)
+static void write_peers(struct buffer *out, const struct peer_stats *peers, uint32_t count)
 {
     static const char round_trips[] = "etcd_network_peer_round_trip_time_seconds";
     static const char reachable[] = "coracle_peer_reachable";
@@ -299,7 +299,7 @@ static void write_peers(struct buffer *out, const struct peer_figures *peers, ui
 /* Appends grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary", in etcd's order of labels. */
 static void append_method_labels(struct buffer *out, const struct etcd_method *method)
 {
-    bool unary = method->stream == NULL || method->one_answer;
+    bool unary = method->stream == NULL || method->one_response;
     const char *type = unary ? "unary" : method->one_request ? "server_stream" : "bidi_stream";
     const char *service = method->path + 1, *slash = strchr(service, '/');
     buffer_append_format(out, "grpc_method=\"%s\",grpc_service=\"%.*s\",grpc_type=\"%s\",", slash + 1,
@@ -385,7 +385,7 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
 {
     static const char *const ports[] = {[API_CLIENT_PORT] = "api_port", [API_MEMBER_PORT] = "rpc_port"};
     static const char exposed[] = "coracle_unencrypted_port", days[] = "coracle_certificate_days_left",
-                      refused[] = "coracle_certificates_refused_total";
+                      rejected[] = "coracle_certificates_refused_total";
     describe(out, exposed, "gauge", "1 if other machines can connect to this port without TLS.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %d\n", exposed, ports[i], host->encryption[i].is_exposed);
@@ -395,10 +395,10 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
         if (!host->encryption[i].has_certificate) continue;
         buffer_append_format(out, "%s{port=\"%s\"} %.9g\n", days, ports[i], host->encryption[i].certificate_days_left);
     }
-    describe(out, refused, "counter", "Changed certificates that were refused, because they were invalid.");
+    describe(out, rejected, "counter", "Changed certificates that were refused, because they were invalid.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
-        buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", refused, ports[i],
-                             host->encryption[i].certificates_refused);
+        buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", rejected, ports[i],
+                             host->encryption[i].certificates_rejected);
     }
 }
 
@@ -430,7 +430,7 @@ static void write_audit(struct buffer *body, const struct audit *audit)
             status.sink.gap_count);
     counter(body, "coracle_audit_refusals_left_out_total",
             "Refused requests that the audit log only counted, because their sender made too many.",
-            status.refusals_left_out);
+            status.rejections_left_out);
 }
 
 /* An unknown age exceeds every limit of an alert. */
@@ -523,7 +523,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
         gauge(&body, "etcd_debugging_auth_revision", "Number of changes of users, roles and authentication, plus 1.",
               kv_users(api->kv)->revision);
         counter(&body, "coracle_logins_refused_total", "Logins with a wrong password or an unknown user.",
-                api->host->logins_refused);
+                api->host->logins_rejected);
         struct kv_status kv;
         kv_status(api->kv, &kv);
         write_limits(&body, &kv, api->host);
@@ -536,7 +536,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
           api->host->is_witness);
     if (api->audit != NULL) write_audit(&body, api->audit);
     write_disk(&body, api);
-    write_damage(&body, api->host);
+    write_corruption(&body, api->host);
     if (!api->host->is_witness) write_quota(&body, api->host->quota_bytes);
     write_busy(&body, api->host);
     if (api->kv != NULL) write_connections(&body, api_log(api)->self, &api->host->member);
@@ -547,7 +547,7 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     write_calls(&body, api->host->calls);
     write_process(&body, api->host);
     work_add(body.size * WORK_JSON_BYTE);
-    api_reply(call, &(struct http_answer){.status = 200, .content_type = METRICS_TEXT}, buffer_bytes(&body));
+    api_reply(call, &(struct http_response){.status = 200, .content_type = METRICS_TEXT}, buffer_bytes(&body));
     buffer_free(&body);
     return API_DONE;
 }

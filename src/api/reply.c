@@ -4,20 +4,20 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 
-void api_reply_head(const struct api_call *call, const struct http_answer *answer)
+void api_reply_head(const struct api_call *call, const struct http_response *response)
 {
-    struct http_answer head = *answer;
+    struct http_response head = *response;
     if (!call->keep_alive) head.closes = true;
-    if (call->answer != NULL) {
-        *call->answer = head;
+    if (call->response != NULL) {
+        *call->response = head;
     } else {
         http1_response_head(call->out, &head);
     }
 }
 
-enum api_wait api_reply(const struct api_call *call, const struct http_answer *answer, struct bytes body)
+enum api_wait api_reply(const struct api_call *call, const struct http_response *response, struct bytes body)
 {
-    struct http_answer whole = *answer;
+    struct http_response whole = *response;
     whole.body_bytes = body.size;
     api_reply_head(call, &whole);
     if (!call->head) buffer_append(call->out, body.data, body.size);
@@ -27,7 +27,7 @@ enum api_wait api_reply(const struct api_call *call, const struct http_answer *a
 enum api_wait api_reply_json(const struct api_call *call, struct buffer *body)
 {
     buffer_append_byte(body, '\n');
-    api_reply(call, &(struct http_answer){.status = 200, .content_type = API_JSON}, buffer_bytes(body));
+    api_reply(call, &(struct http_response){.status = 200, .content_type = API_JSON}, buffer_bytes(body));
     buffer_free(body);
     return API_DONE;
 }
@@ -73,9 +73,9 @@ static const char *advice_of(enum error error)
 
 static enum api_wait fail(const struct api_call *call, enum error error, const char *allow, struct buffer *why)
 {
-    audit_refused(call->awaited_request.caller.audit, error);
+    audit_rejected(call->awaited_request.caller.audit, error);
     int status = error_http_status(error);
-    struct http_answer answer = {
+    struct http_response response = {
         .status = status,
         .content_type = API_JSON,
         .allow = allow,
@@ -89,7 +89,7 @@ static enum api_wait fail(const struct api_call *call, enum error error, const c
     json_append_format(&body, "{'error':{'code':%s,'message':", error_code(error));
     json_write_string(&body, buffer_bytes(why));
     buffer_append_string(&body, "}}\n");
-    api_reply(call, &answer, buffer_bytes(&body));
+    api_reply(call, &response, buffer_bytes(&body));
     buffer_free(&body);
     buffer_free(why);
     return API_DONE;

@@ -10,9 +10,9 @@
 #define API_TEXT "text/plain; charset=utf-8"
 
 /* Appends only the answer's head. The caller appends the body to `out`. `closes` is filled in. */
-void api_reply_head(const struct api_call *call, const struct http_answer *answer);
+void api_reply_head(const struct api_call *call, const struct http_response *response);
 /* Appends the whole answer. `closes` and `body_bytes` are filled in. Returns API_DONE. */
-enum api_wait api_reply(const struct api_call *call, const struct http_answer *answer, struct bytes body);
+enum api_wait api_reply(const struct api_call *call, const struct http_response *response, struct bytes body);
 /* Answers with a JSON value, and adds a newline to it, so that a terminal's prompt stands on a line of its own. Frees
    `body`, and returns API_DONE. */
 enum api_wait api_reply_json(const struct api_call *call, struct buffer *body);

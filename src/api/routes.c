@@ -84,7 +84,7 @@ static const struct route *find_route(struct bytes path, unsigned methods)
 }
 
 /* Answers a request that has no route: there is no such path, or it doesn't have the method. */
-static enum api_wait refuse_route(struct api_call *call, struct bytes path)
+static enum api_wait reject_route(struct api_call *call, struct bytes path)
 {
     static const char *const names[] = {[HTTP1_GET] = "GET",
                                         [HTTP1_HEAD] = "HEAD",
@@ -206,14 +206,14 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     if (call->only_checks && !api_is_check(request->path)) return api_fail(call, ERR_NO_ROUTE, NULL);
     if (is_cross_origin_write(request)) {
         if (!is_gateway) return api_fail(call, ERR_CROSS_ORIGIN, NULL);
-        etcd_json_refuse(call, ERR_CROSS_ORIGIN);
+        etcd_json_reject(call, ERR_CROSS_ORIGIN);
         return API_DONE;
     }
     if (is_gateway) return etcd_json_begin(call, request);
 
     const struct route *route = find_route(request->path, METHOD(request->method));
     struct buffer why = {0};
-    if (route == NULL) return refuse_route(call, request->path);
+    if (route == NULL) return reject_route(call, request->path);
     if (request->query.size > 0 && !rest_check_parameters(request, route->parameters, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
@@ -241,7 +241,7 @@ enum api_wait api_finish(struct api_call *call, const struct kv_result *result, 
     return wait;
 }
 
-void api_refuse(struct api_call *call, enum error error, struct buffer *out)
+void api_reject(struct api_call *call, enum error error, struct buffer *out)
 {
     call->out = out;
     call->keep_alive = false;

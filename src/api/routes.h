@@ -71,7 +71,7 @@ enum api_wait api_finish(struct api_call *call, const struct kv_result *result, 
 
 /* Answers something that isn't a valid request (a parser's error), or a request that can't be answered as it was begun.
    The connection closes after the answer. */
-void api_refuse(struct api_call *call, enum error error, struct buffer *out);
+void api_reject(struct api_call *call, enum error error, struct buffer *out);
 
 void api_call_free(struct api_call *call);
 /* Returns the memory that the call holds. O(1). */

@@ -33,7 +33,7 @@ static int64_t find_recent(const struct api *api, store_revision *since)
 
 /* ---- GET /v1/usage ---- */
 
-static void write_figures(const struct usage *usage, struct buffer *out)
+static void write_stats(const struct usage *usage, struct buffer *out)
 {
     buffer_append_format(
         out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"bytes_with_history\":%" PRIu64 ",\"changes\":%" PRIu64,
@@ -46,7 +46,7 @@ static enum api_wait reply_usage(struct api_call *call)
     struct buffer body = {0};
     store_revision since;
     buffer_append_byte(&body, '{');
-    write_figures(&scan->total, &body);
+    write_stats(&scan->total, &body);
     buffer_append_format(&body, ",\"changes_seconds\":%" PRId64 ",\"items\":%" PRIu64 ",\"largest\":[",
                          find_recent(call->api, &since), scan->item_count);
     for (uint32_t i = 0; i < scan->largest_count; i++) {
@@ -55,7 +55,7 @@ static enum api_wait reply_usage(struct api_call *call)
         if (i > 0) buffer_append_byte(&body, ',');
         api_write_field(&name, &body);
         buffer_append_string(&body, item->is_folder ? ",\"folder\":true," : ",");
-        write_figures(&item->usage, &body);
+        write_stats(&item->usage, &body);
         buffer_append_byte(&body, '}');
     }
     buffer_append_string(&body, "]}");
@@ -143,7 +143,7 @@ bool api_scan_folders(struct api *api)
 {
     struct largest_folders *folders = api->largest_folders;
     uint64_t begun = work_done();
-    while (folders->depth > 0 && work_done() - begun < WORK_SLICE_MAX) {
+    while (folders->depth > 0 && work_done() - begun < WORK_STEP_MAX) {
         if (usage_scan_step(&folders->running, kv_store(api->kv))) end_level(api);
     }
     folders->work += work_done() - begun;

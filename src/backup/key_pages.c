@@ -51,27 +51,28 @@ static bool may_be_too_large(const struct key_pages *pages)
 
 static void ask_for_page(struct key_pages *pages)
 {
-    const Etcdserverpb__RangeResponse *answer = ask(pages);
-    while (answer == NULL && may_be_too_large(pages)) { /* large values may follow small ones */
+    const Etcdserverpb__RangeResponse *response = ask(pages);
+    while (response == NULL && may_be_too_large(pages)) { /* large values may follow small ones */
         pages->suspect_count = pages->limit;
         pages->limit = pages->limit > PAGE_KEYS_MIN ? PAGE_KEYS_MIN : 1;
-        answer = ask(pages);
+        response = ask(pages);
     }
-    pages->failed = answer == NULL;
+    pages->failed = response == NULL;
     if (pages->failed) return;
     /* The session's answer lasts only until its next request. */
     struct buffer packed = {0};
-    client_pack(&answer->base, &packed);
+    client_pack(&response->base, &packed);
     arena_reset(&pages->arena);
-    pages->page = (const void *)client_unpack(answer->base.descriptor, buffer_bytes(&packed), &pages->arena);
+    pages->page = (const void *)client_unpack(response->base.descriptor, buffer_bytes(&packed), &pages->arena);
     pages->at = 0;
-    if (answer->count > 0) pages->count = pages->taken_count + (uint64_t)answer->count;
-    choose_limit(pages, answer->n_kvs, packed.size);
+    if (response->count > 0) pages->count = pages->taken_count + (uint64_t)response->count;
+    choose_limit(pages, response->n_kvs, packed.size);
     buffer_free(&packed);
-    if (pages->revision == 0 && answer->header != NULL) pages->revision = answer->header->revision;
-    if (answer->n_kvs == 0) return;
+    if (pages->revision == 0 && response->header != NULL) pages->revision = response->header->revision;
+    if (response->n_kvs == 0) return;
     buffer_clear(&pages->next);
-    buffer_append(&pages->next, answer->kvs[answer->n_kvs - 1]->key.data, answer->kvs[answer->n_kvs - 1]->key.len);
+    buffer_append(&pages->next, response->kvs[response->n_kvs - 1]->key.data,
+                  response->kvs[response->n_kvs - 1]->key.len);
     buffer_append_byte(&pages->next, 0);
 }
 

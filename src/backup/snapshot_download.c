@@ -75,5 +75,5 @@ enum error snapshot_download(struct session *session, struct snapshot_download *
     }
     if (check.matches) return ERR_OK;
     snprintf(download->text, sizeof download->text, "the snapshot was corrupted in transit: its SHA-256 doesn't match");
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }

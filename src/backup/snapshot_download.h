@@ -21,7 +21,7 @@ struct snapshot_download {
     char text[SESSION_EXPLANATION_BYTES]; /* why the download failed; "" if `write` or a signal aborted it */
 };
 
-/* Passes a snapshot with all acknowledged writes to `write`. Returns the session's errors, ERR_TIMEOUT, ERR_DAMAGED if
+/* Passes a snapshot with all acknowledged writes to `write`. Returns the session's errors, ERR_TIMEOUT, ERR_CORRUPT_FILE if
    the checksum is wrong, or ERR_IO if the download was aborted. */
 enum error snapshot_download(struct session *session, struct snapshot_download *download);
 

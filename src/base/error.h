@@ -43,7 +43,7 @@
     X(ERR_TIMEOUT,                "timeout",                "the request timed out; its outcome is unknown",      504, 14, false, SCOPE_REQUEST)               \
     X(ERR_SHUTTING_DOWN,          "shutting_down",          "the node is shutting down",                          503, 14, true,  SCOPE_REQUEST)               \
     X(ERR_NO_SPACE,               "no_space",               "the disk is full; writes are refused",               507,  8, true,  SCOPE_REQUEST)               \
-    X(ERR_CORRUPT,                "corrupt",                "this node's data differs from its peers'",           500, 15, false, SCOPE_NODE)                  \
+    X(ERR_DIVERGED,                "corrupt",                "this node's data differs from its peers'",           500, 15, false, SCOPE_NODE)                  \
     X(ERR_NOT_READY,              "not_ready",              "not ready: this node waits for the other members",   503, 14, true,  SCOPE_REQUEST)               \
     /* peers */                                                                                                                                                \
     X(ERR_BAD_FRAME,              "bad_frame",              "a frame from a peer is malformed",                   400, 13, false, SCOPE_CONNECTION)            \
@@ -51,7 +51,7 @@
     X(ERR_WRONG_CLUSTER,          "wrong_cluster",          "the peer belongs to another cluster",                400, 13, false, SCOPE_CONNECTION)            \
     X(ERR_UNKNOWN_MEMBER,         "unknown_member",         "the peer is not a member of this cluster",           400, 13, false, SCOPE_CONNECTION)            \
     /* files and the operating system */                                                                                                                       \
-    X(ERR_DAMAGED,                "damaged",                "a file is damaged",                                  500, 15, false, SCOPE_NODE)                  \
+    X(ERR_CORRUPT_FILE,                "damaged",                "a file is damaged",                                  500, 15, false, SCOPE_NODE)                  \
     X(ERR_BAD_VERSION,            "bad_version",            "a file was written by another version",              500,  9, false, SCOPE_NODE)                  \
     X(ERR_IO,                     "io",                     "reading or writing a file failed",                   500, 15, false, SCOPE_NODE)                  \
     X(ERR_NO_FILE,                "no_file",                "there is no such file",                              500,  5, false, SCOPE_NODE)                  \
@@ -95,7 +95,7 @@
     X(ERR_AUTH_IS_OFF,            "authentication_is_off",  "authentication isn't on",                            409,  9, false, SCOPE_REQUEST)               \
     X(ERR_NO_ROOT_USER,           "no_root_user",           "authentication needs a user with the name root",     409,  9, false, SCOPE_REQUEST)               \
     X(ERR_NO_ROOT_ROLE,           "no_root_role",           "authentication needs the role root for the user root", 409,  9, false, SCOPE_REQUEST)             \
-    X(ERR_BAD_RIGHTS,             "bad_change_of_rights",   "root would lose its rights, or the permission has no keys", 400,  3, false, SCOPE_REQUEST)        \
+    X(ERR_BAD_PERMISSIONS,             "bad_change_of_rights",   "root would lose its rights, or the permission has no keys", 400,  3, false, SCOPE_REQUEST)        \
     X(ERR_NO_USER_NAME,           "no_user_name",           "the user's name is missing",                         400,  3, false, SCOPE_REQUEST)               \
     X(ERR_USER_EXISTS,            "user_exists",            "there is a user of that name already",               409,  9, false, SCOPE_REQUEST)               \
     X(ERR_USER_NOT_FOUND,         "user_not_found",         "there is no such user",                              404,  9, false, SCOPE_REQUEST)               \

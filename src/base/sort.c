@@ -75,7 +75,7 @@ bool sort_step(struct sort_steps *steps)
             steps->run_size *= 2;
             steps->at = 0;
         }
-        if (work_done() - begun >= WORK_SLICE_MAX) break;
+        if (work_done() - begun >= WORK_STEP_MAX) break;
     }
     return steps->run_size >= steps->count;
 }

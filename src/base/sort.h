@@ -33,7 +33,7 @@ struct sort_steps {
     size_t at;          /* pointers that were merged into runs of twice run_size */
     size_t left, right; /* pointers taken from each of the two runs that are being merged */
 };
-/* A step ends after this number of comparisons, or earlier if they did WORK_SLICE_MAX of work (base/work.h). A single
+/* A step ends after this number of comparisons, or earlier if they did WORK_STEP_MAX of work (base/work.h). A single
    comparison may exceed that. */
 #define SORT_STEP_COMPARES 16384u
 /* Returns true when the array is sorted. */

@@ -19,7 +19,7 @@
 #include <stdint.h>
 
 /* A look at a key or record that isn't in the processor's cache. */
-#define WORK_LOOK 32u
+#define WORK_KEY_VISIT 32u
 /* A comparison while sorting. Sorted items are soon in the cache, since they are looked at again and again. */
 #define WORK_COMPARE 8u
 /* A request and its answer, for all kinds of requests. */
@@ -39,7 +39,7 @@
 #define WORK_JSON_PARSE_VALUE 400u
 
 /* The work that may be done at once before other work has a turn: about a tenth of a turn. */
-#define WORK_SLICE_MAX 1000000u
+#define WORK_STEP_MAX 1000000u
 
 extern _Thread_local uint64_t work_counter __attribute__((tls_model("initial-exec"))); /* one load, without a call */
 
@@ -53,9 +53,9 @@ static inline void work_add(uint64_t units)
     work_counter += units;
 }
 
-static inline void work_add_looks(uint64_t looks)
+static inline void work_add_key_visits(uint64_t looks)
 {
-    work_counter += looks * WORK_LOOK;
+    work_counter += looks * WORK_KEY_VISIT;
 }
 
 /* For bytes that are compared or copied. */

@@ -12,7 +12,7 @@ const char *const call_format_names[] = {"simple", "fields", "json", "table", "p
 
 /* ---- requests ---- */
 
-void call_refuse(struct call_run *run, enum ctl_exit code, const char *format, ...)
+void call_reject(struct call_run *run, enum ctl_exit code, const char *format, ...)
 {
     va_list arguments;
     if (run->problem.size > 0) return; /* one problem is enough */
@@ -59,21 +59,21 @@ int call_fail(struct call_run *run)
 
 void *call_try(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
-    void *answer = session_ask(run->session, method, request, 0);
+    void *response = session_ask(run->session, method, request, 0);
     /* All types of answers begin with the header. Some of etcd's answers have none, which only their JSON shows. */
     static Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-    Etcdserverpb__PutResponse *any = answer;
+    Etcdserverpb__PutResponse *any = response;
     bool is_text = call_prints_text(run) || run->format == CALL_TABLE;
     if (any != NULL && any->header == NULL && is_text) any->header = &none;
-    return answer;
+    return response;
 }
 
 void *call_ask(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
     if (!call_begin(run, false)) return NULL;
-    void *answer = call_try(run, method, request);
-    run->exit_code = answer != NULL ? CLI_OK : call_fail(run);
-    return answer;
+    void *response = call_try(run, method, request);
+    run->exit_code = response != NULL ? CLI_OK : call_fail(run);
+    return response;
 }
 
 /* ---- answers ---- */
@@ -102,14 +102,14 @@ bool call_prints_text(const struct call_run *run)
     return run->as_etcdctl ? run->format == CALL_SIMPLE : remote_format(&run->remote) != REMOTE_ETCD_JSON;
 }
 
-bool call_print_answer(struct call_run *run, enum client_method method, const ProtobufCMessage *answer)
+bool call_print_answer(struct call_run *run, enum client_method method, const ProtobufCMessage *response)
 {
     struct buffer out = {0};
     if (call_prints_text(run)) return false;
     if (!run->as_etcdctl) {
         struct buffer packed = {0};
-        client_pack(answer, &packed);
-        if (client_to_json(client_method_row(method)->answer, buffer_bytes(&packed), &out)) {
+        client_pack(response, &packed);
+        if (client_to_json(client_method_row(method)->response, buffer_bytes(&packed), &out)) {
             buffer_append_byte(&out, '\n');
         } else {
             run->exit_code = cli_fail(CLI_FAILED, "the server's response can't be printed as JSON");
@@ -118,13 +118,13 @@ bool call_print_answer(struct call_run *run, enum client_method method, const Pr
     } else if (is_unsupported(method, run->format)) {
         run->exit_code = cli_fail(CTL_BAD_FORMAT, "%s not supported as output format", call_format_names[run->format]);
     } else if (run->format == CALL_PROTOBUF) {
-        client_pack(answer, &out);
+        client_pack(response, &out);
     } else if (run->format == CALL_JSON) {
         bool about_members = strstr(client_method_row(method)->path, "Cluster/") != NULL;
-        answer_text_json(answer, run->hex && about_members, &out);
+        response_text_json(response, run->hex && about_members, &out);
         buffer_append_byte(&out, '\n');
     } else {
-        answer_text_fields(answer, NULL, run->hex, &out);
+        response_text_fields(response, NULL, run->hex, &out);
     }
     cli_print_and_free(&out);
     return true;
@@ -137,8 +137,8 @@ struct key_style call_key_style(const struct call_run *run)
 
 void *call_ask_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
-    void *answer = call_ask(run, method, request);
-    return answer == NULL || call_print_answer(run, method, answer) ? NULL : answer;
+    void *response = call_ask(run, method, request);
+    return response == NULL || call_print_answer(run, method, response) ? NULL : response;
 }
 
 /* ---- the run ---- */
@@ -161,11 +161,11 @@ int call_carry_out(struct call_run *run)
     const struct call *call = run->call;
     if (call->run != NULL) return call->run(run);
     run->request = make_request(run);
-    const void *answer = call_ask_text(run, call->method, run->request);
-    if (answer == NULL) return run->exit_code;
+    const void *response = call_ask_text(run, call->method, run->request);
+    if (response == NULL) return run->exit_code;
     struct buffer out = {0};
     if (call->print != NULL) {
-        call->print(run, answer, &out);
+        call->print(run, response, &out);
     } else {
         const char *first = run->argument_count > 0 ? run->arguments[0] : "";
         const char *second = run->argument_count > 1 ? run->arguments[1] : "";

@@ -86,7 +86,7 @@ struct call {
     size_t fields[2]; /* where the arguments belong in the request, if these are texts: the offsets of char * */
     void (*fill)(struct call_run *run, void *request); /* fills the rest, or notes a problem; NULL if there is none */
     /* Appends the answer as text. If this is NULL, prints `done`. */
-    void (*print)(struct call_run *run, const void *answer, struct buffer *out);
+    void (*print)(struct call_run *run, const void *response, struct buffer *out);
     const char *done;
     const char *ctl_done; /* a format for the arguments */
 
@@ -111,7 +111,7 @@ int call_carry_out(struct call_run *run);
 int call_end(struct call_run *run);
 
 /* Notes what is wrong with the arguments. `code` is etcdctl's exit code for it. */
-void call_refuse(struct call_run *run, enum ctl_exit code, const char *format, ...)
+void call_reject(struct call_run *run, enum ctl_exit code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Opens the session; call_ask does it by itself. `signals` is passed to remote_connect. Returns false after printing what is
    wrong with the arguments. */
@@ -130,7 +130,7 @@ const char *call_ctl_error(const struct call_run *run);
 bool call_prints_text(const struct call_run *run);
 /* Prints the last answer if a format for programs was asked for, and notes the exit code. Returns false if the answer is
    to be printed as text. `answer` is what etcdctl prints: it may be a summary of several answers. */
-bool call_print_answer(struct call_run *run, enum client_method method, const ProtobufCMessage *answer);
+bool call_print_answer(struct call_run *run, enum client_method method, const ProtobufCMessage *response);
 /* Returns how the program prints keys and values. */
 struct key_style call_key_style(const struct call_run *run);
 /* Asks and prints: returns NULL if there is no text left to print. */

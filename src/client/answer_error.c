@@ -30,7 +30,7 @@ static const struct {
     {"etcdserver: permission denied", ERR_DENIED},
     {"auth: permission denied", ERR_DENIED}, /* from etcd 3.4, for a snapshot */
     {"etcdserver: authentication is not enabled", ERR_AUTH_IS_OFF},
-    {"etcdserver: invalid auth management", ERR_BAD_RIGHTS},
+    {"etcdserver: invalid auth management", ERR_BAD_PERMISSIONS},
     {"etcdserver: user name already exists", ERR_USER_EXISTS},
     {"etcdserver: user name not found", ERR_USER_NOT_FOUND},
     {"etcdserver: role name already exists", ERR_ROLE_EXISTS},
@@ -69,7 +69,7 @@ enum error client_call_error(enum grpc_status status, struct bytes text)
     case GRPC_CANCELLED:
         return ERR_TIMEOUT;
     case GRPC_DATA_LOSS:
-        return ERR_CORRUPT;
+        return ERR_DIVERGED;
     default:
         return ERR_INTERNAL;
     }
@@ -79,8 +79,8 @@ enum error client_call_error(enum grpc_status status, struct bytes text)
 enum error client_rest_error(struct bytes body, struct buffer *message)
 {
     struct arena arena = {0};
-    const json_t *answer = json_object_get(json_parse(body, &arena, NULL), "error");
-    const char *code = json_get_text(answer, "code"), *text = json_get_text(answer, "message");
+    const json_t *response = json_object_get(json_parse(body, &arena, NULL), "error");
+    const char *code = json_get_text(response, "code"), *text = json_get_text(response, "message");
     enum error found = ERR_INTERNAL;
     for (unsigned i = 0; i < ERROR_COUNT; i++) {
         if (strcmp(error_code((enum error)i), code) == 0) found = (enum error)i;

@@ -100,7 +100,7 @@ static void json_fields(const ProtobufCMessage *message, bool hex_ids, bool firs
 static void json_value(const ProtobufCFieldDescriptor *field, const uint8_t *at, bool hex_ids, struct buffer *out)
 {
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-        answer_text_json(message_at(at), hex_ids, out);
+        response_text_json(message_at(at), hex_ids, out);
     } else if (field->type == PROTOBUF_C_TYPE_STRING) {
         json_write_string(out, text_at(field, at));
     } else if (field->type == PROTOBUF_C_TYPE_BYTES) {
@@ -162,27 +162,27 @@ static void json_keys(const Etcdserverpb__LeaseTimeToLiveResponse *lease, struct
 }
 
 /* Appends an answer for which etcd's library has its own struct. Returns false for all other answers. */
-static bool json_of_library(const ProtobufCMessage *answer, struct buffer *out)
+static bool json_of_library(const ProtobufCMessage *response, struct buffer *out)
 {
-    const ProtobufCMessageDescriptor *type = answer->descriptor;
+    const ProtobufCMessageDescriptor *type = response->descriptor;
     if (type == &etcdserverpb__lease_grant_response__descriptor) {
-        const Etcdserverpb__LeaseGrantResponse *lease = (const Etcdserverpb__LeaseGrantResponse *)answer;
+        const Etcdserverpb__LeaseGrantResponse *lease = (const Etcdserverpb__LeaseGrantResponse *)response;
         json_header(lease->header, out);
         buffer_append_format(out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64 ",\"Error\":", lease->id, lease->ttl);
         json_write_string(out, bytes_of_string(lease->error));
     } else if (type == &etcdserverpb__lease_keep_alive_response__descriptor) {
-        const Etcdserverpb__LeaseKeepAliveResponse *lease = (const Etcdserverpb__LeaseKeepAliveResponse *)answer;
+        const Etcdserverpb__LeaseKeepAliveResponse *lease = (const Etcdserverpb__LeaseKeepAliveResponse *)response;
         json_header(lease->header, out);
         buffer_append_format(out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64, lease->id, lease->ttl);
     } else if (type == &etcdserverpb__lease_time_to_live_response__descriptor) {
-        const Etcdserverpb__LeaseTimeToLiveResponse *lease = (const Etcdserverpb__LeaseTimeToLiveResponse *)answer;
+        const Etcdserverpb__LeaseTimeToLiveResponse *lease = (const Etcdserverpb__LeaseTimeToLiveResponse *)response;
         json_header(lease->header, out);
         buffer_append_format(out,
                              "\"id\":%" PRId64 ",\"ttl\":%" PRId64 ",\"granted-ttl\":%" PRId64 ",\"keys\":", lease->id,
                              lease->ttl, lease->grantedttl);
         json_keys(lease, out);
     } else if (type == &etcdserverpb__lease_leases_response__descriptor) {
-        const Etcdserverpb__LeaseLeasesResponse *leases = (const Etcdserverpb__LeaseLeasesResponse *)answer;
+        const Etcdserverpb__LeaseLeasesResponse *leases = (const Etcdserverpb__LeaseLeasesResponse *)response;
         json_header(leases->header, out);
         buffer_append_string(out, "\"leases\":[");
         for (size_t i = 0; i < leases->n_leases; i++) {
@@ -190,14 +190,14 @@ static bool json_of_library(const ProtobufCMessage *answer, struct buffer *out)
         }
         buffer_append_byte(out, ']');
     } else if (type == &etcdserverpb__watch_response__descriptor) {
-        const Etcdserverpb__WatchResponse *watch = (const Etcdserverpb__WatchResponse *)answer;
+        const Etcdserverpb__WatchResponse *watch = (const Etcdserverpb__WatchResponse *)response;
         buffer_append_string(out, "\"Header\":");
         static const Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
-        answer_text_json(watch->header != NULL ? &watch->header->base : &none.base, false, out);
+        response_text_json(watch->header != NULL ? &watch->header->base : &none.base, false, out);
         buffer_append_string(out, ",\"Events\":[");
         for (size_t i = 0; i < watch->n_events; i++) {
             if (i > 0) buffer_append_byte(out, ',');
-            answer_text_json(&watch->events[i]->base, false, out);
+            response_text_json(&watch->events[i]->base, false, out);
         }
         buffer_append_format(out, "],\"CompactRevision\":%" PRId64 ",\"Canceled\":%s,\"Created\":%s,\"CancelReason\":",
                              watch->compact_revision, watch->canceled ? "true" : "false",
@@ -209,11 +209,11 @@ static bool json_of_library(const ProtobufCMessage *answer, struct buffer *out)
     return true;
 }
 
-void answer_text_json(const ProtobufCMessage *answer, bool hex_ids, struct buffer *out)
+void response_text_json(const ProtobufCMessage *response, bool hex_ids, struct buffer *out)
 {
-    bool wrapped = answer->descriptor == &etcdserverpb__response_op__descriptor;
+    bool wrapped = response->descriptor == &etcdserverpb__response_op__descriptor;
     buffer_append_string(out, wrapped ? "{\"Response\":{" : "{");
-    if (!json_of_library(answer, out)) json_fields(answer, hex_ids, true, out);
+    if (!json_of_library(response, out)) json_fields(response, hex_ids, true, out);
     buffer_append_string(out, wrapped ? "}}" : "}");
 }
 
@@ -294,7 +294,7 @@ static const struct {
 static void fields_value(const ProtobufCFieldDescriptor *field, const uint8_t *at, bool hex_ids, struct buffer *out)
 {
     if (is_text(field)) {
-        answer_text_quote(text_at(field, at), out);
+        response_text_quote(text_at(field, at), out);
         return;
     }
     int64_t number = number_at(field, at);
@@ -328,7 +328,7 @@ static void fields_list(const char *text, const ProtobufCFieldDescriptor *field,
         struct bytes item = text_at(field, at);
         if (quoted || i > 0) buffer_append_byte(out, ' ');
         if (quoted) {
-            answer_text_quote(item, out);
+            response_text_quote(item, out);
         } else {
             buffer_append(out, item.data, item.size);
         }
@@ -368,14 +368,14 @@ static void fields_of(const ProtobufCMessage *message, const char *prefix, const
     if (ends_empty || endpoint != NULL) buffer_append_byte(out, '\n');
 }
 
-void answer_text_fields(const ProtobufCMessage *answer, const char *endpoint, bool hex_ids, struct buffer *out)
+void response_text_fields(const ProtobufCMessage *response, const char *endpoint, bool hex_ids, struct buffer *out)
 {
-    fields_of(answer, "", endpoint, hex_ids, out);
+    fields_of(response, "", endpoint, hex_ids, out);
 }
 
 /* ---- quoted text ---- */
 
-void answer_text_quote(struct bytes text, struct buffer *out)
+void response_text_quote(struct bytes text, struct buffer *out)
 {
     static const char letters[] = "abtnvfr\"\\", meanings[] = "\a\b\t\n\v\f\r\"\\";
     buffer_append_byte(out, '"');

@@ -12,13 +12,13 @@
 
 /* Appends an answer, or a part of one, as a JSON object. If `hex_ids` is true, ids are hexadecimal strings. etcdctl
    writes them that way only in answers about members. */
-void answer_text_json(const ProtobufCMessage *answer, bool hex_ids, struct buffer *out);
+void response_text_json(const ProtobufCMessage *response, bool hex_ids, struct buffer *out);
 
 /* Appends a line "Name" : value for each field. `endpoint` is the node that answered if the answer is about one node,
    or else NULL. */
-void answer_text_fields(const ProtobufCMessage *answer, const char *endpoint, bool hex_ids, struct buffer *out);
+void response_text_fields(const ProtobufCMessage *response, const char *endpoint, bool hex_ids, struct buffer *out);
 
 /* Appends text in quotes, as Go's %q does. */
-void answer_text_quote(struct bytes text, struct buffer *out);
+void response_text_quote(struct bytes text, struct buffer *out);
 
 #endif

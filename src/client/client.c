@@ -258,10 +258,10 @@ static void client_token_message(void *user, struct bytes message)
 {
     struct client *client = user;
     struct arena arena = {0};
-    const ProtobufCMessage *answer = client_unpack(&etcdserverpb__authenticate_response__descriptor, message, &arena);
+    const ProtobufCMessage *response = client_unpack(&etcdserverpb__authenticate_response__descriptor, message, &arena);
     buffer_clear(&client->token);
-    if (answer != NULL) {
-        buffer_append_string(&client->token, ((const Etcdserverpb__AuthenticateResponse *)answer)->token);
+    if (response != NULL) {
+        buffer_append_string(&client->token, ((const Etcdserverpb__AuthenticateResponse *)response)->token);
     }
     arena_free(&arena);
 }

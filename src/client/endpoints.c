@@ -167,8 +167,8 @@ enum client_trouble client_trouble_of_end(enum net_close_reason reason)
     switch (reason) {
     case NET_NO_ADDRESS:
         return CLIENT_NO_ADDRESS;
-    case NET_REFUSED:
-        return CLIENT_REFUSED;
+    case NET_CONNECTION_REFUSED:
+        return CLIENT_REJECTED;
     case NET_CONNECT_FAILED:
         return CLIENT_UNREACHABLE;
     case NET_UNSECURED:
@@ -215,7 +215,7 @@ void client_endpoints_explain(const struct client_endpoints *endpoints, struct b
 {
     static const char *const texts[] = {
         [CLIENT_NO_ADDRESS] = "the name has no address; check how it is written, and DNS",
-        [CLIENT_REFUSED] = "it refuses connections; is a node running there, and is that its port for clients?",
+        [CLIENT_REJECTED] = "it refuses connections; is a node running there, and is that its port for clients?",
         [CLIENT_UNREACHABLE] = "connections to it fail; the machine is down, or a firewall or route blocks them",
         [CLIENT_SILENT] = "it takes connections but doesn't answer; it waits for a leader (see `coracle status`), "
                           "hangs, or isn't a node",

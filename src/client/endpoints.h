@@ -52,7 +52,7 @@ bool client_endpoints_have_scheme(const char *text, const char *scheme);
 enum client_trouble {
     CLIENT_UNTRIED,
     CLIENT_NO_ADDRESS,   /* the name has no address */
-    CLIENT_REFUSED,      /* nothing listens on the port */
+    CLIENT_REJECTED,     /* nothing listens on the port */
     CLIENT_UNREACHABLE,  /* no connection in time, or no route */
     CLIENT_SILENT,       /* it accepts connections, but doesn't answer */
     CLIENT_HUNG_UP,      /* it ended the connection without an answer */

@@ -153,13 +153,13 @@ static void take_watched(struct load_caller *caller, struct bytes message, load_
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field field;
     while (protobuf_next(&reader, &field)) {
-        struct load_answer answer = {0};
+        struct load_response response = {0};
         uint32_t number = protobuf_field_number(&field);
         if (number != CREATED && number != CANCELED && number != EVENTS) continue;
-        if (number == CREATED) answer.created = true;
-        if (number == CANCELED) answer.status = GRPC_CANCELLED;
-        if (number == EVENTS) answer.value = protobuf_bytes_in(protobuf_bytes_in(field.bytes, EVENT_KV), 5);
-        answered(user, caller, &answer);
+        if (number == CREATED) response.created = true;
+        if (number == CANCELED) response.status = GRPC_CANCELLED;
+        if (number == EVENTS) response.value = protobuf_bytes_in(protobuf_bytes_in(field.bytes, EVENT_KV), 5);
+        answered(user, caller, &response);
     }
 }
 
@@ -169,16 +169,16 @@ void load_caller_take_response(struct load_caller *caller, struct bytes message,
         take_watched(caller, message, answered, user);
         return;
     }
-    struct load_answer answer = {0};
+    struct load_response response = {0};
     if (caller->method != ETCD_LEASE_KEEP_ALIVE) caller->call = NULL;
-    if (caller->method == ETCD_PUT) answer.revision = header_revision_in(message);
-    if (caller->method == ETCD_RANGE) answer.value = value_in(message);
+    if (caller->method == ETCD_PUT) response.revision = header_revision_in(message);
+    if (caller->method == ETCD_RANGE) response.value = value_in(message);
     if (caller->method == ETCD_LEASE_GRANT) caller->lease = lease_in(message);
     if (caller->method == ETCD_TXN) {
-        answer.updated = protobuf_number_in(message, 2) != 0;
-        answer.revision = revision_in(message, answer.updated);
+        response.updated = protobuf_number_in(message, 2) != 0;
+        response.revision = revision_in(message, response.updated);
     }
-    answered(user, caller, &answer);
+    answered(user, caller, &response);
 }
 
 /* For a unary call, the status that follows a message is always OK. */
@@ -195,8 +195,8 @@ static void load_calls_on_closed(void *user, struct http2_stream *call, const st
     struct load_caller *caller = http2_stream_user(call);
     if (caller->call != call) return;
     caller->call = NULL;
-    struct load_answer answer = {.status = outcome->status != GRPC_OK ? (int)outcome->status : GRPC_INTERNAL};
-    if (!calls->ending) calls->answered(calls->user, caller, &answer);
+    struct load_response response = {.status = outcome->status != GRPC_OK ? (int)outcome->status : GRPC_INTERNAL};
+    if (!calls->ending) calls->answered(calls->user, caller, &response);
 }
 
 /* ---- the connection ---- */

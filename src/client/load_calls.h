@@ -23,7 +23,7 @@ struct load_caller {
 };
 
 /* An answer, or only the status of an error. */
-struct load_answer {
+struct load_response {
     int status; /* gRPC's status; 0 if the call succeeded */
     /* The value of a get, with NULL data if there is no such key; or the value of a watch's event. A view until the
        callback returns */
@@ -34,7 +34,7 @@ struct load_answer {
 };
 
 /* Called in load_calls_feed and load_calls_out. The callback may begin the caller's next call. */
-typedef void load_answered(void *user, struct load_caller *caller, const struct load_answer *answer);
+typedef void load_answered(void *user, struct load_caller *caller, const struct load_response *response);
 
 /* Reads one response to the caller's method, and calls `answered` once, or once for each event of a watch. This is the
    part of load_calls_feed that test/fuzz/fuzz_kv_responses.c compares with protobuf-c. */

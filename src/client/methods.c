@@ -4,7 +4,7 @@
 #include "codec/protobuf_message.h"
 #include "codec/transcode.h"
 
-#define METHOD_ROW(name, path, answer, traits) [ETCD_##name] = {path, &answer##__descriptor, traits},
+#define METHOD_ROW(name, path, response, traits) [ETCD_##name] = {path, &response##__descriptor, traits},
 static const struct client_method_row rows[ETCD_METHOD_COUNT] = {ETCD_METHODS(METHOD_ROW)};
 #undef METHOD_ROW
 

@@ -86,13 +86,13 @@ enum {
       CALL_IDEMPOTENT | CALL_NEEDS_LEADER)                                                                             \
     X(OBSERVE, "/v3electionpb.Election/Observe", v3electionpb__leader_response, CALL_IDEMPOTENT | CALL_NEEDS_LEADER)
 
-#define ETCD_METHOD_ENUM(name, path, answer, traits) ETCD_##name,
+#define ETCD_METHOD_ENUM(name, path, response, traits) ETCD_##name,
 enum client_method { ETCD_METHODS(ETCD_METHOD_ENUM) ETCD_METHOD_COUNT };
 #undef ETCD_METHOD_ENUM
 
 struct client_method_row {
     const char *path;
-    const ProtobufCMessageDescriptor *answer;
+    const ProtobufCMessageDescriptor *response;
     unsigned traits;
 };
 /* Returns static data. */

@@ -136,7 +136,7 @@ static enum replog_result result_of(enum error error)
 }
 
 /* Notes the result of a call. `from` is the list that contains the call. */
-static void answer(struct replog_node *node, struct calls *from, struct call *call, enum replog_result result)
+static void response(struct replog_node *node, struct calls *from, struct call *call, enum replog_result result)
 {
     TAILQ_REMOVE(from, call, next);
     call->result = result;
@@ -189,7 +189,7 @@ static uint64_t replog_node_on_apply(void *machine, struct replog_entry *entry)
         struct bytes payload = entry_payload_bytes(node->reading);
         node->functions->apply(node->user, payload.data + ENTRY_IDENTITY_BYTES, payload.size - ENTRY_IDENTITY_BYTES,
                                call != NULL ? call->request : NULL);
-        if (call != NULL) answer(node, &node->given, call, REPLOG_OK);
+        if (call != NULL) response(node, &node->given, call, REPLOG_OK);
     }
     return random_mix(entry->hash ^ entry->chain);
 }
@@ -205,9 +205,9 @@ static void replog_node_on_answer(void *machine, const struct replog_answer *fro
 {
     struct replog_node *node = machine;
     /* The leader's state may be wrong while this member's state is right. */
-    bool is_others = from->error == ERR_CORRUPT && !replog_moment(member_log(node->member))->diverged;
-    answer(node, &node->given, (struct call *)(uintptr_t)from->request,
-           is_others ? REPLOG_UNKNOWN : result_of(from->error));
+    bool is_others = from->error == ERR_DIVERGED && !replog_time(member_log(node->member))->diverged;
+    response(node, &node->given, (struct call *)(uintptr_t)from->request,
+             is_others ? REPLOG_UNKNOWN : result_of(from->error));
 }
 
 static void replog_node_on_event(void *machine, const struct replog_event *event, struct replog_effects *effects)
@@ -232,7 +232,7 @@ static void replog_node_on_message(void *machine, const struct peer_message *mes
     (void)effects;
 }
 
-static void replog_node_on_refuse(void *machine, enum error error, struct replog_effects *effects)
+static void replog_node_on_reject(void *machine, enum error error, struct replog_effects *effects)
 {
     (void)machine;
     (void)error;
@@ -333,11 +333,11 @@ static const struct replog_machine machine_functions = {
     .weigh = replog_node_on_weigh,
     .apply = replog_node_on_apply,
     .is_over = replog_node_on_is_over,
-    .answer = replog_node_on_answer,
+    .response = replog_node_on_answer,
     .request = replog_node_on_event,
     .confirmed = replog_node_on_confirmed,
     .message = replog_node_on_message,
-    .refuse = replog_node_on_refuse,
+    .reject = replog_node_on_reject,
     .disown = replog_node_on_moment,
     .tick = replog_node_on_moment,
     .turn = replog_node_on_moment,
@@ -374,7 +374,7 @@ void replog_propose(struct replog_node *node, const void *command, size_t size,
 {
     if (size > REPLOG_COMMAND_BYTES_MAX) {
         ask(node, NULL, done, request);
-        answer(node, &node->asked, TAILQ_LAST(&node->asked, calls), REPLOG_TOO_LARGE);
+        response(node, &node->asked, TAILQ_LAST(&node->asked, calls), REPLOG_TOO_LARGE);
         return;
     }
     struct entry *entry = entry_new(ENTRY_COMMAND, ENTRY_IDENTITY_BYTES + size);
@@ -397,7 +397,7 @@ static void submit_asked(struct replog_node *node)
         bool serves = member_log(node->member) != NULL;
         if (!serves && call->deadline > now && node->phase == NODE_RUNNING) return;
         if (!serves || node->phase >= NODE_CLOSING) {
-            answer(node, &node->asked, call, node->phase == NODE_RUNNING ? REPLOG_NO_LEADER : REPLOG_STOPPED);
+            response(node, &node->asked, call, node->phase == NODE_RUNNING ? REPLOG_NO_LEADER : REPLOG_STOPPED);
             continue;
         }
         TAILQ_REMOVE(&node->asked, call, next);
@@ -490,7 +490,8 @@ static void replog_node_on_timer(void *user)
     if (node->phase != NODE_ENDED) member_tick(node->member);
 }
 
-static const struct loop_handler loop_handler = {.timer = replog_node_on_timer, .turn_end = replog_node_on_turn_end};
+static const struct loop_handler loop_handler = {.timer = replog_node_on_timer,
+                                                 .iteration_end = replog_node_on_turn_end};
 
 static void replog_node_on_wake(uv_async_t *wake)
 {
@@ -637,7 +638,7 @@ struct replog_node *replog_open(const struct replog_options *options, const stru
         return NULL;
     }
     if (!open_ports(node)) {
-        snprintf(text, REPLOG_TEXT_BYTES, "%s", OS_THREADS_REFUSED);
+        snprintf(text, REPLOG_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
         replog_close(node);
         return NULL;
     }
@@ -695,8 +696,8 @@ void replog_look(const struct replog_node *node, struct replog_report *out)
 static void end_all(struct replog_node *node)
 {
     struct call *call;
-    while ((call = TAILQ_FIRST(&node->asked)) != NULL) answer(node, &node->asked, call, REPLOG_STOPPED);
-    while ((call = TAILQ_FIRST(&node->given)) != NULL) answer(node, &node->given, call, REPLOG_UNKNOWN);
+    while ((call = TAILQ_FIRST(&node->asked)) != NULL) response(node, &node->asked, call, REPLOG_STOPPED);
+    while ((call = TAILQ_FIRST(&node->given)) != NULL) response(node, &node->given, call, REPLOG_UNKNOWN);
     tell(node);
     while ((call = TAILQ_FIRST(&node->asked)) != NULL) {
         TAILQ_REMOVE(&node->asked, call, next);

@@ -47,13 +47,13 @@ struct bolt {
     uint32_t page_bytes;
     uint64_t page_count; /* in use */
     uint64_t root;
-    uint64_t bad_page;  /* after ERR_DAMAGED, the damaged page */
-    const char *damage; /* after ERR_DAMAGED, what is wrong with it */
+    uint64_t bad_page;      /* after ERR_CORRUPT_FILE, the damaged page */
+    const char *corruption; /* after ERR_CORRUPT_FILE, what is wrong with it */
 };
 
 /* Returns true if the file begins like a bbolt database. 24 bytes are enough. */
 bool bolt_has_magic(struct bytes beginning);
-/* Returns ERR_DAMAGED or ERR_BAD_VERSION if the file can't be read. */
+/* Returns ERR_CORRUPT_FILE or ERR_BAD_VERSION if the file can't be read. */
 enum error bolt_open(struct bolt *bolt, struct bytes file);
 
 struct bolt_bucket {
@@ -81,7 +81,7 @@ struct bolt_item {
     struct bolt_bucket bucket;
 };
 void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struct bolt_bucket *bucket);
-/* Returns ERR_NOT_FOUND if there are no more items, or ERR_DAMAGED. */
+/* Returns ERR_NOT_FOUND if there are no more items, or ERR_CORRUPT_FILE. */
 enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out);
 /* Finds the key and the value of an element that a cursor returned, for callers that remember many elements. */
 void bolt_item_again(const uint8_t *element, struct bytes *key, struct bytes *value);

@@ -2,11 +2,11 @@
    order, and no page but a root may be empty. */
 #include "etcd_files/bolt_format.h"
 
-static enum error damaged(struct bolt *bolt, uint64_t page, const char *what)
+static enum error corrupt(struct bolt *bolt, uint64_t page, const char *what)
 {
     bolt->bad_page = page;
-    bolt->damage = what;
-    return ERR_DAMAGED;
+    bolt->corruption = what;
+    return ERR_CORRUPT_FILE;
 }
 
 bool bolt_has_magic(struct bytes beginning)
@@ -32,7 +32,7 @@ enum error bolt_open(struct bolt *bolt, struct bytes file)
 {
     *bolt = (struct bolt){.file = file};
     uint64_t transaction = 0;
-    if (!bolt_has_magic(file)) return damaged(bolt, 0, "this isn't the database of an etcd");
+    if (!bolt_has_magic(file)) return corrupt(bolt, 0, "this isn't the database of an etcd");
     if (get_u32(file.data + 20) != BOLT_VERSION) return ERR_BAD_VERSION;
     take_meta(bolt, 0, &transaction);
     /* The place of the second page follows from the page size, which only a valid first page tells. */
@@ -40,12 +40,12 @@ enum error bolt_open(struct bolt *bolt, struct bytes file)
         take_meta(bolt, size, &transaction);
         if (transaction > 0) break;
     }
-    if (transaction == 0) return damaged(bolt, 0, "neither of the first two pages is good");
+    if (transaction == 0) return corrupt(bolt, 0, "neither of the first two pages is good");
     if (bolt->page_bytes < BOLT_META_BYTES || bolt->page_bytes > 65536)
-        return damaged(bolt, 0, "the page size is invalid");
+        return corrupt(bolt, 0, "the page size is invalid");
     if (bolt->page_count > file.size / bolt->page_bytes)
-        return damaged(bolt, bolt->page_count - 1, "the file ends before this page: it was cut");
-    if (bolt->root == 0) return damaged(bolt, 0, "there is no root page");
+        return corrupt(bolt, bolt->page_count - 1, "the file ends before this page: it was cut");
+    if (bolt->root == 0) return corrupt(bolt, 0, "there is no root page");
     return ERR_OK;
 }
 
@@ -57,11 +57,11 @@ struct bolt_bucket bolt_root(const struct bolt *bolt)
 /* Finds a page, with the pages that belong to it. */
 static enum error get_page(struct bolt *bolt, uint64_t number, struct bytes *out)
 {
-    if (number < 2 || number >= bolt->page_count) return damaged(bolt, number, "there is no such page");
+    if (number < 2 || number >= bolt->page_count) return corrupt(bolt, number, "there is no such page");
     const uint8_t *page = bolt->file.data + number * bolt->page_bytes;
-    if (get_u64(page) != number) return damaged(bolt, number, "this page has the number of another one");
+    if (get_u64(page) != number) return corrupt(bolt, number, "this page has the number of another one");
     uint32_t more = get_u32(page + 12);
-    if (more >= bolt->page_count - number) return damaged(bolt, number, "this page is longer than the file");
+    if (more >= bolt->page_count - number) return corrupt(bolt, number, "this page is longer than the file");
     *out = bytes_of(page, (more + (size_t)1) * bolt->page_bytes);
     return ERR_OK;
 }
@@ -85,13 +85,13 @@ static enum error enter(struct bolt_cursor *cursor, struct bytes page)
 {
     struct bolt *bolt = cursor->bolt;
     bool known = kind_of(page) == BOLT_LEAF || kind_of(page) == BOLT_BRANCH;
-    if (!known) return damaged(bolt, number_of(page), "this page has no keys");
+    if (!known) return corrupt(bolt, number_of(page), "this page has no keys");
     if (count_of(page) == 0 && (cursor->depth > 0 || kind_of(page) == BOLT_BRANCH))
-        return damaged(bolt, number_of(page), "this page is empty");
+        return corrupt(bolt, number_of(page), "this page is empty");
     if (count_of(page) > (page.size - BOLT_PAGE_HEAD_BYTES) / BOLT_ELEMENT_BYTES)
-        return damaged(bolt, number_of(page), "this page has more keys than room");
+        return corrupt(bolt, number_of(page), "this page has more keys than room");
     if (cursor->depth == BOLT_DEPTH_MAX)
-        return damaged(bolt, number_of(page), "there are too many pages above this one");
+        return corrupt(bolt, number_of(page), "there are too many pages above this one");
     cursor->path[cursor->depth].page = page;
     cursor->path[cursor->depth++].next = 0;
     return ERR_OK;
@@ -115,7 +115,7 @@ static enum error read_bucket(struct bolt_cursor *cursor, struct bytes page, str
     struct bytes value = item->value;
     bool has_leaf = value.size >= 2 * BOLT_PAGE_HEAD_BYTES && get_u64(value.data) == 0;
     if (value.size < BOLT_PAGE_HEAD_BYTES || (get_u64(value.data) == 0 && !has_leaf))
-        return damaged(cursor->bolt, number_of(page), "a bucket is cut off");
+        return corrupt(cursor->bolt, number_of(page), "a bucket is cut off");
     item->is_bucket = true;
     item->bucket.root = get_u64(value.data);
     if (has_leaf) item->bucket.leaf = bytes_of(value.data + BOLT_PAGE_HEAD_BYTES, value.size - BOLT_PAGE_HEAD_BYTES);
@@ -129,9 +129,9 @@ static enum error read_leaf(struct bolt_cursor *cursor, struct bytes page, size_
     *out = (struct bolt_item){.element = head};
     bool fits = part_of(page, element, place, key_bytes, &out->key) &&
                 part_of(page, element + place, key_bytes, value_bytes, &out->value);
-    if (!fits) return damaged(cursor->bolt, number_of(page), "a key or value is cut off");
+    if (!fits) return corrupt(cursor->bolt, number_of(page), "a key or value is cut off");
     if (cursor->last_key.data != NULL && bytes_compare(cursor->last_key, out->key) >= 0)
-        return damaged(cursor->bolt, number_of(page), "the keys aren't in ascending order");
+        return corrupt(cursor->bolt, number_of(page), "the keys aren't in ascending order");
     cursor->last_key = out->key;
     return (get_u32(head) & BOLT_IS_BUCKET) != 0 ? read_bucket(cursor, page, out) : ERR_OK;
 }

@@ -27,13 +27,13 @@
  * Reads a backup, or the file `db` of a stopped member, which is in memory as a whole. Passes its content to `take` as
  * the chunks of a snapshot: all versions of the keys that aren't compacted, with their revisions, leases, users, roles
  * and alarms. Only chunks that a store could load are passed. The header's snapshot id follows from the file's bytes.
- * Returns ERR_DAMAGED, ERR_BAD_VERSION or ERR_TOO_LARGE, with `text` saying what and where, or ERR_IO if `take`
+ * Returns ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_TOO_LARGE, with `text` saying what and where, or ERR_IO if `take`
  * returned false.
  */
 enum error etcd_db_read(struct bytes file, snapshot_taker *take, void *user, char text[static ERROR_TEXT_BYTES]);
 
 /* A backup ends with the SHA-256 of the rest, and a member's own file doesn't. Removes the SHA-256 from `file` if there
-   is one, and stores that of the rest in `digest` (32 bytes). Returns ERR_DAMAGED, with `text`. */
+   is one, and stores that of the rest in `digest` (32 bytes). Returns ERR_CORRUPT_FILE, with `text`. */
 enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[static ERROR_TEXT_BYTES]);
 
 /* The facts that etcdutl reports about such a file: a CRC-32C of everything in its buckets, the bytes in use, and the
@@ -54,7 +54,7 @@ enum error etcd_db_describe(struct bytes file, struct etcd_db_status *out, char 
 struct etcd_db_writer;
 struct etcd_db_writer *etcd_db_writer_new(const char *snapshot_path, bool has_users);
 void etcd_db_writer_free(struct etcd_db_writer *writer); /* may be NULL */
-/* Appends the bytes that are ready, maybe none, to `out`. Returns ERR_DAMAGED, ERR_IO and the like, with `text` naming
+/* Appends the bytes that are ready, maybe none, to `out`. Returns ERR_CORRUPT_FILE, ERR_IO and the like, with `text` naming
    the file and the offset. After an error the writer can only be freed. */
 enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk, struct buffer *out,
                                char text[static ERROR_TEXT_BYTES]);

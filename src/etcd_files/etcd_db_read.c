@@ -70,28 +70,28 @@ struct importing {
     uint64_t users_revision;
 };
 
-static enum error damaged(struct importing *importing, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static enum error corrupt(struct importing *importing, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-static enum error damaged(struct importing *importing, const char *format, ...)
+static enum error corrupt(struct importing *importing, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(importing->text, ERROR_TEXT_BYTES, format, arguments);
     va_end(arguments);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
-static enum error bolt_damaged(struct importing *importing)
+static enum error bolt_corrupt(struct importing *importing)
 {
     const struct bolt *bolt = &importing->bolt;
-    return damaged(importing, "page %" PRIu64 ": %s", bolt->bad_page, bolt->damage);
+    return corrupt(importing, "page %" PRIu64 ": %s", bolt->bad_page, bolt->corruption);
 }
 
 static enum error open_bolt(struct importing *importing, struct bytes file)
 {
     enum error error = bolt_open(&importing->bolt, file);
-    if (error == ERR_DAMAGED) bolt_damaged(importing);
-    if (error == ERR_BAD_VERSION) damaged(importing, "this version of the bbolt format isn't supported");
+    if (error == ERR_CORRUPT_FILE) bolt_corrupt(importing);
+    if (error == ERR_BAD_VERSION) corrupt(importing, "this version of the bbolt format isn't supported");
     return error;
 }
 
@@ -177,7 +177,7 @@ static int compare_versions(const void *a, const void *b, const void *user)
 static enum error note_gaps(struct importing *importing, uint32_t sub_revision)
 {
     if (sub_revision - importing->next_at_floor > GAPS_MAX - importing->gaps.size / sizeof(uint32_t)) {
-        return damaged(importing,
+        return corrupt(importing,
                        "revision %" PRId64 " lacks more than %u changes. Compact a later one, and save again",
                        importing->header->floor, GAPS_MAX);
     }
@@ -190,10 +190,10 @@ static enum error note_version(struct importing *importing, const struct bolt_it
 {
     struct snapshot_item version;
     if (item->is_bucket || !read_version(importing, item->element, &version)) {
-        return damaged(importing, "version %zu of the keys is invalid", importing->version_count);
+        return corrupt(importing, "version %zu of the keys is invalid", importing->version_count);
     }
     if (version.key.size > STORE_KEY_BYTES_MAX) {
-        damaged(importing,
+        corrupt(importing,
                 "the key of revision %" PRId64 " has %zu bytes; at most %u are possible here. Delete it, compact, and "
                 "save again",
                 version.mod_revision, version.key.size, STORE_KEY_BYTES_MAX);
@@ -277,7 +277,7 @@ static enum error give_keys(struct importing *importing)
     if (error == ERR_IO) return error;
     enum error loaded = store_loader_finish(importing->loader);
     importing->loader = NULL;
-    return loaded == ERR_OK ? error : damaged(importing, "the versions of the keys contradict each other");
+    return loaded == ERR_OK ? error : corrupt(importing, "the versions of the keys contradict each other");
 }
 
 /* ---- the other buckets ---- */
@@ -306,7 +306,7 @@ static enum error read_bucket(struct importing *importing, const char *name, ite
         }
     }
     mem_free(cursor);
-    if (error == ERR_DAMAGED && importing->text[0] == '\0') return bolt_damaged(importing);
+    if (error == ERR_CORRUPT_FILE && importing->text[0] == '\0') return bolt_corrupt(importing);
     return error == ERR_NOT_FOUND ? ERR_OK : error;
 }
 
@@ -328,7 +328,7 @@ static enum error take_meta(struct importing *importing, const struct bolt_item 
 static enum error give_leases(struct importing *importing)
 {
     enum error error = store_leases_decode(importing->store, buffer_bytes(&importing->payload));
-    if (error != ERR_OK) return damaged(importing, "two leases have the same id, or one has none");
+    if (error != ERR_OK) return corrupt(importing, "two leases have the same id, or one has none");
     return give_payload(importing, KV_CHUNK_LEASES);
 }
 
@@ -336,7 +336,7 @@ static enum error take_lease(struct importing *importing, const struct bolt_item
 {
     const EtcdFiles__Lease *lease = unpack(importing, &etcd_files__lease__descriptor, item->value);
     if (lease == NULL || lease->remainingttl < 0 || lease->remainingttl > lease->ttl) {
-        return damaged(importing, "a lease is invalid");
+        return corrupt(importing, "a lease is invalid");
     }
     buffer_append_u64(&importing->payload, (uint64_t)lease->id);
     buffer_append_u64(&importing->payload, (uint64_t)lease->ttl);
@@ -348,7 +348,7 @@ static enum error take_lease(struct importing *importing, const struct bolt_item
 static enum error take_alarm(struct importing *importing, const struct bolt_item *item)
 {
     const Etcdserverpb__AlarmMember *alarm = unpack(importing, &etcdserverpb__alarm_member__descriptor, item->key);
-    if (alarm == NULL) return damaged(importing, "an alarm is invalid");
+    if (alarm == NULL) return corrupt(importing, "an alarm is invalid");
     alarms_set(&importing->alarms, (struct alarm){.member = alarm->memberid, .type = (uint64_t)alarm->alarm}, true);
     return ERR_OK;
 }
@@ -359,13 +359,13 @@ static enum error change_users(struct importing *importing, const struct users_c
 {
     enum error error = users_change(importing->users, change);
     if (error == ERR_OK) return ERR_OK;
-    return damaged(importing, "users and roles, at \"%.*s\": %s", (int)change->name.size,
+    return corrupt(importing, "users and roles, at \"%.*s\": %s", (int)change->name.size,
                    (const char *)change->name.data, error_text(error));
 }
 
 static enum error take_permission(struct importing *importing, struct bytes role, const Authpb__Permission *permission)
 {
-    if ((unsigned)permission->permtype > PERMISSION_READ_WRITE) return damaged(importing, "a role is invalid");
+    if ((unsigned)permission->permtype > PERMISSION_READ_WRITE) return corrupt(importing, "a role is invalid");
     struct users_change grant = {.kind = ROLE_GRANT,
                                  .name = role,
                                  .permission = {.type = (enum permission_type)permission->permtype,
@@ -377,7 +377,7 @@ static enum error take_permission(struct importing *importing, struct bytes role
 static enum error take_role(struct importing *importing, const struct bolt_item *item)
 {
     const Authpb__Role *role = unpack(importing, &authpb__role__descriptor, item->value);
-    if (role == NULL) return damaged(importing, "a role is invalid");
+    if (role == NULL) return corrupt(importing, "a role is invalid");
 
     enum error error = change_users(importing, &(struct users_change){.kind = ROLE_ADD, .name = item->key});
     for (size_t i = 0; error == ERR_OK && i < role->n_keypermission; i++) {
@@ -389,7 +389,7 @@ static enum error take_role(struct importing *importing, const struct bolt_item 
 static enum error take_user(struct importing *importing, const struct bolt_item *item)
 {
     const EtcdFiles__User *user = unpack(importing, &etcd_files__user__descriptor, item->value);
-    if (user == NULL) return damaged(importing, "a user is invalid");
+    if (user == NULL) return corrupt(importing, "a user is invalid");
 
     struct users_change add = {.kind = USER_ADD,
                                .name = item->key,
@@ -444,7 +444,7 @@ enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[s
     if (over != 0 && !has_digest && bolt_has_magic(*file)) {
         snprintf(text, ERROR_TEXT_BYTES, "%zu bytes follow the last page, where a backup has its SHA-256: it was cut",
                  over);
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     if (has_digest) file->size -= SHA256_BYTES;
     digest_sha256(*file, digest);
@@ -456,7 +456,7 @@ enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[s
     hex_encode(bytes_of(digest, SHA256_BYTES), actual_hex);
     snprintf(text, ERROR_TEXT_BYTES, "expected sha256 %s, got %s: the file is corrupt or truncated", expected_hex,
              actual_hex);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 static enum error give_sessions(struct importing *importing)
@@ -558,5 +558,5 @@ enum error etcd_db_describe(struct bytes file, struct etcd_db_status *out, char 
     out->size_bytes = importing.bolt.page_count * importing.bolt.page_bytes;
     mem_free(buckets);
     mem_free(items);
-    return error == ERR_NOT_FOUND ? ERR_OK : bolt_damaged(&importing);
+    return error == ERR_NOT_FOUND ? ERR_OK : bolt_corrupt(&importing);
 }

@@ -109,10 +109,10 @@ uint64_t etcd_db_writer_file_bytes(const struct etcd_db_writer *writer)
     return bolt_writer_file_bytes(&writer->bolt);
 }
 
-static enum error damaged(const struct etcd_db_writer *writer, uint64_t offset, const char *what, char *text)
+static enum error corrupt(const struct etcd_db_writer *writer, uint64_t offset, const char *what, char *text)
 {
     snprintf(text, ERROR_TEXT_BYTES, "%.500s: offset %" PRIu64 ": %s", writer->path, offset, what);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 /* ---- reading the snapshot ---- */
@@ -178,7 +178,7 @@ static enum error take_chunk(struct etcd_db_writer *writer, const struct snapsho
     } else if (chunk->type == KV_CHUNK_KEYS) {
         good = take_keys(writer, chunk);
     }
-    return good ? ERR_OK : damaged(writer, chunk->offset, "this part can't be read", text);
+    return good ? ERR_OK : corrupt(writer, chunk->offset, "this part can't be read", text);
 }
 
 static int by_lease_id(const void *a, const void *b, const void *user)
@@ -214,13 +214,13 @@ static bool go_on_sorting(struct etcd_db_writer *writer, struct pointers *pointe
 
 static enum error end_reading(struct etcd_db_writer *writer, char *text)
 {
-    if (!snapshot_reader_complete(writer->reader)) return damaged(writer, writer->offset, "the file ends early", text);
+    if (!snapshot_reader_complete(writer->reader)) return corrupt(writer, writer->offset, "the file ends early", text);
     writer->header = mem_alloc(sizeof *writer->header);
     *writer->header = *snapshot_reader_header(writer->reader);
     writer->users = NULL;
     if (writer->users_payload.size > 0 &&
         users_decode(buffer_bytes(&writer->users_payload), &writer->users) != ERR_OK) {
-        return damaged(writer, 0, "its users and roles can't be read", text);
+        return corrupt(writer, 0, "its users and roles can't be read", text);
     }
     for (size_t at = 0; at + STORE_LEASE_ITEM_BYTES <= writer->leases.size; at += STORE_LEASE_ITEM_BYTES) {
         append_pointer(&writer->sorted_leases, writer->leases.data + at);
@@ -245,7 +245,7 @@ static enum error read_slice(struct etcd_db_writer *writer, struct disk *disk, s
         if (error != ERR_OK) return error;
     }
     if (error != ERR_NOT_READY) {
-        damaged(writer, snapshot_reader_offset(writer->reader), snapshot_reader_damage(writer->reader), text);
+        corrupt(writer, snapshot_reader_offset(writer->reader), snapshot_reader_corruption(writer->reader), text);
         return error;
     }
     return got < STEP_BYTES ? end_reading(writer, text) : ERR_OK;
@@ -423,7 +423,7 @@ static enum error put_version(struct etcd_db_writer *writer, const struct versio
     bool same = writer->item.size == (size_t)version->item_bytes + version->key_bytes &&
                 crc32c(0, writer->item.data, writer->item.size) == version->checksum &&
                 snapshot_item_next(&reader, &item);
-    if (!same) return damaged(writer, version->item_at, "the file has changed since it was checked", text);
+    if (!same) return corrupt(writer, version->item_at, "the file has changed since it was checked", text);
     Mvccpb__KeyValue message = message_of(&item, bytes_of(writer->item.data + version->item_bytes, version->key_bytes));
     protobuf_c_message_pack(&message.base, at);
     return ERR_OK;

@@ -14,10 +14,10 @@
 
 enum record_type { ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* the types that matter here */
 
-static enum error damaged(size_t offset, const char *what, char *text)
+static enum error corrupt(size_t offset, const char *what, char *text)
 {
     snprintf(text, ERROR_TEXT_BYTES, "offset %zu: %s", offset, what);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 /* Returns a struct of `type` in `arena`, or NULL if the message is invalid. */
@@ -30,7 +30,7 @@ static const void *unpack(const ProtobufCMessageDescriptor *type, struct bytes m
 
 static enum error take_entry(struct etcd_wal *wal, const EtcdFiles__Entry *message, size_t offset, char *text)
 {
-    if (message == NULL) return damaged(offset, "an entry is invalid", text);
+    if (message == NULL) return corrupt(offset, "an entry is invalid", text);
     uint8_t *data = arena_alloc(&wal->data, message->data.len);
     if (message->data.len > 0) memcpy(data, message->data.data, message->data.len);
     struct etcd_wal_entry entry = {
@@ -38,7 +38,7 @@ static enum error take_entry(struct etcd_wal *wal, const EtcdFiles__Entry *messa
 
     while (wal->count > 0 && wal->entries[wal->count - 1].index >= entry.index) wal->count--;
     if (wal->count > 0 && entry.index != wal->entries[wal->count - 1].index + 1) {
-        return damaged(offset, "entries are missing before this one", text);
+        return corrupt(offset, "entries are missing before this one", text);
     }
     MEM_GROW(wal->entries, wal->count, wal->capacity);
     wal->entries[wal->count++] = entry;
@@ -49,7 +49,7 @@ static enum error take_entry(struct etcd_wal *wal, const EtcdFiles__Entry *messa
    member was far behind. Such a snapshot is ahead of the entries, and replaces those that never came. */
 static enum error take_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot *message, size_t offset, char *text)
 {
-    if (message == NULL) return damaged(offset, "a snapshot is invalid", text);
+    if (message == NULL) return corrupt(offset, "a snapshot is invalid", text);
     uint64_t index = message->index;
     if (wal->count > 0 && index > wal->entries[wal->count - 1].index) wal->count = 0;
     if (index > wal->snapshot_index) wal->snapshot_index = index;
@@ -100,19 +100,19 @@ static enum error take_record(struct etcd_wal *wal, struct bytes file, size_t *o
 {
     size_t begin = *offset;
     struct bytes message;
-    if (!next_record(file, offset, &message)) return damaged(begin, "this record is longer than the file", text);
+    if (!next_record(file, offset, &message)) return corrupt(begin, "this record is longer than the file", text);
 
     const EtcdFiles__Record *record = unpack(&etcd_files__record__descriptor, message, scratch);
     if (record != NULL && record->type == CHECKSUM) {
         bool follows = wal->checksum == 0 || record->crc == wal->checksum;
-        if (!follows) return damaged(begin, "this file doesn't follow the one before it", text);
+        if (!follows) return corrupt(begin, "this file doesn't follow the one before it", text);
         wal->checksum = record->crc;
         return ERR_OK;
     }
     if (record != NULL) wal->checksum = crc32c(wal->checksum, record->data.data, record->data.len);
     if (record == NULL || wal->checksum != record->crc) {
         wal->torn = is_torn(file, begin, *offset); /* then the write was never acknowledged */
-        return wal->torn ? ERR_OK : damaged(begin, "this record is corrupt", text);
+        return wal->torn ? ERR_OK : corrupt(begin, "this record is corrupt", text);
     }
 
     struct bytes data = proto_bytes(record->data);
@@ -124,7 +124,7 @@ static enum error take_record(struct etcd_wal *wal, struct bytes file, size_t *o
 
 enum error etcd_wal_read(struct etcd_wal *wal, struct bytes file, char text[static ERROR_TEXT_BYTES])
 {
-    if (wal->torn) return damaged(0, "the file before this one ends in the middle of a record", text);
+    if (wal->torn) return corrupt(0, "the file before this one ends in the middle of a record", text);
     struct arena scratch = {0};
     enum error error = ERR_OK;
     for (size_t offset = 0; error == ERR_OK && !wal->torn && has_more(file, offset); arena_reset(&scratch)) {

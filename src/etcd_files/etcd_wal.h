@@ -38,7 +38,7 @@ struct etcd_wal {
     bool torn; /* only the last file may be torn */
 };
 
-/* Reads the next file, in the order of their names, and keeps no view into it. Returns ERR_DAMAGED, with `text`
+/* Reads the next file, in the order of their names, and keeps no view into it. Returns ERR_CORRUPT_FILE, with `text`
    saying where. */
 enum error etcd_wal_read(struct etcd_wal *wal, struct bytes file, char text[static ERROR_TEXT_BYTES]);
 void etcd_wal_free(struct etcd_wal *wal);

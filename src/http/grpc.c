@@ -16,7 +16,7 @@ struct grpc_call {
     bool delivering;      /* `deliver` is running, and goes on with the messages if the call is released */
     bool half_closed_due; /* the client's side ended while the call was held */
     bool hidden;          /* the owner doesn't know the call */
-    enum error refusal;   /* see grpc_refusal */
+    enum error rejection; /* see grpc_rejection */
     struct http2_field trailers[2];
     struct buffer status_text; /* of the second trailer */
 
@@ -83,7 +83,7 @@ static void end_with(struct http2_stream *stream, int http_status, enum grpc_sta
     if (text.size > GRPC_TEXT_BYTES_MAX) text.size = GRPC_TEXT_BYTES_MAX;
     if (text.size > 0) {
         grpc_text_encode(text, &call->status_text);
-        work_add_looks(call->status_text.size); /* the text may quote a large header */
+        work_add_key_visits(call->status_text.size); /* the text may quote a large header */
         count_buffers(call);
         call->trailers[count++] =
             (struct http2_field){bytes_of_string("grpc-message"), buffer_bytes(&call->status_text), false};
@@ -149,13 +149,13 @@ void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct by
 
 /* ---- messages of a call ---- */
 
-enum error grpc_refusal(const struct http2_stream *stream)
+enum error grpc_rejection(const struct http2_stream *stream)
 {
     const struct grpc_call *call = stream->grpc_state;
-    return call != NULL ? call->refusal : ERR_OK;
+    return call != NULL ? call->rejection : ERR_OK;
 }
 
-static void refuse_frame(struct grpc_call *call, enum grpc_frame_result result)
+static void reject_frame(struct grpc_call *call, enum grpc_frame_result result)
 {
     struct buffer text = {0};
     enum grpc_status status = GRPC_INTERNAL;
@@ -168,7 +168,7 @@ static void refuse_frame(struct grpc_call *call, enum grpc_frame_result result)
     } else {
         buffer_append_format(&text, "grpc: received unexpected payload format %u", call->frame.flag);
     }
-    call->refusal = result == GRPC_FRAME_TOO_LARGE ? ERR_TOO_LARGE : ERR_BAD_REQUEST;
+    call->rejection = result == GRPC_FRAME_TOO_LARGE ? ERR_TOO_LARGE : ERR_BAD_REQUEST;
     grpc_finish(call->stream, status, buffer_bytes(&text));
     buffer_free(&text);
 }
@@ -184,7 +184,7 @@ static void deliver(struct grpc_call *call, struct bytes bytes)
         enum grpc_frame_result result =
             grpc_frame_next(&call->frame, &bytes, http2->limits.message_bytes_max, &message);
         if (result != GRPC_FRAME_MESSAGE) {
-            if (result != GRPC_FRAME_MORE) refuse_frame(call, result);
+            if (result != GRPC_FRAME_MORE) reject_frame(call, result);
             break;
         }
         if (stream->grant_state != GRANT_NONE) http2_stream_expect(stream, 0);
@@ -260,13 +260,13 @@ static void hand_out(struct grpc_call *call)
     call_free(call);
 }
 
-static void refuse_plain(struct grpc_call *call, enum error error)
+static void reject_plain(struct grpc_call *call, enum error error)
 {
     http2_report_rejected(call->stream->http2, error);
     struct bytes text = bytes_of_string(error_text(error));
-    struct http_answer answer = {
+    struct http_response response = {
         .status = error_http_status(error), .content_type = "text/plain; charset=utf-8", .body_bytes = text.size};
-    http2_respond(call->stream, &answer, text);
+    http2_respond(call->stream, &response, text);
     call->hidden = true;
     free_buffers(call);
 }
@@ -284,13 +284,13 @@ static void keep_plain(struct grpc_call *call)
 {
     count_buffers(call);
     if (!http2_stream_set_buffered(call->stream, call->head_bytes + call->body.size))
-        refuse_plain(call, ERR_OVERLOADED);
+        reject_plain(call, ERR_OVERLOADED);
 }
 
 static void plain_data(struct grpc_call *call, struct bytes data)
 {
     if (data.size > call->stream->http2->limits.http_body_bytes_max - call->body.size) {
-        refuse_plain(call, ERR_TOO_LARGE);
+        reject_plain(call, ERR_TOO_LARGE);
         return;
     }
     buffer_append(&call->body, data.data, data.size);
@@ -322,7 +322,7 @@ static void read_headers(const struct http2_request *request, struct call_header
 }
 
 /* Answers a request that doesn't become a call. `quoted` is added in quotes after `before`. */
-static void refuse_call(struct grpc_call *call, int http_status, enum grpc_status status, const char *before,
+static void reject_call(struct grpc_call *call, int http_status, enum grpc_status status, const char *before,
                         struct bytes quoted, const char *after)
 {
     http2_report_rejected(call->stream->http2, ERR_BAD_REQUEST);
@@ -339,21 +339,21 @@ static void begin_call(struct grpc_call *call, const struct http2_request *http,
     struct bytes type = headers->content_type;
     size_t prefix = sizeof GRPC_CONTENT_TYPE - 1;
     if (type.size > prefix && type.data[prefix] != '+' && type.data[prefix] != ';') {
-        refuse_call(call, 415, GRPC_INVALID_ARGUMENT, "invalid gRPC request content-type ", type, "");
+        reject_call(call, 415, GRPC_INVALID_ARGUMENT, "invalid gRPC request content-type ", type, "");
         return;
     }
     time_ns timeout = TIME_NS_NEVER;
     if (headers->timeout.data != NULL && !grpc_timeout_parse(headers->timeout, &timeout)) {
-        refuse_call(call, 400, GRPC_INTERNAL, "malformed grpc-timeout: ", headers->timeout, "");
+        reject_call(call, 400, GRPC_INTERNAL, "malformed grpc-timeout: ", headers->timeout, "");
         return;
     }
     if (!BYTES_ARE(http->method, "POST")) {
-        refuse_call(call, 405, GRPC_INTERNAL, "Received a HEADERS frame with :method ", http->method,
+        reject_call(call, 405, GRPC_INTERNAL, "Received a HEADERS frame with :method ", http->method,
                     " which should be POST");
         return;
     }
     if (headers->encoding.size > 0 && !BYTES_ARE(headers->encoding, "identity")) {
-        refuse_call(call, 200, GRPC_UNIMPLEMENTED, "grpc: Decompressor is not installed for grpc-encoding ",
+        reject_call(call, 200, GRPC_UNIMPLEMENTED, "grpc: Decompressor is not installed for grpc-encoding ",
                     headers->encoding, "");
         return;
     }
@@ -386,7 +386,7 @@ static void grpc_on_request(void *user, struct http2_stream *stream, const struc
     uint64_t length = request->content_length != HTTP2_LENGTH_UNKNOWN ? request->content_length : 0;
     call->plain = true;
     if (length > http2->limits.http_body_bytes_max) {
-        refuse_plain(call, ERR_TOO_LARGE);
+        reject_plain(call, ERR_TOO_LARGE);
         return;
     }
     if (http2->grpc_handler->http_head != NULL) http2->grpc_handler->http_head(http2->user, &plain);

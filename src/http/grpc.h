@@ -107,7 +107,7 @@ void grpc_begin_large_message(struct http2_stream *stream, uint32_t size);
 /* Ends the call. `text` is the error message in UTF-8, which is percent-encoded here. `text` may be "" or NULL. */
 void grpc_finish(struct http2_stream *stream, enum grpc_status status, struct bytes text);
 /* Returns ERR_TOO_LARGE or ERR_BAD_REQUEST if this layer has ended the call because of a message, else ERR_OK. */
-enum error grpc_refusal(const struct http2_stream *stream);
+enum error grpc_rejection(const struct http2_stream *stream);
 
 /*
  * Back-pressure for requests: while a call is held, no message is delivered, and the client can send at most one

@@ -114,7 +114,7 @@ struct bytes http1_query_parameter(struct bytes query, const char *name);
 #define HTTP_ASKS_FOR_TOKEN "Bearer realm=\"coracle\""
 
 /* The head of a complete response, for HTTP/1.1 (http1_response_head) and HTTP/2 (http2_respond). (RFC 9110) */
-struct http_answer {
+struct http_response {
     int status;
     const char *content_type;     /* never NULL */
     size_t body_bytes;            /* size of the body, even if it isn't sent (HEAD) */
@@ -131,7 +131,7 @@ struct http_answer {
 };
 
 /* Appends the head of an answer. The caller appends the body. */
-void http1_response_head(struct buffer *out, const struct http_answer *answer);
+void http1_response_head(struct buffer *out, const struct http_response *response);
 
 /*
  * Appends the head of a response of unknown length, which proxies such as nginx must forward without buffering. With

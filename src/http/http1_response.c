@@ -64,20 +64,20 @@ static void append_status_and_type(struct buffer *out, int status, const char *c
     append_text(out, "\r\nContent-Type: ", content_type);
 }
 
-void http1_response_head(struct buffer *out, const struct http_answer *answer)
+void http1_response_head(struct buffer *out, const struct http_response *response)
 {
-    append_status_and_type(out, answer->status, answer->content_type);
-    append_number(out, "\r\nContent-Length: ", answer->body_bytes, "");
-    if (answer->allow != NULL) append_text(out, "\r\nAllow: ", answer->allow);
-    if (answer->etag != 0) append_number(out, "\r\nETag: \"", answer->etag, "\"");
-    if (answer->no_store) buffer_append_string(out, "\r\nCache-Control: no-store");
-    if (answer->no_sniff) buffer_append_string(out, "\r\nX-Content-Type-Options: nosniff");
-    if (answer->retry_after_s != 0) append_number(out, "\r\nRetry-After: ", answer->retry_after_s, "");
-    if (answer->asks_for != NULL) append_text(out, "\r\nWWW-Authenticate: ", answer->asks_for);
-    if (answer->location != NULL) append_text(out, "\r\nLocation: ", answer->location);
-    if (answer->content_encoding != NULL) append_text(out, "\r\nContent-Encoding: ", answer->content_encoding);
-    if (answer->security_policy != NULL) append_text(out, "\r\nContent-Security-Policy: ", answer->security_policy);
-    buffer_append_string(out, answer->closes ? "\r\nConnection: close\r\n\r\n" : "\r\n\r\n");
+    append_status_and_type(out, response->status, response->content_type);
+    append_number(out, "\r\nContent-Length: ", response->body_bytes, "");
+    if (response->allow != NULL) append_text(out, "\r\nAllow: ", response->allow);
+    if (response->etag != 0) append_number(out, "\r\nETag: \"", response->etag, "\"");
+    if (response->no_store) buffer_append_string(out, "\r\nCache-Control: no-store");
+    if (response->no_sniff) buffer_append_string(out, "\r\nX-Content-Type-Options: nosniff");
+    if (response->retry_after_s != 0) append_number(out, "\r\nRetry-After: ", response->retry_after_s, "");
+    if (response->asks_for != NULL) append_text(out, "\r\nWWW-Authenticate: ", response->asks_for);
+    if (response->location != NULL) append_text(out, "\r\nLocation: ", response->location);
+    if (response->content_encoding != NULL) append_text(out, "\r\nContent-Encoding: ", response->content_encoding);
+    if (response->security_policy != NULL) append_text(out, "\r\nContent-Security-Policy: ", response->security_policy);
+    buffer_append_string(out, response->closes ? "\r\nConnection: close\r\n\r\n" : "\r\n\r\n");
 }
 
 void http1_response_head_open(struct buffer *out, int status, const char *content_type, bool chunks, bool keep_alive)

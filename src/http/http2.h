@@ -162,7 +162,7 @@ void http2_finish(struct http2_stream *stream, const struct http2_field *trailer
 /* Sends a response without a body. */
 void http2_respond_headers(struct http2_stream *stream, int status, const struct http2_field *fields, size_t count);
 /* Sends a complete response. `body` is empty for HEAD. */
-void http2_respond(struct http2_stream *stream, const struct http_answer *response, struct bytes body);
+void http2_respond(struct http2_stream *stream, const struct http_response *response, struct bytes body);
 /* Resets the stream, and frees its send buffer at once. `closed` is called later. */
 void http2_reset(struct http2_stream *stream, uint32_t error);
 

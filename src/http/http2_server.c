@@ -88,7 +88,7 @@ static int server_on_begin_frame(nghttp2_session *session, const nghttp2_frame_h
         }
         break;
     case NGHTTP2_SETTINGS:
-        work_add_looks(http2->stream_count);
+        work_add_key_visits(http2->stream_count);
         take_tokens(http2, COST_SETTINGS + http2->stream_count / 10, "too_many_frames");
         break;
     case NGHTTP2_DATA:
@@ -481,7 +481,7 @@ void http2_respond_headers(struct http2_stream *stream, int status, const struct
     submit_headers(stream, status, fields, count, NGHTTP2_FLAG_END_STREAM);
 }
 
-void http2_respond(struct http2_stream *stream, const struct http_answer *response, struct bytes body)
+void http2_respond(struct http2_stream *stream, const struct http_response *response, struct bytes body)
 {
     struct buffer numbers = {0};
     buffer_append_format(&numbers, "%zu%c\"%llu\"%c%u%c", response->body_bytes, 0, (unsigned long long)response->etag,

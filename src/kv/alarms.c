@@ -57,12 +57,12 @@ void alarms_encode(const struct alarms *alarms, struct buffer *out)
 enum error alarms_decode(struct alarms *alarms, struct bytes payload)
 {
     *alarms = (struct alarms){.count = 0};
-    if (payload.size % ITEM_BYTES != 0) return ERR_DAMAGED;
+    if (payload.size % ITEM_BYTES != 0) return ERR_CORRUPT_FILE;
     for (size_t at = 0; at < payload.size; at += ITEM_BYTES) {
         struct alarm alarm = {.member = get_u64(payload.data + at), .type = get_u64(payload.data + at + 8)};
         bool is_known = alarm.type == ALARM_NO_SPACE || alarm.type == ALARM_CORRUPT;
         bool is_in_order = place_of(alarms, alarm) == alarms->count;
-        if (!is_known || !is_in_order || !alarms_set(alarms, alarm, true)) return ERR_DAMAGED;
+        if (!is_known || !is_in_order || !alarms_set(alarms, alarm, true)) return ERR_CORRUPT_FILE;
     }
     return ERR_OK;
 }

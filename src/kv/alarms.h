@@ -39,7 +39,7 @@ bool alarms_any(const struct alarms *alarms, enum alarm_type type);
 bool alarms_set(struct alarms *alarms, struct alarm alarm, bool raised);
 
 void alarms_encode(const struct alarms *alarms, struct buffer *out);
-/* Replaces the alarms with those in the payload. Returns ERR_DAMAGED if the payload is malformed. */
+/* Replaces the alarms with those in the payload. Returns ERR_CORRUPT_FILE if the payload is malformed. */
 enum error alarms_decode(struct alarms *alarms, struct bytes payload);
 
 #endif

@@ -1,6 +1,6 @@
 /* apply_command.c - applies commands to the store. The result is the same on every member, and doesn't depend on the
    time. */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "kv/check_command.h"
 #include "kv/kv_internal.h"
 #include "kv/log_clock.h"
@@ -20,14 +20,14 @@ static uint64_t fold(uint64_t hash, uint32_t chain, const struct kv_result *resu
 struct answer_place {
     struct kv_outcome *outcome; /* NULL if no client waits */
     struct arena *arena;
-    struct txn_answer *answer;
+    struct txn_response *response;
 };
 
 static struct answer_place answer_place(bool wanted)
 {
     if (!wanted) return (struct answer_place){.outcome = NULL};
     struct kv_outcome *outcome = mem_alloc_zero(sizeof *outcome);
-    return (struct answer_place){.outcome = outcome, .arena = &outcome->arena, .answer = &outcome->answer};
+    return (struct answer_place){.outcome = outcome, .arena = &outcome->arena, .response = &outcome->response};
 }
 
 /* Moves the answer into the result. Keeps its records alive, because the store may drop them before the answer is
@@ -36,10 +36,10 @@ static void keep_answer(struct answer_place *place, struct kv_result *result)
 {
     if (place->outcome == NULL) return;
     if (result->error == ERR_OK) {
-        txn_answer_keep(place->answer);
+        txn_response_keep(place->response);
         result->outcome = place->outcome;
     } else {
-        place->outcome->answer = (struct txn_answer){.kind = TXN_NESTED};
+        place->outcome->response = (struct txn_response){.kind = TXN_NESTED};
         kv_outcome_free(place->outcome);
     }
 }
@@ -56,7 +56,7 @@ static void apply_put(struct store *store, const struct put_request *put, bool a
     }
     uint64_t keys_before = store_key_count(store);
     struct answer_place place = answer_place(awaited && put->want_previous);
-    result->error = txn_apply_put(store, put, place.arena, place.answer);
+    result->error = txn_apply_put(store, put, place.arena, place.response);
     /* The count comes from the store, because only one member collects an answer. */
     result->count = result->error == ERR_OK && store_key_count(store) == keys_before;
     keep_answer(&place, result);
@@ -67,7 +67,7 @@ static void apply_delete(struct store *store, const struct delete_request *delet
 {
     uint64_t keys_before = store_key_count(store);
     struct answer_place place = answer_place(awaited && delete->want_previous);
-    result->error = txn_apply_delete(store, delete, place.arena, place.answer);
+    result->error = txn_apply_delete(store, delete, place.arena, place.response);
     result->count = keys_before - store_key_count(store);
     keep_answer(&place, result);
 }
@@ -75,7 +75,7 @@ static void apply_delete(struct store *store, const struct delete_request *delet
 static void apply_txn(struct store *store, const struct txn *txn, bool awaited, struct kv_result *result)
 {
     struct answer_place place = answer_place(awaited);
-    result->error = txn_apply(store, txn, place.arena, place.answer);
+    result->error = txn_apply(store, txn, place.arena, place.response);
     keep_answer(&place, result);
 }
 
@@ -248,7 +248,7 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
     struct kv_result result = {.revision = store_current_revision(kv->store)};
     struct kv_applied observed;
     bool is_observed = begin_observing(kv, entry, &observed);
-    if (entry->unreadable) result.error = ERR_DAMAGED;
+    if (entry->unreadable) result.error = ERR_CORRUPT_FILE;
     if (entry->has_command) {
         const struct command *command = &kv->command;
         apply_command(kv, command, entry->awaited, &result);

@@ -138,20 +138,20 @@ void backup_event_encode(const struct backup_event *event, struct buffer *out)
 
 enum error backup_event_decode(uint64_t kind, struct bytes target, struct bytes value, struct backup_event *out)
 {
-    if (kind < BACKUP_EVENT_VERIFYING || kind > BACKUP_EVENT_FORGET_BACKUP) return ERR_DAMAGED;
+    if (kind < BACKUP_EVENT_VERIFYING || kind > BACKUP_EVENT_FORGET_BACKUP) return ERR_CORRUPT_FILE;
     *out = (struct backup_event){.kind = (enum backup_event_kind)kind, .target = target};
 
     struct reader reader = reader_of(value);
     uint64_t *const numbers[] = {&out->time_s,     &out->safe_s,     &out->revision,
                                  &out->interval_s, &out->size_bytes, &out->error_count};
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) *numbers[i] = reader_u64(&reader);
-    if (reader.failed) return ERR_DAMAGED;
+    if (reader.failed) return ERR_CORRUPT_FILE;
     out->problem = reader_bytes(&reader, reader_left(&reader));
 
     bool has_target = kind != BACKUP_EVENT_BACKUP_MADE && kind != BACKUP_EVENT_FORGET_BACKUP;
     bool is_valid =
         out->time_s > 0 && (target.size > 0) == has_target && is_valid_text(target) && is_valid_text(out->problem);
-    return is_valid ? ERR_OK : ERR_DAMAGED;
+    return is_valid ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
 /* ---- snapshots ---- */
@@ -218,14 +218,14 @@ enum error backup_registry_decode(struct backup_registry *registry, struct bytes
     registry->backup_s = reader_u64(&reader);
     registry->last_version = reader_u32(&reader);
     uint8_t has_overflowed = reader_u8(&reader);
-    if (reader.failed || has_overflowed > 1) return ERR_DAMAGED;
+    if (reader.failed || has_overflowed > 1) return ERR_CORRUPT_FILE;
     registry->has_overflowed = has_overflowed == 1;
 
     while (reader_left(&reader) > 0) {
-        if (registry->count == BACKUP_REGISTRY_TARGETS_MAX) return ERR_DAMAGED;
+        if (registry->count == BACKUP_REGISTRY_TARGETS_MAX) return ERR_CORRUPT_FILE;
         struct archive_record *record = &registry->records[registry->count];
-        if (!decode_record(&reader, record)) return ERR_DAMAGED;
-        if (backup_registry_find(registry, bytes_of_string(record->target)) != NULL) return ERR_DAMAGED;
+        if (!decode_record(&reader, record)) return ERR_CORRUPT_FILE;
+        if (backup_registry_find(registry, bytes_of_string(record->target)) != NULL) return ERR_CORRUPT_FILE;
         registry->count++;
     }
     return ERR_OK;

@@ -94,12 +94,12 @@ const struct archive_record *backup_registry_find(const struct backup_registry *
 enum error backup_registry_apply(struct backup_registry *registry, const struct backup_event *event);
 
 void backup_registry_encode(const struct backup_registry *registry, struct buffer *out);
-/* Replaces the registry. Returns ERR_DAMAGED if the payload is malformed. */
+/* Replaces the registry. Returns ERR_CORRUPT_FILE if the payload is malformed. */
 enum error backup_registry_decode(struct backup_registry *registry, struct bytes payload);
 
 /* Appends all of the event but its kind and its target, which the command has elsewhere. */
 void backup_event_encode(const struct backup_event *event, struct buffer *out);
-/* The event's views point into `target` and `value`. Returns ERR_DAMAGED if the event is malformed. */
+/* The event's views point into `target` and `value`. Returns ERR_CORRUPT_FILE if the event is malformed. */
 enum error backup_event_decode(uint64_t kind, struct bytes target, struct bytes value, struct backup_event *out);
 
 static inline bool backup_event_forgets(const struct backup_event *event)

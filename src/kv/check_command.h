@@ -6,7 +6,7 @@
 
 #include "kv/command.h"
 
-/* Returns ERR_OK if the alarms let this command be applied, else ERR_QUOTA or ERR_CORRUPT. */
+/* Returns ERR_OK if the alarms let this command be applied, else ERR_QUOTA or ERR_DIVERGED. */
 enum error alarms_check(const struct alarms *alarms, const struct command *command);
 
 /* Returns errors like users_check_read. A transaction needs the permissions for all of its conditions and operations,

@@ -190,13 +190,13 @@ static bool are_checkpoints(struct bytes items)
 
 static enum error good_if(bool good)
 {
-    return good ? ERR_OK : ERR_DAMAGED;
+    return good ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
 static enum error decode_clock(const struct parts *parts, struct clock_reading *out)
 {
     *out = (struct clock_reading){.second = (int64_t)parts->argument};
-    if (out->second <= 0 || out->second > CALENDAR_SECONDS_MAX) return ERR_DAMAGED;
+    if (out->second <= 0 || out->second > CALENDAR_SECONDS_MAX) return ERR_CORRUPT_FILE;
     if (parts->value.size != CLOCK_STEP_BYTES) {
         out->change = parts->flags & AFTER_RESTART ? CLOCK_RESTARTED : CLOCK_CONTINUES;
         return good_if(fits(parts, HAS_ARGUMENT, AFTER_RESTART));
@@ -231,11 +231,11 @@ static enum error decode_parts(const struct parts *parts, struct arena *arena, s
     case COMMAND_CLOCK:
         return decode_clock(parts, &out->clock);
     case COMMAND_TXN:
-        if (!fits(parts, HAS_VALUE, 0)) return ERR_DAMAGED;
+        if (!fits(parts, HAS_VALUE, 0)) return ERR_CORRUPT_FILE;
         arena_reset(arena);
         return txn_format_decode(parts->value, arena, &out->txn);
     case COMMAND_LEASE_GRANT:
-        if (!fits(parts, HAS_VALUE | HAS_ARGUMENT, FOR_KEYS) || parts->value.size != TTL_BYTES) return ERR_DAMAGED;
+        if (!fits(parts, HAS_VALUE | HAS_ARGUMENT, FOR_KEYS) || parts->value.size != TTL_BYTES) return ERR_CORRUPT_FILE;
         out->grant.id = parts->argument;
         out->grant.ttl_s = (int64_t)get_u64(parts->value.data);
         out->grant.key_bound = parts->flags & FOR_KEYS;
@@ -247,16 +247,17 @@ static enum error decode_parts(const struct parts *parts, struct arena *arena, s
         out->checkpoint = parts->value;
         return good_if(fits(parts, HAS_VALUE, 0) && are_checkpoints(parts->value));
     case COMMAND_ALARM:
-        if (!fits(parts, HAS_VALUE | HAS_ARGUMENT, 0) || parts->value.size != ALARM_BYTES) return ERR_DAMAGED;
+        if (!fits(parts, HAS_VALUE | HAS_ARGUMENT, 0) || parts->value.size != ALARM_BYTES) return ERR_CORRUPT_FILE;
         out->alarm_change.alarm = (struct alarm){.member = parts->argument, .type = get_u64(parts->value.data)};
         uint64_t raised = get_u64(parts->value.data + 8);
         out->alarm_change.raised = raised == 1;
         return good_if(raised <= 1);
     case COMMAND_BACKUP_EVENT:
-        if (parts->flags != 0) return ERR_DAMAGED;
+        if (parts->flags != 0) return ERR_CORRUPT_FILE;
         return backup_event_decode(parts->argument, parts->key, parts->value, &out->backup_event);
     case COMMAND_USERS:
-        if (parts->flags != 0 || parts->argument < USERS_ENABLE || parts->argument > USERS_SECRET) return ERR_DAMAGED;
+        if (parts->flags != 0 || parts->argument < USERS_ENABLE || parts->argument > USERS_SECRET)
+            return ERR_CORRUPT_FILE;
         out->users = (struct users_change){.kind = (enum users_change_kind)parts->argument, .name = parts->key};
         return users_change_decode(parts->value, &out->users);
     }
@@ -282,19 +283,19 @@ enum error command_decode(const struct entry *entry, struct arena *arena, struct
     command->user = 0;
     if (entry_type_of(entry) != ENTRY_COMMAND) return ERR_BAD_VERSION;
     struct bytes payload = entry_payload_bytes(entry);
-    if (payload.size < COMMAND_HEADER_BYTES) return ERR_DAMAGED;
+    if (payload.size < COMMAND_HEADER_BYTES) return ERR_CORRUPT_FILE;
     const uint8_t *at = payload.data;
     command->kind = (enum command_kind)at[KIND_OFFSET];
-    if (command->kind == 0) return ERR_DAMAGED;
+    if (command->kind == 0) return ERR_CORRUPT_FILE;
     if (command_kind_name(command->kind) == NULL) return ERR_BAD_VERSION; /* its layout may differ */
     uint32_t key_bytes = get_u32(at + KEY_BYTES_OFFSET);
     size_t rest = payload.size - COMMAND_HEADER_BYTES;
-    if (get_u16(at + ZERO_OFFSET) != 0 || key_bytes > STORE_KEY_BYTES_MAX || key_bytes > rest) return ERR_DAMAGED;
+    if (get_u16(at + ZERO_OFFSET) != 0 || key_bytes > STORE_KEY_BYTES_MAX || key_bytes > rest) return ERR_CORRUPT_FILE;
     if (at[FLAGS_OFFSET] & OF_A_USER) {
-        if (rest - key_bytes < USER_BYTES) return ERR_DAMAGED;
+        if (rest - key_bytes < USER_BYTES) return ERR_CORRUPT_FILE;
         rest -= USER_BYTES;
         command->user = get_u64(at + COMMAND_HEADER_BYTES + rest);
-        if (command->user == 0) return ERR_DAMAGED;
+        if (command->user == 0) return ERR_CORRUPT_FILE;
     }
     struct parts parts = {.flags = at[FLAGS_OFFSET] & (uint8_t)~OF_A_USER,
                           .argument = get_u64(at + ARGUMENT_OFFSET),

@@ -112,7 +112,7 @@ struct entry *command_new_put(size_t key_bytes, size_t value_bytes, uint8_t **ke
  * checked here.
  *
  * The command's views point into the entry. A transaction's arrays are allocated in the arena, which is reset first.
- * Returns ERR_DAMAGED if the command is malformed; command->kind is then the kind that the entry seems to have, or 0.
+ * Returns ERR_CORRUPT_FILE if the command is malformed; command->kind is then the kind that the entry seems to have, or 0.
  * Returns ERR_BAD_VERSION for a type of entry or a kind of command that this version doesn't know.
  */
 enum error command_decode(const struct entry *entry, struct arena *arena, struct command *command);

@@ -1,7 +1,7 @@
 #include "kv/content_scrub.h"
 
 #include "base/check.h"
-#include "base/mark.h"
+#include "base/probe.h"
 #include "base/random.h"
 #include "store/store_digest.h"
 #include "store/store_leases.h"
@@ -28,7 +28,7 @@ uint64_t content_scrub_slice(struct content_scrub *scrub, const struct store *st
 {
     bool goes_on = scrub->next_key.size > 0;
     uint64_t digest = store_digest(store, &scrub->next_key, scrub->limits.keys_max, scrub->limits.bytes_max);
-    if (goes_on && scrub->next_key.size == 0) MARK(CONTENTS_SCRUBBED);
+    if (goes_on && scrub->next_key.size == 0) PROBE(CONTENTS_SCRUBBED);
     digest = random_mix(digest ^ window_digest);
     digest = random_mix(digest ^ (uint64_t)store_current_revision(store));
     digest = random_mix(digest ^ (uint64_t)store_compacted_revision(store));
@@ -55,9 +55,9 @@ enum error content_scrub_decode(struct content_scrub *scrub, struct bytes payloa
     limits.keys_max = reader_u32(&reader);
     limits.bytes_max = reader_u32(&reader);
     struct bytes next_key = reader_bytes(&reader, reader_left(&reader));
-    if (reader.failed) return ERR_DAMAGED;
+    if (reader.failed) return ERR_CORRUPT_FILE;
     if (version != CONTENT_SCRUB_VERSION) return ERR_BAD_VERSION;
-    if (!are_sound(&limits) || next_key.size > STORE_KEY_BYTES_MAX) return ERR_DAMAGED;
+    if (!are_sound(&limits) || next_key.size > STORE_KEY_BYTES_MAX) return ERR_CORRUPT_FILE;
     scrub->limits = limits;
     buffer_clear(&scrub->next_key);
     buffer_append(&scrub->next_key, next_key.data, next_key.size);

@@ -56,7 +56,7 @@ static inline bool content_scrub_is_due(const struct content_scrub *scrub, raft_
 uint64_t content_scrub_slice(struct content_scrub *scrub, const struct store *store, uint64_t window_digest);
 
 void content_scrub_encode(const struct content_scrub *scrub, struct buffer *out);
-/* Replaces the limits and the cursor. Returns ERR_DAMAGED or ERR_BAD_VERSION if it can't; then they are unchanged. */
+/* Replaces the limits and the cursor. Returns ERR_CORRUPT_FILE or ERR_BAD_VERSION if it can't; then they are unchanged. */
 enum error content_scrub_decode(struct content_scrub *scrub, struct bytes payload);
 
 #endif

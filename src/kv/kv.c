@@ -7,7 +7,7 @@
 void kv_outcome_free(struct kv_outcome *outcome)
 {
     if (outcome == NULL) return;
-    txn_answer_release(&outcome->answer);
+    txn_response_release(&outcome->response);
     arena_free(&outcome->arena);
     mem_free(outcome);
 }

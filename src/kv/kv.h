@@ -70,7 +70,7 @@ struct kv_lease_request {
 /* The answer to a command, if it is more than numbers. The outcome owns references to the records. */
 struct kv_outcome {
     struct arena arena;
-    struct txn_answer answer;
+    struct txn_response response;
     struct bytes text; /* in the arena; used for answers that the host gives itself */
 };
 void kv_outcome_free(struct kv_outcome *outcome); /* may be NULL */
@@ -113,7 +113,7 @@ struct kv_observer {
     /* An entry that this member has proposed was applied, whether somebody waits for it or not. */
     void (*applied)(void *user, const struct kv_applied *applied);
     /* The log answers a request with an error. */
-    void (*failed)(void *user, const struct replog_answer *answer);
+    void (*failed)(void *user, const struct replog_answer *response);
     void *user;
 };
 /* The observer is copied. */

@@ -130,7 +130,7 @@ struct kv {
     struct kv_config config;
     struct logger *logger;
     struct replog *log;
-    const struct replog_moment *moment;       /* owned by the log */
+    const struct replog_time *moment;         /* owned by the log */
     const struct replog_config *log_settings; /* owned by the log */
     struct kv_results results;
     struct kv_observer observer; /* all zero if there is none */
@@ -264,7 +264,7 @@ void lease_requests_follow(struct kv *kv, const struct raft_status *status, stru
 /* Stops the lessor, and asks the next leader what waited for it. */
 void lease_requests_deposed(struct kv *kv, struct replog_effects *effects);
 void lease_requests_expire(struct kv *kv, struct replog_effects *effects);
-void lease_requests_refuse_all(struct kv *kv, enum error error, struct replog_effects *effects);
+void lease_requests_reject_all(struct kv *kv, enum error error, struct replog_effects *effects);
 time_ns lease_requests_deadline(const struct kv *kv);
 void lease_requests_free(struct kv *kv);
 

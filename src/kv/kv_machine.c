@@ -21,7 +21,7 @@ static void attach(void *machine, struct replog *log)
 {
     struct kv *kv = machine;
     kv->log = log;
-    kv->moment = replog_moment(log);
+    kv->moment = replog_time(log);
     kv->log_settings = replog_settings(log);
     kv->store = store_new_seeded(kv_hash_seed(kv));
     kv->watch_hub = watch_hub_new(kv->store, kv_hash_seed(kv));
@@ -57,13 +57,15 @@ static void kv_on_proposal(void *machine, struct replog_effects *effects)
     if (may_change) log_clock_precede_change(kv, effects);
 }
 
-static void kv_on_answer(void *machine, const struct replog_answer *answer)
+static void kv_on_answer(void *machine, const struct replog_answer *response)
 {
     struct kv *kv = machine;
-    struct kv_result result = {
-        .request = answer->request, .error = answer->error, .revision = answer->position, .index = answer->index};
-    if (answer->error != ERR_OK && kv->observer.failed != NULL) kv->observer.failed(kv->observer.user, answer);
-    bool is_now = answer->error == ERR_OK && answer->index == 0;
+    struct kv_result result = {.request = response->request,
+                               .error = response->error,
+                               .revision = response->position,
+                               .index = response->index};
+    if (response->error != ERR_OK && kv->observer.failed != NULL) kv->observer.failed(kv->observer.user, response);
+    bool is_now = response->error == ERR_OK && response->index == 0;
     if (is_now) result.revision = store_current_revision(kv->store);
     kv_add_result(kv, &result);
 }
@@ -104,9 +106,9 @@ static void kv_on_message(void *machine, const struct peer_message *message, str
     }
 }
 
-static void kv_on_refuse(void *machine, enum error error, struct replog_effects *effects)
+static void kv_on_reject(void *machine, enum error error, struct replog_effects *effects)
 {
-    lease_requests_refuse_all(machine, error, effects);
+    lease_requests_reject_all(machine, error, effects);
 }
 
 static void kv_on_disown(void *machine, struct replog_effects *effects)
@@ -176,12 +178,12 @@ const struct replog_machine kv_machine = {
     .prefetch = apply_prefetch,
     .apply = apply_entry,
     .is_over = apply_lease_is_over,
-    .answer = kv_on_answer,
+    .response = kv_on_answer,
     .admit = kv_on_admit,
     .request = kv_on_request,
     .confirmed = kv_on_confirmed,
     .message = kv_on_message,
-    .refuse = kv_on_refuse,
+    .reject = kv_on_reject,
     .disown = kv_on_disown,
     .tick = kv_on_tick,
     .turn = kv_on_turn,

@@ -2,7 +2,7 @@
    replog/snapshot/snapshot.h. */
 #include "kv/kv_internal.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 #include "kv/kv_chunks.h"
 #include "kv/log_clock.h"
 
@@ -68,7 +68,7 @@ void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buff
         snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&kv->snapshot_scrub), out);
         buffer_clear(&kv->snapshot_scrub);
     } else {
-        MARK(SNAPSHOT_IN_SLICES);
+        PROBE(SNAPSHOT_IN_SLICES);
     }
     buffer_clear(&kv->snapshot_scratch);
     size_t target = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
@@ -116,7 +116,7 @@ static enum error load_secret(struct kv *kv, struct bytes secret)
 {
     bool is_there = false;
     for (size_t i = 0; i < secret.size; i++) is_there |= secret.data[i] != 0;
-    if (secret.size != USERS_SECRET_BYTES || kv->load_secret.size > 0) return ERR_DAMAGED;
+    if (secret.size != USERS_SECRET_BYTES || kv->load_secret.size > 0) return ERR_CORRUPT_FILE;
     if (is_there) buffer_append(&kv->load_secret, secret.data, secret.size);
     return ERR_OK;
 }
@@ -135,7 +135,7 @@ enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload)
     }
     if (type == KV_CHUNK_TOKEN_SECRET) return load_secret(kv, payload);
     if (type != KV_CHUNK_CONTENT_SCRUB) return ERR_BAD_VERSION;
-    if (kv->load_scrub_seen) return ERR_DAMAGED;
+    if (kv->load_scrub_seen) return ERR_CORRUPT_FILE;
     kv->load_scrub_seen = true;
     return content_scrub_decode(&kv->load_scrub, payload);
 }

@@ -7,12 +7,12 @@
  * Both kinds of requests may be repeated without harm. So a request that may have been lost is sent again, until there
  * is an answer or the deadline has passed. If there is no leader, requests wait for the next one.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "kv/kv_internal.h"
 
 /* Indexes into peer_message.machine. */
 enum { REQUEST_LEASE, REQUEST_RENEW /* 0: asks for the remaining time */, REQUEST_TIMEOUT_MS };
-enum { ANSWER_TTL, ANSWER_GRANTED_TTL };
+enum { RESPONSE_TTL, RESPONSE_GRANTED_TTL };
 
 static struct lease_request *find(struct lease_requests *requests, uint64_t sequence)
 {
@@ -100,8 +100,8 @@ static void reply(struct kv *kv, const struct lease_request *request, bool rejec
         message.term = status.term;
         message.index = kv->moment->applied;
         message.commit = status.commit;
-        message.machine[ANSWER_TTL] = (uint64_t)request->ttl_s;
-        message.machine[ANSWER_GRANTED_TTL] = (uint64_t)request->granted_ttl_s;
+        message.machine[RESPONSE_TTL] = (uint64_t)request->ttl_s;
+        message.machine[RESPONSE_GRANTED_TTL] = (uint64_t)request->granted_ttl_s;
     }
     raft_effects_add_message(&effects->raft, &message);
 }
@@ -118,7 +118,7 @@ static void finish_own(struct kv *kv, struct lease_request *request, enum error 
 }
 
 /* Answers a request whose lease was looked up. `error` is ERR_OK or ERR_LEASE_NOT_FOUND. */
-static void answer(struct kv *kv, struct lease_request *request, enum error error, struct replog_effects *effects)
+static void response(struct kv *kv, struct lease_request *request, enum error error, struct replog_effects *effects)
 {
     if (error != ERR_OK) request->ttl_s = request->granted_ttl_s = 0;
     if (request->from == 0) {
@@ -129,7 +129,7 @@ static void answer(struct kv *kv, struct lease_request *request, enum error erro
     }
 }
 
-static void refuse(struct kv *kv, struct lease_request *request, enum error error, struct replog_effects *effects)
+static void reject(struct kv *kv, struct lease_request *request, enum error error, struct replog_effects *effects)
 {
     request->ttl_s = request->granted_ttl_s = 0;
     if (request->from == 0) {
@@ -153,23 +153,23 @@ static void look(struct kv *kv, struct lease_request *request, struct replog_eff
 {
     struct lease *lease = store_lease_find(kv->store, request->lease);
     if (lease == NULL) {
-        answer(kv, request, ERR_LEASE_NOT_FOUND, effects);
+        response(kv, request, ERR_LEASE_NOT_FOUND, effects);
         return;
     }
-    enum error refused = judge(kv, request, lease);
-    if (refused != ERR_OK) {
-        refuse(kv, request, refused, effects);
+    enum error rejected = judge(kv, request, lease);
+    if (rejected != ERR_OK) {
+        reject(kv, request, rejected, effects);
         return;
     }
     request->granted_ttl_s = lease->ttl_s;
     if (!request->renew) {
         request->ttl_s = lessor_left_s(kv, lease);
-        answer(kv, request, ERR_OK, effects);
+        response(kv, request, ERR_OK, effects);
         return;
     }
     request->ttl_s = lease->ttl_s;
     if (lessor_has_expired(kv, lease)) {
-        MARK(LEASE_RENEWED_TOO_LATE);
+        PROBE(LEASE_RENEWED_TOO_LATE);
         set_state(&kv->lease_requests, request, LEASE_UNTIL_REVOKED);
         return;
     }
@@ -179,7 +179,7 @@ static void look(struct kv *kv, struct lease_request *request, struct replog_eff
         return;
     }
     kv->lessor.renewed++;
-    answer(kv, request, ERR_OK, effects);
+    response(kv, request, ERR_OK, effects);
 }
 
 /* Extends the lease before the barrier has answered. The renewal came in time, so the lease mustn't expire while the
@@ -228,7 +228,7 @@ static void dispatch(struct kv *kv, struct lease_request *request, struct replog
         set_state(&kv->lease_requests, request, LEASE_CONFIRMING);
         replog_confirm(kv->log, sequence_of(&kv->lease_requests, request), request->deadline);
     } else if (request->from != 0) {
-        refuse(kv, request, ERR_NO_LEADER, effects);
+        reject(kv, request, ERR_NO_LEADER, effects);
     } else if (status.leader != 0) {
         forward(kv, request, status.leader, effects);
     } else {
@@ -269,7 +269,7 @@ void lease_requests_on_message(struct kv *kv, const struct peer_message *message
                                     .deadline = kv->moment->now + timeout};
     bool too_many = kv->lease_requests.peer_count >= kv->log_settings->requests_max;
     if (too_many || kv->moment->diverged) {
-        reply(kv, &request, true, kv->moment->diverged ? ERR_CORRUPT : ERR_OVERLOADED, effects);
+        reply(kv, &request, true, kv->moment->diverged ? ERR_DIVERGED : ERR_OVERLOADED, effects);
         return;
     }
     dispatch(kv, add(&kv->lease_requests, &request), effects);
@@ -287,16 +287,16 @@ void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, 
         if (reason == ERR_NO_LEADER) {
             wait_for_leader(kv, request);
         } else {
-            refuse(kv, request, reason == ERR_OK ? ERR_INTERNAL : reason, effects);
+            reject(kv, request, reason == ERR_OK ? ERR_INTERNAL : reason, effects);
         }
         return;
     }
     request->error = reason == ERR_OK || reason == ERR_LEASE_NOT_FOUND ? reason : ERR_INTERNAL;
-    request->ttl_s = (int64_t)message->machine[ANSWER_TTL];
-    request->granted_ttl_s = (int64_t)message->machine[ANSWER_GRANTED_TTL];
+    request->ttl_s = (int64_t)message->machine[RESPONSE_TTL];
+    request->granted_ttl_s = (int64_t)message->machine[RESPONSE_GRANTED_TTL];
     request->index = message->index;
     if (request->index <= kv->moment->applied) {
-        answer(kv, request, request->error, effects);
+        response(kv, request, request->error, effects);
     } else {
         set_state(requests, request, LEASE_UNTIL_APPLIED);
     }
@@ -369,7 +369,7 @@ void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects
         } else if (error == ERR_NO_LEADER) { /* leadership is being handed over */
             wait_for_leader(kv, request);
         } else {
-            refuse(kv, request, error, effects);
+            reject(kv, request, error, effects);
         }
     }
 }
@@ -384,7 +384,7 @@ static void settle_reset(struct kv *kv, struct lease_request *request, struct re
         return;
     }
     kv->lessor.renewed += lease != NULL;
-    answer(kv, request, lease == NULL ? ERR_LEASE_NOT_FOUND : ERR_OK, effects);
+    response(kv, request, lease == NULL ? ERR_LEASE_NOT_FOUND : ERR_OK, effects);
 }
 
 static void settle_revoked(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
@@ -402,7 +402,7 @@ void lease_requests_settle(struct kv *kv, struct replog_effects *effects)
         struct lease_request *request = &requests->items[i];
         bool applied = request->index != 0 && request->index <= kv->moment->applied;
         if (request->state == LEASE_UNTIL_APPLIED && applied) {
-            answer(kv, request, request->error, effects);
+            response(kv, request, request->error, effects);
         } else if (request->state == LEASE_UNTIL_RESET && applied) {
             settle_reset(kv, request, effects);
         } else if (request->state == LEASE_UNTIL_REVOKED) {
@@ -423,7 +423,7 @@ static void expire_all(struct kv *kv, struct replog_effects *effects)
         if (request->deadline > kv->moment->now) {
             if (request->deadline < requests->deadline) requests->deadline = request->deadline;
         } else if (request->from == 0) {
-            refuse(kv, request, request->state == LEASE_UNSENT ? ERR_NO_LEADER : ERR_TIMEOUT, effects);
+            reject(kv, request, request->state == LEASE_UNSENT ? ERR_NO_LEADER : ERR_TIMEOUT, effects);
         } else {
             forget(requests, request);
         }
@@ -440,11 +440,11 @@ void lease_requests_expire(struct kv *kv, struct replog_effects *effects)
     dispatch_all(kv, LEASE_UNSENT, LEASE_UNSENT, effects);
 }
 
-void lease_requests_refuse_all(struct kv *kv, enum error error, struct replog_effects *effects)
+void lease_requests_reject_all(struct kv *kv, enum error error, struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;
     for (uint32_t i = requests->head; i < requests->count; i++) {
-        if (requests->items[i].state != LEASE_DONE) refuse(kv, &requests->items[i], error, effects);
+        if (requests->items[i].state != LEASE_DONE) reject(kv, &requests->items[i], error, effects);
     }
 }
 

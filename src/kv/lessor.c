@@ -1,6 +1,6 @@
 #include "kv/lessor.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 #include "kv/kv_internal.h"
 
 /* A lease is checkpointed each time 1/CHECKPOINT_PARTS of its TTL has passed, or 1/CHECKPOINT_PARTS_RENEWED if it was
@@ -122,7 +122,7 @@ static void start(struct kv *kv, raft_term term, bool anew)
         lease->renewed = false;
         lease->inherited = true;
         lease->deadline = lease->is_ending ? kv->moment->now : after(base, recorded_s(lease));
-        MARK(LEASES_TAKEN_OVER);
+        PROBE(LEASES_TAKEN_OVER);
         lease_queue_add_unordered(&lessor->queue, lease, next_due(kv, lease));
     }
     lease_queue_order(&lessor->queue);
@@ -218,7 +218,7 @@ bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index)
     struct lessor *lessor = &kv->lessor;
     *index = 0;
     if (lease->checkpointed) {
-        MARK(LEASE_CHECKPOINT_TAKEN_BACK);
+        PROBE(LEASE_CHECKPOINT_TAKEN_BACK);
         lease->checkpointed = false;
         buffer_append_u64(&lessor->resets, lease->id);
         buffer_append_u64(&lessor->resets, 0);
@@ -297,10 +297,10 @@ static bool handle_first(struct kv *kv, uint32_t *revokes, struct buffer *batch,
     if (lessor_has_expired(kv, lease)) {
         lessor->blocked = lessor->revoke_count == LESSOR_REVOKES_UNDER_WAY_MAX;
         if (lessor->blocked || *revokes == LESSOR_TURN_REVOKES_MAX) return false;
-        bool refused = !revoke(kv, lease, effects);
-        if (refused) lessor->retry_at = kv->moment->now + kv->log_settings->raft.heartbeat_interval;
+        bool rejected = !revoke(kv, lease, effects);
+        if (rejected) lessor->retry_at = kv->moment->now + kv->log_settings->raft.heartbeat_interval;
         *revokes += 1;
-        return !refused;
+        return !rejected;
     }
     if (checkpoint_due(kv, lease) > kv->moment->now) { /* the lease was renewed */
         lease_queue_move(&lessor->queue, lease, next_due(kv, lease));

@@ -1,6 +1,6 @@
 #include "kv/retention.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 #include "kv/kv_internal.h"
 
 /* Early compactions are logged at most once in this time. */
@@ -115,7 +115,7 @@ static void propose_compaction(struct kv *kv, struct replog_effects *effects)
     uint64_t room = room_for_history(kv);
     bool is_early = false;
     if (store_history_bytes(kv->store) > room) {
-        MARK(HISTORY_COMPACTED);
+        PROBE(HISTORY_COMPACTED);
         store_revision cut = store_history_cut(kv->store, room - room / BUDGET_SHARE_FREED);
         if (cut > revision) revision = cut;
         is_early = cut > kept;
@@ -154,8 +154,8 @@ static void propose_quota_alarm(struct kv *kv, struct replog_effects *effects)
     if (kv->config.quota_bytes == 0 || used_bytes <= kv->config.quota_bytes) return;
     /* Somebody disarmed the alarm, and nothing was changed since. */
     if (kv->disarmed_at == store_change_count(kv->store)) return;
-    bool refuses = alarms_any(&kv->alarms, ALARM_NO_SPACE) || kv->alarms.count == ALARMS_MAX;
-    if (kv->alarm_index > kv->moment->applied || refuses) return;
+    bool rejects = alarms_any(&kv->alarms, ALARM_NO_SPACE) || kv->alarms.count == ALARMS_MAX;
+    if (kv->alarm_index > kv->moment->applied || rejects) return;
     logger_warn(kv->logger, "the store is over its quota", "bytes=%llu quota_bytes=%llu",
                 (unsigned long long)used_bytes, (unsigned long long)kv->config.quota_bytes);
     struct command command = {COMMAND_ALARM, .alarm_change = {alarm, .raised = true}};

@@ -181,11 +181,11 @@ enum error revision_times_decode(struct revision_times *times, struct bytes payl
     while (reader_left(&reader) > 0) {
         int64_t first = (int64_t)reader_u64(&reader);
         int64_t second = (int64_t)reader_u64(&reader);
-        if (reader.failed) return ERR_DAMAGED;
+        if (reader.failed) return ERR_CORRUPT_FILE;
         bool is_segment = first == -(int64_t)CLOCK_STEPPED || first == -(int64_t)CLOCK_RESTARTED;
         bool good =
             is_segment ? decode_segment(times, (enum clock_change)(-first), second) : decode_mark(times, first, second);
-        if (!good) return ERR_DAMAGED;
+        if (!good) return ERR_CORRUPT_FILE;
     }
     return ERR_OK;
 }

@@ -75,7 +75,7 @@ void revision_times_cut(struct revision_times *times, store_revision current);
 
 /* Appends the records, which may be split into chunks between any two. */
 void revision_times_encode(const struct revision_times *times, struct buffer *out);
-/* Appends the records of a chunk. Returns ERR_DAMAGED if they aren't in order, or too many. */
+/* Appends the records of a chunk. Returns ERR_CORRUPT_FILE if they aren't in order, or too many. */
 enum error revision_times_decode(struct revision_times *times, struct bytes payload);
 
 size_t revision_times_count(const struct revision_times *times);

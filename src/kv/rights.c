@@ -8,17 +8,17 @@
 
 /* ---- bounds ---- */
 
-static size_t size_of(const struct rights_bound *bound)
+static size_t size_of(const struct permissions_bound *bound)
 {
     return bound->key.size + bound->after; /* the key after "a" is "a\0" */
 }
 
-static uint8_t byte_at(const struct rights_bound *bound, size_t at)
+static uint8_t byte_at(const struct permissions_bound *bound, size_t at)
 {
     return at < bound->key.size ? bound->key.data[at] : 0;
 }
 
-static int compare_bounds(const struct rights_bound *a, const struct rights_bound *b)
+static int compare_bounds(const struct permissions_bound *a, const struct permissions_bound *b)
 {
     if (a->infinite || b->infinite) return (int)a->infinite - (int)b->infinite;
     size_t common = a->key.size < b->key.size ? a->key.size : b->key.size;
@@ -31,11 +31,11 @@ static int compare_bounds(const struct rights_bound *a, const struct rights_boun
     return order;
 }
 
-static struct rights_range range_of(struct bytes key, struct bytes range_end)
+static struct permissions_range range_of(struct bytes key, struct bytes range_end)
 {
-    struct rights_range range = {.begin = {.key = key}, .end = {.key = range_end}};
-    if (range_end.size == 0) range.end = (struct rights_bound){.key = key, .after = true};
-    if (range_is_endless(range_end)) range.end = (struct rights_bound){.infinite = true};
+    struct permissions_range range = {.begin = {.key = key}, .end = {.key = range_end}};
+    if (range_end.size == 0) range.end = (struct permissions_bound){.key = key, .after = true};
+    if (range_is_endless(range_end)) range.end = (struct permissions_bound){.infinite = true};
     return range;
 }
 
@@ -47,66 +47,66 @@ static bool allows(enum permission_type has, enum permission_type needed)
 }
 
 /* Merges the role's ranges into the sorted list. Ranges that touch or overlap are joined at the end. */
-static void add_role(struct rights *rights, const struct role *role, enum permission_type needed)
+static void add_role(struct permissions *permissions, const struct role *role, enum permission_type needed)
 {
-    struct rights_range *merged = mem_alloc((rights->count + (size_t)role->count + 1) * sizeof merged[0]);
+    struct permissions_range *merged = mem_alloc((permissions->count + (size_t)role->count + 1) * sizeof merged[0]);
     uint32_t count = 0, left = 0;
     for (uint32_t i = 0; i < role->count; i++) {
         const struct permission *permission = &role->permissions[i];
         if (!allows(permission->type, needed)) continue;
-        struct rights_range range = range_of(permission->key, permission->range_end);
-        while (left < rights->count && compare_bounds(&rights->items[left].begin, &range.begin) <= 0) {
-            merged[count++] = rights->items[left++];
+        struct permissions_range range = range_of(permission->key, permission->range_end);
+        while (left < permissions->count && compare_bounds(&permissions->items[left].begin, &range.begin) <= 0) {
+            merged[count++] = permissions->items[left++];
         }
         merged[count++] = range;
     }
-    while (left < rights->count) merged[count++] = rights->items[left++];
-    mem_free(rights->items);
-    *rights = (struct rights){.items = merged, .count = count};
+    while (left < permissions->count) merged[count++] = permissions->items[left++];
+    mem_free(permissions->items);
+    *permissions = (struct permissions){.items = merged, .count = count};
 }
 
-static void unite(struct rights *rights)
+static void unite(struct permissions *permissions)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < rights->count; i++) {
-        struct rights_range *last = count > 0 ? &rights->items[count - 1] : NULL;
-        const struct rights_range *next = &rights->items[i];
+    for (uint32_t i = 0; i < permissions->count; i++) {
+        struct permissions_range *last = count > 0 ? &permissions->items[count - 1] : NULL;
+        const struct permissions_range *next = &permissions->items[i];
         if (last == NULL || compare_bounds(&last->end, &next->begin) < 0) {
-            rights->items[count++] = *next;
+            permissions->items[count++] = *next;
         } else if (compare_bounds(&last->end, &next->end) < 0) {
             last->end = next->end;
         }
     }
-    rights->count = count;
+    permissions->count = count;
 }
 
 static void gather(const struct users *users, const struct user *user, enum permission_type needed,
-                   struct rights *rights)
+                   struct permissions *permissions)
 {
-    rights->count = 0;
+    permissions->count = 0;
     for (uint32_t i = 0; i < user->roles.count; i++) {
         const struct role *role = users_find_role(users, buffer_bytes(user->roles.items[i]));
-        if (role != NULL) add_role(rights, role, needed);
-        if (role != NULL) work_add_looks(role->count + rights->count);
+        if (role != NULL) add_role(permissions, role, needed);
+        if (role != NULL) work_add_key_visits(role->count + permissions->count);
     }
-    unite(rights);
+    unite(permissions);
 }
 
-static bool covers(const struct rights *rights, struct bytes key, struct bytes range_end)
+static bool covers(const struct permissions *permissions, struct bytes key, struct bytes range_end)
 {
-    struct rights_range range = range_of(key, range_end);
+    struct permissions_range range = range_of(key, range_end);
     /* Finds the last range that begins at `key` or before it. */
-    uint32_t low = 0, high = rights->count;
+    uint32_t low = 0, high = permissions->count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (compare_bounds(&rights->items[middle].begin, &range.begin) <= 0) {
+        if (compare_bounds(&permissions->items[middle].begin, &range.begin) <= 0) {
             low = middle + 1;
         } else {
             high = middle;
         }
     }
     if (low == 0) return false;
-    const struct rights_range *found = &rights->items[low - 1];
+    const struct permissions_range *found = &permissions->items[low - 1];
     return compare_bounds(&range.begin, &found->end) < 0 && compare_bounds(&range.end, &found->end) <= 0;
 }
 
@@ -175,8 +175,8 @@ enum error users_check_admin(struct users *users, const struct caller *caller)
 }
 
 /* Sets *out to the ranges that the caller may read or write. Sets it to NULL if the caller may do everything. */
-static enum error rights_of(struct users *users, const struct caller *caller, enum permission_type needed,
-                            const struct rights **out)
+static enum error permissions_of(struct users *users, const struct caller *caller, enum permission_type needed,
+                                 const struct permissions **out)
 {
     const struct user *found;
     *out = NULL;
@@ -184,10 +184,10 @@ static enum error rights_of(struct users *users, const struct caller *caller, en
     enum error error = find_user(users, caller, &found);
     if (error != ERR_OK || found == NULL || is_administrator(found)) return error;
     struct user *user = (struct user *)found; /* changes only the cached rights */
-    if (user->rights_revision != users->revision) {
+    if (user->permissions_revision != users->revision) {
         gather(users, user, PERMISSION_READ, &user->reads);
         gather(users, user, PERMISSION_WRITE, &user->writes);
-        user->rights_revision = users->revision;
+        user->permissions_revision = users->revision;
     }
     *out = needed == PERMISSION_READ ? &user->reads : &user->writes;
     return ERR_OK;
@@ -196,9 +196,9 @@ static enum error rights_of(struct users *users, const struct caller *caller, en
 static enum error check_range(struct users *users, const struct caller *caller, struct bytes key,
                               struct bytes range_end, enum permission_type needed)
 {
-    const struct rights *rights;
-    enum error error = rights_of(users, caller, needed, &rights);
-    if (error != ERR_OK || rights == NULL || covers(rights, key, range_end)) return error;
+    const struct permissions *permissions;
+    enum error error = permissions_of(users, caller, needed, &permissions);
+    if (error != ERR_OK || permissions == NULL || covers(permissions, key, range_end)) return error;
     if (!caller->quiet) note_denied_range(users, caller, key, range_end, needed);
     return ERR_DENIED;
 }
@@ -223,7 +223,7 @@ enum error users_check_write(struct users *users, const struct caller *caller, s
 
 /* ---- leases ---- */
 
-static uint32_t lease_keys_in(const struct lease *lease, const struct rights_range *range)
+static uint32_t lease_keys_in(const struct lease *lease, const struct permissions_range *range)
 {
     struct buffer begin = {0}, end = {0};
     buffer_append(&begin, range->begin.key.data, range->begin.key.size);
@@ -238,14 +238,14 @@ static uint32_t lease_keys_in(const struct lease *lease, const struct rights_ran
 
 /* Notes the first key of the lease that the rights don't cover. */
 static void note_denied_lease(struct users *users, const struct caller *caller, const struct lease *lease,
-                              const struct rights *rights, enum permission_type needed)
+                              const struct permissions *permissions, enum permission_type needed)
 {
     const struct store_record **keys = mem_alloc(lease->key_count * sizeof keys[0]);
     uint32_t i = 0;
     lease_first_keys(lease, lease->key_count, keys);
-    while (covers(rights, store_record_key(keys[i]), bytes_of(NULL, 0))) i++;
+    while (covers(permissions, store_record_key(keys[i]), bytes_of(NULL, 0))) i++;
     note_denied_range(users, caller, store_record_key(keys[i]), bytes_of(NULL, 0), needed);
-    work_add_looks(lease->key_count);
+    work_add_key_visits(lease->key_count);
     mem_free(keys);
 }
 
@@ -256,18 +256,18 @@ static enum error check_lease(struct users *users, const struct caller *caller, 
                               enum permission_type needed)
 {
     const struct user *user;
-    const struct rights *rights;
+    const struct permissions *permissions;
     enum error error = find_user(users, caller, &user);
     bool is_free = user == NULL || is_administrator(user) || lease == NULL || lease->key_count == 0;
-    if (error == ERR_OK && !is_free) error = rights_of(users, caller, needed, &rights);
+    if (error == ERR_OK && !is_free) error = permissions_of(users, caller, needed, &permissions);
     if (error != ERR_OK || is_free) return error;
     uint32_t covered = 0;
-    for (uint32_t i = 0; i < rights->count && covered < lease->key_count; i++) {
-        covered += lease_keys_in(lease, &rights->items[i]);
+    for (uint32_t i = 0; i < permissions->count && covered < lease->key_count; i++) {
+        covered += lease_keys_in(lease, &permissions->items[i]);
     }
-    work_add_looks(rights->count);
+    work_add_key_visits(permissions->count);
     if (covered == lease->key_count) return ERR_OK;
-    if (!caller->quiet) note_denied_lease(users, caller, lease, rights, needed);
+    if (!caller->quiet) note_denied_lease(users, caller, lease, permissions, needed);
     return ERR_DENIED;
 }
 

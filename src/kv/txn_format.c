@@ -308,7 +308,7 @@ enum error txn_format_decode(struct bytes bytes, struct arena *arena, struct txn
 {
     struct decoder decoder = {.reader = reader_of(bytes), .arena = arena, .unclaimed_bytes = bytes.size};
     decode_txn(&decoder, 1, out);
-    return failed(&decoder) || reader_left(&decoder.reader) > 0 ? ERR_DAMAGED : ERR_OK;
+    return failed(&decoder) || reader_left(&decoder.reader) > 0 ? ERR_CORRUPT_FILE : ERR_OK;
 }
 
 struct bytes txn_format_first_key(struct bytes bytes)

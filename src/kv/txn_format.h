@@ -31,7 +31,7 @@ void txn_format_encode(const struct txn *txn, uint8_t *out);
 /* Returns the key of the first compare, without reading the rest. Returns an empty key if there is none, or if it is
    cut off. */
 struct bytes txn_format_first_key(struct bytes bytes);
-/* The keys and values are views into `bytes`; the arrays are allocated in the arena. Returns ERR_DAMAGED if `bytes`
+/* The keys and values are views into `bytes`; the arrays are allocated in the arena. Returns ERR_CORRUPT_FILE if `bytes`
    isn't valid. */
 enum error txn_format_decode(struct bytes bytes, struct arena *arena, struct txn *out);
 

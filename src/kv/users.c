@@ -302,7 +302,7 @@ static enum error add_user(struct users *users, const struct users_change *chang
 
 static enum error delete_user(struct users *users, struct user *user)
 {
-    if (users->enabled && is_root(buffer_bytes(&user->name))) return ERR_BAD_RIGHTS;
+    if (users->enabled && is_root(buffer_bytes(&user->name))) return ERR_BAD_PERMISSIONS;
     remove_number(users, user);
     remove_name(&users->users, &user->name);
     users_free_user(user);
@@ -329,7 +329,7 @@ static enum error grant_role(const struct users *users, struct user *user, struc
 
 static enum error revoke_role(const struct users *users, struct user *user, struct bytes role)
 {
-    if (users->enabled && is_root(buffer_bytes(&user->name)) && is_root(role)) return ERR_BAD_RIGHTS;
+    if (users->enabled && is_root(buffer_bytes(&user->name)) && is_root(role)) return ERR_BAD_PERMISSIONS;
     struct buffer *name = find_name(&user->roles, role);
     if (name == NULL) return ERR_ROLE_NOT_GRANTED;
     free_role_name(user, name);
@@ -394,8 +394,9 @@ static enum error change_user(struct users *users, const struct users_change *ch
 static enum error change_role(struct users *users, const struct users_change *change)
 {
     const struct permission *permission = &change->permission;
-    if (change->kind == ROLE_GRANT && !users_is_range(permission->key, permission->range_end)) return ERR_BAD_RIGHTS;
-    if (change->kind == ROLE_DELETE && users->enabled && is_root(change->name)) return ERR_BAD_RIGHTS;
+    if (change->kind == ROLE_GRANT && !users_is_range(permission->key, permission->range_end))
+        return ERR_BAD_PERMISSIONS;
+    if (change->kind == ROLE_DELETE && users->enabled && is_root(change->name)) return ERR_BAD_PERMISSIONS;
     struct role *role = find_role(users, change->name);
     if (role == NULL) return ERR_ROLE_NOT_FOUND;
     if (change->kind == ROLE_DELETE) return delete_role(users, role);

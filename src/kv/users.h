@@ -75,17 +75,17 @@ struct users_names {
 };
 
 /* The keys from `begin` up to, but not including, `end`. The bounds' keys are views into permissions of roles. */
-struct rights_bound {
+struct permissions_bound {
     struct bytes key;
     bool after;    /* means the first key after this one */
     bool infinite; /* means the end of all keys */
 };
-struct rights_range {
-    struct rights_bound begin, end;
+struct permissions_range {
+    struct permissions_bound begin, end;
 };
 /* Sorted. The ranges neither touch nor overlap. */
-struct rights {
-    struct rights_range *items;
+struct permissions {
+    struct permissions_range *items;
     uint32_t count;
 };
 
@@ -96,8 +96,8 @@ struct user {
     struct buffer password; /* the password's hash */
     struct users_names roles;
     /* All rights that the roles grant, as of this revision of the users. Updated when they are needed. */
-    uint64_t rights_revision;
-    struct rights reads, writes;
+    uint64_t permissions_revision;
+    struct permissions reads, writes;
 };
 
 struct role {
@@ -133,7 +133,7 @@ void users_free(struct users *users); /* may be NULL */
  *
  * ERR_NO_ROOT_USER, ERR_NO_ROOT_ROLE (enable); ERR_USER_EXISTS, ERR_USER_NOT_FOUND, ERR_ROLE_EXISTS,
  * ERR_ROLE_NOT_FOUND, ERR_ROLE_NOT_GRANTED, ERR_PERMISSION_NOT_GRANTED; ERR_NO_USER_NAME, ERR_NO_ROLE_NAME;
- * ERR_BAD_RIGHTS if root would lose its rights, or if the permission's range is empty; ERR_QUOTA.
+ * ERR_BAD_PERMISSIONS if root would lose its rights, or if the permission's range is empty; ERR_QUOTA.
  */
 enum error users_change(struct users *users, const struct users_change *change);
 
@@ -202,7 +202,7 @@ enum error users_check_lease_read(struct users *users, const struct caller *call
 
 /*
  * A change in the log follows the name: u8 (1: no_password), u8 type, then role, secret, key and range_end, each as u32
- * size and bytes. Decoding returns ERR_DAMAGED if the payload is malformed.
+ * size and bytes. Decoding returns ERR_CORRUPT_FILE if the payload is malformed.
  */
 void users_change_encode(const struct users_change *change, struct buffer *out);
 enum error users_change_decode(struct bytes payload, struct users_change *out);
@@ -213,7 +213,7 @@ enum error users_change_decode(struct bytes payload, struct users_change *out);
  * permissions, each: u8 type, key, range_end. Texts are u32 size and bytes; users, roles and names are sorted.
  */
 void users_encode(const struct users *users, struct buffer *out);
-/* *out is the caller's to free. Returns ERR_DAMAGED if the payload is malformed. */
+/* *out is the caller's to free. Returns ERR_CORRUPT_FILE if the payload is malformed. */
 enum error users_decode(struct bytes payload, struct users **out);
 
 #endif

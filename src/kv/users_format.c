@@ -45,7 +45,7 @@ enum error users_change_decode(struct bytes payload, struct users_change *out)
     out->permission.key = read_text(&reader);
     out->permission.range_end = read_text(&reader);
     bool good = !reader.failed && reader_left(&reader) == 0 && flags <= NO_PASSWORD && type <= PERMISSION_READ_WRITE;
-    return good ? ERR_OK : ERR_DAMAGED;
+    return good ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
 /* ---- the state ---- */
@@ -143,7 +143,7 @@ enum error users_decode(struct bytes payload, struct users **out)
     for (uint32_t left = good ? reader_u32(&reader) : 0; good && left > 0; left--) good = read_role(&reader, users);
     if (!good || reader.failed || reader_left(&reader) > 0) {
         users_free(users);
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     *out = users;
     return ERR_OK;

@@ -121,7 +121,8 @@ void context_server_config(const struct config *config, const struct configurati
     out->member.force_start = config_number(config, SETTING_FORCE_START) != 0;
     out->member.force_new_cluster = config_number(config, SETTING_FORCE_NEW_CLUSTER) != 0;
     out->member.may_join = config_number(config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S;
-    out->member.names_founders = !out->member.may_join && config_text(config, SETTING_CLUSTER_CONFIG_PATH) != NULL;
+    out->member.names_initial_members =
+        !out->member.may_join && config_text(config, SETTING_CLUSTER_CONFIG_PATH) != NULL;
     out->member.learns = config_number(config, SETTING_LEARNER) != 0;
     out->serves_as_learner = config_number(config, SETTING_SERVE_CLIENTS) != 0;
     out->member.priority = (uint32_t)config_number(config, SETTING_PRIORITY);
@@ -210,9 +211,9 @@ static enum error start_limits(void *user, char text[static ERROR_TEXT_BYTES])
     return respect_open_files_limit(context, text);
 }
 
-static enum error threads_are_refused(char text[static ERROR_TEXT_BYTES])
+static enum error threads_are_rejected(char text[static ERROR_TEXT_BYTES])
 {
-    snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REFUSED);
+    snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
     return ERR_OVERLOADED;
 }
 
@@ -244,7 +245,7 @@ static struct api_encryption certificate_status(const struct os_tls *tls)
     if (report.ends_at == 0) return (struct api_encryption){0};
     return (struct api_encryption){.has_certificate = true,
                                    .certificate_days_left = (double)(report.ends_at - (int64_t)time(NULL)) / 86400,
-                                   .certificates_refused = report.refused_reloads};
+                                   .certificates_rejected = report.rejected_reloads};
 }
 
 static void warn_of_exposure(struct context *context)
@@ -314,7 +315,7 @@ static enum error start_loop(void *user, char text[static ERROR_TEXT_BYTES])
     context->loop = os_loop_new(signalled, context);
     if (os_thread_start_pool(os_loop_uv(context->loop))) return ERR_OK;
     stop_loop(context, text);
-    return threads_are_refused(text);
+    return threads_are_rejected(text);
 }
 
 /* ---- disk ---- */
@@ -356,7 +357,7 @@ static enum error start_disk_queue(void *user, char text[static ERROR_TEXT_BYTES
     context->disk_queue = os_disk_queue_new(context->loop, &context->writer_disk);
     if (context->disk_queue == NULL) {
         free_disk_queue(context);
-        return threads_are_refused(text);
+        return threads_are_rejected(text);
     }
     os_disk_queue_watch_space(context->disk_queue, context->config->log_directory, context->config->snapshot_directory);
     return ERR_OK;
@@ -512,7 +513,7 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
     if (!is_witness(context)) context->passwords = os_passwords_new(context->loop, cost);
     if (!is_witness(context) && context->passwords == NULL) {
         free_server(context);
-        return threads_are_refused(text);
+        return threads_are_rejected(text);
     }
     struct server_ports ports = {
         .disk = &context->bootstrap_disk.port,

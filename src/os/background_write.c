@@ -15,7 +15,7 @@ struct background_write {
     struct io_uring ring;
     uv_poll_t ring_poll; /* readable when the write has ended */
     bool active;
-    bool refused; /* a submission has failed; its request may still be in the ring, so nothing more is submitted */
+    bool rejected; /* a submission has failed; its request may still be in the ring, so nothing more is submitted */
 };
 
 static void take_end(struct background_write *write, struct io_uring_cqe *completion)
@@ -70,7 +70,7 @@ void background_write_free(struct background_write *write)
 bool background_write_begin(struct background_write *write, int fd, uint64_t offset, const void *data, size_t size)
 {
     CHECK(!write->active && size <= INT32_MAX);
-    if (write->refused) return false;
+    if (write->rejected) return false;
     struct io_uring_sqe *request = io_uring_get_sqe(&write->ring);
     CHECK(request != NULL);
     io_uring_prep_write(request, fd, data, (unsigned)size, offset);
@@ -79,7 +79,7 @@ bool background_write_begin(struct background_write *write, int fd, uint64_t off
        journal there. */
     io_uring_sqe_set_flags(request, IOSQE_ASYNC);
     write->active = io_uring_submit(&write->ring) == 1;
-    write->refused = !write->active;
+    write->rejected = !write->active;
     return write->active;
 }
 

@@ -265,7 +265,7 @@ static enum error add_certificate(const struct pem_block *block, const char *pat
     struct certificate *certificate = x509 != NULL ? certificate_of_x509(x509) : NULL;
     X509_free(x509);
     if (certificate == NULL) {
-        return fail(text, ERR_DAMAGED, "certificate %zu in %s is damaged; copy or make the file again",
+        return fail(text, ERR_CORRUPT_FILE, "certificate %zu in %s is damaged; copy or make the file again",
                     file->certificate_count + 1, path);
     }
     MEM_GROW(file->certificates, file->certificate_count, *capacity);
@@ -277,7 +277,7 @@ static enum error add_key(const struct pem_block *block, const char *path, struc
 {
     if (strcmp(block->name, PEM_STRING_PKCS8) == 0 || strstr(block->header, "ENCRYPTED") != NULL) {
         return fail(
-            text, ERR_DAMAGED,
+            text, ERR_CORRUPT_FILE,
             "the key in %s is encrypted, and nobody is there to type its password; decrypt it with `openssl pkey "
             "-in %s -out NEW_FILE`",
             path, path);
@@ -285,7 +285,7 @@ static enum error add_key(const struct pem_block *block, const char *path, struc
     const unsigned char *at = block->data;
     EVP_PKEY *key = d2i_AutoPrivateKey(NULL, &at, block->size);
     if (key == NULL) {
-        return fail(text, ERR_DAMAGED, "the key in %s is damaged, or of a kind that OpenSSL doesn't know", path);
+        return fail(text, ERR_CORRUPT_FILE, "the key in %s is damaged, or of a kind that OpenSSL doesn't know", path);
     }
     if (file->key == NULL) {
         file->key = key;
@@ -300,7 +300,7 @@ static enum error add_revocation_list(const struct pem_block *block, const char 
 {
     const unsigned char *at = block->data;
     X509_CRL *list = d2i_X509_CRL(NULL, &at, block->size);
-    if (list == NULL) return fail(text, ERR_DAMAGED, "the revocation list in %s is damaged; fetch it again", path);
+    if (list == NULL) return fail(text, ERR_CORRUPT_FILE, "the revocation list in %s is damaged; fetch it again", path);
     X509_CRL_free(list);
     file->revocation_list_count++;
     return ERR_OK;
@@ -330,25 +330,25 @@ static enum error add_block(const struct pem_block *block, const char *path, str
 static enum error fail_empty(struct bytes pem, const char *path, char *text)
 {
     if (pem.data[0] == 0x30) { /* the beginning of an ASN.1 sequence */
-        return fail(text, ERR_DAMAGED,
+        return fail(text, ERR_CORRUPT_FILE,
                     "%s is binary (DER or PKCS #12), not PEM; convert it with `openssl x509 -inform DER -in %s -out "
                     "NEW_FILE`, or with `openssl pkcs12`",
                     path, path);
     }
     if (memmem(pem.data, pem.size, PEM_STRING_X509_REQ "-----", strlen(PEM_STRING_X509_REQ "-----")) != NULL) {
-        return fail(text, ERR_DAMAGED, "%s is a request for a certificate; have an authority sign it first", path);
+        return fail(text, ERR_CORRUPT_FILE, "%s is a request for a certificate; have an authority sign it first", path);
     }
-    return fail(text, ERR_DAMAGED, "%s has no certificate and no key in PEM form (\"-----BEGIN CERTIFICATE-----\")",
-                path);
+    return fail(text, ERR_CORRUPT_FILE,
+                "%s has no certificate and no key in PEM form (\"-----BEGIN CERTIFICATE-----\")", path);
 }
 
 enum error certificate_file_parse(struct bytes pem, const char *path, struct certificate_file *out,
                                   char text[static ERROR_TEXT_BYTES])
 {
     *out = (struct certificate_file){0};
-    if (pem.size == 0) return fail(text, ERR_DAMAGED, "%s is empty; copy or make the file again", path);
+    if (pem.size == 0) return fail(text, ERR_CORRUPT_FILE, "%s is empty; copy or make the file again", path);
     if (pem.size > CERTIFICATE_FILE_BYTES_MAX) {
-        return fail(text, ERR_DAMAGED, "%s is larger than %u bytes; name a file of certificates", path,
+        return fail(text, ERR_CORRUPT_FILE, "%s is larger than %u bytes; name a file of certificates", path,
                     CERTIFICATE_FILE_BYTES_MAX);
     }
     size_t capacity = 0;
@@ -361,7 +361,8 @@ enum error certificate_file_parse(struct bytes pem, const char *path, struct cer
     }
     BIO_free(in);
     if (error == ERR_OK && ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-        error = fail(text, ERR_DAMAGED, "%s is damaged: a block in it isn't whole; copy or make the file again", path);
+        error =
+            fail(text, ERR_CORRUPT_FILE, "%s is damaged: a block in it isn't whole; copy or make the file again", path);
     }
     if (error == ERR_OK && out->certificate_count == 0 && out->key == NULL && out->revocation_list_count == 0) {
         error = fail_empty(pem, path, text);

@@ -58,7 +58,7 @@ struct certificate_file {
     bool is_public; /* every user of the machine can read the file */
 };
 
-/* ERR_NO_FILE, ERR_NO_PERMISSION, ERR_IO. ERR_DAMAGED if the file isn't PEM, has neither a certificate, a key nor a
+/* ERR_NO_FILE, ERR_NO_PERMISSION, ERR_IO. ERR_CORRUPT_FILE if the file isn't PEM, has neither a certificate, a key nor a
    revocation list, or has an encrypted key. After an error, `out` needs no certificate_file_free. */
 enum error certificate_file_read(const char *path, struct certificate_file *out, char text[static ERROR_TEXT_BYTES]);
 /* Does the same with the bytes of a file. `path` is only used in `text`. */

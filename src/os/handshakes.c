@@ -26,7 +26,7 @@
  *       ^                                                 |
  *       +-------------------------------------------------+--> REFUSED: drops what still comes --> closed
  */
-enum state { WAITS, QUEUED, WORKS, REFUSED, CLOSED };
+enum state { WAITS, QUEUED, WORKS, REJECTED, CLOSED };
 
 /* How far the other end has come. Only that of accepted connections matters. */
 enum stage {
@@ -214,7 +214,7 @@ static void fail(struct handshake *handshake, enum connection_step step, const c
     if (why != NULL) log_failure(handshake, why);
     if (done != NULL) done(handshake->user, &outcome);
     if (handshake->all->accepts && why != NULL && shutdown(handshake->connection.fd, SHUT_WR) == 0) {
-        handshake->state = REFUSED;
+        handshake->state = REJECTED;
         wait_for(handshake, UV_READABLE);
     } else {
         close_now(handshake);
@@ -234,7 +234,7 @@ static void deadline_is_due(uv_timer_t *timer)
         next = TAILQ_NEXT(handshake, in_all);
         if (handshake->deadline_ms > now_ms) break;
         if (handshake->state == WORKS) continue; /* checked again when the worker is done */
-        if (handshake->state == REFUSED) {
+        if (handshake->state == REJECTED) {
             close_now(handshake);
             continue;
         }
@@ -242,7 +242,7 @@ static void deadline_is_due(uv_timer_t *timer)
         handshake->state = WAITS;
         uv_poll_stop(&handshake->poll);
         fail(handshake, CONNECTION_FAILED, "it took longer than 10 s; the other end is too slow, or says nothing");
-        if (handshake->state == REFUSED) close_now(handshake);
+        if (handshake->state == REJECTED) close_now(handshake);
     }
     set_timer(all);
 }
@@ -362,7 +362,7 @@ static void handshake_ready(uv_poll_t *poll, int status, int events)
     struct handshake *handshake = poll->data;
     (void)events;
     os_loop_note_event(handshake->all->loop);
-    if (handshake->state == REFUSED) {
+    if (handshake->state == REJECTED) {
         if (status < 0) {
             close_now(handshake);
         } else {
@@ -391,7 +391,7 @@ static struct handshake *choose_victim(struct handshakes *all)
     struct handshake *handshake;
     size_t weight_max = 0, candidate_count = 0;
     TAILQ_FOREACH (handshake, &all->all, in_all) {
-        if (handshake->state == REFUSED) return handshake;
+        if (handshake->state == REJECTED) return handshake;
         size_t weight = eviction_weight(handshake);
         if (weight > weight_max) {
             weight_max = weight;
@@ -416,7 +416,7 @@ static int make_room(struct handshakes *all, int fd)
     if (all->count < (is_reserved ? HANDSHAKES_MIN : all->count_max)) return fd;
 
     struct handshake *victim = choose_victim(all);
-    if (victim->state != REFUSED) {
+    if (victim->state != REJECTED) {
         struct handshake_outcome outcome = {.step = CONNECTION_FAILED, .peer = victim->peer};
         log_failure(victim, "too many handshakes are in progress; closed this one for a new one");
         victim->done(victim->user, &outcome);

@@ -99,7 +99,7 @@ static int files_end(uint32_t reserved_fds)
     return (int)(all - (reserved_fds < all / 2 ? reserved_fds : all / 2));
 }
 
-static void refuse(struct listener *listener, int fd)
+static void reject(struct listener *listener, int fd)
 {
     int limit = open_files_max();
     logger_warn(listener->all->logger, "too many open files, refusing connections",
@@ -112,7 +112,7 @@ static void take(struct listener *listener, int fd, const struct sockaddr_storag
 {
     char text[NET_ADDRESS_TEXT_BYTES];
     if (fd >= listener->files_end) {
-        refuse(listener, fd);
+        reject(listener, fd);
         return;
     }
     os_address_format(peer, text);

@@ -243,7 +243,7 @@ static void end_turn(struct os_loop *loop)
 {
     if (loop->event_noted) {
         loop->event_noted = false;
-        if (loop->handler != NULL && loop->handler->turn_end != NULL) loop->handler->turn_end(loop->user);
+        if (loop->handler != NULL && loop->handler->iteration_end != NULL) loop->handler->iteration_end(loop->user);
     }
     loop->now = 0;
 }

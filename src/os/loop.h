@@ -5,7 +5,7 @@
  *   1. waits until something is ready, and delivers everything that is ready;
  *   2. calls `timer` if the deadline has passed;
  *   3. runs the tasks that were deferred in this turn (os_loop_defer);
- *   4. calls `turn_end` once, unless nothing happened in this turn.
+ *   4. calls `iteration_end` once, unless nothing happened in this turn.
  * Bytes are delivered before the timer. So a process that was paused hears its leader's waiting heartbeats before its
  * own election timeout.
  *
@@ -33,7 +33,7 @@ struct os_loop *os_loop_new(void (*signalled)(void *user, int signal_number), vo
 struct loop *os_loop_port(struct os_loop *loop);
 
 /*
- * Runs turns until loop_stop. Begins with a `turn_end`, for work that was prepared before the run. Outside of a run,
+ * Runs turns until loop_stop. Begins with a `iteration_end`, for work that was prepared before the run. Outside of a run,
  * loop_now returns the real time at each call. Can be called again after it has returned.
  */
 void os_loop_run(struct os_loop *loop);
@@ -54,7 +54,7 @@ void os_signal_free(struct os_signal *heard);
 
 uv_loop_t *os_loop_uv(struct os_loop *loop);
 
-/* Notes that an event happened in this turn, so that `turn_end` is called. Every callback from libuv calls this
+/* Notes that an event happened in this turn, so that `iteration_end` is called. Every callback from libuv calls this
    function first. */
 void os_loop_note_event(struct os_loop *loop);
 
@@ -65,7 +65,7 @@ struct os_task {
     bool queued; /* true from os_loop_defer until `run`; the task must stay alive meanwhile */
 };
 
-/* Does nothing if the task is queued already. If a task or `turn_end` defers a task, it runs in the next turn, which
+/* Does nothing if the task is queued already. If a task or `iteration_end` defers a task, it runs in the next turn, which
    then begins without waiting. */
 void os_loop_defer(struct os_loop *loop, struct os_task *task);
 

@@ -544,8 +544,8 @@ static bool adopt_connection(struct net_stream *stream, struct connection connec
    a failed handshake says most. */
 static void note_failure(struct attempt *attempt, int number)
 {
-    if (attempt->failure == NET_REFUSED || net_has_reason(attempt->failure)) return;
-    attempt->failure = number == ECONNREFUSED ? NET_REFUSED : NET_CONNECT_FAILED;
+    if (attempt->failure == NET_CONNECTION_REFUSED || net_has_reason(attempt->failure)) return;
+    attempt->failure = number == ECONNREFUSED ? NET_CONNECTION_REFUSED : NET_CONNECT_FAILED;
 }
 
 static bool try_address(struct net_stream *stream, const struct sockaddr_storage *address)
@@ -616,7 +616,7 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
     bool is_numeric = os_addresses_numeric(host, tcp_port, &attempt->addresses);
     if ((!is_numeric || port->secured) && !os_thread_start_pool(os_loop_uv(net->loop))) {
         attempt->failure = NET_UNSECURED;
-        snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREADS_REFUSED);
+        snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREADS_REJECTED);
         os_loop_defer(net->loop, &stream->task);
         return stream;
     }

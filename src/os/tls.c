@@ -477,8 +477,8 @@ static int failure_of(struct session *session, int ssl_error)
     unsigned long error = ERR_peek_error();
     int reason = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) - SSL_AD_REASON_OFFSET : 0;
     /* With TLS 1.3, a server checks the client's certificate after the client has ended its handshake. */
-    bool is_refused = reason > 0 && reason < 256 && session->dialled && session->received_bytes == 0;
-    if (is_refused && session->why == NULL) explain_alert(session, reason);
+    bool is_rejected = reason > 0 && reason < 256 && session->dialled && session->received_bytes == 0;
+    if (is_rejected && session->why == NULL) explain_alert(session, reason);
     ERR_clear_error();
     return ssl_error == SSL_ERROR_SYSCALL && session->failure != 0 ? session->failure : EPROTO;
 }
@@ -784,14 +784,14 @@ static void take_context(struct os_tls *tls, bool is_news)
     tls->loaded.accepting = tls->loaded.dialling = NULL;
     if (tls->loaded.ends_at != tls->report.ends_at) tls->warned_days = INT64_MAX;
     tls->report.ends_at = tls->loaded.ends_at;
-    tls->report.has_refused = false;
+    tls->report.has_rejected = false;
     if (is_news && tls->loaded.warning[0] != '\0') logger_warn(tls->logger, "key is open", "%s", tls->loaded.warning);
 }
 
 static void use_changed_files(struct os_tls *tls)
 {
     if (tls->is_good) {
-        bool is_news = tls->has_changed || tls->report.has_refused;
+        bool is_news = tls->has_changed || tls->report.has_rejected;
         take_context(tls, is_news);
         if (is_news) {
             const char *file = tls->settings.certificate_file;
@@ -802,8 +802,8 @@ static void use_changed_files(struct os_tls *tls)
         /* The error is only reported once the files are settled, since a certificate and its key change one after the
            other. */
         tls->is_reported = true;
-        tls->report.refused_reloads++;
-        tls->report.has_refused = true;
+        tls->report.rejected_reloads++;
+        tls->report.has_rejected = true;
         logger_error(tls->logger, "changed certificates were rejected, the old ones stay in use", "what=\"%s\"",
                      tls->problem);
     }

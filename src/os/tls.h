@@ -60,9 +60,9 @@ void os_tls_unwatch(struct os_tls *tls);
 void os_tls_reload(struct os_tls *tls);
 
 struct os_tls_report {
-    int64_t ends_at;          /* end of the certificate, in seconds since 1970; 0 if there is none */
-    uint64_t refused_reloads; /* number of times that changed files were rejected */
-    bool has_refused;         /* the current files were rejected */
+    int64_t ends_at;           /* end of the certificate, in seconds since 1970; 0 if there is none */
+    uint64_t rejected_reloads; /* number of times that changed files were rejected */
+    bool has_rejected;         /* the current files were rejected */
 };
 /* Call it on the loop that checks the files. */
 struct os_tls_report os_tls_report(const struct os_tls *tls);

@@ -1,8 +1,8 @@
 /*
  * loop.h - the port to time and to the turns of the event loop.
  *
- * In each turn, the loop delivers everything that is ready (bytes, completions, the timer), and then calls `turn_end`
- * once, before it sleeps. `turn_end` does the work that many events share, such as one disk write or one send for all
+ * In each turn, the loop delivers everything that is ready (bytes, completions, the timer), and then calls `iteration_end`
+ * once, before it sleeps. `iteration_end` does the work that many events share, such as one disk write or one send for all
  * requests of the turn. So batches grow with the load.
  *
  * Real: os/loop.c (libuv). Simulated: test/sim/sim_world.c.
@@ -18,7 +18,7 @@ struct loop {
 
 struct loop_handler {
     void (*timer)(void *user); /* the deadline has passed; the timer is cleared */
-    void (*turn_end)(void *user);
+    void (*iteration_end)(void *user);
 };
 
 struct loop_operations {

@@ -26,9 +26,9 @@ enum net_close_reason {
     NET_CLOSED_BY_PEER, /* the peer ended the stream in order */
     NET_RESET,          /* the peer's process is gone, or it aborted the stream */
     /* The stream was never connected: */
-    NET_CONNECT_FAILED, /* the host can't be reached, or didn't answer in time */
-    NET_REFUSED,        /* the host can be reached, but nothing listens on the port */
-    NET_NO_ADDRESS,     /* the name has no address, or no name server answered */
+    NET_CONNECT_FAILED,     /* the host can't be reached, or didn't answer in time */
+    NET_CONNECTION_REFUSED, /* the host can be reached, but nothing listens on the port */
+    NET_NO_ADDRESS,         /* the name has no address, or no name server answered */
     /* Likewise, and net.error_text has the reason: */
     NET_UNSECURED, /* the other end hung up during the handshake, or has no TLS; or a thread is missing */
     NET_UNTRUSTED, /* one end refused the other's certificate, or its version of TLS */

@@ -1,5 +1,5 @@
 /* apply_committed.c - passes committed entries to the machine, in order, and with the same result on every member. */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/replog_internal.h"
 
 /* The number of entries that the machine is told of at once, before they are applied. */
@@ -71,7 +71,7 @@ static void apply(struct replog *log, const struct entry *entry, bool readable)
         /* This version writes no commands from nodes that aren't members. */
         sessions_make_room(&log->sessions, &log->members);
         bool first = sessions_admit(&log->sessions, identity.origin, identity.incarnation, identity.sequence);
-        if (!first) MARK(REPEAT_DROPPED);
+        if (!first) PROBE(REPEAT_DROPPED);
         applying.has_command = first;
         applying.awaited = applying.has_command && requests_awaited(log, &identity, &applying.request);
         log->proposals_applied++;
@@ -113,7 +113,7 @@ void apply_committed(struct replog *log, struct replog_effects *effects)
         bool is_command = readable && entry_type_of(entry) == ENTRY_COMMAND;
         log->apply_waits = !has_its_turn(log, index, is_command ? log->functions->weigh(log->machine) : 1);
         if (log->apply_waits) {
-            MARK(APPLIED_IN_TURNS);
+            PROBE(APPLIED_IN_TURNS);
             break;
         }
         apply(log, entry, readable);

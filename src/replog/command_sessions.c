@@ -128,23 +128,23 @@ void sessions_encode(const struct sessions *sessions, struct buffer *out)
 enum error sessions_decode(struct sessions *sessions, struct bytes payload)
 {
     struct reader reader = reader_of(payload);
-    if (reader_u32(&reader) != SESSIONS_VERSION) return reader.failed ? ERR_DAMAGED : ERR_BAD_VERSION;
+    if (reader_u32(&reader) != SESSIONS_VERSION) return reader.failed ? ERR_CORRUPT_FILE : ERR_BAD_VERSION;
     uint32_t count = reader_u32(&reader);
     sessions->machine_number = reader_u64(&reader);
-    if (reader.failed || count > SESSIONS_MAX) return ERR_DAMAGED;
+    if (reader.failed || count > SESSIONS_MAX) return ERR_CORRUPT_FILE;
     for (uint32_t i = 0; i < count; i++) {
         struct session *session = &sessions->slots[i];
         session->member = reader_u64(&reader);
         session->incarnation = reader_u64(&reader);
         session->highest = reader_u64(&reader);
         struct bytes window = reader_bytes(&reader, sizeof session->window);
-        if (reader.failed || session->member == 0) return ERR_DAMAGED;
+        if (reader.failed || session->member == 0) return ERR_CORRUPT_FILE;
         for (uint32_t j = 0; j < i; j++) {
-            if (sessions->slots[j].member == session->member) return ERR_DAMAGED;
+            if (sessions->slots[j].member == session->member) return ERR_CORRUPT_FILE;
         }
         memcpy(session->window, window.data, window.size);
     }
-    if (reader_left(&reader) != 0) return ERR_DAMAGED;
+    if (reader_left(&reader) != 0) return ERR_CORRUPT_FILE;
     sessions->count = count;
     return ERR_OK;
 }

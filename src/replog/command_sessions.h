@@ -56,7 +56,7 @@ uint64_t sessions_incarnation(const struct sessions *sessions, member_id member)
 uint64_t sessions_digest(const struct sessions *sessions);
 
 void sessions_encode(const struct sessions *sessions, struct buffer *out);
-/* Replaces the contents. Errors: ERR_DAMAGED, ERR_BAD_VERSION. */
+/* Replaces the contents. Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION. */
 enum error sessions_decode(struct sessions *sessions, struct bytes payload);
 
 #endif

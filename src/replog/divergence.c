@@ -40,11 +40,11 @@ static void stop_serving(struct replog *log, raft_index index, struct replog_eff
         "index=%llu advice=\"back its data up, set them aside, and start it again: it catches up from the others\"",
         (unsigned long long)index);
     log->moment.diverged = true;
-    requests_disown(log, ERR_CORRUPT);
-    requests_refuse_waiting(log, ERR_CORRUPT);
+    requests_disown(log, ERR_DIVERGED);
+    requests_reject_waiting(log, ERR_DIVERGED);
     log->functions->disown(log->machine, effects);
-    log->functions->refuse(log->machine, ERR_CORRUPT, effects);
-    reads_stop(log, ERR_CORRUPT, effects);
+    log->functions->reject(log->machine, ERR_DIVERGED, effects);
+    reads_stop(log, ERR_DIVERGED, effects);
     struct raft_event event = {.type = RAFT_STEP_DOWN};
     replog_step_raft(log, &event, effects);
 }

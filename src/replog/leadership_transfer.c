@@ -16,7 +16,7 @@
  *   - A member that gave leadership away, for an operator or because of its disk, reports no priority for a while.
  *   - A member that was handed leadership and didn't keep it waits twice as long for each further try.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/replog_internal.h"
 
 /* The time between two handovers of one member. This limit matters if room on the disks comes and goes. */
@@ -52,12 +52,12 @@ static bool can_lead(const struct replog *log, member_id member)
 void leadership_move(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(log->raft);
-    enum error refused = ERR_OK;
-    if (!can_lead(log, event->peer)) refused = ERR_NOT_READY;
-    if (status.role != RAFT_LEADER) refused = ERR_NO_LEADER;
-    if (log->move_request != 0) refused = ERR_OVERLOADED;
-    if (refused != ERR_OK) {
-        replog_answer(log, event->request, refused);
+    enum error rejected = ERR_OK;
+    if (!can_lead(log, event->peer)) rejected = ERR_NOT_READY;
+    if (status.role != RAFT_LEADER) rejected = ERR_NO_LEADER;
+    if (log->move_request != 0) rejected = ERR_OVERLOADED;
+    if (rejected != ERR_OK) {
+        replog_answer(log, event->request, rejected);
         return;
     }
     log->move_request = event->request;
@@ -168,11 +168,11 @@ void leadership_leave_disk(struct replog *log, struct replog_effects *effects)
     member_id target = best_with_room(log);
     if (target == 0) return;
     if (log->moment.disk_full) {
-        MARK(FULL_DISK_LEFT);
+        PROBE(FULL_DISK_LEFT);
         logger_info(log->logger, "the disk is full: handing leadership to a member that has room", "member=%016llx",
                     (unsigned long long)target);
     } else {
-        MARK(SLOW_DISK_LEFT);
+        PROBE(SLOW_DISK_LEFT);
         logger_warn(log->logger,
                     "the disk is much slower than those of the others: handing leadership to another member",
                     "member=%016llx", (unsigned long long)target);
@@ -222,7 +222,7 @@ void leadership_follow_priority(struct replog *log, struct replog_effects *effec
     if (best == NULL || now < log->priority_move_after) return;
     /* All other reasons to hand over come first, and so does a change of the members. */
     if (log->stopped || log->moment.disk_full || log->move_request != 0 || !raft_may_change_members(log->raft)) return;
-    MARK(PRIORITY_FOLLOWED);
+    PROBE(PRIORITY_FOLLOWED);
     logger_info(log->logger, "handing leadership to a member with a higher priority",
                 "member=%016llx priority=%u own_priority=%u earlier_tries=%u", (unsigned long long)best->id,
                 best->priority, log->config.priority, best->handover_count);

@@ -7,7 +7,7 @@
  */
 #include "replog/replog_internal.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
 static void push(struct reader_list *list, struct pending_reader reader)
 {
@@ -16,7 +16,7 @@ static void push(struct reader_list *list, struct pending_reader reader)
 }
 
 /* Answers a client's request. */
-static void answer(struct replog *log, const struct pending_reader *reader, enum error error)
+static void response(struct replog *log, const struct pending_reader *reader, enum error error)
 {
     shares_give_back(&log->read_shares, reader->owner, 1);
     replog_answer(log, reader->request, error);
@@ -28,7 +28,7 @@ static void fail(struct replog *log, const struct pending_reader *reader, enum e
     if (reader->kind == READER_LEADER) {
         log->functions->confirmed(log->machine, reader->request, false, effects);
     } else {
-        answer(log, reader, error);
+        response(log, reader, error);
     }
 }
 
@@ -50,13 +50,13 @@ void reads_add(struct replog *log, const struct replog_event *event, enum reader
     /* Requests for a snapshot may wait for a long time, even after their clients gave up. So they count against the
        limit for other such requests, but not against the limit for reads. */
     if (kind == READER_SNAPSHOT) under_way += log->want_count;
-    enum error refused = ERR_OK;
-    if (under_way >= log->config.requests_max) refused = ERR_OVERLOADED;
-    if (!shares_allow(&log->read_shares, event->owner, 1, log->config.requests_max)) refused = ERR_OVERLOADED;
-    if (log->moment.diverged) refused = ERR_CORRUPT;
-    if (log->stopped) refused = ERR_SHUTTING_DOWN;
-    if (refused != ERR_OK) {
-        replog_answer(log, event->request, refused);
+    enum error rejected = ERR_OK;
+    if (under_way >= log->config.requests_max) rejected = ERR_OVERLOADED;
+    if (!shares_allow(&log->read_shares, event->owner, 1, log->config.requests_max)) rejected = ERR_OVERLOADED;
+    if (log->moment.diverged) rejected = ERR_DIVERGED;
+    if (log->stopped) rejected = ERR_SHUTTING_DOWN;
+    if (rejected != ERR_OK) {
+        replog_answer(log, event->request, rejected);
         return;
     }
     log->reads++;
@@ -98,7 +98,7 @@ void reads_flush(struct replog *log, struct replog_effects *effects)
     struct reader_list empty = log->in_round;
     log->in_round = log->gathered;
     log->gathered = empty;
-    if (log->in_round.count > 1) MARK(READ_SHARED);
+    if (log->in_round.count > 1) PROBE(READ_SHARED);
     log->round_active = true;
     log->read_rounds++;
     struct raft_event event = {.type = RAFT_READ, .context = ++log->read_context};
@@ -108,16 +108,16 @@ void reads_flush(struct replog *log, struct replog_effects *effects)
 void reads_take_answers(struct replog *log, struct replog_effects *effects)
 {
     for (uint32_t i = 0; i < effects->raft.read_count; i++) {
-        const struct raft_read_result *answer = &effects->raft.reads[i];
-        if (!log->round_active || answer->context != log->read_context) continue;
+        const struct raft_read_result *response = &effects->raft.reads[i];
+        if (!log->round_active || response->context != log->read_context) continue;
         log->round_active = false;
         for (uint32_t j = 0; j < log->in_round.count; j++) {
             struct pending_reader reader = log->in_round.items[j];
-            reader.index = answer->index;
-            if (answer->error != ERR_OK && reader.kind == READER_LEADER) {
-                fail(log, &reader, answer->error, effects); /* the present leader has to confirm it */
+            reader.index = response->index;
+            if (response->error != ERR_OK && reader.kind == READER_LEADER) {
+                fail(log, &reader, response->error, effects); /* the present leader has to confirm it */
             } else {
-                push(answer->error == ERR_OK ? &log->waiting : &log->gathered, reader);
+                push(response->error == ERR_OK ? &log->waiting : &log->gathered, reader);
             }
         }
         log->in_round.count = 0;
@@ -134,7 +134,7 @@ void reads_applied(struct replog *log, struct replog_effects *effects)
         const struct pending_reader reader = waiting->items[done];
         switch (reader.kind) {
         case READER_READ:
-            answer(log, &reader, ERR_OK);
+            response(log, &reader, ERR_OK);
             break;
         case READER_SNAPSHOT:
             shares_give_back(&log->read_shares, reader.owner, 1);
@@ -163,7 +163,7 @@ static void expire(struct replog *log, struct reader_list *list, enum error erro
             if (reader->deadline < log->readers_deadline) log->readers_deadline = reader->deadline;
             list->items[kept++] = *reader;
         } else if (reader->kind != READER_LEADER) { /* the machine knows the deadline itself */
-            answer(log, reader, error);
+            response(log, reader, error);
         }
     }
     list->count = kept;

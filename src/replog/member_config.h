@@ -69,7 +69,7 @@ struct member_config {
     uint32_t learners_max; /* see replog.h, also for the next two fields and steady_time */
     time_ns upgrade_wait;
     bool lenient;
-    bool names_founders; /* `members` comes from a file that an operator wrote for all nodes */
+    bool names_initial_members; /* `members` comes from a file that an operator wrote for all nodes */
     time_ns steady_time;
     const char *version;        /* of this program, such as "0.4.1" */
     const char *oldest_release; /* of a cluster that this program can take part in, such as "0.4" */

@@ -7,7 +7,7 @@
 static void save_state_now(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
-    if (state_file_save_now(member->bootstrap.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
+    if (state_file_save_now(member->startup.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
 }
 
 /* Saves the state with the log's next effects. The log's metadata get it too, in case the raft state is lost. */

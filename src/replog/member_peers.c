@@ -3,7 +3,7 @@
  * members. cluster/membership.h decides, and this file carries it out.
  */
 #include "base/check.h"
-#include "base/mark.h"
+#include "base/probe.h"
 #include "base/release.h"
 #include "replog/running_member_internal.h"
 
@@ -63,7 +63,7 @@ static void add_newcomer(struct member *member, const struct peer_identity *peer
     uint64_t requester;
     time_ns now = member_now(member);
     /* Without a leader, the request would wait in a queue while the joiner's credential may turn out to be revoked. */
-    if (replog_moment(member->log)->leader == 0) return;
+    if (replog_time(member->log)->leader == 0) return;
     if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
     if (!membership_newcomer(peer, member->log, &change, &requester)) return;
     member->added_at = now;
@@ -80,7 +80,7 @@ static bool learn_members(struct member *member, const struct peer_identity *pee
 {
     if (peer->members == NULL || !membership_hear(&member->membership, peer->members, member->log)) return false;
     if (member->log == NULL) return true;
-    MARK(MEMBERS_LEARNED);
+    PROBE(MEMBERS_LEARNED);
     struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = peer->members};
     member_step(member, &event);
     return true;
@@ -89,7 +89,7 @@ static bool learn_members(struct member *member, const struct peer_identity *pee
 static void be_removed(struct member *member)
 {
     if (member->removed) return;
-    MARK(MEMBER_REMOVED);
+    PROBE(MEMBER_REMOVED);
     member->removed = true;
     logger_warn(member->ports.logger, "this member was removed from the cluster, and stops", "node=%s",
                 member->config->node_id);
@@ -148,7 +148,7 @@ static void follow_vetting(struct member *member)
         }
         if (membership->stale && member->log != NULL) {
             membership->stale =
-                replog_moment(member->log)->leader == 0 &&
+                replog_time(member->log)->leader == 0 &&
                 !vetting_has_asked_all(vetting, &survey, replog_members(member->log), member->state.member);
         }
     }
@@ -179,7 +179,7 @@ static bool find_unpinned_key(const struct member *member, struct member_change 
 
 void member_update_admission(struct member *member)
 {
-    const struct replog_moment *moment = replog_moment(member->log);
+    const struct replog_time *moment = replog_time(member->log);
     time_ns now = member_now(member);
     if (moment->leader != member->state.member || member->is_witness || now < member->policy_after) return;
     struct raft_status status;
@@ -216,7 +216,7 @@ static void log_policy_change(const struct member *member, const struct configur
 {
     const struct configuration *last = &member->state.members;
     if (next->policy == last->policy && public_key_is(&next->secret_key, &last->secret_key)) return;
-    if (last->policy == ADMISSION_ADDRESSES) MARK(POLICY_TIGHTENED);
+    if (last->policy == ADMISSION_ADDRESSES) PROBE(POLICY_TIGHTENED);
     const char *secret = public_key_is_none(&next->secret_key)                 ? "none"
                          : public_key_is(&next->secret_key, &last->secret_key) ? "unchanged"
                                                                                : "new";
@@ -278,7 +278,7 @@ void member_follow_members(struct member *member)
 void member_correct_own_entry(struct member *member)
 {
     time_ns now = member_now(member);
-    const struct replog_moment *moment = replog_moment(member->log);
+    const struct replog_time *moment = replog_time(member->log);
     struct member_change change;
     if (member->corrected || moment->leader == 0 || now < member->correct_after) return;
     member->corrected = !membership_differs(&member->membership, member->log, &change);
@@ -330,7 +330,7 @@ void member_start_log(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
     if (!member_config_fits(member->config, &member->state.members, member->state.member, text) ||
-        bootstrap_log(&member->bootstrap, &member->state, &member->log, text) != ERR_OK) {
+        startup_recover_log(&member->startup, &member->state, &member->log, text) != ERR_OK) {
         member_fail(member, text);
         return;
     }

@@ -51,9 +51,9 @@ void member_step_log(struct member *member, struct replog_event *event)
     member->handler->worked(member->user, work_done() - work);
     time_ns duration = loop_wall_clock(member->ports.loop) - began;
     member_warn_if_slow(member, "the CPU is slow or busy", "applying entries", duration);
-    if (duration >= SLOW_APPLY) member->figures.slow_applies++;
+    if (duration >= SLOW_APPLY) member->stats.slow_applies++;
     bool is_late = duration >= member->config->heartbeat_interval;
-    if (is_late && replog_moment(member->log)->leader == member->state.member) member->figures.late_heartbeats++;
+    if (is_late && replog_time(member->log)->leader == member->state.member) member->stats.late_heartbeats++;
 }
 
 void member_step(struct member *member, struct replog_event *event)

@@ -7,8 +7,8 @@
 #include "replog/running_member.h"
 
 #include "base/check.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "replog/running_member_internal.h"
 
 #include <stdio.h>
@@ -32,8 +32,8 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t file_byt
 {
     struct member *member = user;
     time_ns duration = member_now(member) - member->write_began;
-    duration_histogram_add(&member->figures.log_sync, duration);
-    recent_durations_add(&member->figures.recent_log_syncs, member_now(member), duration);
+    duration_histogram_add(&member->stats.log_sync, duration);
+    recent_durations_add(&member->stats.recent_log_syncs, member_now(member), duration);
     member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
     member->write_number = 0;
     if (member->failed || member->log == NULL) return;
@@ -45,8 +45,8 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t file_byt
 static void member_on_log_full(void *user, bool full)
 {
     struct member *member = user;
-    if (full) MARK(DISK_FULL);
-    if (!full) MARK(ROOM_AGAIN);
+    if (full) PROBE(DISK_FULL);
+    if (!full) PROBE(ROOM_AGAIN);
     member->lacks_room = full;
     if (full) {
         logger_error(member->ports.logger, "the disk is full: this member can't lead writes until there is room",
@@ -59,22 +59,22 @@ static void member_on_log_full(void *user, bool full)
     member_step(member, &event);
 }
 
-static void member_on_segment_damaged(void *user)
+static void member_on_segment_corrupt(void *user)
 {
     struct member *member = user;
-    repair_segment_damaged(&member->repair);
+    repair_segment_corrupt(&member->repair);
 }
 
 static const struct log_manager_handler log_handler = {.written = member_on_log_written,
                                                        .full = member_on_log_full,
                                                        .failed = member_on_failed,
-                                                       .damaged = member_on_segment_damaged};
+                                                       .corrupt = member_on_segment_corrupt};
 
 static void member_on_state_saved(void *user, uint64_t number)
 {
     struct member *member = user;
     time_ns duration = member_now(member) - member->save_began;
-    duration_histogram_add(&member->figures.state_sync, duration);
+    duration_histogram_add(&member->stats.state_sync, duration);
     member_warn_if_slow(member, "the disk is slow", "saving term and vote", duration);
     if (member->failed || member->log == NULL || number == SAVE_OF_STOP) return;
     struct replog_event event = {
@@ -109,7 +109,7 @@ static uint64_t log_tail(const struct member *member, raft_index index)
 {
     if (member->is_witness) return 0;
     uint64_t tail = member->config->log_tail_bytes;
-    if (replog_moment(member->log)->disk_full) return tail;
+    if (replog_time(member->log)->disk_full) return tail;
     struct raft_peer_status peers[MEMBERS_MAX];
     uint32_t count = replog_peers(member->log, peers);
     for (uint32_t i = 0; i < count; i++) {
@@ -137,7 +137,7 @@ static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_
 {
     struct member *member = user;
     if (member->failed || member->log == NULL) return;
-    member->figures.snapshots_made++;
+    member->stats.snapshots_made++;
     struct replog_event event = {.type = REPLOG_SNAPSHOT_SAVED, .index = index};
     member_step(member, &event);
     raft_index first = remove_log(member);
@@ -148,7 +148,7 @@ static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_
 static void member_on_snapshot_not_made(void *user, const char *text)
 {
     struct member *member = user;
-    MARK(SNAPSHOT_GIVEN_UP);
+    PROBE(SNAPSHOT_GIVEN_UP);
     log_manager_give_room(member->log_files); /* a full disk may be the reason */
     logger_warn(member->ports.logger, "a snapshot was given up", "cause=\"%s\"", text);
     repair_snapshot_failed(&member->repair, member_now(member));
@@ -188,8 +188,8 @@ static void member_on_log_reset(void *user)
         return;
     }
     member->stepped = true;
-    member->figures.snapshots_installed++;
-    MARK(SNAPSHOT_INSTALLED);
+    member->stats.snapshots_installed++;
+    PROBE(SNAPSHOT_INSTALLED);
     snapshot_handler_installed(member->snapshots, current_term(member));
     struct replog_status status;
     replog_status(member->log, &status);
@@ -215,7 +215,7 @@ static void member_on_snapshot_received(void *user, raft_index index, raft_term 
     (void)chain;
     if (member->failed || member->log == NULL) return;
     if (!replog_install_prepare(member->log)) {
-        if (member->is_witness) MARK(WITNESS_FETCHED_SNAPSHOT);
+        if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
         replog_load_abandon(member->log);
         snapshot_handler_installed(member->snapshots, current_term(member));
         return;
@@ -254,7 +254,7 @@ struct snapshot_handler *member_snapshots(const struct member *member)
 
 /* ---- the scrub, and repair ---- */
 
-static void member_on_bad_slot(void *user, enum damaged_file file, unsigned slot, const char *text)
+static void member_on_bad_slot(void *user, enum corrupt_file file, unsigned slot, const char *text)
 {
     struct member *member = user;
     if (!member->failed) repair_bad_slot(&member->repair, member->log, file, slot, text);
@@ -263,7 +263,7 @@ static void member_on_bad_slot(void *user, enum damaged_file file, unsigned slot
 static void member_on_bad_segment(void *user, uint64_t number, uint64_t offset, const char *text)
 {
     struct member *member = user;
-    log_manager_mark_damaged(member->log_files, number, offset, text);
+    log_manager_mark_corrupt(member->log_files, number, offset, text);
 }
 
 static void member_on_bad_snapshot(void *user, uint64_t epoch, const char *text)
@@ -345,7 +345,7 @@ static void save_state(struct member *member, const struct raft_save *save)
     membership_note_lives(&member->membership, member->log);
     note_addresses(member);
     member->save_began = member_now(member);
-    state_file_save(member->bootstrap.state_file, state, save->number);
+    state_file_save(member->startup.state_file, state, save->number);
 }
 
 /* Returns true if somebody may wait for the answer to this message. Nobody waits for the answer to an append that has
@@ -385,7 +385,7 @@ static void carry_out(struct member *member)
     for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
         /* Without the log after it, the snapshot wouldn't help. The peer gets one from the next leader. */
         if (member->is_witness && !witness_files_are_whole(&member->witness, member->log)) break;
-        if (member->is_witness) MARK(WITNESS_SENT_SNAPSHOT);
+        if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
         snapshot_handler_send(member->snapshots, effects->snapshot_peers[i], current_term(member));
     }
     if (member->carrying.snapshot_due && !member->failed) snapshot_handler_make(member->snapshots, member->log);
@@ -451,7 +451,7 @@ void member_tick(struct member *member)
     peers_tick(member->peers, now);
     if (member->failed) return;
     if (member->log == NULL) {
-        membership_report_founding(&member->membership, now);
+        membership_report_bootstrap(&member->membership, now);
         member_try_to_found(member);
         return;
     }
@@ -479,9 +479,9 @@ time_ns member_deadline(const struct member *member)
         deadlines[count++] = replog_deadline(member->log);
         deadlines[count++] = scrub_deadline(member->scrub);
         deadlines[count++] = repair_deadline(&member->repair, member_now(member));
-        if (replog_moment(member->log)->disk_full) deadlines[count++] = member_now(member) + LOG_SPACE_RETRY;
+        if (replog_time(member->log)->disk_full) deadlines[count++] = member_now(member) + LOG_SPACE_RETRY;
         if (member_is_forcing(member)) deadlines[count++] = member->forced_probe_until;
-        if (!member->corrected && replog_moment(member->log)->leader != 0) deadlines[count++] = member->correct_after;
+        if (!member->corrected && replog_time(member->log)->leader != 0) deadlines[count++] = member->correct_after;
     }
     time_ns earliest = deadlines[0];
     for (size_t i = 1; i < count; i++) {
@@ -532,22 +532,22 @@ struct member *member_new(struct member_config *config, const struct member_port
                                      .log = member->log_files,
                                      .snapshots = member->snapshots,
                                      .state_file = state_file,
-                                     .counts = &member->figures.damage};
+                                     .counts = &member->stats.corruption};
     member->is_witness = member_config_self(config)->witness;
     member->witness = (struct witness_files){.log = member->log_files,
                                              .snapshots = member->snapshots,
                                              .state_file = state_file,
                                              .state = &member->state,
                                              .log_bytes_max = config->witness_log_bytes_max};
-    member->bootstrap = (struct bootstrap){.config = config,
-                                           .members = &member->membership.members,
-                                           .ports = &member->ports,
-                                           .state_file = state_file,
-                                           .log = member->log_files,
-                                           .snapshots = member->snapshots,
-                                           .damage = &member->figures.damage,
-                                           .functions = functions,
-                                           .machine = machine};
+    member->startup = (struct startup){.config = config,
+                                       .members = &member->membership.members,
+                                       .ports = &member->ports,
+                                       .state_file = state_file,
+                                       .log = member->log_files,
+                                       .snapshots = member->snapshots,
+                                       .corruption = &member->stats.corruption,
+                                       .functions = functions,
+                                       .machine = machine};
     return member;
 }
 
@@ -562,7 +562,7 @@ void member_free(struct member *member)
     replog_effects_free(&member->carrying);
     replog_free(member->log);
     log_manager_free(member->log_files);
-    state_file_free(member->bootstrap.state_file);
+    state_file_free(member->startup.state_file);
     if (member->lock != NULL) disk_unlock(member->ports.disk, member->lock);
     mem_free(member);
 }
@@ -581,7 +581,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
 {
     text[0] = 0;
     enum error error = lock_data(member, text);
-    if (error == ERR_OK) error = bootstrap_state(&member->bootstrap, &member->state, text);
+    if (error == ERR_OK) error = startup_recover_state(&member->startup, &member->state, text);
     if (error != ERR_OK) return error;
     membership_begin(&member->membership);
     member_id self = member->state.member;
@@ -592,13 +592,13 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
         peers_note_address(member->peers, other->id, &other->peer_urls.items[0]);
     }
     if (member->state.cluster_id == 0) {
-        member->membership.report_at = member_now(member) + MEMBERSHIP_FOUNDING_REPORT_INTERVAL;
+        member->membership.report_at = member_now(member) + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
     } else {
         member_start_log(member);
     }
     if (member->failed) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", member->failed_text);
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     member->started = true;
     return ERR_OK;
@@ -630,7 +630,7 @@ void member_close(struct member *member)
 
 bool member_is_closed(struct member *member)
 {
-    bool is_idle = log_manager_idle(member->log_files) && state_file_idle(member->bootstrap.state_file) &&
+    bool is_idle = log_manager_idle(member->log_files) && state_file_idle(member->startup.state_file) &&
                    snapshot_handler_idle(member->snapshots) && scrub_idle(member->scrub);
     if (!is_idle) return false;
     if (member->state.stopped || member->log == NULL) return true;
@@ -638,13 +638,13 @@ bool member_is_closed(struct member *member)
     member->state.removed = member->removed;
     note_upgrade_wait(member);
     member->save_began = member_now(member);
-    state_file_save(member->bootstrap.state_file, &member->state, SAVE_OF_STOP);
+    state_file_save(member->startup.state_file, &member->state, SAVE_OF_STOP);
     return false;
 }
 
-void member_report(const struct member *member, struct member_figures *out)
+void member_report(const struct member *member, struct member_stats *out)
 {
-    *out = member->figures;
+    *out = member->stats;
     out->log_sync_lately = recent_durations_mean(&out->recent_log_syncs, member_now(member));
     out->peer_count = peers_report(member->peers, out->peers);
     out->key = member->membership.key;

@@ -12,7 +12,7 @@
  *     command isn't in the log before that entry. Terms in a log never decrease, so the command can't come later. A
  *     forwarded command names the only term in which it may be proposed.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/replog_internal.h"
 
 static struct pending_write *slot_of(struct replog *log, uint64_t sequence)
@@ -58,12 +58,12 @@ static void fail(struct replog *log, struct pending_write *write, enum error err
 /* Fails a write that may be in a log. */
 static void give_up(struct replog *log, struct pending_write *write, enum error error)
 {
-    struct replog_answer answer = {.request = write->what.request,
-                                   .error = error,
-                                   .given_up = entry_identity(write->what.entry),
-                                   .term = write->term};
+    struct replog_answer response = {.request = write->what.request,
+                                     .error = error,
+                                     .given_up = entry_identity(write->what.entry),
+                                     .term = write->term};
     log->proposals_failed++;
-    if (answer.request != 0) log->functions->answer(log->machine, &answer);
+    if (response.request != 0) log->functions->response(log->machine, &response);
     forget(log, write);
 }
 
@@ -216,7 +216,7 @@ static void dispatch(struct replog *log, const struct write *what, struct replog
 {
     struct raft_status status = raft_status(log->raft);
     if (status.leader == 0) {
-        MARK(WRITE_WAITS_FOR_LEADER);
+        PROBE(WRITE_WAITS_FOR_LEADER);
         wait_for_leader(log, what, next_try(log));
         return;
     }
@@ -247,28 +247,28 @@ static void dispatch(struct replog *log, const struct write *what, struct replog
 void requests_propose(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
 {
     struct waiting_writes *waiting = &log->waiting_writes;
-    enum error refused = ERR_OK;
+    enum error rejected = ERR_OK;
     struct write what = {.request = event->request,
                          .entry = event->entry,
                          .requester = event->requester,
                          .deadline = replog_request_deadline(log, event),
                          .owner = event->owner,
                          .share = share_of(&log->config, event)};
-    if (log->moment.diverged) refused = ERR_CORRUPT;
-    if (leads_with_full_disk(log) || requests_blocked_by_disk(log)) refused = ERR_NO_SPACE;
-    if (log->write_count + waiting->count >= log->config.requests_max) refused = ERR_OVERLOADED;
-    if (log->write_bytes > log->config.raft.unapplied_bytes_max) refused = ERR_OVERLOADED;
+    if (log->moment.diverged) rejected = ERR_DIVERGED;
+    if (leads_with_full_disk(log) || requests_blocked_by_disk(log)) rejected = ERR_NO_SPACE;
+    if (log->write_count + waiting->count >= log->config.requests_max) rejected = ERR_OVERLOADED;
+    if (log->write_bytes > log->config.raft.unapplied_bytes_max) rejected = ERR_OVERLOADED;
     if (waiting->count > 0 && waiting->bytes + event->entry->record_bytes > REPLOG_WAITING_BYTES_MAX) {
-        refused = ERR_OVERLOADED;
+        rejected = ERR_OVERLOADED;
     }
     if (what.owner != 0 && !shares_allow(&log->write_shares, what.owner, what.share, log->config.requests_max)) {
-        refused = ERR_OVERLOADED;
+        rejected = ERR_OVERLOADED;
     }
-    if (log->stopped) refused = ERR_SHUTTING_DOWN;
-    if (refused != ERR_OK) {
+    if (log->stopped) rejected = ERR_SHUTTING_DOWN;
+    if (rejected != ERR_OK) {
         entry_unref(event->entry);
         log->proposals_failed++;
-        replog_answer(log, event->request, refused);
+        replog_answer(log, event->request, rejected);
         return;
     }
     shares_take(&log->write_shares, what.owner, what.share);
@@ -300,14 +300,14 @@ enum error replog_propose_own(struct replog *log, struct entry *entry, struct re
 /* Tells a member that its forwarded command wasn't proposed here. This must be true for each copy of the message. So if
    this member has proposed the first copy, it doesn't answer the second one. If this member has refused the first copy,
    it doesn't propose the second one. */
-static void refuse_forward(struct replog *log, const struct peer_message *message, enum error reason,
+static void reject_forward(struct replog *log, const struct peer_message *message, enum error reason,
                            struct replog_effects *effects)
 {
     if (sessions_contains(&log->forwards_taken, message->from, message->incarnation, message->context)) return;
-    MARK(FORWARD_REFUSED);
+    PROBE(FORWARD_REJECTED);
     if (reason != ERR_BAD_REQUEST) {
-        sessions_make_room(&log->forwards_refused, raft_members(log->raft));
-        sessions_admit(&log->forwards_refused, message->from, message->incarnation, message->context);
+        sessions_make_room(&log->forwards_rejected, raft_members(log->raft));
+        sessions_admit(&log->forwards_rejected, message->from, message->incarnation, message->context);
     }
     struct peer_message reply = {.type = PEER_FORWARD_REPLY,
                                  .from = log->config.raft.self,
@@ -326,30 +326,31 @@ void requests_on_forward(struct replog *log, const struct peer_message *message,
     /* Sessions of removed members are forgotten (apply_committed.c), so no more of their commands may get into the
        log. */
     if (configuration_find(raft_members(log->raft), message->from) == NULL) {
-        refuse_forward(log, message, ERR_NO_LEADER, effects);
+        reject_forward(log, message, ERR_NO_LEADER, effects);
         return;
     }
     if (identity.origin == 0 || identity.origin != message->from || identity.sequence != message->context ||
         identity.incarnation != message->incarnation) {
         logger_error(log->logger, "refused an invalid forwarded command", "from=%016llx",
                      (unsigned long long)message->from);
-        refuse_forward(log, message, ERR_BAD_REQUEST, effects);
+        reject_forward(log, message, ERR_BAD_REQUEST, effects);
         return;
     }
     bool full = leads_with_full_disk(log);
     if (full || log->moment.diverged) {
-        refuse_forward(log, message, full ? ERR_NO_SPACE : ERR_CORRUPT, effects);
+        reject_forward(log, message, full ? ERR_NO_SPACE : ERR_DIVERGED, effects);
         return;
     }
     /* The message came twice, or the command was applied long ago. */
     if (sessions_contains(&log->sessions, identity.origin, identity.incarnation, identity.sequence)) return;
     enum error error = ERR_NO_LEADER;
-    bool refused = sessions_contains(&log->forwards_refused, identity.origin, identity.incarnation, identity.sequence);
-    if (!refused && message->term == raft_current_term(log->raft)) {
+    bool rejected =
+        sessions_contains(&log->forwards_rejected, identity.origin, identity.incarnation, identity.sequence);
+    if (!rejected && message->term == raft_current_term(log->raft)) {
         error = propose_here(log, entry_ref(message->entries[0]), message->requester, effects);
     }
     if (error != ERR_OK) {
-        refuse_forward(log, message, error, effects);
+        reject_forward(log, message, error, effects);
     } else {
         sessions_make_room(&log->forwards_taken, raft_members(log->raft));
         sessions_admit(&log->forwards_taken, identity.origin, identity.incarnation, identity.sequence);
@@ -368,7 +369,7 @@ void requests_on_forward_reply(struct replog *log, const struct peer_message *me
         return;
     }
     /* The command wasn't proposed, so it goes to the next leader, which may be known by now. */
-    MARK(FORWARDED_AGAIN);
+    PROBE(FORWARDED_AGAIN);
     struct raft_status status = raft_status(log->raft);
     postpone(log, write, status.leader == message->from ? next_try(log) : log->moment.now);
 }
@@ -474,7 +475,7 @@ void requests_new_term(struct replog *log, raft_term term)
     for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
         struct pending_write *write = find(log, sequence);
         if (write == NULL || write->term >= term || write->waits_for != 0) continue;
-        MARK(WRITE_LOST_WITH_LEADER);
+        PROBE(WRITE_LOST_WITH_LEADER);
         postpone(log, write, log->moment.now);
     }
 }
@@ -498,7 +499,7 @@ void requests_disown(struct replog *log, enum error error)
     }
 }
 
-void requests_refuse_waiting(struct replog *log, enum error error)
+void requests_reject_waiting(struct replog *log, enum error error)
 {
     struct waiting_writes *waiting = &log->waiting_writes;
     for (uint32_t i = 0; i < waiting->count; i++) fail_waiting(log, &waiting->items[i], error);

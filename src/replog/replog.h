@@ -46,7 +46,7 @@ struct replog_event;
 /* ---- the state machine ---- */
 
 /* Values that a machine may read whenever it is called. */
-struct replog_moment {
+struct replog_time {
     time_ns now;        /* the newest time that an event brought */
     raft_index applied; /* index of the last entry that was applied */
     raft_term applied_term;
@@ -110,7 +110,7 @@ struct replog_machine {
     bool (*is_over)(const void *machine, uint64_t what);
     /* Answers a request that `apply` hasn't answered: a read that can be served now, a command whose answer had to
        wait, or an error. */
-    void (*answer)(void *machine, const struct replog_answer *answer);
+    void (*response)(void *machine, const struct replog_answer *response);
 
     /* Returns ERR_OK if the requester (see replog_event) may change the members. Only the leader calls this function,
        when it has applied everything that is committed. NULL means that anybody may. */
@@ -124,7 +124,7 @@ struct replog_machine {
     /* Takes a PEER_MACHINE_REQUEST or PEER_MACHINE_REPLY. */
     void (*message)(void *machine, const struct peer_message *message, struct replog_effects *effects);
     /* Answers everything that waits in the machine with this error. */
-    void (*refuse)(void *machine, enum error error, struct replog_effects *effects);
+    void (*reject)(void *machine, enum error error, struct replog_effects *effects);
     /* Called when this member gives up the commands that it proposed and that aren't applied yet. The machine must not
        count on their effect. */
     void (*disown)(void *machine, struct replog_effects *effects);
@@ -152,7 +152,7 @@ struct replog_machine {
     /* Begins to load a snapshot beside the state that serves. `header` is borrowed. */
     void (*load_begin)(void *machine, const struct snapshot_header *header);
     enum error (*load_chunk)(void *machine, uint8_t type, struct bytes payload);
-    /* Called after the last chunk. Returns ERR_OK or ERR_DAMAGED. */
+    /* Called after the last chunk. Returns ERR_OK or ERR_CORRUPT_FILE. */
     enum error (*load_finish)(void *machine);
     /* Called after load_finish: replaces the old state by the loaded one. */
     void (*load_take)(void *machine);
@@ -283,7 +283,7 @@ void replog_free(struct replog *log);
 
 /*
  * Loads a snapshot, at recovery or, from a leader, while serving. The caller passes the chunks in order, without END.
- * The old state serves until the load is finished. `header` is borrowed. Errors: ERR_DAMAGED, ERR_BAD_VERSION,
+ * The old state serves until the load is finished. `header` is borrowed. Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION,
  * ERR_WRONG_CLUSTER; after an error, call replog_load_abandon.
  */
 enum error replog_load_begin(struct replog *log, const struct snapshot_header *header);
@@ -345,7 +345,7 @@ void replog_fetch_snapshot(struct replog *log, struct snapshot_wish wish);
 /* ---- for the machine ---- */
 
 /* Both pointers are valid for the lifetime of the log. */
-const struct replog_moment *replog_moment(const struct replog *log);
+const struct replog_time *replog_time(const struct replog *log);
 const struct replog_config *replog_settings(const struct replog *log);
 /* Proposes a command of the machine itself, for which no request waits. The entry is moved. Returns ERR_NO_LEADER or
    ERR_OVERLOADED on failure. On success, effects->raft.proposed_index has the command's index. The command takes effect

@@ -128,7 +128,7 @@ struct replog {
     void *machine;
     struct logger *logger;
     struct raft *raft; /* NULL before replog_boot */
-    struct replog_moment moment;
+    struct replog_time moment;
     struct sessions sessions;
 
     time_ns awake_at;           /* time of the last event */
@@ -161,7 +161,7 @@ struct replog {
     /* Commands that this member proposed for others in this life; not replicated. */
     struct sessions forwards_taken;
     /* Commands that this member refused to propose for others. */
-    struct sessions forwards_refused;
+    struct sessions forwards_rejected;
 
     /* Reads. */
     struct reader_list gathered; /* reads that wait for the next barrier */
@@ -279,7 +279,7 @@ void requests_after_install(struct replog *log);
 /* Fails all commands under way. Commands that wait for a leader aren't under way. */
 void requests_disown(struct replog *log, enum error error);
 /* Fails the commands that wait for a leader. */
-void requests_refuse_waiting(struct replog *log, enum error error);
+void requests_reject_waiting(struct replog *log, enum error error);
 time_ns requests_deadline(const struct replog *log);
 void requests_free(struct replog *log);
 
@@ -337,7 +337,7 @@ void finish_upgrade(struct replog *log, struct replog_effects *effects);
 /* Puts the empty machine in the place of the host's. */
 void witness_begin(struct replog *log);
 /* Takes a message for the machine. */
-void witness_refuse_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects);
+void witness_reject_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects);
 /* witness_tell adds to outgoing messages what a witness and its leader say to each other. witness_hear takes that from a
    message that raft has stepped. */
 void witness_tell(const struct replog *log, struct replog_effects *effects);

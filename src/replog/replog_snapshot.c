@@ -2,14 +2,14 @@
    replog/snapshot/snapshot.h. */
 #include "replog/replog_internal.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
 /* ---- making ---- */
 
 enum error replog_snapshot_begin(struct replog *log, uint64_t snapshot_id, struct snapshot_header *header)
 {
     struct raft_status status = raft_status(log->raft);
-    const struct replog_moment *moment = &log->moment;
+    const struct replog_time *moment = &log->moment;
     CHECK(!log->config.raft.witness); /* its empty state must never reach anybody */
     /* Contract rule 5: the index of a snapshot is locally durable. */
     bool durable = moment->applied <= status.durable_index;
@@ -74,7 +74,7 @@ enum error replog_load_begin(struct replog *log, const struct snapshot_header *h
 {
     CHECK(!log->loading);
     if (header->cluster_id != log->config.cluster_id) return ERR_WRONG_CLUSTER;
-    if (header->members.count == 0 || header->index == 0) return ERR_DAMAGED;
+    if (header->members.count == 0 || header->index == 0) return ERR_CORRUPT_FILE;
     log->loading = true;
     log->load_header = *header;
     log->load_sessions_seen = false;
@@ -87,7 +87,7 @@ enum error replog_load_chunk(struct replog *log, uint8_t type, struct bytes payl
 {
     CHECK(log->loading);
     if (type != SNAPSHOT_CHUNK_SESSIONS) return log->functions->load_chunk(log->machine, type, payload);
-    if (log->load_sessions_seen) return ERR_DAMAGED;
+    if (log->load_sessions_seen) return ERR_CORRUPT_FILE;
     log->load_sessions_seen = true;
     return sessions_decode(&log->load_sessions, payload);
 }
@@ -95,7 +95,7 @@ enum error replog_load_chunk(struct replog *log, uint8_t type, struct bytes payl
 static enum error finish_load(struct replog *log)
 {
     CHECK(log->loading);
-    return log->load_sessions_seen ? log->functions->load_finish(log->machine) : ERR_DAMAGED;
+    return log->load_sessions_seen ? log->functions->load_finish(log->machine) : ERR_CORRUPT_FILE;
 }
 
 /* Replaces the old state by the loaded one. */
@@ -144,9 +144,9 @@ bool replog_install_prepare(struct replog *log)
     struct raft_status status = raft_status(log->raft);
     /* If the log has caught up in the meantime, its entries after the snapshot may be acknowledged, and must stay. */
     bool in_log = raft_term_at(log->raft, header->index) == header->term;
-    if (status.commit >= header->index || in_log) MARK(SNAPSHOT_NOT_NEEDED);
+    if (status.commit >= header->index || in_log) PROBE(SNAPSHOT_NOT_NEEDED);
     if (status.commit >= header->index || in_log) return false;
-    if (status.last_index >= header->index) MARK(SNAPSHOT_OVER_CONFLICT);
+    if (status.last_index >= header->index) PROBE(SNAPSHOT_OVER_CONFLICT);
     log->installing = true;
     struct replog_effects none = {0};
     struct raft_event event = {.type = RAFT_INSTALL_BEGIN};

@@ -23,7 +23,7 @@ void replog_step_raft(struct replog *log, struct raft_event *event, struct replo
 void replog_answer(struct replog *log, uint64_t request, enum error error)
 {
     if (request == 0) return;
-    log->functions->answer(log->machine, &(struct replog_answer){.request = request, .error = error});
+    log->functions->response(log->machine, &(struct replog_answer){.request = request, .error = error});
 }
 
 struct peer_view *replog_peer_view(struct replog *log, member_id id)
@@ -71,7 +71,7 @@ void replog_note_applied(struct replog *log)
 
 /* ---- status ---- */
 
-const struct replog_moment *replog_moment(const struct replog *log)
+const struct replog_time *replog_time(const struct replog *log)
 {
     return &log->moment;
 }

@@ -1,7 +1,7 @@
 /* replog_step.c - starts the log, and hands each event to the files that handle it. */
 #include "replog/replog_internal.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
 /* ---- life ---- */
 
@@ -17,7 +17,7 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
     log->members = *config->raft.members;
     sessions_init(&log->sessions, 0);
     sessions_init(&log->forwards_taken, 0);
-    sessions_init(&log->forwards_refused, 0);
+    sessions_init(&log->forwards_rejected, 0);
     log->writes = mem_alloc_zero(REQUEST_SLOTS * sizeof log->writes[0]);
     log->apply_left = UINT64_MAX; /* no time limit during recovery */
     log->next_sequence = 1;
@@ -41,7 +41,7 @@ void replog_free(struct replog *log)
     raft_free(log->raft);
     sessions_free(&log->sessions);
     sessions_free(&log->forwards_taken);
-    sessions_free(&log->forwards_refused);
+    sessions_free(&log->forwards_rejected);
     mem_free(log);
 }
 
@@ -99,7 +99,7 @@ static void on_message(struct replog *log, const struct peer_message *message, s
         return;
     }
     if (log->config.raft.witness && (message->type == PEER_MACHINE_REQUEST || message->type == PEER_MACHINE_REPLY)) {
-        witness_refuse_request(log, message, effects);
+        witness_reject_request(log, message, effects);
         return;
     }
     if (message->type == PEER_MACHINE_REQUEST || (message->type == PEER_MACHINE_REPLY && message->rejected)) {
@@ -135,7 +135,7 @@ static void notice_standstill(struct replog *log, struct replog_effects *effects
     bool stood_still = log->awake_at != 0 && now > expected + log->config.raft.heartbeat_interval;
     log->awake_at = now;
     if (!stood_still) return;
-    MARK(STOOD_STILL);
+    PROBE(STOOD_STILL);
     struct raft_event event = {.type = RAFT_STOOD_STILL};
     replog_step_raft(log, &event, effects);
 }
@@ -206,9 +206,9 @@ static void pass_on(struct replog *log, enum raft_event_type type, const struct 
    snapshot instead, so it always tries again. */
 static void on_log_read(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
 {
-    struct replog_event answer = *event;
-    answer.rejected = event->entry_count == 0 && (log->snapshot_index == 0 || log->config.raft.witness);
-    pass_on(log, RAFT_LOG_READ, &answer, effects);
+    struct replog_event response = *event;
+    response.rejected = event->entry_count == 0 && (log->snapshot_index == 0 || log->config.raft.witness);
+    pass_on(log, RAFT_LOG_READ, &response, effects);
 }
 
 static void begin_later_life(struct replog *log, uint64_t incarnation, struct replog_effects *effects)
@@ -256,15 +256,15 @@ static void on_stop(struct replog *log, struct replog_effects *effects)
 {
     log->stopped = true;
     requests_disown(log, ERR_TIMEOUT);
-    requests_refuse_waiting(log, ERR_SHUTTING_DOWN);
-    log->functions->refuse(log->machine, ERR_SHUTTING_DOWN, effects);
+    requests_reject_waiting(log, ERR_SHUTTING_DOWN);
+    log->functions->reject(log->machine, ERR_SHUTTING_DOWN, effects);
     reads_stop(log, ERR_SHUTTING_DOWN, effects);
 }
 
 static void pass_to_machine(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
 {
     if (log->stopped || log->moment.diverged) {
-        replog_answer(log, event->request, log->stopped ? ERR_SHUTTING_DOWN : ERR_CORRUPT);
+        replog_answer(log, event->request, log->stopped ? ERR_SHUTTING_DOWN : ERR_DIVERGED);
         return;
     }
     CHECK(!log->config.raft.witness);

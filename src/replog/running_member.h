@@ -33,7 +33,7 @@ struct member_handler {
        becomes ADMISSION_CREDENTIALS. Only called once the member has its log, and never on a witness. May be NULL. */
     bool (*has_users)(void *user);
     /* Appends what this member tells the others about itself, at most PEER_REPORT_BYTES_MAX bytes. They find it in
-       peer_figures. Called for each Status message, about twice a second. May be NULL. */
+       peer_stats. Called for each Status message, about twice a second. May be NULL. */
     void (*report)(void *user, struct buffer *out);
     /* Called when the member takes part in its cluster. From then on member_log doesn't return NULL. Not called if the
        member already takes part when member_start returns. */
@@ -50,7 +50,7 @@ struct member *member_new(struct member_config *config, const struct member_port
    machine must outlive the member. */
 void member_free(struct member *member);
 
-/* Recovers the member from its files. Errors: ERR_LOCKED, ERR_DAMAGED, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION; then
+/* Recovers the member from its files. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION; then
    `text` says what happened, where, and what to do. */
 enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES]);
 /* Listens for the other members, and connects to them. Call it after member_start. Errors: ERR_ADDRESS_IN_USE, …; the
@@ -99,21 +99,21 @@ bool member_is_closed(struct member *member);
 struct snapshot_handler *member_snapshots(const struct member *member);
 
 /* For metrics and status. */
-struct member_figures {
-    struct peer_figures peers[MEMBERS_MAX];
+struct member_stats {
+    struct peer_stats peers[MEMBERS_MAX];
     uint32_t peer_count;
     struct public_key key, secret_key; /* this node's own; the second is none if its settings have no secret */
     uint64_t log_bytes, snapshot_bytes;
     uint64_t snapshots_made, snapshots_installed;
     uint64_t scrub_passes, scrub_bytes;
     time_ns last_scrub; /* when the last pass ended, since 1970; 0 if there is none */
-    struct damage_counts damage;
+    struct corruption_counts corruption;
     struct duration_histogram log_sync, state_sync;
     struct recent_durations recent_log_syncs;
     time_ns log_sync_lately;  /* their mean */
     uint64_t slow_applies;    /* steps that took 100 ms or more, as etcd counts them */
     uint64_t late_heartbeats; /* steps of a leader that took longer than the heartbeat interval */
 };
-void member_report(const struct member *member, struct member_figures *out);
+void member_report(const struct member *member, struct member_stats *out);
 
 #endif

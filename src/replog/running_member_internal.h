@@ -24,7 +24,7 @@ struct member {
     void *user;
 
     struct disk_lock *lock;
-    struct bootstrap bootstrap;
+    struct startup startup;
     struct raft_state state; /* as last saved, or as being saved */
     struct membership membership;
     struct vetting vetting;
@@ -41,7 +41,7 @@ struct member {
     struct witness_files witness;
     struct replog *log;
     struct peers *peers;
-    struct member_figures figures; /* only the figures that these files count */
+    struct member_stats stats; /* only the figures that these files count */
 
     struct replog_effects effects;  /* of the steps in this turn */
     struct replog_effects carrying; /* the effects being carried out; both structs are swapped each time */

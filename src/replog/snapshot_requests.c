@@ -16,9 +16,9 @@ void snapshot_note_due(struct replog *log, struct replog_effects *effects)
 
 static void answer_want(struct replog *log, uint64_t request)
 {
-    struct replog_answer answer = {
+    struct replog_answer response = {
         .request = request, .index = log->snapshot_index, .position = log->snapshot_position};
-    log->functions->answer(log->machine, &answer);
+    log->functions->response(log->machine, &response);
 }
 
 void snapshot_want(struct replog *log, uint64_t request)

@@ -12,7 +12,7 @@
  * next one, which the witness keeps as a file. So the witness always has everything that a data member lacks, unless this
  * member has lost something that it had acknowledged.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/replog_internal.h"
 
 /* ---- the empty machine ---- */
@@ -46,7 +46,7 @@ static void empty_step(void *machine, struct replog_effects *effects)
     (void)machine, (void)effects;
 }
 
-static void empty_refuse(void *machine, enum error error, struct replog_effects *effects)
+static void empty_reject(void *machine, enum error error, struct replog_effects *effects)
 {
     (void)machine, (void)error, (void)effects;
 }
@@ -80,8 +80,8 @@ void witness_begin(struct replog *log)
         .read = empty_read,
         .weigh = empty_number,
         .apply = empty_apply,
-        .answer = log->functions->answer, /* for health checks */
-        .refuse = empty_refuse,
+        .response = log->functions->response, /* for health checks */
+        .reject = empty_reject,
         .disown = empty_step,
         .tick = empty_step,
         .turn = empty_step,
@@ -98,7 +98,7 @@ void witness_begin(struct replog *log)
     log->functions = &log->empty_machine;
 }
 
-void witness_refuse_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects)
+void witness_reject_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects)
 {
     if (request->type != PEER_MACHINE_REQUEST) return;
     struct peer_message reply = {.type = PEER_MACHINE_REPLY,
@@ -199,7 +199,7 @@ void witness_supply(struct replog *log, struct replog_effects *effects)
         if (log->snapshot_index >= peer_view->wish.index) {
             raft_effects_add_snapshot_peer(&effects->raft, peer_view->id);
         } else if (peer_view->wish.urgent && log->moment.applied >= peer_view->wish.index) {
-            MARK(SNAPSHOT_FOR_WITNESS);
+            PROBE(SNAPSHOT_FOR_WITNESS);
             log->witness_waits = true;
         }
     }

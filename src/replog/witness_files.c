@@ -1,6 +1,6 @@
 #include "replog/witness_files.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
 raft_index witness_files_covered(const struct witness_files *files)
 {
@@ -22,18 +22,18 @@ static struct snapshot_wish wish_of(const struct witness_files *files, const str
                                     raft_index oldest_end)
 {
     const struct snapshot_metadata *kept = snapshot_handler_current(files->snapshots);
-    raft_index covered = witness_files_covered(files), damaged_until;
+    raft_index covered = witness_files_covered(files), corrupt_until;
     bool is_lost = kept->index == 0 && snapshot_handler_lost(files->snapshots)->any;
     if (is_lost || snapshot_handler_renewing(files->snapshots)) {
         return (struct snapshot_wish){covered > 0 ? covered : 1, .urgent = true};
     }
-    if (log_manager_damage(files->log, &damaged_until) > 0 && damaged_until > covered) {
-        return (struct snapshot_wish){damaged_until, .urgent = true};
+    if (log_manager_corruption(files->log, &corrupt_until) > 0 && corrupt_until > covered) {
+        return (struct snapshot_wish){corrupt_until, .urgent = true};
     }
     /* If the data members have these entries, the base is about to pass them. */
     if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_wish){0};
     uint64_t bytes = log_manager_bytes(files->log);
-    bool is_full = replog_moment(replog)->disk_full, is_long = bytes > files->log_bytes_max && bytes > kept->size_bytes;
+    bool is_full = replog_time(replog)->disk_full, is_long = bytes > files->log_bytes_max && bytes > kept->size_bytes;
     return (struct snapshot_wish){is_full || is_long ? oldest_end : 0, .urgent = is_full};
 }
 
@@ -43,7 +43,7 @@ static bool move_base(struct witness_files *files, const struct replog *replog, 
 {
     struct replog_status status;
     replog_status(replog, &status);
-    const struct replog_moment *moment = replog_moment(replog);
+    const struct replog_time *moment = replog_time(replog);
     if (oldest_end <= files->state->base.index || oldest_end > moment->applied) return false;
     if (files->next.index < oldest_end) {
         files->next = (struct log_base){moment->applied, moment->applied_term, replog_applied_chain(replog)};
@@ -52,7 +52,7 @@ static bool move_base(struct witness_files *files, const struct replog *replog, 
         return false;
     /* The raft state must have the members of the entries that go. */
     if (files->state->members.index < status.members->index) return false;
-    MARK(WITNESS_DROPPED_LOG);
+    PROBE(WITNESS_DROPPED_LOG);
     files->state->base = files->next;
     return true;
 }
@@ -61,7 +61,7 @@ enum witness_action witness_files_next(struct witness_files *files, struct replo
 {
     raft_index oldest_end = log_manager_oldest_end(files->log);
     replog_fetch_snapshot(replog, wish_of(files, replog, oldest_end));
-    bool is_covered = oldest_end <= witness_files_covered(files) && oldest_end <= replog_moment(replog)->applied;
+    bool is_covered = oldest_end <= witness_files_covered(files) && oldest_end <= replog_time(replog)->applied;
     if (oldest_end > 0 && is_covered) return WITNESS_REMOVE_LOG;
     return move_base(files, replog, oldest_end) ? WITNESS_SAVE_STATE : WITNESS_NOTHING;
 }

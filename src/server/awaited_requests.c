@@ -125,7 +125,7 @@ static struct awaited_request end_recheck(struct awaited_requests *requests, str
     return request;
 }
 
-static enum error refuse(const struct awaited_requests *requests, const struct awaited_request *request,
+static enum error reject(const struct awaited_requests *requests, const struct awaited_request *request,
                          enum error error)
 {
     if (error == ERR_TOO_MANY_LEASES) requests->api->host->over_budget[API_BUDGET_LEASES]++;
@@ -146,7 +146,7 @@ static enum error begin_recheck(struct awaited_requests *requests, uint64_t numb
     enum error error = requests->submit(requests->user, number | RECHECK_BIT, &barrier);
     if (error == ERR_OK) return ERR_OK;
     end_recheck(requests, recheck);
-    return refuse(requests, request, error);
+    return reject(requests, request, error);
 }
 
 /* Takes the result of a barrier. Returns false if the request that waited for it is under way now. */
@@ -161,7 +161,7 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
     struct awaited_request request = end_recheck(requests, recheck);
     if (result->error == ERR_OK) result->error = authorize(requests->api, &request, false);
     if (result->error != ERR_OK) {
-        refuse(requests, &request, result->error);
+        reject(requests, &request, result->error);
     } else {
         result->error = requests->submit(requests->user, result->request, &request);
     }
@@ -182,7 +182,7 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
         (error == ERR_DENIED && shares_allow(&requests->recheck_shares, owner, 0, RECHECK_BYTES_MAX))) {
         return begin_recheck(requests, number, request);
     }
-    return refuse(requests, request, error); /* an unknown caller causes no more work than this */
+    return reject(requests, request, error); /* an unknown caller causes no more work than this */
 }
 
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
@@ -216,7 +216,7 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
     if (key_count > 1) store_prefetch(kv_store(requests->api->kv), keys, key_count);
 }
 
-static void answer(struct awaited_requests *requests, struct pending *pending, const struct kv_result *result)
+static void response(struct awaited_requests *requests, struct pending *pending, const struct kv_result *result)
 {
     struct flow *flow = pending->flow;
     uint64_t begun = scheduler_work(&requests->scheduler);
@@ -234,7 +234,7 @@ void awaited_requests_answer(struct awaited_requests *requests, struct kv_result
     if (scheduler_budget(&requests->scheduler, pending->flow) == 0) {
         scheduler_postpone(&requests->scheduler, pending->flow, result);
     } else {
-        answer(requests, pending, result);
+        response(requests, pending, result);
     }
 }
 
@@ -244,7 +244,7 @@ bool awaited_requests_answer_postponed(struct awaited_requests *requests)
     struct kv_result result;
     if (!scheduler_next(&requests->scheduler, &flow, &result)) return false;
     struct pending *pending = find(requests, result.request);
-    if (pending != NULL) answer(requests, pending, &result);
+    if (pending != NULL) response(requests, pending, &result);
     kv_outcome_free(result.outcome);
     return true;
 }

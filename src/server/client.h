@@ -33,7 +33,7 @@ struct http_call_functions {
     /* Returns the buffer for a whole answer. */
     struct buffer *(*out)(struct http_call *call);
     /* The whole answer is in `out`. */
-    void (*answer)(struct http_call *call, struct buffer *out);
+    void (*response)(struct http_call *call, struct buffer *out);
     /* The answer comes in pieces, through call->api.carrier. */
     void (*open_stream)(struct http_call *call);
     void (*submit)(struct http_call *call, const struct awaited_request *request);
@@ -266,7 +266,7 @@ void client_http1_sweep(struct client_connection *client, time_ns now);
 /* The node stops: the answer under way is the last one. An answer that doesn't end by itself is ended. */
 void client_http1_stop(struct client_connection *client);
 /* Answers with an error. The connection ends after that. */
-void client_http1_refuse(struct client_connection *client, enum error error);
+void client_http1_reject(struct client_connection *client, enum error error);
 
 /* ---- client_http2.c ---- */
 void client_http2_open(struct client_connection *client);

@@ -155,7 +155,7 @@ static bool client_http1_on_hold(struct http_call *call, const struct http1_requ
 }
 
 static const struct http_call_functions functions = {.out = client_http1_on_out,
-                                                     .answer = client_http1_on_answer,
+                                                     .response = client_http1_on_answer,
                                                      .open_stream = client_http1_on_open_stream,
                                                      .submit = client_http1_on_wait,
                                                      .hold = client_http1_on_hold};
@@ -171,10 +171,10 @@ static void client_http1_on_result(struct pending *pending, const struct kv_resu
 
 /* ---- requests ---- */
 
-void client_http1_refuse(struct client_connection *client, enum error error)
+void client_http1_reject(struct client_connection *client, enum error error)
 {
     client_audit_unreadable(client, error);
-    api_refuse(&client->http1->call.api, error, &client->out);
+    api_reject(&client->http1->call.api, error, &client->out);
     client->closing = true;
     client_mark_dirty(client);
 }
@@ -217,7 +217,7 @@ void client_http1_go_on(struct client_connection *client)
         if (error == ERR_NOT_READY) break;
         if (error != ERR_OK) {
             client->clients->failed++;
-            client_http1_refuse(client, error);
+            client_http1_reject(client, error);
             return;
         }
         work_add(WORK_REQUEST);

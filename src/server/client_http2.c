@@ -31,7 +31,7 @@
 struct plain_request {
     struct http_call call;
     struct client_call *owner;
-    struct http_answer answer;
+    struct http_response response;
 };
 
 /* A gRPC call, or a plain request, under way. */
@@ -328,7 +328,7 @@ static void client_http2_on_announce(void *user, uint64_t size_bytes)
 static void finish(struct client_call *call, enum grpc_status status, struct bytes text)
 {
     if (status != GRPC_OK) call->client->clients->failed++;
-    if (status != GRPC_OK) audit_refused_grpc(call->caller.audit, status, text);
+    if (status != GRPC_OK) audit_rejected_grpc(call->caller.audit, status, text);
     count_end(call, status);
     grpc_finish(call->http, status, text);
     notify_output(call->client);
@@ -414,7 +414,7 @@ static void fail(struct client_call *call, enum etcd_error error)
 }
 
 /* Sends the answer to a unary call. */
-static void answer(struct client_call *call, struct buffer *out)
+static void response(struct client_call *call, struct buffer *out)
 {
     if (call->etcd.status != GRPC_OK) {
         finish(call, call->etcd.status, bytes_of_string(call->etcd.text));
@@ -441,7 +441,7 @@ static bool lacks_a_leader(const struct clients *clients)
 {
     const struct api *api = clients->api;
     if (api->replog == NULL) return true;
-    if (replog_moment(api->replog)->leader != 0) return false;
+    if (replog_time(api->replog)->leader != 0) return false;
     return clients->leader_is_away || (api->reaches_quorum != NULL && !api->reaches_quorum(api->user));
 }
 
@@ -504,7 +504,7 @@ static bool begin(struct client_call *call, struct bytes token)
         fail(call, rejection);
         return true;
     }
-    if (call->method->stream != NULL && !call->method->one_answer) grpc_begin(call->http);
+    if (call->method->stream != NULL && !call->method->one_response) grpc_begin(call->http);
     return identify(call, token, NULL);
 }
 
@@ -573,7 +573,7 @@ static void client_http2_on_call(void *user, struct http2_stream *http, const st
 static void go_on(struct client_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
 {
     if (wait == API_DONE) {
-        answer(call, out);
+        response(call, out);
     } else if (wait == API_STREAM) { /* the answer is too large to be made at once */
         open_stream(call);
         etcd_stream_message(call->stream, message);
@@ -630,7 +630,7 @@ static void client_http2_on_closed(void *user, struct http2_stream *http, uint32
     (void)user;
     (void)error;
     struct client_call *call = http2_stream_user(http);
-    if (grpc_refusal(http) != ERR_OK) audit_refused(call->caller.audit, grpc_refusal(http));
+    if (grpc_rejection(http) != ERR_OK) audit_rejected(call->caller.audit, grpc_rejection(http));
     call_free(call);
 }
 
@@ -671,9 +671,9 @@ static void client_http2_on_answer(struct http_call *http_call, struct buffer *b
     struct client_connection *client = http_call->client;
     if (http2_is_full(http2_of(client)) && body->size > ETCD_SMALL_BYTES_MAX && !plain->owner->proposed) {
         buffer_clear(body);
-        api_refuse(&http_call->api, ERR_OVERLOADED, body);
+        api_reject(&http_call->api, ERR_OVERLOADED, body);
     }
-    http2_respond(plain->owner->http, &plain->answer, buffer_bytes(body));
+    http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
     client->http2->greeted = true;
     notify_output(client);
 }
@@ -702,7 +702,7 @@ static bool client_http2_on_hold_request(struct http_call *http_call, const stru
 }
 
 static const struct http_call_functions plain_functions = {.out = client_http2_on_out,
-                                                           .answer = client_http2_on_answer,
+                                                           .response = client_http2_on_answer,
                                                            .open_stream = client_http2_on_open_stream,
                                                            .submit = client_http2_on_wait,
                                                            .hold = client_http2_on_hold_request};
@@ -723,7 +723,7 @@ static void client_http2_on_http_request(void *user, struct http2_stream *stream
     plain->call = (struct http_call){
         .functions = &plain_functions,
         .client = client,
-        .api = {.carrier = &body_carrier, .carrier_user = call, .answer = &plain->answer},
+        .api = {.carrier = &body_carrier, .carrier_user = call, .response = &plain->response},
     };
     http2_stream_set_user(stream, call);
     http_call_begin(&plain->call, request);

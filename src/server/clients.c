@@ -8,9 +8,9 @@
 /* If a connection was sent more than this in a turn, the rest waits for the next turn. */
 #define TURN_BYTES_MAX (1024u * 1024)
 /* The work that flushes may take in a turn (base/work.h). Clients that ask for little are flushed even after that. */
-#define FLUSH_WORK_MAX (4u * WORK_SLICE_MAX)
+#define FLUSH_WORK_MAX (4u * WORK_STEP_MAX)
 /* About how much work is done for a client that had to wait, before the next one comes (scheduler.h). */
-#define QUANTUM_WORK (WORK_SLICE_MAX / 2)
+#define QUANTUM_WORK (WORK_STEP_MAX / 2)
 /* If the answers since the last flush exceed this, they are flushed before the end of the turn. */
 #define GATHERED_BYTES_MAX (4u * 1024 * 1024)
 /* A connection is reset if it took no byte for this time, although some were waiting. */
@@ -446,7 +446,7 @@ void clients_free(struct clients *clients)
 static void look_for_leader(struct clients *clients, time_ns now)
 {
     const struct replog *replog = clients->api->replog;
-    if (replog == NULL || replog_moment(replog)->leader != 0) clients->leader_seen = now;
+    if (replog == NULL || replog_time(replog)->leader != 0) clients->leader_seen = now;
     time_ns without = now - clients->leader_seen;
     clients->leader_is_away = without >= clients->config->member.election_timeout;
     clients->leader_is_lost = without >= 3 * clients->config->member.election_timeout;
@@ -505,7 +505,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
         if (now >= client->active + clients->config->idle_timeout) client_drop(client);
     } else if (client->receiving && now >= client->active + request_time_max(client)) {
         if (client->http1 == NULL) client_http1_open(client); /* the client sent the first bytes of HTTP/2's preface */
-        client_http1_refuse(client, ERR_SLOW_CLIENT);
+        client_http1_reject(client, ERR_SLOW_CLIENT);
     } else if (is_idle_too_long(client, now)) {
         client->closing = true;
         client_mark_dirty(client);

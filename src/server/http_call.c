@@ -18,7 +18,7 @@ static void proceed(struct http_call *call, enum api_wait wait, struct buffer *o
     if (wait == API_DONE) {
         audit_answered(call->api.awaited_request.caller.audit);
         end_audit(call);
-        call->functions->answer(call, out);
+        call->functions->response(call, out);
     } else if (wait == API_STREAM) {
         call->functions->open_stream(call);
     } else {

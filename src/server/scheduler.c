@@ -50,10 +50,10 @@ static void stand_in_line(struct scheduler *scheduler, struct flow *flow)
 
 static struct kv_result take_first(struct flow *flow)
 {
-    struct postponed_result *answer = STAILQ_FIRST(&flow->postponed);
-    struct kv_result result = answer->result;
+    struct postponed_result *response = STAILQ_FIRST(&flow->postponed);
+    struct kv_result result = response->result;
     STAILQ_REMOVE_HEAD(&flow->postponed, next);
-    mem_free(answer);
+    mem_free(response);
     return result;
 }
 
@@ -105,10 +105,10 @@ uint64_t scheduler_budget(const struct scheduler *scheduler, const struct flow *
 
 void scheduler_postpone(struct scheduler *scheduler, struct flow *flow, struct kv_result *result)
 {
-    struct postponed_result *answer = mem_alloc(sizeof *answer);
-    *answer = (struct postponed_result){.due = scheduler->number + scheduler->is_ending, .result = *result};
+    struct postponed_result *response = mem_alloc(sizeof *response);
+    *response = (struct postponed_result){.due = scheduler->number + scheduler->is_ending, .result = *result};
     result->outcome = NULL;
-    STAILQ_INSERT_TAIL(&flow->postponed, answer, next);
+    STAILQ_INSERT_TAIL(&flow->postponed, response, next);
     if (flow->place == FLOW_IDLE) stand_in_line(scheduler, flow);
 }
 

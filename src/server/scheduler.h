@@ -9,7 +9,7 @@
  *     busy flows                        ──▶ D  E        while both kinds wait, one result in four is for one of these
  *
  * So nobody has to wait until all requests of others are answered. The wait is a turn or two, and the time for work that
- * can't be divided. Such work is limited where it is done, to about WORK_SLICE_MAX, or to TXN_WORK_MAX in a transaction.
+ * can't be divided. Such work is limited where it is done, to about WORK_STEP_MAX, or to TXN_WORK_MAX in a transaction.
  *
  * Postponed results of one flow keep their order. A read that was postponed is answered from the current store, which is
  * never older than what was requested.
@@ -23,13 +23,13 @@
 #include "kv/kv.h"
 
 /* The budget of a turn, about 8 ms. */
-#define TURN_WORK_MAX (8u * WORK_SLICE_MAX)
+#define TURN_WORK_MAX (8u * WORK_STEP_MAX)
 /* An additional budget for flows that had little work lately. */
-#define TURN_LITTLE_WORK_MAX (2u * WORK_SLICE_MAX)
+#define TURN_LITTLE_WORK_MAX (2u * WORK_STEP_MAX)
 /* The least work that is done for postponed results at the end of a turn, even if the budget was used up before. */
-#define TURN_POSTPONED_WORK_MIN (2u * WORK_SLICE_MAX)
+#define TURN_POSTPONED_WORK_MIN (2u * WORK_STEP_MAX)
 /* A flow that had more work than this within a second counts as busy. */
-#define FLOW_LITTLE_WORK WORK_SLICE_MAX
+#define FLOW_LITTLE_WORK WORK_STEP_MAX
 /* Parsing a large JSON body can't be divided, and may exceed all budgets. After a step of this size, only postponed
    results get work until the next loop iteration has ended, so that heartbeats wait for one such step, not for three. */
 #define FLOW_OVERRUN_WORK (4u * TURN_WORK_MAX)

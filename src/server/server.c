@@ -32,14 +32,14 @@
    others. */
 #define TURN_ROUNDS_MAX 64
 /* The work for watch events that is done before others have their turn (base/work.h). */
-#define EVENTS_WORK_MAX (4u * WORK_SLICE_MAX)
+#define EVENTS_WORK_MAX (4u * WORK_STEP_MAX)
 
 /* The figures of the operating system are read at most once in this time. It takes about a millisecond if there are many
    connections. */
 #define REFRESH_INTERVAL (100 * TIME_NS_PER_MS)
 
 /* Denials are logged at most once in this time. The line names the last one, and has the number of all. */
-#define REFUSALS_LOG_INTERVAL TIME_NS_PER_S
+#define REJECTIONS_LOG_INTERVAL TIME_NS_PER_S
 
 /* The request number of the node's own read barrier (ask_for_read_index). */
 #define CATCH_UP_REQUEST AWAITED_REQUESTS_UNUSED_NUMBER
@@ -65,9 +65,9 @@ struct server {
     struct kv_results results;
     struct clients *clients;
     struct identities *identities;
-    time_ns refreshed;       /* when the figures of the operating system were last read */
-    time_ns refusals_logged; /* when refusals were last logged */
-    uint64_t logins_logged;  /* host.logins_refused at that time */
+    time_ns refreshed;         /* when the figures of the operating system were last read */
+    time_ns rejections_logged; /* when refusals were last logged */
+    uint64_t logins_logged;    /* host.logins_rejected at that time */
     struct api api;
     struct api_host host;
     struct largest_folders largest_folders;
@@ -77,7 +77,7 @@ struct server {
     time_ns stop_deadline;
     bool hands_over;      /* this member led when the stop began */
     time_ns hand_over_at; /* when to try again to hand over leadership */
-    bool refuses;         /* the requests that were left are refused */
+    bool rejects;         /* the requests that were left are refused */
     bool announced;       /* the log says that the node serves */
     bool told_waiting;    /* the owner knows that the node waits for others */
     time_ns stuck_since;  /* since when it has been unable to catch up */
@@ -102,11 +102,11 @@ static void server_on_password(void *user, uint64_t number, enum error error, co
 {
     struct server *server = user;
     struct kv_result result = {.request = number, .error = error};
-    if (error == ERR_BAD_PASSWORD) server->host.logins_refused++;
+    if (error == ERR_BAD_PASSWORD) server->host.logins_rejected++;
     if (error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_LOGINS]++;
     struct kv_outcome *outcome = result.outcome = mem_alloc_zero(sizeof *outcome);
     size_t size = strlen(hash);
-    outcome->answer.kind = TXN_NESTED;
+    outcome->response.kind = TXN_NESTED;
     outcome->text = bytes_of(memcpy(arena_alloc(&outcome->arena, size), hash, size), size);
     clients_answer(server->clients, &(struct kv_results){.items = &result, .count = 1});
     kv_outcome_free(result.outcome);
@@ -266,8 +266,8 @@ static void hand_over(struct server *server)
 static bool may_close(struct server *server)
 {
     if (now_of(server) >= server->stop_deadline) {
-        if (server->refuses || server->api.replog == NULL) return true;
-        server->refuses = true;
+        if (server->rejects || server->api.replog == NULL) return true;
+        server->rejects = true;
         server->stop_deadline = now_of(server) + STOP_SENDING_TIME;
         struct replog_event stop = {.type = REPLOG_STOP};
         member_step(server->member, &stop);
@@ -312,7 +312,7 @@ static void announce_waiting(struct server *server)
     const struct replog *replog = server->api.replog;
     if (server->announced || server->told_waiting || server->phase != SERVER_RUNNING) return;
     time_ns now = now_of(server);
-    const struct replog_moment *moment = replog != NULL ? replog_moment(replog) : NULL;
+    const struct replog_time *moment = replog != NULL ? replog_time(replog) : NULL;
     bool can_catch_up = moment != NULL && moment->leader != 0 && !moment->disk_full && !moment->diverged;
     if (server->stuck_since == 0 || can_catch_up || member_is_forcing(server->member)) server->stuck_since = now;
     if (now < server->stuck_since + LEADER_PATIENCE * server->config.member.election_timeout) return;
@@ -369,18 +369,18 @@ static void log_denial(struct server *server, struct denial *denial)
 
 /* Logs denied permissions, so that an administrator can grant them, and failed logins, because somebody may be guessing
    passwords. */
-static void log_refusals(struct server *server)
+static void log_rejections(struct server *server)
 {
     struct denial *denial = &kv_users(server->kv)->denial;
-    uint64_t logins = server->host.logins_refused - server->logins_logged;
-    if (denial->count + logins == 0 || now_of(server) < server->refusals_logged + REFUSALS_LOG_INTERVAL) return;
+    uint64_t logins = server->host.logins_rejected - server->logins_logged;
+    if (denial->count + logins == 0 || now_of(server) < server->rejections_logged + REJECTIONS_LOG_INTERVAL) return;
     if (denial->count > 0) log_denial(server, denial);
     if (logins > 0) {
         logger_warn(server->ports.logger, "logins with a wrong password or an unknown user", "logins=%llu",
                     (unsigned long long)logins);
     }
-    server->logins_logged = server->host.logins_refused;
-    server->refusals_logged = now_of(server);
+    server->logins_logged = server->host.logins_rejected;
+    server->rejections_logged = now_of(server);
 }
 
 /* Writes to the log and to the other members, and sends clients their answers. Clients that pipeline may send their next
@@ -430,7 +430,7 @@ static void server_on_turn_end(void *user)
     if (member_was_removed(server->member)) server_stop(server);
     announce_ready(server);
     announce_waiting(server);
-    if (server->api.kv != NULL) log_refusals(server);
+    if (server->api.kv != NULL) log_rejections(server);
     bool is_due = server->api.audit != NULL && audit_turn_end(server->api.audit, server->api.replog, now_of(server));
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
     /* Watchers that are behind come last, because this may take milliseconds. */
@@ -456,7 +456,7 @@ static void server_on_timer(void *user)
     if (serves && server->phase == SERVER_STOPPING && now >= server->hand_over_at) hand_over(server);
 }
 
-static const struct loop_handler loop_handler = {.timer = server_on_timer, .turn_end = server_on_turn_end};
+static const struct loop_handler loop_handler = {.timer = server_on_timer, .iteration_end = server_on_turn_end};
 
 /* ---- creation, start and stop ---- */
 

@@ -52,11 +52,11 @@ static void copy_free(struct snapshot_copy *copy)
     mem_free(copy);
 }
 
-static enum error damaged(struct snapshot_copy *copy, const char *what)
+static enum error corrupt(struct snapshot_copy *copy, const char *what)
 {
     disk_text_format(copy->outcome.text, "%s: offset %llu: %s", copy->path, (unsigned long long)copy->file_offset,
                      what);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 /* Sets the size of a copy of the file, where `bytes` follow what was copied so far. */
@@ -75,17 +75,17 @@ static enum error read_file(struct snapshot_copy *copy, struct disk *disk)
     buffer_reserve(&copy->slice, SNAPSHOT_COPY_SLICE_BYTES);
     enum error error = disk_read_file(disk, copy->path, copy->file_offset, copy->slice.data, size, &got);
     if (error != ERR_OK) return disk_outcome_take(&copy->outcome, error, disk);
-    if (got != size) return damaged(copy, "it ends early");
+    if (got != size) return corrupt(copy, "it ends early");
     snapshot_reader_feed(copy->reader, bytes_of(copy->slice.data, size));
     struct snapshot_chunk chunk;
     while ((error = snapshot_reader_next(copy->reader, &chunk)) == ERR_OK) {
         backup_write_chunk(&copy->writer, snapshot_reader_header(copy->reader), &chunk, copy->has_users, &copy->data);
         set_size(copy, copy->pin.snapshot.size_bytes - snapshot_reader_offset(copy->reader));
     }
-    if (error != ERR_NOT_READY) return damaged(copy, snapshot_reader_damage(copy->reader));
+    if (error != ERR_NOT_READY) return corrupt(copy, snapshot_reader_corruption(copy->reader));
     copy->file_offset += size;
     if (size < left) return ERR_OK;
-    if (!snapshot_reader_complete(copy->reader)) return damaged(copy, "it ends early");
+    if (!snapshot_reader_complete(copy->reader)) return corrupt(copy, "it ends early");
     while (copy->offset + copy->data.size < copy->size_bytes) buffer_append_byte(&copy->data, 0);
     return ERR_OK;
 }

@@ -170,7 +170,7 @@ bool rejection_explain(enum error error, const struct credentials *who, enum cli
         buffer_append_format(
             out, "role \"%s\" has no permission for exactly these keys; `coracle role get` shows what it has", role);
         return true;
-    case ERR_BAD_RIGHTS:
+    case ERR_BAD_PERMISSIONS:
         if (method == ETCD_ROLE_GRANT_PERMISSION) {
             buffer_append_string(out, "there are no keys in this range; its end has to come after its first key");
             return true;

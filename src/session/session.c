@@ -30,7 +30,7 @@ struct session {
     bool woken;
     int signal_number;
 
-    struct buffer answer; /* of the last call */
+    struct buffer response; /* of the last call */
     struct arena arena;
 
     enum error abandoned; /* why the waiting call has to end; ERR_OK if it doesn't */
@@ -51,7 +51,7 @@ static bool is_over(struct session *session)
 
 static void session_timer(void *user)
 {
-    (void)user; /* turn_end does everything */
+    (void)user; /* iteration_end does everything */
 }
 
 static void session_turn_end(void *user)
@@ -69,7 +69,7 @@ static void session_turn_end(void *user)
     if (is_over(session)) loop_stop(loop);
 }
 
-static const struct loop_handler loop_handler = {.timer = session_timer, .turn_end = session_turn_end};
+static const struct loop_handler loop_handler = {.timer = session_timer, .iteration_end = session_turn_end};
 
 static void signalled(void *user, int signal_number)
 {
@@ -152,7 +152,7 @@ void session_free(struct session *session)
     os_net_free(session->net);
     os_tls_free(session->tls);
     os_loop_free(session->loop);
-    buffer_free(&session->answer);
+    buffer_free(&session->response);
     arena_free(&session->arena);
     mem_free((char *)session->options.credentials.user);
     mem_free((char *)session->options.credentials.password);
@@ -237,7 +237,7 @@ static void *unpack_response(struct session *session, enum client_method method,
                              struct bytes message, struct arena *arena)
 {
     arena_reset(arena);
-    ProtobufCMessage *response = client_unpack(client_method_row(method)->answer, message, arena);
+    ProtobufCMessage *response = client_unpack(client_method_row(method)->response, message, arena);
     const char *problem = response != NULL ? response_check(request, response) : "it can't be read";
     if (problem == NULL) return response;
 
@@ -261,8 +261,8 @@ struct bytes session_token(const struct session *session)
     return client_token(session->client);
 }
 
-bool session_refused(struct session *session, enum client_method method, const ProtobufCMessage *request,
-                     const char *cancel_reason)
+bool session_rejected(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                      const char *cancel_reason)
 {
     struct bytes text = client_cancel_reason(cancel_reason);
     session->error = client_call_error(GRPC_INVALID_ARGUMENT, text);
@@ -359,8 +359,8 @@ static void session_call_message(void *user, struct bytes message)
 {
     struct call *call = user;
     call->has_message = true;
-    buffer_clear(&call->session->answer);
-    buffer_append(&call->session->answer, message.data, message.size);
+    buffer_clear(&call->session->response);
+    buffer_append(&call->session->response, message.data, message.size);
 }
 
 static void session_call_closed(void *user, const struct client_outcome *outcome)
@@ -395,7 +395,7 @@ static bool wait_for_answer(struct session *session, struct client_request *requ
     struct call call = {.session = session};
     request->handler = &handler;
     request->user = &call;
-    buffer_clear(&session->answer);
+    buffer_clear(&session->response);
     struct client_call *grpc = client_open(session->client, request);
     client_send(grpc, message);
     client_end(grpc);
@@ -431,7 +431,7 @@ void *session_ask_extended(struct session *session, enum client_method method, c
         explain_rejection(session, method, request);
         return NULL;
     }
-    return unpack_response(session, method, request, buffer_bytes(&session->answer), &session->arena);
+    return unpack_response(session, method, request, buffer_bytes(&session->response), &session->arena);
 }
 
 const char *session_ask_rest(struct session *session, const char *method, const char *path, const char *body)
@@ -444,8 +444,8 @@ const char *session_ask_rest(struct session *session, const char *method, const 
         .idempotent = strcmp(method, "POST") != 0,
     };
     if (wait_for_answer(session, &request, bytes_of_string(body))) {
-        buffer_append_byte(&session->answer, '\0');
-        return (const char *)session->answer.data;
+        buffer_append_byte(&session->response, '\0');
+        return (const char *)session->response.data;
     }
     session->explained = session->error != ERR_TIMEOUT; /* a node's own text says more than the error's */
     explain_rejection(session, ETCD_METHOD_COUNT, NULL);

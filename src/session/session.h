@@ -110,8 +110,8 @@ struct bytes session_token(const struct session *session);
 /* Notes why the server ended a stream or a part of it, for session_explain_error. `text` is the reason in the stream's message.
    Returns true if the server wants another token: the next call will have one, and the stream may be opened once
    more. */
-bool session_refused(struct session *session, enum client_method method, const ProtobufCMessage *request,
-                     const char *text);
+bool session_rejected(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                      const char *text);
 
 /* A stream whose messages are taken one by one. */
 struct session_stream;

@@ -33,7 +33,7 @@ static void rank(struct usage_scan *scan, const struct usage_item *item)
     for (; place > 0 && size_of(&scan->largest[place - 1]) < size_of(item); place--) {
         scan->largest[place] = scan->largest[place - 1];
     }
-    work_add((scan->largest_count - place) * WORK_COMPARE + 4 * WORK_LOOK);
+    work_add((scan->largest_count - place) * WORK_COMPARE + 4 * WORK_KEY_VISIT);
     scan->largest[place] = (struct usage_item){.is_folder = item->is_folder, .usage = item->usage};
     buffer_append(&scan->largest[place].name, item->name.data, item->name.size);
     scan->names_bytes += item->name.size;
@@ -67,7 +67,7 @@ static void enter_item(struct usage_scan *scan, struct bytes key)
         return;
     end_item(scan);
     struct bytes folder = folder_of_key(key, scan->prefix.size, buffer_bytes(&scan->separator));
-    work_add(WORK_LOOK + key.size * (scan->separator.size > 1 ? WORK_JSON_BYTE : 1));
+    work_add(WORK_KEY_VISIT + key.size * (scan->separator.size > 1 ? WORK_JSON_BYTE : 1));
     item->is_folder = folder.size > 0;
     buffer_append(&item->name, key.data, item->is_folder ? folder.size : key.size);
 }
@@ -84,7 +84,7 @@ static store_revision count_changes(struct usage_scan *scan, const struct store 
         if (store_record_is_tombstone(version)) usage->history_bytes += store_payload_bytes(version);
         if (older == NULL) break;
         if (!store_record_is_tombstone(older)) usage->history_bytes += store_payload_bytes(older);
-        work_add_looks(3); /* nothing can be prefetched along a chain */
+        work_add_key_visits(3); /* nothing can be prefetched along a chain */
         if (work_done() >= work_end && older->mod_revision < version->mod_revision) return older->mod_revision;
         version = older;
     }
@@ -109,7 +109,7 @@ static bool count_key(struct usage_scan *scan, const struct store *store, struct
 
 bool usage_scan_step(struct usage_scan *scan, const struct store *store)
 {
-    uint64_t work_end = work_done() + WORK_SLICE_MAX;
+    uint64_t work_end = work_done() + WORK_STEP_MAX;
     struct index_path path;
     index_seek(&store->index, buffer_bytes(scan->next.size > 0 ? &scan->next : &scan->prefix), &path);
     if (!path.found) scan->next_older = 0;
@@ -117,9 +117,9 @@ bool usage_scan_step(struct usage_scan *scan, const struct store *store)
         struct bytes key = store_record_key(record);
         if (!begins_with(key, &scan->prefix)) break;
         index_path_prefetch(&path);
-        work_add_looks(2);
+        work_add_key_visits(2);
         /* The index may just have made this tombstone, with a copy of the key. */
-        if (store_record_is_tombstone(record)) work_add(2 * WORK_LOOK + key.size);
+        if (store_record_is_tombstone(record)) work_add(2 * WORK_KEY_VISIT + key.size);
         if (work_done() >= work_end || !count_key(scan, store, record, work_end)) {
             buffer_clear(&scan->next);
             buffer_append(&scan->next, key.data, key.size);

@@ -47,7 +47,7 @@ struct usage_scan {
     size_t names_bytes;
 };
 
-/* Does about WORK_SLICE_MAX of work. Returns true if the result is complete; then it must not be called again. */
+/* Does about WORK_STEP_MAX of work. Returns true if the result is complete; then it must not be called again. */
 bool usage_scan_step(struct usage_scan *scan, const struct store *store);
 /* Leaves the scan all zero. */
 void usage_scan_free(struct usage_scan *scan);

@@ -592,7 +592,7 @@ void index_free(struct index *index)
 
 struct store_record *index_find(const struct index *index, struct bytes key)
 {
-    work_add_looks(SEEK_LOOKS);
+    work_add_key_visits(SEEK_LOOKS);
     void *node = index->root;
     for (unsigned level = 0; level < index->height; level++) {
         const struct index_inner *inner = node;
@@ -642,7 +642,7 @@ void index_prefetch(const struct index *index, const struct bytes *keys, unsigne
 
 void index_seek(const struct index *index, struct bytes key, struct index_path *path)
 {
-    work_add_looks(SEEK_LOOKS);
+    work_add_key_visits(SEEK_LOOKS);
     void *node = index->root;
     for (unsigned level = 0; level < index->height; level++) {
         struct index_inner *inner = node;

@@ -168,7 +168,7 @@ static bool count_made_since(const struct store *store, const struct range_span 
     *made = 0;
     for (uint64_t sequence = history->end - changes; sequence < history->end; sequence++) {
         const struct store_record *record = history_record(history, sequence);
-        work_add_looks(1);
+        work_add_key_visits(1);
         if (store_record_version(record) > 1 || !is_in(span, store_record_key(record))) continue;
         *made += store_record_is_tombstone(record) ? UINT64_MAX : 1; /* adds or subtracts 1 */
     }
@@ -238,7 +238,7 @@ enum error range_collect_limited(const struct store *store, const struct range_r
     if (counted && request->count_only) return ERR_OK;
     uint64_t keep = request->count_only ? 0 : needed_by(request);
     uint64_t least = keep < out->count ? keep : out->count;
-    if (least > work_max / WORK_LOOK || !walk(store, request, &span, keep, !counted, work_end, out) ||
+    if (least > work_max / WORK_KEY_VISIT || !walk(store, request, &span, keep, !counted, work_end, out) ||
         !sort(request, work_end, out)) {
         range_result_free(out);
         return ERR_TOO_LARGE;
@@ -336,7 +336,7 @@ bool range_scan_prepare(struct range_scan *scan, const struct store *store)
     if (scan->prepared) return true;
     struct sort_steps *found = &scan->sort;
     uint64_t begun = work_done();
-    for (size_t i = 0; i < SCAN_STEP_SLICES && !scan->cursor.done && work_done() - begun < WORK_SLICE_MAX; i++) {
+    for (size_t i = 0; i < SCAN_STEP_SLICES && !scan->cursor.done && work_done() - begun < WORK_STEP_MAX; i++) {
         const struct store_record *slice[SLICE_RECORDS];
         size_t count = store_cursor_next(store, &scan->cursor, slice, SLICE_RECORDS);
         if (!scan->counted) scan->count += count;

@@ -91,7 +91,7 @@ struct range_scan {
 void range_scan_begin(struct range_scan *scan, const struct store *store, const struct range_request *request);
 /* Begins a scan of the lease's present keys, in key order. */
 void range_scan_begin_lease(struct range_scan *scan, const struct store *store, const struct lease *lease);
-/* Takes one step of bounded time (WORK_SLICE_MAX). Returns true once the scan is prepared. The first call returns true
+/* Takes one step of bounded time (WORK_STEP_MAX). Returns true once the scan is prepared. The first call returns true
    if the request is plain and asks for the current revision. */
 bool range_scan_prepare(struct range_scan *scan, const struct store *store);
 /* Gives up to `max` (at least 1) of the next records, and returns their number. The records stay valid as long as the

@@ -18,7 +18,7 @@ static struct store_record *record_make(struct bytes key, struct bytes value,
                                         const struct store_record_numbers *numbers)
 {
     CHECK(key.size >= 1);
-    work_add_looks(1);
+    work_add_key_visits(1);
     work_add_bytes(value.size);
     return store_record_make(key, value, numbers);
 }
@@ -48,7 +48,7 @@ struct store_record *store_version_at(const struct store *store, struct store_re
 {
     if (revision <= 0) return record;
     for (uint32_t steps = 1; record && record->mod_revision > revision; steps++) {
-        work_add_looks(1);
+        work_add_key_visits(1);
         if (steps == STEPS_BEFORE_LANDMARK) {
             struct store_record *landmark = landmarks_above(&store->landmarks, store_record_key(record), revision);
             if (landmark && landmark->mod_revision < record->mod_revision) record = landmark;
@@ -232,7 +232,7 @@ static uint32_t delete_leaf(struct store *store, const struct index_path *path, 
     store->record_bytes += tombstone_bytes;
     store->record_count += keys.count;
     store->delete_count += keys.count;
-    work_add_looks(LEAF_DELETION_LOOKS);
+    work_add_key_visits(LEAF_DELETION_LOOKS);
     return keys.count;
 }
 
@@ -325,14 +325,14 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
             cursor->done = true;
             return count;
         }
-        if (count == max || keys_left == 0 || work_done() - begun > WORK_SLICE_MAX) {
+        if (count == max || keys_left == 0 || work_done() - begun > WORK_STEP_MAX) {
             struct bytes key = store_record_key(record);
             buffer_clear(&cursor->next);
             buffer_append(&cursor->next, key.data, key.size);
             return count;
         }
         keys_left--;
-        work_add_looks(1);
+        work_add_key_visits(1);
         /* The newest version is live in this case. Not looking at it avoids a wait for memory. */
         const struct store_record *version = now ? record : store_version_at(store, record, cursor->revision);
         if (now || (version && !store_record_is_tombstone(version))) records[count++] = version;

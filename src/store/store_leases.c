@@ -104,13 +104,13 @@ void store_leases_encode(const struct store *store, struct buffer *out)
 enum error store_leases_decode(struct store *store, struct bytes payload)
 {
     /* Keys attach themselves to existing leases, so the leases come first. */
-    if (payload.size % STORE_LEASE_ITEM_BYTES != 0 || store->index.keys > 0) return ERR_DAMAGED;
+    if (payload.size % STORE_LEASE_ITEM_BYTES != 0 || store->index.keys > 0) return ERR_CORRUPT_FILE;
     struct reader reader = reader_of(payload);
     while (reader_left(&reader) > 0) {
         uint64_t id = reader_u64(&reader);
         uint64_t ttl = reader_u64(&reader);
         uint64_t remaining = reader_u64(&reader);
-        if (id == 0 || lease_table_find(&store->leases, id) != NULL) return ERR_DAMAGED;
+        if (id == 0 || lease_table_find(&store->leases, id) != NULL) return ERR_CORRUPT_FILE;
         struct lease *lease = lease_table_add(&store->leases, id, (int64_t)(ttl & ~FOR_KEYS_BIT));
         lease->is_key_bound = ttl & FOR_KEYS_BIT;
         lease->remaining_s = (int64_t)(remaining & ~ENDING_BIT);

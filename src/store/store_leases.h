@@ -50,7 +50,7 @@ struct lease *store_lease_at(const struct store *store, size_t place);
 #define STORE_LEASE_ITEM_BYTES 24u
 /* Appends all leases. */
 void store_leases_encode(const struct store *store, struct buffer *out);
-/* Adds the leases to a store whose keys aren't loaded yet. After ERR_DAMAGED, the store must be thrown away. */
+/* Adds the leases to a store whose keys aren't loaded yet. After ERR_CORRUPT_FILE, the store must be thrown away. */
 enum error store_leases_decode(struct store *store, struct bytes payload);
 
 #endif

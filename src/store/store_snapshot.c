@@ -211,7 +211,7 @@ enum error store_loader_feed(struct store_loader *loader, struct bytes payload)
     struct snapshot_item item;
     while (!loader->failed && snapshot_item_next(&reader, &item)) loader->failed = !load_item(loader, &item);
     loader->failed = loader->failed || reader.failed;
-    return loader->failed ? ERR_DAMAGED : ERR_OK;
+    return loader->failed ? ERR_CORRUPT_FILE : ERR_OK;
 }
 
 /* A walk over all changes since a revision, key by key. */
@@ -321,5 +321,5 @@ enum error store_loader_finish(struct store_loader *loader)
         store->released = store->history.compacted;
     }
     store_loader_free(loader);
-    return sound ? ERR_OK : ERR_DAMAGED;
+    return sound ? ERR_OK : ERR_CORRUPT_FILE;
 }

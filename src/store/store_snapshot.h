@@ -23,7 +23,7 @@
  * kept until store_snapshot_end, since the loaded store must answer as this one did at the pin. So the items depend
  * only on the store's contents at the pin, and are the same on each member. The ends of the chunks may differ.
  *
- * Loading builds a new store from the slices. The loader accepts only what a store can contain, and returns ERR_DAMAGED
+ * Loading builds a new store from the slices. The loader accepts only what a store can contain, and returns ERR_CORRUPT_FILE
  * for anything else. Keys must increase, and the versions of a key must decrease. Versions and create revisions must
  * fit together. A key has either versions at the compacted revision, or at most one below it, which is live. From the
  * compacted revision on, the changes must number the revisions without a gap, and also the sub revisions within each
@@ -57,9 +57,9 @@ void store_snapshot_end(struct store *store, struct store_snapshot_writer *write
 /* Begins to load a snapshot into `store`, which must be fresh from store_new. */
 struct store_loader;
 struct store_loader *store_loader_new(struct store *store, store_revision revision, store_revision compacted_revision);
-/* Loads one payload. After ERR_DAMAGED, the store must be thrown away. */
+/* Loads one payload. After ERR_CORRUPT_FILE, the store must be thrown away. */
 enum error store_loader_feed(struct store_loader *loader, struct bytes payload);
-/* Builds the rest (the order of the history), and frees the loader, also after an error. After ERR_DAMAGED, the store
+/* Builds the rest (the order of the history), and frees the loader, also after an error. After ERR_CORRUPT_FILE, the store
    must be thrown away. */
 enum error store_loader_finish(struct store_loader *loader);
 /* Gives the load up. Don't call this after store_loader_finish. */

@@ -32,8 +32,9 @@ static void collect(struct cost *cost, const struct range_request *request, stru
     *found = (struct range_result){.record_count = 0};
     if (cost->looks > TXN_LOOKS_MAX) return;
     uint64_t begun = work_done();
-    enum error error = range_collect_limited(cost->store, request, (TXN_LOOKS_MAX - cost->looks) * WORK_LOOK, found);
-    cost->looks += error == ERR_TOO_LARGE ? TXN_LOOKS_MAX + 1 : (work_done() - begun) / WORK_LOOK;
+    enum error error =
+        range_collect_limited(cost->store, request, (TXN_LOOKS_MAX - cost->looks) * WORK_KEY_VISIT, found);
+    cost->looks += error == ERR_TOO_LARGE ? TXN_LOOKS_MAX + 1 : (work_done() - begun) / WORK_KEY_VISIT;
 }
 
 /* Counts the work of sorting by value, which takes longer if the values begin alike. */
@@ -58,7 +59,8 @@ uint64_t txn_compare_looks(const struct store *store, const struct txn_compare *
 
 static uint64_t record_bytes(const struct store_record *record, bool with_value)
 {
-    return STORE_RECORD_COST_BYTES + record->key_bytes + (with_value ? txn_answer_value_bytes(record->value_bytes) : 0);
+    return STORE_RECORD_COST_BYTES + record->key_bytes +
+           (with_value ? txn_response_value_bytes(record->value_bytes) : 0);
 }
 
 /* Looks at the range as range_collect would, but stops where a limit is passed. */
@@ -134,7 +136,7 @@ static void know_own_puts(struct cost *cost)
     for (uint32_t i = 0; i < own->count; i++) {
         const struct put_request *put = own->puts[i];
         own->sums[i + 1].without_values = own->sums[i].without_values + STORE_RECORD_COST_BYTES + put->key.size;
-        own->sums[i + 1].values = own->sums[i].values + txn_answer_value_bytes(put->value.size);
+        own->sums[i + 1].values = own->sums[i].values + txn_response_value_bytes(put->value.size);
     }
 }
 

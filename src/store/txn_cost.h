@@ -14,7 +14,7 @@
 /* A longer value counts only as this number of bytes, so that one or two values of the largest size can be answered.
    Such values exist only if --max-request-bytes was raised. */
 #define TXN_ANSWER_VALUE_BYTES_COUNTED (7u * 1024 * 1024)
-static inline uint64_t txn_answer_value_bytes(uint64_t value_bytes)
+static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 {
     return value_bytes < TXN_ANSWER_VALUE_BYTES_COUNTED ? value_bytes : TXN_ANSWER_VALUE_BYTES_COUNTED;
 }
@@ -22,7 +22,7 @@ static inline uint64_t txn_answer_value_bytes(uint64_t value_bytes)
    the same place in the log, so this number is part of the log's format. */
 #define TXN_LOOKS_MAX 200000u
 /* The limit for the work of ranges. This one isn't part of the log's format, since it limits only the answer. */
-#define TXN_WORK_MAX ((uint64_t)TXN_LOOKS_MAX * WORK_LOOK)
+#define TXN_WORK_MAX ((uint64_t)TXN_LOOKS_MAX * WORK_KEY_VISIT)
 
 /*
  * Returns true if the transaction would pass one of these limits in the present state of the store. Such a transaction

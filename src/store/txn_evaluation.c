@@ -7,10 +7,10 @@
 
 struct evaluation {
     const struct store *store;
-    struct store *changing; /* NULL if this only reads */
-    struct arena *arena;    /* NULL if nothing is collected */
-    uint64_t answer_bytes;  /* bytes collected so far, counted as in txn_exceeds_limits */
-    uint64_t work_end;      /* limit for work_done(); ranges that need more aren't answered either */
+    struct store *changing;  /* NULL if this only reads */
+    struct arena *arena;     /* NULL if nothing is collected */
+    uint64_t response_bytes; /* bytes collected so far, counted as in txn_exceeds_limits */
+    uint64_t work_end;       /* limit for work_done(); ranges that need more aren't answered either */
 };
 
 /* The branch that each transaction of the tree takes, in the order in which the transactions are visited. */
@@ -167,36 +167,36 @@ static store_revision revision_now(const struct store *store)
 /* A member that collects nothing must make the same changes. So the size of the answer must not affect the changes. */
 static bool is_collecting(const struct evaluation *evaluation)
 {
-    return evaluation->arena != NULL && evaluation->answer_bytes <= TXN_ANSWER_BYTES_MAX;
+    return evaluation->arena != NULL && evaluation->response_bytes <= TXN_ANSWER_BYTES_MAX;
 }
 
-static void collect(struct evaluation *evaluation, struct txn_answer *answer, const struct store_record *const *records,
-                    size_t count)
+static void collect(struct evaluation *evaluation, struct txn_response *response,
+                    const struct store_record *const *records, size_t count)
 {
     CHECK(count <= UINT32_MAX);
     for (size_t i = 0; i < count && is_collecting(evaluation); i++) {
         const struct store_record *record = records[i];
-        evaluation->answer_bytes += STORE_RECORD_COST_BYTES + record->key_bytes;
-        if (!answer->keys_only) evaluation->answer_bytes += txn_answer_value_bytes(record->value_bytes);
+        evaluation->response_bytes += STORE_RECORD_COST_BYTES + record->key_bytes;
+        if (!response->keys_only) evaluation->response_bytes += txn_response_value_bytes(record->value_bytes);
     }
     if (count == 0 || !is_collecting(evaluation)) return;
-    answer->records = arena_alloc(evaluation->arena, count * sizeof answer->records[0]);
-    memcpy(answer->records, records, count * sizeof answer->records[0]);
-    answer->record_count = (uint32_t)count;
+    response->records = arena_alloc(evaluation->arena, count * sizeof response->records[0]);
+    memcpy(response->records, records, count * sizeof response->records[0]);
+    response->record_count = (uint32_t)count;
 }
 
-struct txn_answer txn_answer_of_range(const struct range_request *request, const struct range_result *found)
+struct txn_response txn_response_of_range(const struct range_request *request, const struct range_result *found)
 {
     CHECK(found->record_count <= UINT32_MAX);
-    return (struct txn_answer){.kind = TXN_RANGE,
-                               .count = found->count,
-                               .more = found->more,
-                               .keys_only = request->keys_only,
-                               .records = found->records,
-                               .record_count = (uint32_t)found->record_count};
+    return (struct txn_response){.kind = TXN_RANGE,
+                                 .count = found->count,
+                                 .more = found->more,
+                                 .keys_only = request->keys_only,
+                                 .records = found->records,
+                                 .record_count = (uint32_t)found->record_count};
 }
 
-static void do_range(struct evaluation *evaluation, const struct range_request *range, struct txn_answer *answer)
+static void do_range(struct evaluation *evaluation, const struct range_request *range, struct txn_response *response)
 {
     if (!is_collecting(evaluation)) return; /* a range changes nothing */
     struct range_result result;
@@ -204,17 +204,17 @@ static void do_range(struct evaluation *evaluation, const struct range_request *
     enum error error = range_collect_limited(evaluation->store, range, work_left, &result);
     CHECK(error == ERR_OK || error == ERR_TOO_LARGE); /* checked before, with no compaction in between */
     if (error == ERR_TOO_LARGE) {
-        evaluation->answer_bytes = TXN_ANSWER_BYTES_MAX + 1ull;
+        evaluation->response_bytes = TXN_ANSWER_BYTES_MAX + 1ull;
         return;
     }
-    *answer = txn_answer_of_range(range, &result);
-    answer->records = NULL;
-    answer->record_count = 0;
-    collect(evaluation, answer, result.records, result.record_count);
+    *response = txn_response_of_range(range, &result);
+    response->records = NULL;
+    response->record_count = 0;
+    collect(evaluation, response, result.records, result.record_count);
     range_result_free(&result);
 }
 
-static void do_put(struct evaluation *evaluation, const struct put_request *put, struct txn_answer *answer)
+static void do_put(struct evaluation *evaluation, const struct put_request *put, struct txn_response *response)
 {
     struct store *store = evaluation->changing;
     struct bytes value = put->value;
@@ -228,11 +228,11 @@ static void do_put(struct evaluation *evaluation, const struct put_request *put,
     }
     store_put(store, put->key, value, lease, &previous);
     if (evaluation->arena == NULL) return;
-    answer->count = previous != NULL;
-    if (put->want_previous && previous != NULL) collect(evaluation, answer, &previous, 1);
+    response->count = previous != NULL;
+    if (put->want_previous && previous != NULL) collect(evaluation, response, &previous, 1);
 }
 
-static void do_delete(struct evaluation *evaluation, const struct delete_request *delete, struct txn_answer *answer)
+static void do_delete(struct evaluation *evaluation, const struct delete_request *delete, struct txn_response *response)
 {
     struct store *store = evaluation->changing;
     struct range_span span = range_span_of(delete->key, delete->range_end);
@@ -241,56 +241,57 @@ static void do_delete(struct evaluation *evaluation, const struct delete_request
         const struct store_record *previous;
         bool deleted = store_delete(store, span.first, &previous);
         if (evaluation->arena == NULL) return;
-        answer->count = deleted;
-        if (collecting && deleted) collect(evaluation, answer, &previous, 1);
+        response->count = deleted;
+        if (collecting && deleted) collect(evaluation, response, &previous, 1);
         return;
     }
     if (collecting) {
-        do_range(evaluation, &(struct range_request){.key = delete->key, .range_end = delete->range_end}, answer);
-        answer->kind = TXN_DELETE;
+        do_range(evaluation, &(struct range_request){.key = delete->key, .range_end = delete->range_end}, response);
+        response->kind = TXN_DELETE;
     }
     uint64_t deleted = range_span_is_empty(&span) ? 0 : store_delete_range(store, span.first, span.end);
-    if (evaluation->arena != NULL) answer->count = deleted;
+    if (evaluation->arena != NULL) response->count = deleted;
 }
 
 static void do_txn(struct evaluation *evaluation, const struct txn *txn, struct paths *paths,
-                   struct txn_answer *answer);
+                   struct txn_response *response);
 
 static void do_op(struct evaluation *evaluation, const struct txn_op *op, struct paths *paths,
-                  struct txn_answer *answer)
+                  struct txn_response *response)
 {
     switch (op->kind) {
     case TXN_RANGE:
-        do_range(evaluation, &op->range, answer);
+        do_range(evaluation, &op->range, response);
         break;
     case TXN_PUT:
-        do_put(evaluation, &op->put, answer);
+        do_put(evaluation, &op->put, response);
         break;
     case TXN_DELETE:
-        do_delete(evaluation, &op->delete, answer);
+        do_delete(evaluation, &op->delete, response);
         break;
     case TXN_NESTED:
-        do_txn(evaluation, &op->nested, paths, answer);
+        do_txn(evaluation, &op->nested, paths, response);
         break;
     }
-    if (answer != NULL) answer->revision = revision_now(evaluation->store);
+    if (response != NULL) response->revision = revision_now(evaluation->store);
 }
 
-static void do_txn(struct evaluation *evaluation, const struct txn *txn, struct paths *paths, struct txn_answer *answer)
+static void do_txn(struct evaluation *evaluation, const struct txn *txn, struct paths *paths,
+                   struct txn_response *response)
 {
     uint32_t count;
     bool succeeded = paths->succeeded[paths->next++];
     const struct txn_op *ops = branch_of(txn, succeeded, &count);
-    struct txn_answer *answers = NULL;
-    if (answer != NULL) {
-        if (count > 0) answers = arena_alloc(evaluation->arena, count * sizeof answers[0]);
-        for (uint32_t i = 0; i < count; i++) answers[i] = (struct txn_answer){.kind = ops[i].kind};
-        answer->answers = answers;
-        answer->answer_count = count;
-        answer->succeeded = succeeded;
+    struct txn_response *responses = NULL;
+    if (response != NULL) {
+        if (count > 0) responses = arena_alloc(evaluation->arena, count * sizeof responses[0]);
+        for (uint32_t i = 0; i < count; i++) responses[i] = (struct txn_response){.kind = ops[i].kind};
+        response->responses = responses;
+        response->response_count = count;
+        response->succeeded = succeeded;
     }
     for (uint32_t i = 0; i < count; i++) {
-        do_op(evaluation, &ops[i], paths, answers != NULL ? &answers[i] : NULL);
+        do_op(evaluation, &ops[i], paths, responses != NULL ? &responses[i] : NULL);
     }
 }
 
@@ -313,14 +314,14 @@ static enum error prepare(const struct store *store, const struct txn *txn, stru
 }
 
 static void answer_txn(struct evaluation *evaluation, const struct txn *txn, struct paths *paths,
-                       struct txn_answer *out)
+                       struct txn_response *out)
 {
-    if (evaluation->arena != NULL) *out = (struct txn_answer){.kind = TXN_NESTED};
+    if (evaluation->arena != NULL) *out = (struct txn_response){.kind = TXN_NESTED};
     do_txn(evaluation, txn, paths, evaluation->arena != NULL ? out : NULL);
     if (evaluation->arena != NULL) out->too_large = !is_collecting(evaluation);
 }
 
-enum error txn_apply(struct store *store, const struct txn *txn, struct arena *arena, struct txn_answer *out)
+enum error txn_apply(struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out)
 {
     struct paths paths;
     enum error error = prepare(store, txn, &paths);
@@ -335,7 +336,7 @@ enum error txn_apply(struct store *store, const struct txn *txn, struct arena *a
     return error;
 }
 
-enum error txn_read(const struct store *store, const struct txn *txn, struct arena *arena, struct txn_answer *out)
+enum error txn_read(const struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out)
 {
     struct paths paths;
     enum error error = prepare(store, txn, &paths);
@@ -349,10 +350,10 @@ enum error txn_read(const struct store *store, const struct txn *txn, struct are
 }
 
 /* Executes a single operation as a transaction of its own. */
-static void apply_op(struct store *store, const struct txn_op *op, struct arena *arena, struct txn_answer *out)
+static void apply_op(struct store *store, const struct txn_op *op, struct arena *arena, struct txn_response *out)
 {
     struct evaluation evaluation = evaluation_of(store, store, arena);
-    if (arena != NULL) *out = (struct txn_answer){.kind = op->kind};
+    if (arena != NULL) *out = (struct txn_response){.kind = op->kind};
     store_begin(store);
     do_op(&evaluation, op, NULL, arena != NULL ? out : NULL);
     store_end(store);
@@ -360,7 +361,7 @@ static void apply_op(struct store *store, const struct txn_op *op, struct arena 
 }
 
 enum error txn_apply_put(struct store *store, const struct put_request *request, struct arena *arena,
-                         struct txn_answer *out)
+                         struct txn_response *out)
 {
     enum error error = check_put(store, request);
     if (error != ERR_OK) return error;
@@ -370,7 +371,7 @@ enum error txn_apply_put(struct store *store, const struct put_request *request,
 }
 
 enum error txn_apply_delete(struct store *store, const struct delete_request *request, struct arena *arena,
-                            struct txn_answer *out)
+                            struct txn_response *out)
 {
     struct txn_op op = {.kind = TXN_DELETE, .delete = *request};
     apply_op(store, &op, arena, out);
@@ -405,17 +406,18 @@ bool txn_may_put(const struct txn *txn)
 
 /* ---- keeping answers ---- */
 
-void txn_answer_keep(struct txn_answer *answer)
+void txn_response_keep(struct txn_response *response)
 {
     /* Only the store may change its records. References are the exception. */
-    for (uint32_t i = 0; i < answer->record_count; i++) store_record_ref((struct store_record *)answer->records[i]);
-    for (uint32_t i = 0; i < answer->answer_count; i++) txn_answer_keep(&answer->answers[i]);
+    for (uint32_t i = 0; i < response->record_count; i++) store_record_ref((struct store_record *)response->records[i]);
+    for (uint32_t i = 0; i < response->response_count; i++) txn_response_keep(&response->responses[i]);
 }
 
-void txn_answer_release(struct txn_answer *answer)
+void txn_response_release(struct txn_response *response)
 {
-    for (uint32_t i = 0; i < answer->record_count; i++) store_record_unref((struct store_record *)answer->records[i]);
-    for (uint32_t i = 0; i < answer->answer_count; i++) txn_answer_release(&answer->answers[i]);
-    answer->record_count = 0;
-    answer->answer_count = 0;
+    for (uint32_t i = 0; i < response->record_count; i++)
+        store_record_unref((struct store_record *)response->records[i]);
+    for (uint32_t i = 0; i < response->response_count; i++) txn_response_release(&response->responses[i]);
+    response->record_count = 0;
+    response->response_count = 0;
 }

@@ -18,8 +18,8 @@
 #include "store/txn_cost.h"
 
 /* The answer to one operation. Answers form a tree in an arena. The records are borrowed until the next change of the
-   store, unless txn_answer_keep is called. */
-struct txn_answer {
+   store, unless txn_response_keep is called. */
+struct txn_response {
     enum txn_op_kind kind;
     store_revision revision; /* the store's revision after the operation */
     uint64_t count;          /* range: keys in the range; delete: deleted keys */
@@ -32,8 +32,8 @@ struct txn_answer {
     /* range: the requested records; put: the previous version, if there is one; delete: the deleted records */
     const struct store_record **records;
     uint32_t record_count;
-    struct txn_answer *answers; /* nested: one for each executed operation */
-    uint32_t answer_count;
+    struct txn_response *responses; /* nested: one for each executed operation */
+    uint32_t response_count;
 };
 
 /*
@@ -41,25 +41,25 @@ struct txn_answer {
  * NULL, nothing is collected and `out` isn't touched; members use this for requests of other members' clients. Errors,
  * with nothing changed: ERR_LEASE_NOT_FOUND, ERR_KEY_MISSING, ERR_COMPACTED, ERR_FUTURE_REVISION, ERR_TOO_LARGE.
  */
-enum error txn_apply(struct store *store, const struct txn *txn, struct arena *arena, struct txn_answer *out);
+enum error txn_apply(struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out);
 enum error txn_apply_put(struct store *store, const struct put_request *request, struct arena *arena,
-                         struct txn_answer *out);
+                         struct txn_response *out);
 enum error txn_apply_delete(struct store *store, const struct delete_request *request, struct arena *arena,
-                            struct txn_answer *out);
+                            struct txn_response *out);
 
 /* Returns the answer to a single range. The records belong to `found`, so the answer is valid as long as that. */
-struct txn_answer txn_answer_of_range(const struct range_request *request, const struct range_result *found);
+struct txn_response txn_response_of_range(const struct range_request *request, const struct range_result *found);
 
 /* Returns true if the transaction, with its nested ones, has only ranges. Such a transaction needs no place in the log,
    and txn_read answers it. */
 bool txn_is_read_only(const struct txn *txn);
 /* Returns true if there is a put in either branch, or in a nested transaction. */
 bool txn_may_put(const struct txn *txn);
-enum error txn_read(const struct store *store, const struct txn *txn, struct arena *arena, struct txn_answer *out);
+enum error txn_read(const struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out);
 
-/* txn_answer_keep takes a reference to each record of the tree, so that the records stay valid when the store changes.
-   txn_answer_release gives the references back. */
-void txn_answer_keep(struct txn_answer *answer);
-void txn_answer_release(struct txn_answer *answer);
+/* txn_response_keep takes a reference to each record of the tree, so that the records stay valid when the store changes.
+   txn_response_release gives the references back. */
+void txn_response_keep(struct txn_response *response);
+void txn_response_release(struct txn_response *response);
 
 #endif

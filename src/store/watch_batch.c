@@ -29,7 +29,7 @@ void watch_batch_free(struct watch_batch *batch)
 bool watch_batch_clear_step(struct watch_batch *batch)
 {
     uint32_t kept = batch->event_count > CLEARED_EVENTS ? batch->event_count - CLEARED_EVENTS : 0;
-    work_add_looks(batch->event_count - kept);
+    work_add_key_visits(batch->event_count - kept);
     while (batch->event_count > kept) {
         const struct watch_event *event = &batch->events[--batch->event_count];
         store_record_unref(event->record);

@@ -65,8 +65,8 @@ static bool gather_revision(struct watch_hub *hub)
     for (; hub->batch_sequence < history->end; hub->batch_sequence++) {
         struct store_record *record = history_record(history, hub->batch_sequence);
         if (record->mod_revision != hub->batch_revision) return true;
-        if (work_done() - begun >= WORK_SLICE_MAX) return false;
-        work_add_looks(1);
+        if (work_done() - begun >= WORK_STEP_MAX) return false;
+        work_add_key_visits(1);
         collect_record(hub, record);
     }
     return true;

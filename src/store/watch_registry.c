@@ -1,8 +1,8 @@
 #include "store/watch_registry.h"
 
 #include "base/check.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "store/watch_gather.h"
 
 /* ---- states ---- */
@@ -101,7 +101,7 @@ static void walk_enter(struct watch_hub *hub, struct watch_walk *walk)
 {
     skip_to_current(hub);
     if (is_live_place(hub, walk->revision)) {
-        if (walk->state == WATCHER_BEHIND) MARK(WATCHER_CAUGHT_UP);
+        if (walk->state == WATCHER_BEHIND) PROBE(WATCHER_CAUGHT_UP);
         while (!TAILQ_EMPTY(&walk->watchers)) {
             struct watcher *watcher = TAILQ_FIRST(&walk->watchers);
             TAILQ_REMOVE(&walk->watchers, watcher, in_list);
@@ -425,7 +425,7 @@ static bool hand_out_cancellation(struct watch_hub *hub, struct watch_delivery *
         }
         TAILQ_REMOVE(&walk->watchers, watcher, in_list);
         set_state(hub, watcher, WATCHER_CANCELLED);
-        MARK(WATCHER_COMPACTED);
+        PROBE(WATCHER_COMPACTED);
         *delivery = (struct watch_delivery){
             .watcher = watcher,
             .compact_revision = store_compacted_revision(hub->store),
@@ -514,7 +514,7 @@ static void place_parked(struct watch_hub *hub, struct watcher_list *parked)
     while (!TAILQ_EMPTY(parked)) {
         struct watcher *watcher = TAILQ_FIRST(parked);
         TAILQ_REMOVE(parked, watcher, in_list);
-        MARK(WATCHER_MISSED_SOME);
+        PROBE(WATCHER_MISSED_SOME);
         place(hub, watcher, watcher->next_revision);
     }
 }
@@ -554,7 +554,7 @@ static void give_batch_up(struct watch_hub *hub, struct watcher_list *missed, st
 void watch_hub_store_replaced(struct watch_hub *hub, struct store *store)
 {
     /* Take all walks out of the order of the old store. The live watchers make one walk… */
-    if (hub->watcher_count > 0) MARK(WATCHERS_OVER_SNAPSHOT);
+    if (hub->watcher_count > 0) PROBE(WATCHERS_OVER_SNAPSHOT);
     struct watcher_list missed = TAILQ_HEAD_INITIALIZER(missed);
     struct watch_walk_list all = TAILQ_HEAD_INITIALIZER(all);
     if (hub->phase != PHASE_IDLE) give_batch_up(hub, &missed, &all);

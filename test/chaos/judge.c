@@ -55,7 +55,7 @@ static bool add_operation(struct sim_history *history, const json_t *object)
     operation->sent = (uint64_t)sent;
     operation->outcome = (enum sim_operation_outcome)outcome;
     operation->answered = outcome == SIM_UNKNOWN ? 0 : (uint64_t)answered;
-    operation->answered_time = seconds(object, "until");
+    operation->responded_time = seconds(object, "until");
     operation->revision = json_get_integer(object, "revision");
     operation->existed = json_get_flag(object, "existed");
     return true;

@@ -15,7 +15,7 @@
 #include "base/mem.h"
 
 #define COMMAND_BYTES 1024u
-#define ANSWER_BYTES 1024u
+#define RESPONSE_BYTES 1024u
 /* When a trace reaches this size, it is renamed to *.old, and a new one begins. */
 #define TRACE_BYTES_MAX (16u << 20)
 
@@ -107,12 +107,12 @@ static bool parse_number(const char *text, uint64_t *out)
     return errno == 0 && *end == '\0';
 }
 
-static void drop(struct lossy_disk *disk, const char *seed_text, char *answer)
+static void drop(struct lossy_disk *disk, const char *seed_text, char *response)
 {
     uint64_t seed = 0;
     struct random luck;
     if (seed_text != NULL && !parse_number(seed_text, &seed)) {
-        snprintf(answer, ANSWER_BYTES, "error the seed is no number");
+        snprintf(response, RESPONSE_BYTES, "error the seed is no number");
         return;
     }
     random_seed(&luck, seed);
@@ -125,18 +125,18 @@ static void drop(struct lossy_disk *disk, const char *seed_text, char *answer)
     disk->losses.torn_sectors += losses.torn_sectors;
     disk->losses.dropped_changes += losses.dropped_changes;
     disk->losses.kept_changes += losses.kept_changes;
-    snprintf(answer, ANSWER_BYTES,
+    snprintf(response, RESPONSE_BYTES,
              "ok dropped %" PRIu64 " sectors and %" PRIu64 " changes of directories; kept %" PRIu64 " and %" PRIu64
              ", %" PRIu64 " torn",
              losses.dropped_sectors, losses.dropped_changes, losses.kept_sectors, losses.kept_changes,
              losses.torn_sectors);
 }
 
-static void set_fault(struct lossy_disk *disk, const char *call, const char *count, const char *part, char *answer)
+static void set_fault(struct lossy_disk *disk, const char *call, const char *count, const char *part, char *response)
 {
     uint64_t left;
     if (call == NULL || !parse_number(count, &left) || (part != NULL && strlen(part) >= sizeof disk->faults[0].part)) {
-        snprintf(answer, ANSWER_BYTES, "error fail takes a call, a count, and perhaps a part of a path");
+        snprintf(response, RESPONSE_BYTES, "error fail takes a call, a count, and perhaps a part of a path");
         return;
     }
     for (unsigned i = 0; i < LOSSY_CALL_COUNT; i++) {
@@ -145,58 +145,59 @@ static void set_fault(struct lossy_disk *disk, const char *call, const char *cou
         strcpy(disk->faults[i].part, part == NULL ? "" : part);
         return;
     }
-    snprintf(answer, ANSWER_BYTES, "error there is no call %s", call);
+    snprintf(response, RESPONSE_BYTES, "error there is no call %s", call);
 }
 
-static void flip(struct lossy_disk *disk, const char *path, const char *offset_text, const char *bit_text, char *answer)
+static void flip(struct lossy_disk *disk, const char *path, const char *offset_text, const char *bit_text,
+                 char *response)
 {
     uint64_t offset, bit;
     if (path == NULL || !parse_number(offset_text, &offset) || !parse_number(bit_text, &bit) || bit > 7) {
-        snprintf(answer, ANSWER_BYTES, "error flip takes a path, an offset and a bit from 0 to 7");
+        snprintf(response, RESPONSE_BYTES, "error flip takes a path, an offset and a bit from 0 to 7");
         return;
     }
     struct lossy_node *node = lossy_tree_find(&disk->tree, path);
     if (node == NULL || node->directory || !lossy_file_flip(&node->file, offset, (unsigned)bit)) {
-        snprintf(answer, ANSWER_BYTES, "error there is no such byte");
+        snprintf(response, RESPONSE_BYTES, "error there is no such byte");
     }
 }
 
-static void print_stats(const struct lossy_disk *disk, char *answer)
+static void print_stats(const struct lossy_disk *disk, char *response)
 {
-    int size = snprintf(answer, ANSWER_BYTES,
+    int size = snprintf(response, RESPONSE_BYTES,
                         "ok {\"drops\": %" PRIu64 ", \"dropped_sectors\": %" PRIu64 ", \"kept_sectors\": %" PRIu64
                         ", \"torn_sectors\": %" PRIu64 ", \"dropped_changes\": %" PRIu64 ", \"kept_changes\": %" PRIu64
                         ", \"syncs\": %" PRIu64 ", \"writes\": %" PRIu64 ", \"refused_for_room\": %" PRIu64,
                         disk->drops, disk->losses.dropped_sectors, disk->losses.kept_sectors, disk->losses.torn_sectors,
                         disk->losses.dropped_changes, disk->losses.kept_changes, disk->syncs, disk->writes,
-                        disk->refused_for_room);
+                        disk->rejected_for_room);
     for (unsigned i = 0; i < LOSSY_CALL_COUNT; i++) {
-        size += snprintf(answer + size, ANSWER_BYTES - (size_t)size, ", \"failed_%s\": %" PRIu64, call_names[i],
+        size += snprintf(response + size, RESPONSE_BYTES - (size_t)size, ", \"failed_%s\": %" PRIu64, call_names[i],
                          disk->failed[i]);
     }
-    CHECK(size + 1 < (int)ANSWER_BYTES);
-    strcpy(answer + size, "}");
+    CHECK(size + 1 < (int)RESPONSE_BYTES);
+    strcpy(response + size, "}");
 }
 
 /* Test programs poll this command to cut the power while data is unsynced. */
-static void print_pending(const struct lossy_disk *disk, char *answer)
+static void print_pending(const struct lossy_disk *disk, char *response)
 {
     uint64_t sectors = 0, changes = 0;
     for (const struct lossy_node *node = disk->tree.nodes; node != NULL; node = node->next) {
         if (!node->directory) sectors += lossy_file_dirty_sectors(&node->file);
         changes += node->change_count;
     }
-    snprintf(answer, ANSWER_BYTES, "ok %" PRIu64 " %" PRIu64, sectors, changes);
+    snprintf(response, RESPONSE_BYTES, "ok %" PRIu64 " %" PRIu64, sectors, changes);
 }
 
-static void set_number(const char *text, uint64_t *out, char *answer)
+static void set_number(const char *text, uint64_t *out, char *response)
 {
-    if (!parse_number(text, out)) snprintf(answer, ANSWER_BYTES, "error this takes a number");
+    if (!parse_number(text, out)) snprintf(response, RESPONSE_BYTES, "error this takes a number");
 }
 
-static void obey(struct lossy_disk *disk, char *line, char *answer)
+static void obey(struct lossy_disk *disk, char *line, char *response)
 {
-    strcpy(answer, "ok");
+    strcpy(response, "ok");
     if (strcmp(line, "pending") != 0) lossy_disk_trace(disk, "command %s", line);
     char *words[5] = {NULL}, *rest = NULL;
     unsigned count = 0;
@@ -208,47 +209,47 @@ static void obey(struct lossy_disk *disk, char *line, char *answer)
     if (strcmp(command, "sync") == 0) {
         lossy_tree_sync_all(&disk->tree);
     } else if (strcmp(command, "drop") == 0) {
-        drop(disk, words[1], answer);
+        drop(disk, words[1], response);
     } else if (strcmp(command, "cut") == 0) {
         disk->is_cut = true;
         disk->cuts++;
         pthread_cond_broadcast(&disk->changed);
     } else if (strcmp(command, "fail") == 0) {
-        set_fault(disk, words[1], words[2], words[3], answer);
+        set_fault(disk, words[1], words[2], words[3], response);
     } else if (strcmp(command, "heal") == 0) {
         for (unsigned i = 0; i < LOSSY_CALL_COUNT; i++) disk->faults[i].left = 0;
     } else if (strcmp(command, "limit") == 0) {
-        set_number(words[1], &disk->limit_bytes, answer);
+        set_number(words[1], &disk->limit_bytes, response);
     } else if (strcmp(command, "slow") == 0) {
-        set_number(words[1], &number, answer);
+        set_number(words[1], &number, response);
         disk->slow_ms = (unsigned)number;
     } else if (strcmp(command, "writeback") == 0) {
-        set_number(words[1], &number, answer);
+        set_number(words[1], &number, response);
         disk->write_back_per_mille = (unsigned)number;
     } else if (strcmp(command, "flip") == 0) {
-        flip(disk, words[1], words[2], words[3], answer);
+        flip(disk, words[1], words[2], words[3], response);
     } else if (strcmp(command, "pending") == 0) {
-        print_pending(disk, answer);
+        print_pending(disk, response);
         return;
     } else if (strcmp(command, "stats") == 0) {
-        print_stats(disk, answer);
+        print_stats(disk, response);
     } else {
-        snprintf(answer, ANSWER_BYTES, "error there is no command %.64s", command);
+        snprintf(response, RESPONSE_BYTES, "error there is no command %.64s", command);
     }
-    lossy_disk_trace(disk, "  %s", answer);
+    lossy_disk_trace(disk, "  %s", response);
 }
 
 static void serve(struct lossy_disk *disk, int fd)
 {
     FILE *stream = fdopen(fd, "r+");
     if (stream == NULL) lossy_die("a connection");
-    char line[COMMAND_BYTES], answer[ANSWER_BYTES];
+    char line[COMMAND_BYTES], response[RESPONSE_BYTES];
     while (fgets(line, sizeof line, stream) != NULL) {
         line[strcspn(line, "\n")] = '\0';
         pthread_mutex_lock(&disk->lock);
-        obey(disk, line, answer);
+        obey(disk, line, response);
         pthread_mutex_unlock(&disk->lock);
-        if (dprintf(fd, "%s\n", answer) < 0) break;
+        if (dprintf(fd, "%s\n", response) < 0) break;
     }
     fclose(stream);
 }

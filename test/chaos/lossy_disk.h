@@ -62,7 +62,7 @@ struct lossy_disk {
     uint64_t cuts;
 
     struct lossy_losses losses;
-    uint64_t drops, syncs, writes, failed[LOSSY_CALL_COUNT], refused_for_room;
+    uint64_t drops, syncs, writes, failed[LOSSY_CALL_COUNT], rejected_for_room;
     FILE *trace; /* NULL if there is none; owned, like the name */
     char *trace_name;
     uint64_t trace_bytes;

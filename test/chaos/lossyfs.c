@@ -103,7 +103,7 @@ static bool has_room(struct lossy_disk *disk, uint64_t more)
     if (more == 0 || disk->limit_bytes == 0) return true;
     uint64_t used = lossy_tree_bytes(&disk->tree);
     if (used < disk->limit_bytes && more <= disk->limit_bytes - used) return true;
-    disk->refused_for_room++;
+    disk->rejected_for_room++;
     return false;
 }
 

@@ -20,7 +20,7 @@
 struct bounds {
     uint64_t nodes, spare, learners;
     uint64_t terms, proposals, changes, reads;
-    uint64_t crashes, damages, slow_disks, messages;
+    uint64_t crashes, corruptions, slow_disks, messages;
     bool witness, repeats, prompt, transfers, single_entries;
 };
 

@@ -229,7 +229,7 @@ void catalog_step_member(struct catalog_reader *reader, struct member *member, u
     memset(out->read_indexes, READ_WAITS, sizeof out->read_indexes);
     for (uint32_t i = 0; i < effects->read_count; i++) {
         const struct raft_read_result *read = &effects->reads[i];
-        out->answers_read |= read->error == ERR_OK;
+        out->responses_read |= read->error == ERR_OK;
         out->read_indexes[read->context - 1] = read->error == ERR_OK ? (uint8_t)read->index : READ_FAILED;
     }
 }

@@ -36,7 +36,7 @@ struct known_message {
 struct outcome {
     uint32_t member; /* 0 if it is beyond the bounds */
     rule_set broken;
-    bool answers_read;                       /* with an index */
+    bool responses_read;                     /* with an index */
     uint8_t read_indexes[EXPLORE_READS_MAX]; /* or READ_WAITS, READ_FAILED */
     uint32_t message_count;
     uint32_t messages[OUTCOME_MESSAGES_MAX];

@@ -18,10 +18,10 @@ static const struct bounds usual[] = {
     {3, .terms = 1, .proposals = 1, .messages = 12, .repeats = true, .prompt = true},
     {3, .terms = 2, .proposals = 1, .reads = 1, .transfers = true, .messages = 1, .repeats = true},
     {3, .terms = 2, .crashes = 1, .slow_disks = 3, .messages = 1},
-    {3, .terms = 2, .crashes = 1, .damages = 1, .messages = 1},
-    {3, .terms = 1, .proposals = 1, .crashes = 1, .damages = 1, .messages = 1, .single_entries = true},
+    {3, .terms = 2, .crashes = 1, .corruptions = 1, .messages = 1},
+    {3, .terms = 1, .proposals = 1, .crashes = 1, .corruptions = 1, .messages = 1, .single_entries = true},
     {3, .witness = true, .terms = 3, .messages = 1},
-    {3, .witness = true, .terms = 2, .crashes = 1, .damages = 1, .messages = 1},
+    {3, .witness = true, .terms = 2, .crashes = 1, .corruptions = 1, .messages = 1},
     {3, .terms = 2, .changes = 2, .messages = 1},
     {3, .learners = 1, .terms = 2, .changes = 2, .messages = 1},
     {4, .spare = 1, .terms = 1, .changes = 2, .messages = 1},
@@ -30,7 +30,7 @@ static const struct bounds usual[] = {
 static const struct bounds larger[] = {
     {3, .terms = 4, .proposals = 1, .messages = 1},
     {3, .terms = 3, .messages = 2, .prompt = true},
-    {3, .terms = 3, .crashes = 1, .damages = 1, .messages = 1},
+    {3, .terms = 3, .crashes = 1, .corruptions = 1, .messages = 1},
     {0},
 };
 
@@ -60,7 +60,7 @@ static const struct option_row rows[] = {
     OPT_NUMBER("reads", &bounds.reads, "N", "Linearizable reads, at any member.", .high = EXPLORE_READS_MAX),
     OPT_SWITCH("transfers", &bounds.transfers, "Leaders may be asked to hand over."),
     OPT_NUMBER("crashes", &bounds.crashes, "N", "Restarts of a member, or of a connection.", .high = 9),
-    OPT_NUMBER("damages", &bounds.damages, "N", "Crashes after which the disk lacks its last entry, or is wiped.",
+    OPT_NUMBER("damages", &bounds.corruptions, "N", "Crashes after which the disk lacks its last entry, or is wiped.",
                .high = 3),
     OPT_NUMBER("slow-disks", &bounds.slow_disks, "N",
                "Disks that may be busy while other things happen. A crash loses their work.",
@@ -176,7 +176,7 @@ static const char *take_flags(void)
                    : "bounds of your own need --terms";
     }
     if (is_long) return "--long runs prepared bounds, so it doesn't go with --terms";
-    if (bounds.damages > bounds.crashes) return "each damage needs a crash; raise --crashes";
+    if (bounds.corruptions > bounds.crashes) return "each damage needs a crash; raise --crashes";
     if (bounds.spare + bounds.learners + bounds.witness >= bounds.nodes)
         return "no voter with data is left; raise --nodes";
     return NULL;

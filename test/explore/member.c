@@ -79,15 +79,15 @@ static void step_raft(struct member *member, struct raft_event event, struct raf
 static void start(struct member *member, struct raft_effects *effects)
 {
     const struct bounds *bounds = member->bounds;
-    struct configuration founders = {.count = (uint32_t)(bounds->nodes - bounds->spare)};
-    member_id last_voter = founders.count - bounds->learners;
-    for (member_id id = 1; id <= founders.count; id++) {
-        founders.items[id - 1] = node_of(id);
-        founders.items[id - 1].role = id <= last_voter ? MEMBER_VOTER : MEMBER_LEARNER;
-        founders.items[id - 1].witness = bounds->witness && id == last_voter;
+    struct configuration initial_members = {.count = (uint32_t)(bounds->nodes - bounds->spare)};
+    member_id last_voter = initial_members.count - bounds->learners;
+    for (member_id id = 1; id <= initial_members.count; id++) {
+        initial_members.items[id - 1] = node_of(id);
+        initial_members.items[id - 1].role = id <= last_voter ? MEMBER_VOTER : MEMBER_LEARNER;
+        initial_members.items[id - 1].witness = bounds->witness && id == last_voter;
     }
     struct raft_config config = {.self = member->id,
-                                 .members = &founders,
+                                 .members = &initial_members,
                                  .witness = bounds->witness && member->id == last_voter,
                                  .election_timeout = ELECTION_TIMEOUT,
                                  .heartbeat_interval = HEARTBEAT_INTERVAL,
@@ -116,17 +116,17 @@ static void stop(struct member *member)
 }
 
 /* A member knows how far its log reached only at the first start after the damage. */
-static void damage_disk(struct member *member, enum damage damage)
+static void corruption_disk(struct member *member, enum corruption corruption)
 {
     struct log_disk *disk = &member->disk;
     member->lost = (struct raft_uncertainty){0};
-    if (damage == DAMAGE_NONE) return;
-    if (damage == DAMAGE_LAST_ENTRY && !disk->recovering) {
+    if (corruption == CORRUPTION_NONE) return;
+    if (corruption == CORRUPTION_LAST_ENTRY && !disk->recovering) {
         member->lost = (struct raft_uncertainty){true, disk->last_index, log_disk_term_at(disk, disk->last_index)};
     }
-    log_disk_truncate(disk, damage == DAMAGE_WIPED ? 1 : disk->last_index);
+    log_disk_truncate(disk, corruption == CORRUPTION_WIPED ? 1 : disk->last_index);
     if (disk->commit > disk->last_index) disk->commit = disk->last_index;
-    if (damage == DAMAGE_WIPED) log_disk_save(disk, &(struct raft_save){.no_vote_before_term = 1});
+    if (corruption == CORRUPTION_WIPED) log_disk_save(disk, &(struct raft_save){.no_vote_before_term = 1});
     disk->recovering = true;
 }
 
@@ -335,7 +335,7 @@ static void take_input(const struct turn *turn, struct raft_effects *effects)
         break;
     case INPUT_RESTART:
         stop(member);
-        damage_disk(member, (enum damage)argument);
+        corruption_disk(member, (enum corruption)argument);
         start(member, effects);
         return;
     case INPUT_GREETING:
@@ -409,7 +409,7 @@ static void run_turn(void *argument)
         const struct peer_message *message = &effects->messages[i];
         result->broken |= judge_message(member, message);
         /* A repeated request would begin one read barrier after the other. */
-        result->beyond_bounds |= message->type == PEER_APPEND && message->context > bounds->reads + bounds->damages;
+        result->beyond_bounds |= message->type == PEER_APPEND && message->context > bounds->reads + bounds->corruptions;
     }
 }
 

@@ -25,7 +25,7 @@ enum input_kind {
     INPUT_GREETING, /* argument: GREETING. The peer connects, again or for the first time */
 };
 
-enum damage { DAMAGE_NONE, DAMAGE_LAST_ENTRY, DAMAGE_UNKNOWN_END, DAMAGE_WIPED };
+enum corruption { CORRUPTION_NONE, CORRUPTION_LAST_ENTRY, CORRUPTION_UNKNOWN_END, CORRUPTION_WIPED };
 
 #define GREETING(peer, term, restarted) ((uint32_t)((peer) | (restarted) << 3 | (term) << 4))
 #define GREETING_PEER(argument) ((argument) % 8u)

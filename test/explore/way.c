@@ -84,13 +84,13 @@ static void write_change(struct writer *writer, const struct move *move, const s
 static void write_restart(struct writer *writer, const struct move *move, const struct member_view *member)
 {
     struct buffer *text = &writer->text;
-    enum damage damage = move->input.argument;
+    enum corruption corruption = move->input.argument;
     buffer_append_format(text, "crash %u silently\n", move->id);
-    if (damage == DAMAGE_WIPED) {
+    if (corruption == CORRUPTION_WIPED) {
         buffer_append_format(text, "wipe %u\n", move->id);
-    } else if (damage != DAMAGE_NONE) {
+    } else if (corruption != CORRUPTION_NONE) {
         buffer_append_format(text, "damage %u %u%s\n", move->id, member->disk.last_index,
-                             damage == DAMAGE_UNKNOWN_END ? " unknown" : "");
+                             corruption == CORRUPTION_UNKNOWN_END ? " unknown" : "");
     }
     buffer_append_format(text, "isolate %u\nstart %u\nheal\n", move->id, move->id);
     lose_between(writer, move->id, 0);
@@ -149,11 +149,11 @@ static void write_move(struct writer *writer, uint32_t at)
 
 static void write_cluster(const struct bounds *bounds, struct buffer *text)
 {
-    uint64_t founders = bounds->nodes - bounds->spare;
+    uint64_t initial_members = bounds->nodes - bounds->spare;
     buffer_append_format(text, "quietly cluster %" PRIu64, bounds->nodes);
-    if (bounds->spare > 0) buffer_append_format(text, " founders=%" PRIu64, founders);
+    if (bounds->spare > 0) buffer_append_format(text, " founders=%" PRIu64, initial_members);
     if (bounds->learners > 0) buffer_append_format(text, " learners=%" PRIu64, bounds->learners);
-    if (bounds->witness) buffer_append_format(text, " witness=%" PRIu64, founders - bounds->learners);
+    if (bounds->witness) buffer_append_format(text, " witness=%" PRIu64, initial_members - bounds->learners);
     buffer_append_string(text, bounds->single_entries ? " append=1\n" : "\n");
 }
 

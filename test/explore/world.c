@@ -60,7 +60,7 @@ static rule_set judge_commit(const struct explorer *explorer, const struct world
     for (uint32_t id = 1; id <= explorer->bounds->nodes; id++) {
         if (!has(leader->voters, id)) continue;
         const struct member_view *voter = view_of(explorer, world, id);
-        bool excused = world->past.damages > 0 && has(world->unmet[leader_id - 1], id);
+        bool excused = world->past.corruptions > 0 && has(world->unmet[leader_id - 1], id);
         bool holds = agree(&voter->disk, &leader->log, leader->commit);
         voters++;
         holders += excused || holds;
@@ -143,7 +143,7 @@ static void send_message(const struct explorer *explorer, struct world *world, u
 static bool is_ignored(const struct explorer *explorer, uint32_t member, struct input input)
 {
     const struct outcome *outcome = catalog_step(explorer->reader, member, input);
-    return outcome->member == member && outcome->message_count == 0 && outcome->broken == 0 && !outcome->answers_read;
+    return outcome->member == member && outcome->message_count == 0 && outcome->broken == 0 && !outcome->responses_read;
 }
 
 /* Adds the move to the step. Returns false if the step can't go on, because it has left the bounds. */
@@ -359,14 +359,14 @@ static void try_faults(const struct explorer *explorer, const struct world *worl
         begin(&step, world)->world.past.crashes += breaks;
         if (connect_pair(explorer, &step, id, other)) finish(explorer, &step);
     }
-    for (enum damage damage = DAMAGE_NONE; may_crash && damage <= DAMAGE_WIPED; damage++) {
-        if (damage != DAMAGE_NONE && world->past.damages == bounds->damages) break;
-        bool needs_entry = damage == DAMAGE_LAST_ENTRY || damage == DAMAGE_UNKNOWN_END;
+    for (enum corruption corruption = CORRUPTION_NONE; may_crash && corruption <= CORRUPTION_WIPED; corruption++) {
+        if (corruption != CORRUPTION_NONE && world->past.corruptions == bounds->corruptions) break;
+        bool needs_entry = corruption == CORRUPTION_LAST_ENTRY || corruption == CORRUPTION_UNKNOWN_END;
         if (needs_entry && view_of(explorer, world, id)->disk.last_index == 0) continue;
         begin(&step, world)->world.past.crashes++;
-        step.world.past.damages += damage != DAMAGE_NONE;
+        step.world.past.corruptions += corruption != CORRUPTION_NONE;
         forget_life(explorer, &step.world, id);
-        if (move(explorer, &step, id, INPUT_RESTART, damage)) finish(explorer, &step);
+        if (move(explorer, &step, id, INPUT_RESTART, corruption)) finish(explorer, &step);
     }
 }
 
@@ -443,7 +443,7 @@ void world_begin(const struct explorer *explorer, struct step *out)
 bool world_is_symmetric(const struct bounds *bounds)
 {
     bool are_alike = bounds->nodes - bounds->spare - bounds->learners >= 3 && !bounds->witness;
-    return are_alike && bounds->changes == 0 && bounds->reads + bounds->damages <= 1;
+    return are_alike && bounds->changes == 0 && bounds->reads + bounds->corruptions <= 1;
 }
 
 uint64_t world_hash(const struct explorer *explorer, const struct world *world, bool symmetric)

@@ -20,7 +20,7 @@ struct world {
     node_set unmet[EXPLORE_NODES_MAX];
     /* The past, as far as the rules and the bounds need it. */
     struct {
-        uint8_t crashes, damages, reads;
+        uint8_t crashes, corruptions, reads;
         uint8_t led_terms;                      /* bit N: term N has had a leader */
         uint8_t read_floors[EXPLORE_READS_MAX]; /* the commit index at the time when a waiting read began */
         uint8_t commit;                         /* the highest commit index that any member has had */

@@ -26,13 +26,13 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum answer_kind { ANSWER_BYTES, ANSWER_FRAMES, ANSWER_MESSAGE, ANSWER_BODY, ANSWER_KINDS };
+enum response_kind { RESPONSE_BYTES, RESPONSE_FRAMES, RESPONSE_MESSAGE, RESPONSE_BODY, RESPONSE_KINDS };
 
 /* ---- the server ---- */
 
 struct fuzz_server {
     struct net *net;
-    struct buffer answer;
+    struct buffer response;
     bool closes;
 };
 
@@ -61,8 +61,8 @@ static void on_received(void *user, struct bytes bytes)
     if (connection->answered) return;
     connection->answered = true;
     struct fuzz_server *server = connection->server;
-    struct bytes answer = buffer_bytes(&server->answer);
-    net_write(server->net, connection->stream, &answer, 1);
+    struct bytes response = buffer_bytes(&server->response);
+    net_write(server->net, connection->stream, &response, 1);
     if (!server->closes) return;
     net_close(server->net, connection->stream);
     mem_free(connection);
@@ -83,17 +83,17 @@ static void on_accepted(void *user, struct net_stream *stream, const char *peer)
 
 static const struct net_listener_handler listener_handler = {.accepted = on_accepted};
 
-static void make_answer(enum answer_kind kind, struct bytes input, struct buffer *out)
+static void make_answer(enum response_kind kind, struct bytes input, struct buffer *out)
 {
-    if (kind != ANSWER_BYTES) frame_append(out, FRAME_SETTINGS, 0, 0, (struct bytes){0});
-    if (kind == ANSWER_BYTES || kind == ANSWER_FRAMES) {
+    if (kind != RESPONSE_BYTES) frame_append(out, FRAME_SETTINGS, 0, 0, (struct bytes){0});
+    if (kind == RESPONSE_BYTES || kind == RESPONSE_FRAMES) {
         buffer_append(out, input.data, input.size);
         return;
     }
     struct buffer fields = {0};
     field_append(&fields, ":status", "200");
     frame_append(out, FRAME_HEADERS, FLAG_END_HEADERS, 1, buffer_bytes(&fields));
-    if (kind == ANSWER_MESSAGE) {
+    if (kind == RESPONSE_MESSAGE) {
         frame_append_message(out, 1, input, false);
         buffer_clear(&fields);
         field_append(&fields, "grpc-status", "0");
@@ -125,9 +125,9 @@ static void plain_closed(void *user, const struct client_outcome *outcome)
     ++*(uint32_t *)user;
 }
 
-static void call_done(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome)
+static void call_done(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
-    CHECK(answer == NULL || outcome->error == ERR_OK);
+    CHECK(response == NULL || outcome->error == ERR_OK);
     ++*(uint32_t *)user;
 }
 
@@ -143,18 +143,21 @@ static void ask(struct sim_world *world, struct sim_net *network, const struct c
     static const struct client_handler handler = {.message = plain_answered, .closed = plain_closed};
     struct sim_caller caller;
     sim_caller_init(&caller, world, network, SIM_NODES_MAX, endpoint, 1, plan_due);
-    uint32_t answers = 0;
+    uint32_t responses = 0;
     if (is_plain) {
-        const struct client_request request = {
-            .method = "GET", .path = "/v1/cluster", .handler = &handler, .user = &answers, .timeout = REQUEST_TIMEOUT};
+        const struct client_request request = {.method = "GET",
+                                               .path = "/v1/cluster",
+                                               .handler = &handler,
+                                               .user = &responses,
+                                               .timeout = REQUEST_TIMEOUT};
         client_end(client_open(caller.client, &request));
     } else {
         Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT; /* the server doesn't read it */
-        sim_call_ask(&caller.call, caller.client, method, &request.base, REQUEST_TIMEOUT, call_done, &answers);
+        sim_call_ask(&caller.call, caller.client, method, &request.base, REQUEST_TIMEOUT, call_done, &responses);
     }
     loop_set_timer(&caller.loop.loop, client_turn(caller.client));
-    for (time_ns end = world->now + REQUEST_TIMEOUT + SLACK; answers == 0 && sim_world_step(world, end);) {}
-    CHECK(answers == 1);
+    for (time_ns end = world->now + REQUEST_TIMEOUT + SLACK; responses == 0 && sim_world_step(world, end);) {}
+    CHECK(responses == 1);
     sim_caller_free(&caller);
 }
 
@@ -166,18 +169,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     sim_world_init(&world, data[1]);
     sim_net_init(&network, &world);
     struct fuzz_server server = {.net = sim_net_host(&network, SERVER, "server"), .closes = data[0] >= 128};
-    enum answer_kind kind = data[0] % ANSWER_KINDS;
-    make_answer(kind, bytes_of(data + 3, size - 3), &server.answer);
+    enum response_kind kind = data[0] % RESPONSE_KINDS;
+    make_answer(kind, bytes_of(data + 3, size - 3), &server.response);
     struct net_listener *listener;
     CHECK(net_listen(server.net, "server", PORT, &listener_handler, &server, &listener) == ERR_OK);
 
     struct client_endpoint endpoint = {.host = "server", .port = PORT};
-    ask(&world, &network, &endpoint, kind == ANSWER_BODY, data[2] % ETCD_METHOD_COUNT);
+    ask(&world, &network, &endpoint, kind == RESPONSE_BODY, data[2] % ETCD_METHOD_COUNT);
     /* The server must notice that its clients are gone. */
     while (sim_world_step(&world, world.now + TIME_NS_PER_S)) {}
     net_stop_listening(server.net, listener);
     sim_net_free(&network);
     sim_world_free(&world);
-    buffer_free(&server.answer);
+    buffer_free(&server.response);
     return 0;
 }

@@ -131,14 +131,14 @@ static void on_http_request(void *user, struct http2_stream *stream, const struc
     }
     describe(owner, "body", request->method, request->body);
     if (next_mood(owner) == 1) return;
-    struct http_answer answer = {.status = 200,
-                                 .content_type = "text/plain",
-                                 .body_bytes = request->body.size,
-                                 .etag = UINT64_MAX,
-                                 .no_store = true,
-                                 .no_sniff = true,
-                                 .retry_after_s = UINT32_MAX};
-    http2_respond(stream, &answer, request->method == HTTP1_HEAD ? bytes_of(NULL, 0) : request->body);
+    struct http_response response = {.status = 200,
+                                     .content_type = "text/plain",
+                                     .body_bytes = request->body.size,
+                                     .etag = UINT64_MAX,
+                                     .no_store = true,
+                                     .no_sniff = true,
+                                     .retry_after_s = UINT32_MAX};
+    http2_respond(stream, &response, request->method == HTTP1_HEAD ? bytes_of(NULL, 0) : request->body);
 }
 
 static const struct grpc_handler handler = {
@@ -262,7 +262,7 @@ static void lively(struct bytes input, size_t piece, uint8_t mood)
         void *user = stream != NULL && !stream->hidden ? http2_stream_user(stream) : NULL;
         if (user == &owner) grpc_release(stream);
         if (user == owner.grpc)
-            http2_respond(stream, &(struct http_answer){.status = 204, .content_type = ""}, (struct bytes){0});
+            http2_respond(stream, &(struct http_response){.status = 204, .content_type = ""}, (struct bytes){0});
         if (next == 15) http2_shutdown(owner.grpc);
         if (next == 14) now += 11 * TIME_NS_PER_S;
         if (next == 13) http2_sweep(owner.grpc, now);

@@ -118,7 +118,7 @@ static void check_bytes(struct bytes ours, const ProtobufCMessage *theirs)
 
 /* ---- responses to Range, Put, DeleteRange and Txn ---- */
 
-static Mvccpb__KeyValue **draw_kvs(struct source *source, uint32_t count_max, struct txn_answer *ours)
+static Mvccpb__KeyValue **draw_kvs(struct source *source, uint32_t count_max, struct txn_response *ours)
 {
     Mvccpb__KeyValue **kvs = new_list(source, sizeof kvs[0]);
     ours->records = new_list(source, sizeof ours->records[0]);
@@ -131,16 +131,16 @@ static Mvccpb__KeyValue **draw_kvs(struct source *source, uint32_t count_max, st
 }
 
 static ProtobufCMessage *draw_response(struct source *source, struct etcd_header header, unsigned depth,
-                                       struct txn_answer *ours);
+                                       struct txn_response *ours);
 
 static enum txn_op_kind draw_kind(struct source *source, unsigned depth)
 {
     return (enum txn_op_kind)(TXN_RANGE + draw(source, depth < DEPTH_MAX ? 4 : 3));
 }
 
-static Etcdserverpb__ResponseOp *draw_op(struct source *source, unsigned depth, struct txn_answer *ours)
+static Etcdserverpb__ResponseOp *draw_op(struct source *source, unsigned depth, struct txn_response *ours)
 {
-    *ours = (struct txn_answer){.kind = draw_kind(source, depth)};
+    *ours = (struct txn_response){.kind = draw_kind(source, depth)};
     ours->revision = draw_revision(source);
     struct etcd_header header = {.revision = ours->kind == TXN_NESTED ? 0 : ours->revision};
     Etcdserverpb__ResponseOp *op = new_message(source, &etcdserverpb__response_op__descriptor);
@@ -151,7 +151,7 @@ static Etcdserverpb__ResponseOp *draw_op(struct source *source, unsigned depth, 
 
 /* `ours` has only its kind and revision so far. */
 static ProtobufCMessage *draw_response(struct source *source, struct etcd_header header, unsigned depth,
-                                       struct txn_answer *ours)
+                                       struct txn_response *ours)
 {
     if (ours->kind == TXN_RANGE) {
         Etcdserverpb__RangeResponse *range = new_message(source, &etcdserverpb__range_response__descriptor);
@@ -182,20 +182,20 @@ static ProtobufCMessage *draw_response(struct source *source, struct etcd_header
     Etcdserverpb__TxnResponse *txn = new_message(source, &etcdserverpb__txn_response__descriptor);
     txn->header = header_of(source, header);
     txn->succeeded = ours->succeeded = draw(source, 2);
-    txn->n_responses = ours->answer_count = draw(source, LIST_MAX + 1);
+    txn->n_responses = ours->response_count = draw(source, LIST_MAX + 1);
     txn->responses = new_list(source, sizeof txn->responses[0]);
-    ours->answers = new_list(source, sizeof ours->answers[0]);
-    for (size_t i = 0; i < txn->n_responses; i++) txn->responses[i] = draw_op(source, depth + 1, &ours->answers[i]);
+    ours->responses = new_list(source, sizeof ours->responses[0]);
+    for (size_t i = 0; i < txn->n_responses; i++) txn->responses[i] = draw_op(source, depth + 1, &ours->responses[i]);
     return &txn->base;
 }
 
 /* What the load generator has read. */
 struct load_results {
-    struct load_answer items[LIST_MAX + 2];
+    struct load_response items[LIST_MAX + 2];
     size_t count;
 };
 
-static void collect(void *user, struct load_caller *caller, const struct load_answer *result)
+static void collect(void *user, struct load_caller *caller, const struct load_response *result)
 {
     (void)caller;
     struct load_results *results = user;
@@ -231,14 +231,14 @@ static void check_load(enum txn_op_kind kind, struct bytes response, const void 
         bool has_range = op != NULL && op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
         const Mvccpb__KeyValue *kv = has_range ? last_kv(op->response_range) : NULL;
         int64_t revision = txn->succeeded ? txn->header->revision : kv != NULL ? kv->mod_revision : 0;
-        struct load_answer result = read_as_load(ETCD_TXN, response).items[0];
+        struct load_response result = read_as_load(ETCD_TXN, response).items[0];
         CHECK(result.updated == txn->succeeded && result.revision == (uint64_t)revision);
     }
 }
 
 static void check_response(struct source *source)
 {
-    struct txn_answer ours = {.kind = draw_kind(source, 1)};
+    struct txn_response ours = {.kind = draw_kind(source, 1)};
     struct etcd_header header = draw_header(source);
     ProtobufCMessage *theirs = draw_response(source, header, 1, &ours);
 
@@ -329,7 +329,7 @@ static void check_load_watcher(const Etcdserverpb__WatchResponse *response)
     struct buffer packed = {0};
     protobuf_pack(&response->base, &packed);
     struct load_results results = read_as_load(ETCD_WATCH, buffer_bytes(&packed));
-    const struct load_answer *next = results.items;
+    const struct load_response *next = results.items;
     CHECK(results.count == (size_t)(response->created + response->canceled) + response->n_events);
     if (response->created) CHECK(next++->created);
     if (response->canceled) CHECK(next++->status == GRPC_CANCELLED);

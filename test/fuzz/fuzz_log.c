@@ -79,7 +79,7 @@ static void make_right(uint8_t *segment, unsigned which, uint32_t block_number)
     put_u32(block + 4, crc32c(crc32c(crc, block, 4), block + 8, LOG_BLOCK_BYTES - 8));
 }
 
-static void damage(struct fuzz_log *log, const uint8_t *at)
+static void corruption(struct fuzz_log *log, const uint8_t *at)
 {
     unsigned which = at[3] & 1;
     uint32_t position = get_u16(at) % SEGMENT_BYTES;
@@ -138,7 +138,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             if (i == 0 || i == batches / 2) begin_segment(&log, which);
             write_batch(&log, which, data[at] % 15 + 1, data[at + 1] * 4u);
         }
-        for (; at + 4 <= size; at += 4) damage(&log, data + at);
+        for (; at + 4 <= size; at += 4) corruption(&log, data + at);
     }
     scan(log.segments, SEGMENTS);
     print(log.segments[0], SEGMENT_BYTES, DEBUG_PRINT_LOG);

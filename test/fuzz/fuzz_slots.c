@@ -23,9 +23,9 @@ static void check_raft_state(const struct raft_state *state, uint64_t generation
     uint8_t slot[SLOT_BYTES];
     struct raft_state again;
     uint64_t again_generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     raft_state_encode(state, generation, slot);
-    CHECK(raft_state_decode(bytes_of(slot, sizeof slot), &again, &again_generation, damage) == ERR_OK);
+    CHECK(raft_state_decode(bytes_of(slot, sizeof slot), &again, &again_generation, corruption) == ERR_OK);
     CHECK(memcmp(&again, state, sizeof again) == 0 && again_generation == generation);
 }
 
@@ -50,21 +50,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct bytes bytes = bytes_of(file, flags & 4 ? sizeof file : (size_t)flags * 32);
 
     struct slot_content content;
-    char damage[SLOT_DAMAGE_BYTES];
-    enum error error = slot_choose(magic, 1, bytes, &content, damage);
-    CHECK(error == ERR_OK || error == ERR_NO_FILE || error == ERR_DAMAGED || error == ERR_BAD_VERSION);
-    CHECK(error == ERR_OK || error == ERR_NO_FILE || damage[0] != '\0');
+    char corruption[SLOT_CORRUPTION_BYTES];
+    enum error error = slot_choose(magic, 1, bytes, &content, corruption);
+    CHECK(error == ERR_OK || error == ERR_NO_FILE || error == ERR_CORRUPT_FILE || error == ERR_BAD_VERSION);
+    CHECK(error == ERR_OK || error == ERR_NO_FILE || corruption[0] != '\0');
     if (error == ERR_OK) CHECK(content.slot_good[0] || content.slot_good[1]);
 
     uint64_t generation;
     struct raft_state raft_state;
     struct log_metadata log_metadata;
     struct snapshot_metadata snapshot_metadata;
-    if (raft_state_decode(bytes, &raft_state, &generation, damage) == ERR_OK) {
+    if (raft_state_decode(bytes, &raft_state, &generation, corruption) == ERR_OK) {
         check_raft_state(&raft_state, generation);
     }
-    log_metadata_decode(bytes, &log_metadata, &generation, damage);
-    snapshot_metadata_decode(bytes, &snapshot_metadata, &generation, damage);
+    log_metadata_decode(bytes, &log_metadata, &generation, corruption);
+    snapshot_metadata_decode(bytes, &snapshot_metadata, &generation, corruption);
 
     struct buffer out = {0};
     struct debug_print_options options = {.kind = DEBUG_PRINT_STATE, .json = flags & 8};

@@ -50,8 +50,8 @@ static void apply(const struct txn *txn, struct arena *arena)
     struct store *collecting = small_store(), *plain = small_store();
     uint64_t digest = digest_of(plain);
     store_revision revision = store_current_revision(plain);
-    struct txn_answer answer;
-    enum error error = txn_apply(collecting, txn, arena, &answer);
+    struct txn_response response;
+    enum error error = txn_apply(collecting, txn, arena, &response);
     CHECK(txn_apply(plain, txn, NULL, NULL) == error);
     store_verify(collecting);
     store_verify(plain);

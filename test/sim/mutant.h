@@ -9,7 +9,7 @@
  * --renew`, which writes the patch, and `./dev mutants --record NAME`, which adds a seed that catches it to
  * test/sim/seeds/mutants.seeds.
  *
- * The active mutant is a plain global variable, like the counters of mark.h, and for the same reasons.
+ * The active mutant is a plain global variable, like the counters of probe.h, and for the same reasons.
  */
 #ifndef CORACLE_SIM_MUTANT_H
 #define CORACLE_SIM_MUTANT_H

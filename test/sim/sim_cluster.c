@@ -3,7 +3,7 @@
 #include <limits.h>
 
 #include "base/check.h"
-#include "base/mark.h"
+#include "base/probe.h"
 #include "base/release.h"
 #include "base/version.h"
 #include "test/sim/ports/sim_keys.h"
@@ -195,9 +195,9 @@ static void set_credentials(struct sim_node *node, struct member_config *config)
     if (cluster->without_secret >> node->member & 1) config->secret = NULL;
     node->has_secret = config->secret != NULL;
     if (node->has_token) config->token = &node->token;
-    if (config->expected_nodes != NULL && node->joins && !node->has_token) MARK(EXPECTED_NODE_JOINS);
+    if (config->expected_nodes != NULL && node->joins && !node->has_token) PROBE(EXPECTED_NODE_JOINS);
 
-    node->started_under_credentials = members != NULL && members->policy == ADMISSION_CREDENTIALS && !node->damaged &&
+    node->started_under_credentials = members != NULL && members->policy == ADMISSION_CREDENTIALS && !node->corrupt &&
                                       cluster->checker.nodes[node->member].known;
     node->has_had_leader = false;
 }
@@ -248,7 +248,7 @@ static void node_start(struct sim_node *node)
     if (error != ERR_OK && !node->disk.dead) tell_end(node, 1, text);
     if (error == ERR_OK || node->disk.dead) {
         node->power_lost = node->disk.dead && !node->crash_is_kill;
-    } else if (node->damaged && error == ERR_DAMAGED && names_a_file(text)) {
+    } else if (node->corrupt && error == ERR_CORRUPT_FILE && names_a_file(text)) {
         node->beyond_repair = true;
         note_complaint(node->complaint, "does not start", text);
     } else if (error == ERR_REMOVED && was_removed(node, text)) {
@@ -282,7 +282,7 @@ static void turn_ended(void *user, unsigned number)
     /* Also checks a turn in which the node ended, because it may have acknowledged something before. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_look(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
-    if (replog != NULL && replog_moment(replog)->leader != 0) {
+    if (replog != NULL && replog_time(replog)->leader != 0) {
         cluster->nodes[number].has_had_leader = true;
         cluster->nodes[number].locked_out = false;
     }
@@ -379,7 +379,7 @@ void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, stru
     cluster->copy_end = (struct sim_event){.run = copy_end_event, .kind = SIM_EVENT_PROCESS, .process = SIM_NO_PROCESS};
 }
 
-void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count)
+void sim_cluster_set_initial_members(struct sim_cluster *cluster, unsigned count)
 {
     cluster->config.member.members.count = cluster->voters = count;
     for (unsigned i = count; i < cluster->node_count; i++) {
@@ -414,9 +414,9 @@ void sim_cluster_give_token(struct sim_cluster *cluster, unsigned number, const 
 
 bool sim_cluster_had_witness(const struct sim_cluster *cluster)
 {
-    const struct configuration *founders = &cluster->config.member.members;
-    for (unsigned i = 0; i < founders->count; i++) {
-        if (founders->items[i].witness) return true;
+    const struct configuration *initial_members = &cluster->config.member.members;
+    for (unsigned i = 0; i < initial_members->count; i++) {
+        if (initial_members->items[i].witness) return true;
     }
     return false;
 }

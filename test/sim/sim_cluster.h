@@ -36,7 +36,7 @@ struct sim_node {
     bool absent;         /* not a member: it never was one, or was removed */
     bool joins;          /* not a founder: it asks the others to add it, or has done so */
     bool witness;        /* it starts as a witness; may change only together with an empty disk */
-    bool damaged;        /* its disk is damaged: it may refuse to start if it names the file */
+    bool corrupt;        /* its disk is damaged: it may refuse to start if it names the file */
     bool beyond_repair;  /* it refused to start because of damage */
     char complaint[512]; /* its last message about damage */
     char waits_for[512]; /* its last message about missing members */
@@ -112,7 +112,7 @@ struct sim_cluster {
 void sim_cluster_init(struct sim_cluster *cluster, struct sim_world *world, struct sim_net *network,
                       const struct server_config *config, unsigned node_count, struct sim_marks *marks);
 /* Makes only the first `count` nodes founders of the cluster. The others are absent. */
-void sim_cluster_set_founders(struct sim_cluster *cluster, unsigned count);
+void sim_cluster_set_initial_members(struct sim_cluster *cluster, unsigned count);
 /* Makes this founder the witness. Must be called before any node starts. */
 void sim_cluster_set_witness(struct sim_cluster *cluster, unsigned node);
 /* Lists all nodes, as the pods of a StatefulSet are: under ADDRESSES, each may join without a credential. */

@@ -785,7 +785,7 @@ void sim_run(const struct sim_run_options *given, struct sim_marks *logged, stru
     unsigned node_count = options.node_count + further;
     if (further > 0) config.member.steady_time = (time_ns)PICK(&own, 0, 100, 1000) * TIME_NS_PER_MS;
     sim_cluster_init(&run->cluster, &run->world, &run->network, &config, node_count, logged);
-    if (further > 0) sim_cluster_set_founders(&run->cluster, options.node_count);
+    if (further > 0) sim_cluster_set_initial_members(&run->cluster, options.node_count);
     /* In half of the runs, an operator has left this setting on all nodes. It must never take effect. */
     run->cluster.config.member.force_new_cluster = options.node_count > 1 && run->world.seed % 2 == 1;
     draw_priorities(&run->cluster);

@@ -24,7 +24,7 @@
 
 enum call_state {
     CALL_BEGUN,
-    CALL_ANSWERED,
+    CALL_RESPONDED,
     CALL_LOGGED, /* it was refused, or its proposals have the lines */
 };
 
@@ -109,7 +109,7 @@ static bool spend(struct audit *audit, uint32_t budget)
     return has_room;
 }
 
-static void write_refused(struct audit *audit, uint32_t budget, const char *reason)
+static void write_rejected(struct audit *audit, uint32_t budget, const char *reason)
 {
     append_word(&audit->line, "outcome", "refused");
     append_word(&audit->line, "reason", reason);
@@ -277,7 +277,7 @@ static void log_call(const struct audit_call *call, const char *action, const ch
     if (action != NULL) append_word(line, "action", action);
     if (call->subject.size > 0) buffer_append(line, call->subject.data, call->subject.size);
     if (reason != NULL) {
-        write_refused(audit, call->budget, reason);
+        write_rejected(audit, call->budget, reason);
     } else if (!call->is_stranger || spend(audit, call->budget)) {
         write_ok(audit, is_minor);
     }
@@ -286,7 +286,7 @@ static void log_call(const struct audit_call *call, const char *action, const ch
 void audit_answered(struct audit_call *call)
 {
     if (call == NULL || call->state != CALL_BEGUN) return;
-    call->state = CALL_ANSWERED;
+    call->state = CALL_RESPONDED;
     log_call(call, call->action != NULL ? call->action : "read", NULL);
 }
 
@@ -297,51 +297,51 @@ void audit_answered_txn(struct audit_call *call, const struct txn *txn)
     if (call->is_cut && call->audit->logs_reads) write_all_keys(call->audit, buffer_bytes(&call->who), txn, true);
 }
 
-static void refuse_call(struct audit_call *call, const char *reason, bool lacks_rights)
+static void reject_call(struct audit_call *call, const char *reason, bool lacks_permissions)
 {
-    if (call->state == CALL_LOGGED || (call->state == CALL_ANSWERED && !lacks_rights)) return;
+    if (call->state == CALL_LOGGED || (call->state == CALL_RESPONDED && !lacks_permissions)) return;
     call->state = CALL_LOGGED;
     log_call(call, call->action, reason);
 }
 
-void audit_refused(struct audit_call *call, enum error error)
+void audit_rejected(struct audit_call *call, enum error error)
 {
     if (call == NULL) return;
     if (error == ERR_NOT_FOUND) { /* that a key doesn't exist is an answer */
         audit_answered(call);
         return;
     }
-    refuse_call(call, error_code(error), error_http_status(error) == 401 || error_http_status(error) == 403);
+    reject_call(call, error_code(error), error_http_status(error) == 401 || error_http_status(error) == 403);
 }
 
 void audit_unreadable(struct audit *audit, const struct audit_client *client, uint64_t origin, enum error error)
 {
     struct audit_call *call = call_new(audit, client, &(struct caller){.origin = origin});
-    audit_refused(call, error);
+    audit_rejected(call, error);
     audit_call_free(call);
 }
 
-void audit_refused_grpc(struct audit_call *call, enum grpc_status status, struct bytes text)
+void audit_rejected_grpc(struct audit_call *call, enum grpc_status status, struct bytes text)
 {
     /* These errors have the same reason in the log, whichever interface was used. */
     static const enum error known[] = {
         ERR_DENIED,     ERR_ANONYMOUS, ERR_BAD_TOKEN,       ERR_OLD_TOKEN,       ERR_BAD_PASSWORD,   ERR_TOO_LARGE,
         ERR_OVERLOADED, ERR_EMPTY_KEY, ERR_COMPACTED,       ERR_NO_LEADER,       ERR_SHUTTING_DOWN,  ERR_TIMEOUT,
-        ERR_QUOTA,      ERR_CORRUPT,   ERR_FUTURE_REVISION, ERR_LEASE_NOT_FOUND, ERR_USER_NOT_FOUND, ERR_ROLE_NOT_FOUND,
+        ERR_QUOTA,      ERR_DIVERGED,  ERR_FUTURE_REVISION, ERR_LEASE_NOT_FOUND, ERR_USER_NOT_FOUND, ERR_ROLE_NOT_FOUND,
     };
     if (call == NULL || status == GRPC_OK) return;
     for (size_t i = 0; i < ARRAY_COUNT(known); i++) {
         if (!bytes_equal(text, bytes_of_string(etcd_error_text(etcd_error_of(known[i]))))) continue;
-        audit_refused(call, known[i]);
+        audit_rejected(call, known[i]);
         return;
     }
-    refuse_call(call, status == GRPC_INVALID_ARGUMENT ? error_code(ERR_BAD_REQUEST) : grpc_status_name(status), false);
+    reject_call(call, status == GRPC_INVALID_ARGUMENT ? error_code(ERR_BAD_REQUEST) : grpc_status_name(status), false);
 }
 
 void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_end, enum error error)
 {
     if (call == NULL) return;
-    call->state = CALL_ANSWERED;
+    call->state = CALL_RESPONDED;
     buffer_clear(&call->subject);
     audit_append_range(&call->subject, key, range_end);
     log_call(call, "watch", error != ERR_OK ? error_code(error) : NULL);
@@ -391,10 +391,10 @@ static void forget(struct audit *audit, struct proposal *proposal)
     mem_free(proposal);
 }
 
-static void end_refused(struct audit *audit, struct proposal *proposal, enum error error)
+static void end_rejected(struct audit *audit, struct proposal *proposal, enum error error)
 {
     line_begin(audit, proposal->text, proposal->size);
-    write_refused(audit, proposal->budget, error_code(error));
+    write_rejected(audit, proposal->budget, error_code(error));
     forget(audit, proposal);
 }
 
@@ -436,22 +436,22 @@ void audit_proposed(struct audit_call *call, uint64_t request, const struct entr
 void audit_not_proposed(struct audit *audit, uint64_t request, enum error error)
 {
     struct proposal *proposal = audit != NULL ? find_awaited(audit, request) : NULL;
-    if (proposal != NULL) end_refused(audit, proposal, error);
+    if (proposal != NULL) end_rejected(audit, proposal, error);
 }
 
-static void audit_on_failed(void *user, const struct replog_answer *answer)
+static void audit_on_failed(void *user, const struct replog_answer *response)
 {
     struct audit *audit = user;
-    struct proposal *proposal = find_awaited(audit, answer->request);
+    struct proposal *proposal = find_awaited(audit, response->request);
     if (proposal == NULL) return;
-    if (answer->given_up.sequence == 0) {
-        end_refused(audit, proposal, answer->error);
+    if (response->given_up.sequence == 0) {
+        end_rejected(audit, proposal, response->error);
         return;
     }
     hash_table_remove(&audit->proposals, &proposal->in_proposals, hash_of(&proposal->in_proposals, 0));
     proposal->request = 0;
-    proposal->identity = answer->given_up;
-    proposal->term = answer->term;
+    proposal->identity = response->given_up;
+    proposal->term = response->term;
     hash_table_insert(&audit->proposals, &proposal->in_proposals, hash_of, 0);
     TAILQ_INSERT_TAIL(&audit->late, proposal, in_late);
     audit->late_bytes += sizeof *proposal + proposal->size;
@@ -470,8 +470,8 @@ static void sweep_late(struct audit *audit, const struct replog *log)
         next = TAILQ_NEXT(proposal, in_late);
         if (replog_may_have_applied(log, &proposal->identity)) {
             end_unknown(audit, proposal, "not_seen");
-        } else if (replog_moment(log)->applied_term > proposal->term) { /* see replog/proposals.c */
-            end_refused(audit, proposal, ERR_LEADER_CHANGED);
+        } else if (replog_time(log)->applied_term > proposal->term) { /* see replog/proposals.c */
+            end_rejected(audit, proposal, ERR_LEADER_CHANGED);
         }
     }
 }
@@ -554,7 +554,7 @@ static void audit_on_applied(void *user, const struct kv_applied *applied)
         return;
     }
     if (applied->error != ERR_OK) {
-        end_refused(audit, proposal, applied->error);
+        end_rejected(audit, proposal, applied->error);
         return;
     }
     enum command_kind kind = applied->command != NULL ? applied->command->kind : 0;
@@ -667,7 +667,7 @@ void audit_note_member(struct audit *audit, const struct configuration *members,
 struct audit_status audit_status(const struct audit *audit)
 {
     return (struct audit_status){
-        .sink = audit->sink->state(audit->sink), .refusals_left_out = audit->left_out, .level = level_of(audit)};
+        .sink = audit->sink->state(audit->sink), .rejections_left_out = audit->left_out, .level = level_of(audit)};
 }
 
 void audit_append_writers(const struct audit *audit, store_revision from, store_revision to, struct buffer *out)

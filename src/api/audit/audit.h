@@ -42,7 +42,7 @@ void audit_note_member(struct audit *audit, const struct configuration *members,
 
 struct audit_status {
     struct audit_sink_state sink;
-    uint64_t refusals_left_out;
+    uint64_t rejections_left_out;
     enum audit_level level;
 };
 struct audit_status audit_status(const struct audit *audit);
@@ -76,9 +76,9 @@ void audit_answered_txn(struct audit_call *call, const struct txn *txn);
 /* The call is answered, or gets a part of its answer. Only the first part counts. */
 void audit_answered(struct audit_call *call);
 /* The call ends with an error. Only the first one counts. After a part of the answer, only a lack of rights counts. */
-void audit_refused(struct audit_call *call, enum error error);
+void audit_rejected(struct audit_call *call, enum error error);
 /* The same for an error of the etcd interface. Does nothing for GRPC_OK. */
-void audit_refused_grpc(struct audit_call *call, enum grpc_status status, struct bytes text);
+void audit_rejected_grpc(struct audit_call *call, enum grpc_status status, struct bytes text);
 /* Logs one of the many watches that a call may ask for. */
 void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_end, enum error error);
 

@@ -142,9 +142,9 @@ static void change_finish(struct etcd_call *call, const struct kv_result *result
 {
     struct api *api = call->api;
     if (call->number != CHANGES_USERS) {
-        enum error refused = check_change(call, true);
-        if (refused != ERR_OK) {
-            etcd_fail(call, etcd_error_of(refused));
+        enum error rejected = check_change(call, true);
+        if (rejected != ERR_OK) {
+            etcd_fail(call, etcd_error_of(rejected));
             return;
         }
         call->number = CHANGES_USERS;
@@ -299,9 +299,9 @@ static void respond_with_names(struct etcd_call *call, const struct users_names 
 /* Lists the names, for root only. */
 static void list_names(struct etcd_call *call, const struct users_names *names)
 {
-    enum error refused = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
-    if (refused != ERR_OK) {
-        etcd_fail(call, etcd_error_of(refused));
+    enum error rejected = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
+    if (rejected != ERR_OK) {
+        etcd_fail(call, etcd_error_of(rejected));
     } else {
         respond_with_names(call, names);
     }

@@ -53,7 +53,7 @@ static enum api_wait proclaim_begin(struct etcd_call *call)
 
 static void proclaim_finish(struct etcd_call *call, const struct kv_result *result)
 {
-    if (!result->outcome->answer.succeeded) {
+    if (!result->outcome->response.succeeded) {
         etcd_fail_with(call, GRPC_UNKNOWN, "election: not leader");
         return;
     }
@@ -81,9 +81,9 @@ static enum api_wait leader_begin(struct etcd_call *call)
 static void leader_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
-    enum error refused = etcd_place_check(call->api, &call->awaited_request.caller, buffer_bytes(&call->message));
-    if (refused != ERR_OK) {
-        etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(refused)));
+    enum error rejected = etcd_place_check(call->api, &call->awaited_request.caller, buffer_bytes(&call->message));
+    if (rejected != ERR_OK) {
+        etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(rejected)));
         return;
     }
     const struct store_record *leader = etcd_place_first(kv_store(call->api->kv), buffer_bytes(&call->message));
@@ -99,11 +99,11 @@ static void leader_finish(struct etcd_call *call, const struct kv_result *result
 
 static const struct etcd_method methods[] = {
     {ETCD_METHOD(v3lockpb, "Lock/Lock", "lock/lock", lock), .stream = &etcd_lock, .one_request = true,
-     .one_answer = true, .errors_unknown = true},
+     .one_response = true, .errors_unknown = true},
     {ETCD_METHOD(v3lockpb, "Lock/Unlock", "lock/unlock", unlock), .begin = unlock_begin,
      .finish = etcd_finish_with_header, .errors_unknown = true},
     {ETCD_METHOD(v3electionpb, "Election/Campaign", "election/campaign", campaign), .stream = &etcd_campaign,
-     .one_request = true, .one_answer = true, .errors_unknown = true},
+     .one_request = true, .one_response = true, .errors_unknown = true},
     {ETCD_METHOD(v3electionpb, "Election/Proclaim", "election/proclaim", proclaim), .begin = proclaim_begin,
      .finish = proclaim_finish, .errors_unknown = true},
     {ETCD_METHOD(v3electionpb, "Election/Leader", "election/leader", leader), .begin = leader_begin,

@@ -69,15 +69,15 @@ void etcd_append_header(struct buffer *out, const struct etcd_header *header)
 /* ---- answers ---- */
 
 /* Returns the field for the records of an answer: kvs of a range, prev_kv of a put, prev_kvs of a delete. */
-static uint32_t records_field(const struct txn_answer *answer)
+static uint32_t records_field(const struct txn_response *response)
 {
-    return answer->kind == TXN_DELETE ? 3 : 2;
+    return response->kind == TXN_DELETE ? 3 : 2;
 }
 
 /* The header of an operation within a transaction has only a revision. The header of a nested transaction is empty. */
-static struct etcd_header inner_header(const struct txn_answer *answer)
+static struct etcd_header inner_header(const struct txn_response *response)
 {
-    return (struct etcd_header){.revision = answer->kind == TXN_NESTED ? 0 : answer->revision};
+    return (struct etcd_header){.revision = response->kind == TXN_NESTED ? 0 : response->revision};
 }
 
 /* Returns the field of ResponseOp for this kind. */
@@ -87,88 +87,88 @@ static uint32_t response_field(enum txn_op_kind kind)
 }
 _Static_assert(TXN_RANGE == 1 && TXN_PUT == 2 && TXN_DELETE == 3 && TXN_NESTED == 4, "as ResponseOp numbers them");
 
-static size_t answer_size(const struct etcd_header *header, const struct txn_answer *answer);
+static size_t answer_size(const struct etcd_header *header, const struct txn_response *response);
 
 /* Returns the size of an answer in a list of responses, as a ResponseOp. Sets *inner to the size of the message in
    it. */
-static size_t response_op_size(const struct txn_answer *answer, size_t *inner)
+static size_t response_op_size(const struct txn_response *response, size_t *inner)
 {
-    struct etcd_header header = inner_header(answer);
-    *inner = answer_size(&header, answer);
-    return protobuf_size_message(response_field(answer->kind), *inner);
+    struct etcd_header header = inner_header(response);
+    *inner = answer_size(&header, response);
+    return protobuf_size_message(response_field(response->kind), *inner);
 }
 
-static size_t answer_size(const struct etcd_header *header, const struct txn_answer *answer)
+static size_t answer_size(const struct etcd_header *header, const struct txn_response *response)
 {
     size_t size = etcd_header_size(header);
-    for (uint32_t i = 0; i < answer->record_count; i++) {
-        size += etcd_kv_size(records_field(answer), answer->records[i], answer->keys_only);
+    for (uint32_t i = 0; i < response->record_count; i++) {
+        size += etcd_kv_size(records_field(response), response->records[i], response->keys_only);
     }
-    switch (answer->kind) {
+    switch (response->kind) {
     case TXN_RANGE:
-        size += protobuf_size_number(3, answer->more) + protobuf_size_number(4, answer->count);
+        size += protobuf_size_number(3, response->more) + protobuf_size_number(4, response->count);
         break;
     case TXN_PUT:
         break;
     case TXN_DELETE:
-        size += protobuf_size_number(2, answer->count);
+        size += protobuf_size_number(2, response->count);
         break;
     case TXN_NESTED:
-        size += protobuf_size_number(2, answer->succeeded);
-        for (uint32_t i = 0; i < answer->answer_count; i++) {
+        size += protobuf_size_number(2, response->succeeded);
+        for (uint32_t i = 0; i < response->response_count; i++) {
             size_t inner;
-            size += protobuf_size_message(3, response_op_size(&answer->answers[i], &inner));
+            size += protobuf_size_message(3, response_op_size(&response->responses[i], &inner));
         }
         break;
     }
     return size;
 }
 
-static uint8_t *put_answer(uint8_t *at, const struct etcd_header *header, const struct txn_answer *answer);
+static uint8_t *put_answer(uint8_t *at, const struct etcd_header *header, const struct txn_response *response);
 
-static uint8_t *put_responses(uint8_t *at, const struct txn_answer *answer)
+static uint8_t *put_responses(uint8_t *at, const struct txn_response *response)
 {
-    for (uint32_t i = 0; i < answer->answer_count; i++) {
-        const struct txn_answer *response = &answer->answers[i];
-        size_t inner, size = response_op_size(response, &inner);
+    for (uint32_t i = 0; i < response->response_count; i++) {
+        const struct txn_response *child = &response->responses[i];
+        size_t inner, size = response_op_size(child, &inner);
         at = protobuf_put_message_head(at, 3, size);
-        at = protobuf_put_message_head(at, response_field(response->kind), inner);
-        struct etcd_header header = inner_header(response);
-        at = put_answer(at, &header, response);
+        at = protobuf_put_message_head(at, response_field(child->kind), inner);
+        struct etcd_header header = inner_header(child);
+        at = put_answer(at, &header, child);
     }
     return at;
 }
 
-static uint8_t *put_answer(uint8_t *at, const struct etcd_header *header, const struct txn_answer *answer)
+static uint8_t *put_answer(uint8_t *at, const struct etcd_header *header, const struct txn_response *response)
 {
     at = put_header(at, header);
-    if (answer->kind == TXN_DELETE) at = protobuf_put_number(at, 2, answer->count);
-    for (uint32_t i = 0; i < answer->record_count; i++) {
-        at = etcd_put_kv(at, records_field(answer), answer->records[i], answer->keys_only);
+    if (response->kind == TXN_DELETE) at = protobuf_put_number(at, 2, response->count);
+    for (uint32_t i = 0; i < response->record_count; i++) {
+        at = etcd_put_kv(at, records_field(response), response->records[i], response->keys_only);
     }
-    if (answer->kind == TXN_RANGE) {
-        at = protobuf_put_number(at, 3, answer->more);
-        at = protobuf_put_number(at, 4, answer->count);
+    if (response->kind == TXN_RANGE) {
+        at = protobuf_put_number(at, 3, response->more);
+        at = protobuf_put_number(at, 4, response->count);
     }
-    if (answer->kind == TXN_NESTED) {
-        at = protobuf_put_number(at, 2, answer->succeeded);
-        at = put_responses(at, answer);
+    if (response->kind == TXN_NESTED) {
+        at = protobuf_put_number(at, 2, response->succeeded);
+        at = put_responses(at, response);
     }
     return at;
 }
 
-void etcd_append_answer(struct buffer *out, const struct etcd_header *header, const struct txn_answer *answer)
+void etcd_append_answer(struct buffer *out, const struct etcd_header *header, const struct txn_response *response)
 {
-    etcd_append_small_answer(out, header, answer, SIZE_MAX);
+    etcd_append_small_answer(out, header, response, SIZE_MAX);
 }
 
-bool etcd_append_small_answer(struct buffer *out, const struct etcd_header *header, const struct txn_answer *answer,
+bool etcd_append_small_answer(struct buffer *out, const struct etcd_header *header, const struct txn_response *response,
                               size_t bytes_max)
 {
-    size_t size = answer_size(header, answer);
+    size_t size = answer_size(header, response);
     if (size > bytes_max) return false;
     buffer_reserve(out, size);
-    uint8_t *end = put_answer(out->data + out->size, header, answer);
+    uint8_t *end = put_answer(out->data + out->size, header, response);
     CHECK((size_t)(end - out->data) == out->size + size);
     out->size += size;
     return true;

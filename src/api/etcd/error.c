@@ -75,8 +75,8 @@ enum etcd_error etcd_error_of(enum error error)
         return ETCD_ERROR_NO_LEADER;
     case ERR_LEADER_CHANGED:
         return ETCD_ERROR_LEADER_CHANGED;
-    case ERR_CORRUPT:
-    case ERR_DAMAGED:
+    case ERR_DIVERGED:
+    case ERR_CORRUPT_FILE:
         return ETCD_ERROR_CORRUPT;
     case ERR_SHUTTING_DOWN:
         return ETCD_ERROR_STOPPED;
@@ -99,7 +99,7 @@ enum etcd_error etcd_error_of(enum error error)
         return ETCD_ERROR_ROOT_USER_MISSING;
     case ERR_NO_ROOT_ROLE:
         return ETCD_ERROR_ROOT_ROLE_MISSING;
-    case ERR_BAD_RIGHTS:
+    case ERR_BAD_PERMISSIONS:
         return ETCD_ERROR_INVALID_AUTH_MANAGEMENT;
     case ERR_USER_EXISTS:
         return ETCD_ERROR_USER_EXISTS;

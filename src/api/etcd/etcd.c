@@ -36,7 +36,7 @@ void etcd_append_header_at(struct etcd_call *call, store_revision revision)
 
 bool etcd_may_read_locally(const struct api *api, store_revision revision)
 {
-    return revision <= store_current_revision(kv_store(api->kv)) && !replog_moment(api->replog)->diverged;
+    return revision <= store_current_revision(kv_store(api->kv)) && !replog_time(api->replog)->diverged;
 }
 
 bool etcd_is_learner(const struct api *api)
@@ -45,7 +45,7 @@ bool etcd_is_learner(const struct api *api)
     return configuration_is_learner(replog_members(log), replog_settings(log)->raft.self);
 }
 
-bool etcd_refuses_as_learner(const struct api *api)
+bool etcd_rejects_as_learner(const struct api *api)
 {
     return !api->host->serves_as_learner && etcd_is_learner(api);
 }
@@ -57,7 +57,7 @@ bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *met
 
     /* Only "no leader" tells a client that nothing was done. But etcd's Go client ends its watches for good after this
        error, while it reconnects after any other that has the status UNAVAILABLE. */
-    if (error == ERR_CORRUPT) {
+    if (error == ERR_DIVERGED) {
         *out = etcd_error_of(error);
     } else if (method->stream == NULL || method->one_request) {
         *out = ETCD_ERROR_NO_LEADER;
@@ -157,8 +157,8 @@ bool etcd_may_be_behind(const struct api *api, const struct etcd_method *method,
 
 static enum api_wait begin_method(struct etcd_call *call)
 {
-    enum error refused = etcd_check_caller(call->api, call->method, &call->awaited_request.caller);
-    if (refused != ERR_OK) return etcd_fail(call, etcd_error_of(refused));
+    enum error rejected = etcd_check_caller(call->api, call->method, &call->awaited_request.caller);
+    if (rejected != ERR_OK) return etcd_fail(call, etcd_error_of(rejected));
     bool good = call->method->reads_itself || etcd_unpack(call, call->received, &call->request);
     enum api_wait wait = good ? call->method->begin(call) : API_DONE;
     call->awaited_request.wait = wait;
@@ -187,7 +187,7 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     if (api->host->is_witness && !method->for_witnesses) return etcd_fail(call, ETCD_ERROR_LEARNER);
     enum etcd_error rejection;
     if (etcd_rejects_for_state(api, method, &rejection)) return etcd_fail(call, rejection);
-    if (!method->for_learners && etcd_refuses_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
+    if (!method->for_learners && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     call->begins_late = etcd_may_be_behind(api, method, &call->awaited_request.caller);
     if (!call->begins_late) return begin_method(call);
     etcd_keep_message(call);
@@ -217,9 +217,9 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
                 (method->finish_missing_lease && result->error == ERR_LEASE_NOT_FOUND);
     /* The answer to a read shows the present state, so the users in this state decide who may see it. */
     bool reads = call->awaited_request.wait == API_READ || call->awaited_request.wait == API_LEASE_TIME;
-    enum error refused = good && reads ? etcd_check_caller(call->api, method, &call->awaited_request.caller) : ERR_OK;
-    if (refused != ERR_OK) {
-        etcd_fail(call, etcd_error_of(refused));
+    enum error rejected = good && reads ? etcd_check_caller(call->api, method, &call->awaited_request.caller) : ERR_OK;
+    if (rejected != ERR_OK) {
+        etcd_fail(call, etcd_error_of(rejected));
     } else if (good) {
         if (method->finish != NULL) method->finish(call, result);
     } else {

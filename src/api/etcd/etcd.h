@@ -34,7 +34,7 @@ struct etcd_method {
     const char *json_path;                 /* the gateway's path: "/v3/kv/put"; or NULL */
     const struct etcd_stream_kind *stream; /* NULL for a unary method */
     bool one_request;                      /* with a `stream`: the client sends only one message */
-    bool one_answer;                       /* like one_request, with one answer: clients see a unary method */
+    bool one_response;                     /* like one_request, with one answer: clients see a unary method */
     const struct etcd_stream_kind *large;  /* without a `stream`: makes answers that are too large to be made at once */
     bool finish_missing_lease;             /* ERR_LEASE_NOT_FOUND is passed to `finish` like a success */
     bool for_witnesses;                    /* a witness answers it, too */
@@ -95,7 +95,7 @@ struct etcd_call {
 /* The limits for an answer that is made at once. A single larger value is allowed. */
 #define ETCD_AT_ONCE_BYTES_MAX (1024u * 1024)
 #define ETCD_AT_ONCE_KEYS_MAX 4096u
-#define ETCD_AT_ONCE_WORK_MAX (ETCD_AT_ONCE_KEYS_MAX * WORK_LOOK)
+#define ETCD_AT_ONCE_WORK_MAX (ETCD_AT_ONCE_KEYS_MAX * WORK_KEY_VISIT)
 
 /*
  * Begins a call. Returns API_DONE if the status, the text and the answer are ready, or else what the call waits for.
@@ -136,7 +136,7 @@ bool etcd_may_be_behind(const struct api *api, const struct etcd_method *method,
 /* Returns true if this member is a learner. */
 bool etcd_is_learner(const struct api *api);
 /* Returns true if this member is a learner that wasn't told to serve clients. It refuses most methods, as in etcd. */
-bool etcd_refuses_as_learner(const struct api *api);
+bool etcd_rejects_as_learner(const struct api *api);
 /* Unpacks the message into the arena. Returns false if the call failed. */
 bool etcd_unpack(struct etcd_call *call, struct bytes message, void **out);
 /* For methods that only wait for a read barrier, and then answer in `finish`. call->message has the request. */

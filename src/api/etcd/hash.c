@@ -37,7 +37,7 @@ static size_t add(struct hash_call *call, const struct store_record *record)
     size_t bytes = record->key_bytes + record->value_bytes;
     call->hash = crc32c(call->hash, numbers, sizeof numbers);
     call->hash = crc32c(call->hash, store_record_key(record).data, bytes);
-    work_add_looks(1);
+    work_add_key_visits(1);
     work_add_bytes(2 * bytes);
     return bytes;
 }

@@ -10,21 +10,21 @@
 /* Unlike REST's answers, those of etcd's gateway don't end with a newline. */
 static void reply_json(const struct api_call *call, int status, const struct buffer *body)
 {
-    api_reply(call, &(struct http_answer){.status = status, .content_type = API_JSON}, buffer_bytes(body));
+    api_reply(call, &(struct http_response){.status = status, .content_type = API_JSON}, buffer_bytes(body));
 }
 
 static void reply_error(struct api_call *call, enum grpc_status status, struct bytes text)
 {
     struct buffer body = {0};
-    audit_refused_grpc(call->awaited_request.caller.audit, status, text);
+    audit_rejected_grpc(call->awaited_request.caller.audit, status, text);
     etcd_error_write_json(status, text, &body);
     reply_json(call, etcd_error_http_status(status), &body);
     buffer_free(&body);
 }
 
-void etcd_json_refuse(struct api_call *call, enum error error)
+void etcd_json_reject(struct api_call *call, enum error error)
 {
-    audit_refused(call->awaited_request.caller.audit, error);
+    audit_rejected(call->awaited_request.caller.audit, error);
     reply_error(call, (enum grpc_status)error_grpc_code(error), bytes_of_string(error_text(error)));
 }
 
@@ -66,15 +66,15 @@ static void reply_in_parts(struct api_call *call, const struct etcd_method *meth
 
 static enum api_wait finish(struct api_call *call, const struct kv_result *result)
 {
-    struct buffer answer = {0};
-    enum api_wait wait = etcd_finish(call->etcd, result, &answer);
+    struct buffer response = {0};
+    enum api_wait wait = etcd_finish(call->etcd, result, &response);
     if (wait == API_STREAM) {
         reply_in_parts(call, call->etcd->method, buffer_bytes(&call->etcd->message));
     } else if (wait == API_DONE) {
-        reply(call, &answer);
+        reply(call, &response);
     }
     call->awaited_request = api_take_awaited_request(&call->etcd->awaited_request, wait);
-    buffer_free(&answer);
+    buffer_free(&response);
     return wait;
 }
 
@@ -95,25 +95,25 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
         return API_DONE;
     }
     if (method->stream != NULL) {
-        const struct etcd_text_format *format = method->one_answer ? &etcd_json_object : &etcd_json_lines;
+        const struct etcd_text_format *format = method->one_response ? &etcd_json_object : &etcd_json_lines;
         return etcd_text_stream_begin(call, method, format, request->body);
     }
     if (call->etcd == NULL) call->etcd = mem_alloc_zero(sizeof *call->etcd);
     call->finish = finish;
-    struct buffer message = {0}, problem = {0}, answer = {0};
+    struct buffer message = {0}, problem = {0}, response = {0};
     size_t used;
     enum api_wait wait = API_DONE;
     call->etcd->awaited_request.caller = call->awaited_request.caller;
     if (request->body.size > 0 && !transcode_from_json(method->request, request->body, &used, &message, &problem)) {
         reply_error(call, GRPC_INVALID_ARGUMENT, buffer_bytes(&problem));
     } else {
-        wait = etcd_begin(call->api, call->etcd, method, buffer_bytes(&message), &answer);
-        if (wait == API_DONE) reply(call, &answer);
+        wait = etcd_begin(call->api, call->etcd, method, buffer_bytes(&message), &response);
+        if (wait == API_DONE) reply(call, &response);
         if (wait == API_STREAM) reply_in_parts(call, method, buffer_bytes(&message));
     }
     call->awaited_request = api_take_awaited_request(&call->etcd->awaited_request, wait);
     buffer_free(&message);
     buffer_free(&problem);
-    buffer_free(&answer);
+    buffer_free(&response);
     return wait;
 }

@@ -14,6 +14,6 @@
 enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request *request);
 
 /* Answers with the error's text from base/error.h, in the gateway's form. */
-void etcd_json_refuse(struct api_call *call, enum error error);
+void etcd_json_reject(struct api_call *call, enum error error);
 
 #endif

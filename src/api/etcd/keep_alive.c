@@ -61,7 +61,7 @@ static void keep_alive_on_request(struct etcd_stream *stream, const void *reques
     etcd_stream_submit(stream, &(struct awaited_request){.wait = API_LEASE_RENEW, .lease = lease, .tag = number});
 }
 
-static void answer(struct etcd_stream *stream, const struct renewal *renewal)
+static void response(struct etcd_stream *stream, const struct renewal *renewal)
 {
     Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
     response.id = (int64_t)renewal->lease;
@@ -102,7 +102,7 @@ static void keep_alive_on_result(struct etcd_stream *stream, uint64_t number, co
     renewal->ttl_s = result->error == ERR_OK ? result->ttl_s : 0;
     renewal->done = true;
     while (keep_alive->first < keep_alive->next && renewal_of(keep_alive, keep_alive->first)->done) {
-        answer(stream, renewal_of(keep_alive, keep_alive->first++));
+        response(stream, renewal_of(keep_alive, keep_alive->first++));
     }
     finish_if_done(keep_alive);
     hold_or_release(keep_alive);

@@ -35,7 +35,7 @@ static bool is_too_large(const struct etcd_call *call, const struct command *com
            !is_conditional_write(&command->txn, call->received.size, host->value_bytes_max);
 }
 
-static enum api_wait refuse_too_much(struct etcd_call *call)
+static enum api_wait reject_too_much(struct etcd_call *call)
 {
     return etcd_fail_with(
         call, GRPC_RESOURCE_EXHAUSTED,
@@ -48,7 +48,7 @@ static enum api_wait refuse_too_much(struct etcd_call *call)
 static bool takes_too_much(struct etcd_call *call, const struct txn *txn)
 {
     if (!api_txn_exceeds_limits(call->api, &call->awaited_request.caller, txn)) return false;
-    refuse_too_much(call);
+    reject_too_much(call);
     return true;
 }
 
@@ -77,11 +77,11 @@ static void answer_range(struct etcd_call *call, const struct range_request *req
         etcd_fail(call, etcd_error_of(error));
         return;
     }
-    struct txn_answer answer = txn_answer_of_range(request, &found);
+    struct txn_response response = txn_response_of_range(request, &found);
     struct etcd_header header = etcd_header_now(api);
     size_t bytes_max = found.record_count > 1 ? ETCD_AT_ONCE_BYTES_MAX : SIZE_MAX;
     if (call->small_only) bytes_max = ETCD_SMALL_BYTES_MAX;
-    call->too_large = !etcd_append_small_answer(call->out, &header, &answer, bytes_max);
+    call->too_large = !etcd_append_small_answer(call->out, &header, &response, bytes_max);
     range_result_free(&found);
 }
 
@@ -91,7 +91,7 @@ static enum api_wait range_begin(struct etcd_call *call)
     struct range_request request;
     enum etcd_error error = etcd_read_range(call->received, &request);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
-    if (!request.serializable && etcd_refuses_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
+    if (!request.serializable && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (request.serializable && etcd_may_read_locally(api, request.revision)) {
         answer_range(call, &request);
         return call->too_large ? API_STREAM : API_DONE;
@@ -124,14 +124,14 @@ static enum api_wait put_begin(struct etcd_call *call)
 
 static void answer_outcome(struct etcd_call *call, enum txn_op_kind kind, const struct kv_result *result)
 {
-    if (result->outcome != NULL && result->outcome->answer.too_large) {
+    if (result->outcome != NULL && result->outcome->response.too_large) {
         etcd_fail_with(call, GRPC_UNKNOWN,
                        "coracle: the request was executed, but its answer would have more than 16 MiB");
         return;
     }
-    struct txn_answer plain = {.kind = kind, .count = result->count};
+    struct txn_response plain = {.kind = kind, .count = result->count};
     struct etcd_header header = etcd_header_at(call->api, result->revision);
-    etcd_append_answer(call->out, &header, result->outcome != NULL ? &result->outcome->answer : &plain);
+    etcd_append_answer(call->out, &header, result->outcome != NULL ? &result->outcome->response : &plain);
 }
 
 static void put_finish(struct etcd_call *call, const struct kv_result *result)
@@ -201,17 +201,17 @@ static enum api_wait answer_read_only(struct etcd_call *call, const struct txn *
         enum error alarm = alarms_check(kv_alarms(api->kv), &(struct command){.kind = COMMAND_TXN});
         if (alarm != ERR_OK) return etcd_fail(call, etcd_error_of(alarm));
     }
-    struct txn_answer answer;
+    struct txn_response response;
     const struct command command = {COMMAND_TXN, .txn = *txn};
     const struct store *store = kv_store(api->kv);
     enum error error = users_check(kv_users(api->kv), store, &call->awaited_request.caller, &command);
-    if (error == ERR_OK) error = txn_read(store, txn, &call->arena, &answer);
+    if (error == ERR_OK) error = txn_read(store, txn, &call->arena, &response);
     if (error == ERR_FUTURE_REVISION && !confirmed) return API_READ;
     if (error != ERR_OK) return etcd_fail(call, etcd_error_of(error));
-    if (answer.too_large) return refuse_too_much(call);
+    if (response.too_large) return reject_too_much(call);
     audit_answered_txn(call->awaited_request.caller.audit, txn);
     struct etcd_header header = etcd_header_now(api);
-    etcd_append_answer(call->out, &header, &answer);
+    etcd_append_answer(call->out, &header, &response);
     return API_DONE;
 }
 

@@ -63,7 +63,7 @@ static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserv
     if (lease->key_count > ETCD_AT_ONCE_KEYS_MAX) return false;
     const struct store_record **records = arena_alloc(&call->arena, lease->key_count * sizeof records[0]);
     lease_first_keys(lease, lease->key_count, records);
-    work_add_looks(lease->key_count);
+    work_add_key_visits(lease->key_count);
 
     response->n_keys = lease->key_count;
     response->keys = arena_alloc(&call->arena, lease->key_count * sizeof response->keys[0]);
@@ -76,10 +76,10 @@ static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserv
 static void lease_time_to_live_finish(struct etcd_call *call, const struct kv_result *result)
 {
     const struct lease *lease = store_lease_find(kv_store(call->api->kv), call->awaited_request.lease);
-    enum error refused = ERR_OK;
-    if (call->number) refused = users_check_lease_read(kv_users(call->api->kv), &call->awaited_request.caller, lease);
-    if (refused != ERR_OK) {
-        etcd_fail(call, etcd_error_of(refused));
+    enum error rejected = ERR_OK;
+    if (call->number) rejected = users_check_lease_read(kv_users(call->api->kv), &call->awaited_request.caller, lease);
+    if (rejected != ERR_OK) {
+        etcd_fail(call, etcd_error_of(rejected));
         return;
     }
 
@@ -120,9 +120,9 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
     (void)result;
     const struct store *store = kv_store(call->api->kv);
     size_t count = store_lease_count(store);
-    enum error refused = check_read_all_leases(call->api, &call->awaited_request.caller);
-    if (refused != ERR_OK) {
-        etcd_fail(call, etcd_error_of(refused));
+    enum error rejected = check_read_all_leases(call->api, &call->awaited_request.caller);
+    if (rejected != ERR_OK) {
+        etcd_fail(call, etcd_error_of(rejected));
         return;
     }
     int64_t *ids = mem_alloc(count * sizeof ids[0]);
@@ -140,7 +140,7 @@ static void lease_leases_finish(struct etcd_call *call, const struct kv_result *
     }
     etcd_append_header_now(call);
     protobuf_pack(&response.base, call->out);
-    work_add_looks(4 * count); /* most of it for the sort */
+    work_add_key_visits(4 * count); /* most of it for the sort */
     mem_free(ids);
 }
 

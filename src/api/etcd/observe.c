@@ -88,9 +88,9 @@ static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_
     struct observation *observation = CONTAINER_OF(owner, struct observation, owner);
     const struct etcd_stream *stream = &observation->stream;
     if (stream->finished) return;
-    enum error refused = etcd_place_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
-    if (refused != ERR_OK) {
-        etcd_stream_finish(&observation->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(refused)));
+    enum error rejected = etcd_place_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
+    if (rejected != ERR_OK) {
+        etcd_stream_finish(&observation->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(rejected)));
         return;
     }
     if (!observation->has_leader || delivery->compact_revision != 0) {

@@ -77,7 +77,7 @@ static void append_leader(const struct place *place, struct buffer *out)
 
 /* The revision in the header of a Lock's answer grows from holder to holder. For a leader, the revision in `leader`
    does. */
-static void answer(struct place *place, store_revision revision)
+static void response(struct place *place, store_revision revision)
 {
     place->step = DONE;
     struct buffer *out = etcd_stream_begin(&place->stream);
@@ -114,10 +114,10 @@ static bool has_place(struct place *place)
     const struct api *api = place->stream.api;
     struct caller caller = place->stream.caller;
     caller.token_revision = 0; /* an old token can't begin a call, but doesn't end one either */
-    enum error refused = etcd_place_check(api, &caller, buffer_bytes(&place->prefix));
-    if (refused == ERR_OK) refused = users_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
-    if (refused != ERR_OK) fail(place, refused);
-    return refused == ERR_OK;
+    enum error rejected = etcd_place_check(api, &caller, buffer_bytes(&place->prefix));
+    if (rejected == ERR_OK) rejected = users_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
+    if (rejected != ERR_OK) fail(place, rejected);
+    return rejected == ERR_OK;
 }
 
 static void stop_watching(struct place *place, struct watcher **watcher)
@@ -152,7 +152,7 @@ static void look(struct place *place)
         place->step = CONFIRM;
         etcd_stream_submit(&place->stream, &(struct awaited_request){.wait = API_READ});
     } else {
-        answer(place, store_current_revision(store));
+        response(place, store_current_revision(store));
     }
 }
 
@@ -201,11 +201,11 @@ static void enter(struct place *place)
 
 static void on_entered(struct place *place, const struct kv_result *result)
 {
-    const struct txn_answer *txn = &result->outcome->answer;
+    const struct txn_response *txn = &result->outcome->response;
     place->is_unsure = false;
     place->entered = place->created = result->revision;
     /* If the session has a place already, the place is kept. */
-    if (!txn->succeeded) place->created = store_record_create_revision(txn->answers[0].records[0]);
+    if (!txn->succeeded) place->created = store_record_create_revision(txn->responses[0].records[0]);
     buffer_free(&place->value); /* the call may wait for days from here on */
     count_memory(place);
     look(place);
@@ -230,7 +230,7 @@ static void queue_on_result(struct etcd_stream *stream, uint64_t tag, const stru
         on_entered(place, result);
         break;
     case CONFIRM:
-        if (has_place(place)) answer(place, result->revision);
+        if (has_place(place)) response(place, result->revision);
         break;
     case WAIT:
     case DONE:

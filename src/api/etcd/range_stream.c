@@ -65,9 +65,9 @@ static void open_lease(struct range_call *call, const struct lease *lease, const
 {
     struct api *api = call->stream.api;
     const struct store *store = kv_store(api->kv);
-    enum error refused = users_check_lease_read(kv_users(api->kv), &call->stream.caller, lease);
-    if (refused != ERR_OK) {
-        etcd_stream_fail(&call->stream, etcd_error_of(refused));
+    enum error rejected = users_check_lease_read(kv_users(api->kv), &call->stream.caller, lease);
+    if (rejected != ERR_OK) {
+        etcd_stream_fail(&call->stream, etcd_error_of(rejected));
         return;
     }
     call->ttl_s = result->ttl_s;
@@ -175,7 +175,7 @@ static size_t next_slice(struct range_call *call, const struct store *store, uin
     while (call->at < call->record_count && bytes < PART_BYTES) {
         bytes += record_size(call, call->records[call->at++]);
     }
-    work_add_looks(call->at - *first);
+    work_add_key_visits(call->at - *first);
     work_add_bytes(bytes);
     return bytes;
 }
@@ -302,7 +302,7 @@ static void begin_writing(struct range_call *call)
     etcd_stream_mark(&call->stream, PART_BYTES);
 }
 
-static void refuse_size(struct range_call *call)
+static void reject_size(struct range_call *call)
 {
     struct buffer text = {0};
     buffer_append_format(&text, "grpc: trying to send message larger than max (%llu vs. %d)",
@@ -318,7 +318,7 @@ static bool measure(struct range_call *call, const struct store *store)
     for (uint32_t i = 0; i < MEASURED_SLICES_IN_TURN && !is_read(call); i++) {
         size_t count = range_scan_next(&call->scan, store, call->records, SLICE_RECORDS);
         for (size_t j = 0; j < count; j++) call->message_bytes += record_size(call, call->records[j]);
-        work_add_looks(count);
+        work_add_key_visits(count);
     }
     if (!is_read(call)) return false;
     call->message_bytes += head_size(call) + tail_size(call);
@@ -335,7 +335,7 @@ static void go_on(struct range_call *call)
     if (!ready) {
         etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_YIELD, .tag = TAG_YIELD});
     } else if (!is_stream(call) && call->message_bytes > MESSAGE_BYTES_MAX) {
-        refuse_size(call);
+        reject_size(call);
     } else {
         begin_writing(call);
     }

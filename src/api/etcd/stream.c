@@ -22,7 +22,7 @@ void etcd_stream_open(struct api *api, const struct etcd_method *method, const s
         etcd_stream_fail(stream, ETCD_ERROR_LEARNER);
         return;
     }
-    if (method->stream != NULL && !method->for_learners && api->kv != NULL && etcd_refuses_as_learner(api))
+    if (method->stream != NULL && !method->for_learners && api->kv != NULL && etcd_rejects_as_learner(api))
         etcd_stream_finish(stream, etcd_error_status(ETCD_ERROR_LEARNER), etcd_error_text(ETCD_ERROR_LEARNER));
 }
 
@@ -46,9 +46,9 @@ bool etcd_stream_ends(const struct etcd_stream *stream)
 static bool may_go_on(struct etcd_stream *stream)
 {
     if (stream->finished) return false;
-    enum error refused = etcd_check_caller(stream->api, stream->method, &stream->caller);
-    if (refused != ERR_OK) etcd_stream_fail(stream, etcd_error_of(refused));
-    return refused == ERR_OK;
+    enum error rejected = etcd_check_caller(stream->api, stream->method, &stream->caller);
+    if (rejected != ERR_OK) etcd_stream_fail(stream, etcd_error_of(rejected));
+    return rejected == ERR_OK;
 }
 
 /* Passes a message on to the method. */
@@ -157,7 +157,7 @@ void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, con
 {
     if (stream->finished) return;
     stream->finished = true;
-    audit_refused_grpc(stream->caller.audit, status, bytes_of_string(text));
+    audit_rejected_grpc(stream->caller.audit, status, bytes_of_string(text));
     stream->carrier->finish(stream->carrier_user, (int)status, bytes_of_string(text));
 }
 

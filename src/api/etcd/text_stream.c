@@ -16,7 +16,7 @@ struct etcd_text_stream {
     const struct etcd_method *method;
     const struct etcd_text_format *format;
     struct etcd_stream *stream;
-    struct buffer answer;   /* the method's next message */
+    struct buffer response; /* the method's next message */
     struct buffer requests; /* the rest of the body, from `at` on */
     size_t at;
     uint32_t request_count;
@@ -35,8 +35,8 @@ struct etcd_text_stream {
 static struct buffer *text_stream_on_begin(void *user)
 {
     struct etcd_text_stream *text = user;
-    buffer_clear(&text->answer);
-    return &text->answer;
+    buffer_clear(&text->response);
+    return &text->response;
 }
 
 static struct buffer *begin_piece(struct etcd_text_stream *text, int status)
@@ -70,14 +70,14 @@ static void text_stream_on_sent(void *user)
     struct etcd_text_stream *text = user;
     struct api_call *call = text->call;
     struct buffer problem = {0}, *out = begin_piece(text, 200);
-    struct bytes answer = buffer_bytes(&text->answer);
+    struct bytes response = buffer_bytes(&text->response);
     bool is_last = false;
-    bool good = text->in_parts ? transcode_part_to_json(text->method->response, &text->parts, answer, out, &problem)
-                               : text->format->write(text->method, answer, out, &is_last, &problem);
+    bool good = text->in_parts ? transcode_part_to_json(text->method->response, &text->parts, response, out, &problem)
+                               : text->format->write(text->method, response, out, &is_last, &problem);
     call->carrier->sent(call->carrier_user);
     CHECK(good); /* this node made the message itself */
     buffer_free(&problem);
-    if (text->answer.capacity > SPARE_BYTES_MAX) buffer_free(&text->answer);
+    if (text->response.capacity > SPARE_BYTES_MAX) buffer_free(&text->response);
     if (is_last) etcd_stream_finish(text->stream, GRPC_OK, "");
 }
 
@@ -271,7 +271,7 @@ void api_stream_close(struct api_call *call)
     if (text == NULL) return;
     call->stream = NULL;
     etcd_stream_free(text->stream);
-    buffer_free(&text->answer);
+    buffer_free(&text->response);
     buffer_free(&text->requests);
     mem_free(text);
 }

@@ -4,7 +4,7 @@
 #include "base/work.h"
 
 /* No useful transaction takes more work than this. */
-#define WORK_MAX (4u * WORK_SLICE_MAX)
+#define WORK_MAX (4u * WORK_STEP_MAX)
 
 /* Sorted, without duplicates. */
 struct key_set {

@@ -4,8 +4,8 @@
 #include "api/etcd/stream.h"
 #include "base/check.h"
 #include "base/hash_table.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "base/random.h"
 #include "base/work.h"
 #include "codec/protobuf_message.h"
@@ -181,16 +181,16 @@ static void respond(struct watch_stream *stream, const struct response *response
 
 /* Cancels a watch because a permission is missing. Clients compare the reason, which has the form of Go's gRPC
    errors. */
-static void refuse(struct watch_stream *stream, int64_t id, bool created, enum error error)
+static void reject(struct watch_stream *stream, int64_t id, bool created, enum error error)
 {
-    enum etcd_error refused = etcd_error_of(error);
+    enum etcd_error rejected = etcd_error_of(error);
     if (error == ERR_NOT_READY) { /* the client logged in while authentication was off here, and has to log in again */
-        etcd_stream_fail(&stream->stream, refused);
+        etcd_stream_fail(&stream->stream, rejected);
         return;
     }
     struct buffer reason = {0};
-    buffer_append_format(&reason, "rpc error: code = %s desc = %s", grpc_status_name(etcd_error_status(refused)),
-                         etcd_error_text(refused));
+    buffer_append_format(&reason, "rpc error: code = %s desc = %s", grpc_status_name(etcd_error_status(rejected)),
+                         etcd_error_text(rejected));
     buffer_append_byte(&reason, 0);
     respond(stream,
             &(struct response){.id = id, .created = created, .canceled = true, .reason = (const char *)reason.data});
@@ -239,11 +239,11 @@ static void check_watches_again(struct watch_stream *stream)
     for (struct watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
         struct bytes key, range_end;
         watcher_range(watch->watcher, &key, &range_end);
-        enum error refused = check_read(stream, &caller, key, range_end);
-        if (refused == ERR_OK) continue;
+        enum error rejected = check_read(stream, &caller, key, range_end);
+        if (rejected == ERR_OK) continue;
         int64_t id = watch->id;
         drop(stream, watch);
-        refuse(stream, id, false, refused);
+        reject(stream, id, false, rejected);
     }
 }
 
@@ -311,9 +311,9 @@ static const char *create(struct watch_stream *stream, const Etcdserverpb__Watch
 
 static void on_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request)
 {
-    enum error refused = check_read(stream, &stream->stream.caller, bytes_of(request->key.data, request->key.len),
-                                    bytes_of(request->range_end.data, request->range_end.len));
-    if (refused == ERR_DENIED && !stream->is_current) { /* this member may have missed a change of the users */
+    enum error rejected = check_read(stream, &stream->stream.caller, bytes_of(request->key.data, request->key.len),
+                                     bytes_of(request->range_end.data, request->range_end.len));
+    if (rejected == ERR_DENIED && !stream->is_current) { /* this member may have missed a change of the users */
         buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
         etcd_stream_report_memory(&stream->stream, stream->late.capacity);
         hold_or_release(stream);
@@ -321,14 +321,14 @@ static void on_create(struct watch_stream *stream, const Etcdserverpb__WatchCrea
         return;
     }
     audit_watch(stream->stream.caller.audit, bytes_of(request->key.data, request->key.len),
-                bytes_of(request->range_end.data, request->range_end.len), refused);
-    if (refused != ERR_OK && request->start_revision >= 0) {
-        refuse(stream, ID_NONE, true, refused);
+                bytes_of(request->range_end.data, request->range_end.len), rejected);
+    if (rejected != ERR_OK && request->start_revision >= 0) {
+        reject(stream, ID_NONE, true, rejected);
         return;
     }
     struct watch *watch = NULL;
     const char *reason = create(stream, request, &watch);
-    if (watch != NULL && etcd_is_learner(stream->stream.api)) MARK(LEARNER_WATCHED);
+    if (watch != NULL && etcd_is_learner(stream->stream.api)) PROBE(LEARNER_WATCHED);
     int64_t id = watch == NULL ? ID_NONE : watch->id;
     respond(stream, &(struct response){.id = id, .created = true, .canceled = watch == NULL, .reason = reason});
 }
@@ -363,7 +363,7 @@ static bool all_are_up_to_date(struct watch_stream *stream)
     store_revision revision = watch_live_revision(hub_of(stream));
     if (stream->start_revision_max <= revision) return true;
     if (!stream->start_is_unsure) return false;
-    work_add_looks(stream->watches.count);
+    work_add_key_visits(stream->watches.count);
     stream->start_is_unsure = false;
     stream->start_revision_max = 0;
     struct hash_cursor cursor = {0};
@@ -503,7 +503,7 @@ static bool encode(const struct api *api, const struct watch_hub *hub, const str
     }
     if (message->is_too_large) buffer_free(&message->events);
     message->event_count += delivery->event_count;
-    work_add_looks(delivery->event_count);
+    work_add_key_visits(delivery->event_count);
     if (!delivery->is_last) return false;
     /* As in etcd, a live watcher gets the revision of its last event, and a watcher that is catching up gets the
        current revision. */
@@ -600,7 +600,7 @@ bool etcd_watch_pump(struct api *api)
         if (api->watch_message == NULL) api->watch_message = mem_alloc_zero(sizeof *api->watch_message);
         work_add(DELIVERY_WORK);
         sent_bytes += deliver(api, hub, &delivery);
-        more = sent_bytes >= ETCD_WATCH_PUMP_BYTES_MAX || work_done() - begun >= WORK_SLICE_MAX;
+        more = sent_bytes >= ETCD_WATCH_PUMP_BYTES_MAX || work_done() - begun >= WORK_STEP_MAX;
     }
     if (!more) etcd_watch_pump_free(api);
     return more;

@@ -34,7 +34,7 @@ struct etcd_watch_owner {
 /*
  * Sends new events, and some of the events that slow watchers have missed, as far as watch_turn_begin allows. Call this
  * after the replog was stepped, and before clients are flushed. Returns true if there is more to send after
- * ETCD_WATCH_PUMP_BYTES_MAX or WORK_SLICE_MAX. Then flush, and call this again, now or in the next turn.
+ * ETCD_WATCH_PUMP_BYTES_MAX or WORK_STEP_MAX. Then flush, and call this again, now or in the next turn.
  */
 bool etcd_watch_pump(struct api *api);
 /* Call this before the API ends. */

@@ -201,7 +201,7 @@ static void append_changes(struct listing *listing, store_revision revision)
     while ((record = store_history_before(store, place)) != NULL) {
         if (is_full(listing) || work_done() - begun > REST_SEARCH_WORK_MAX) break;
         struct bytes key = store_record_key(record);
-        work_add(2 * WORK_LOOK + prefix.size / WORK_BYTES_PER_UNIT);
+        work_add(2 * WORK_KEY_VISIT + prefix.size / WORK_BYTES_PER_UNIT);
         if (key.size >= prefix.size && bytes_equal(bytes_of(key.data, prefix.size), prefix))
             append_change(listing, record);
         place--;

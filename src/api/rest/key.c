@@ -87,14 +87,14 @@ static void reply_value(const struct api_call *call, const struct store_record *
 {
     struct buffer *out = call->out;
     struct bytes value = store_record_value(record);
-    struct http_answer answer = {.status = names(&call->condition.none_match, record) ? 304 : 200,
-                                 .content_type = RAW,
-                                 .body_bytes = value.size,
-                                 .etag = (uint64_t)record->mod_revision,
-                                 .no_store = true};
-    bool is_head_only = call->head || answer.status == 304;
+    struct http_response response = {.status = names(&call->condition.none_match, record) ? 304 : 200,
+                                     .content_type = RAW,
+                                     .body_bytes = value.size,
+                                     .etag = (uint64_t)record->mod_revision,
+                                     .no_store = true};
+    bool is_head_only = call->head || response.status == 304;
     if (call->flags & IS_RAW) {
-        api_reply_head(call, &answer);
+        api_reply_head(call, &response);
         if (!is_head_only) buffer_append(out, value.data, value.size);
         return;
     }
@@ -103,9 +103,9 @@ static void reply_value(const struct api_call *call, const struct store_record *
         api_field(",\"v\":", ",\"v_base64\":", value),
     };
     size_t body_bytes = api_field_bytes(&fields[0]) + api_field_bytes(&fields[1]) + strlen(JSON_END);
-    answer.content_type = API_JSON;
-    answer.body_bytes = body_bytes;
-    api_reply_head(call, &answer);
+    response.content_type = API_JSON;
+    response.body_bytes = body_bytes;
+    api_reply_head(call, &response);
     if (is_head_only) return;
     work_add(value.size * WORK_JSON_BYTE);
     buffer_reserve(out, body_bytes);

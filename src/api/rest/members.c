@@ -144,7 +144,7 @@ static enum api_wait reply_members(const struct api_call *call)
 }
 
 /* Refuses a change. Error messages contain the members' names, which only somebody who may make changes is told. */
-static enum api_wait refuse(struct api_call *call, enum error error, struct buffer *why)
+static enum api_wait reject(struct api_call *call, enum error error, struct buffer *why)
 {
     enum error denied = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
     if (denied != ERR_OK) buffer_free(why);
@@ -163,7 +163,7 @@ static void explain_old_members(const struct api *api, struct buffer *why)
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
         bool self = member->id == api_log(api)->self;
-        const struct peer_figures *peer = api_find_peer(api->host, member->id);
+        const struct peer_stats *peer = api_find_peer(api->host, member->id);
         const char *version = self ? api->host->version : peer != NULL ? peer->version : "";
         bool reachable = self || (peer != NULL && peer->reachable);
         if (reachable && release_of(version) == newest) continue;
@@ -209,7 +209,7 @@ static enum api_wait begin_one(struct api_call *call, const struct http1_request
     }
     const struct configured_member *member = find_member(api, name);
     if (error == ERR_OK && member == NULL) error = fail_unknown(api, name, &why);
-    if (error != ERR_OK) return refuse(call, error, &why);
+    if (error != ERR_OK) return reject(call, error, &why);
     change.member.id = member->id;
     return propose(call, &change);
 }
@@ -246,7 +246,7 @@ enum api_wait api_member_add(struct api_call *call, const struct http1_request *
     struct buffer why = {0};
     struct member_change change = {.kind = MEMBER_ADD, .member.id = api_new_member_id(call->api)};
     enum error error = read_change(call->api, request->body, &change, &why);
-    return error == ERR_OK ? propose(call, &change) : refuse(call, error, &why);
+    return error == ERR_OK ? propose(call, &change) : reject(call, error, &why);
 }
 
 /* Reads {"release": "0.5"}. If there is no release, this node's is used. */

@@ -77,7 +77,7 @@ enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
     if (!rest_read_flag(query, "serializable", &serializable, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
     /* The client may have a later revision from another member. A diverged member refuses the barrier. */
     bool is_local = serializable && call->past.revision <= store_current_revision(kv_store(api->kv)) &&
-                    !replog_moment(api->replog)->diverged;
+                    !replog_time(api->replog)->diverged;
     return is_local ? call->finish(call, &(struct kv_result){.error = ERR_OK}) : API_READ;
 }
 
@@ -166,7 +166,7 @@ static enum api_wait reply_revision(const struct api_call *call, const char *bef
     buffer_append_string(&body, before);
     buffer_append_decimal(&body, (uint64_t)revision);
     buffer_append_string(&body, "}\n");
-    return api_reply(call, &(struct http_answer){.status = 200, .content_type = API_JSON}, buffer_bytes(&body));
+    return api_reply(call, &(struct http_response){.status = 200, .content_type = API_JSON}, buffer_bytes(&body));
 }
 
 enum api_wait rest_finish_put(struct api_call *call, const struct kv_result *result)

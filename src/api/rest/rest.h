@@ -18,7 +18,7 @@
 /* A page of a list ends at the client's limit, when it has these bytes, or after this work to find its items (base/work.h). */
 #define REST_LIMIT_MAX 10000
 #define REST_PAGE_BYTES_MAX (1024u * 1024)
-#define REST_SEARCH_WORK_MAX (4u * WORK_SLICE_MAX)
+#define REST_SEARCH_WORK_MAX (4u * WORK_STEP_MAX)
 
 /* Returns ERR_OK if the caller may read all keys with this prefix, else an error from kv/users.h. */
 enum error rest_check_read_prefix(const struct api_call *call, struct bytes prefix);

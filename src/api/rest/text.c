@@ -81,7 +81,7 @@ enum error rest_check_value(const struct api *api, size_t size, struct buffer *w
 
 void rest_write_record(const struct store_record *record, bool without_value, struct buffer *out)
 {
-    work_add_looks(2);
+    work_add_key_visits(2);
     struct api_field key = api_field("{\"k\":", "{\"k_base64\":", store_record_key(record));
     api_write_field(&key, out);
     if (!without_value) {

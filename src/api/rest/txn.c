@@ -151,33 +151,33 @@ static enum error read_txn(struct reading *reading, struct bytes text, struct tx
 
 /* ---- the answer ---- */
 
-static void write_result(const struct txn_answer *answer, store_revision revision, struct buffer *body)
+static void write_result(const struct txn_response *response, store_revision revision, struct buffer *body)
 {
-    if (answer->kind == TXN_PUT) {
+    if (response->kind == TXN_PUT) {
         buffer_append_format(body, "{\"revision\":%lld}", (long long)revision);
-    } else if (answer->kind == TXN_DELETE) {
-        buffer_append_string(body, answer->count > 0 ? "{\"deleted\":true}" : "{\"deleted\":false}");
-    } else if (answer->record_count == 0) {
+    } else if (response->kind == TXN_DELETE) {
+        buffer_append_string(body, response->count > 0 ? "{\"deleted\":true}" : "{\"deleted\":false}");
+    } else if (response->record_count == 0) {
         buffer_append_string(body, "null");
     } else {
-        rest_write_record(answer->records[0], false, body);
+        rest_write_record(response->records[0], false, body);
     }
 }
 
 static enum api_wait finish(struct api_call *call, const struct kv_result *result)
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
-    const struct txn_answer *answer = &result->outcome->answer;
+    const struct txn_response *response = &result->outcome->response;
     struct buffer body = {0};
-    if (answer->too_large) {
+    if (response->too_large) {
         buffer_append_string(&body, "the transaction was executed, but its answer would have more than 16 MiB");
         return api_fail(call, ERR_INTERNAL, &body);
     }
     buffer_append_format(&body, "{\"succeeded\":%s,\"revision\":%lld,\"results\":[",
-                         answer->succeeded ? "true" : "false", (long long)result->revision);
-    for (uint32_t i = 0; i < answer->answer_count; i++) {
+                         response->succeeded ? "true" : "false", (long long)result->revision);
+    for (uint32_t i = 0; i < response->response_count; i++) {
         if (i > 0) buffer_append_byte(&body, ',');
-        write_result(&answer->answers[i], result->revision, &body);
+        write_result(&response->responses[i], result->revision, &body);
     }
     buffer_append_string(&body, "]}");
     return api_reply_json(call, &body);

@@ -210,8 +210,8 @@ bool api_watch_send_away(const struct api_call *call, const struct http1_request
 
     struct buffer text = {0};
     buffer_append_format(&text, ": %s\n\n", error_text(error));
-    struct http_answer answer = {.status = 200, .content_type = EVENT_STREAM, .no_store = true};
-    api_reply(call, &answer, buffer_bytes(&text));
+    struct http_response response = {.status = 200, .content_type = EVENT_STREAM, .no_store = true};
+    api_reply(call, &response, buffer_bytes(&text));
     buffer_free(&text);
     return true;
 }
@@ -219,7 +219,7 @@ bool api_watch_send_away(const struct api_call *call, const struct http1_request
 static enum api_wait begin_watching(struct api_call *call, const struct watch_request *request)
 {
     if (call->head) {
-        return api_reply(call, &(struct http_answer){.status = 200, .content_type = EVENT_STREAM}, bytes_of(NULL, 0));
+        return api_reply(call, &(struct http_response){.status = 200, .content_type = EVENT_STREAM}, bytes_of(NULL, 0));
     }
     const struct etcd_method *method = etcd_method_of(bytes_of_string("/etcdserverpb.Watch/Watch"));
     etcd_text_stream_open(call, method, &server_sent_events);

@@ -16,7 +16,7 @@ struct rest_write {
     bool deletes;
     struct buffer value; /* kept while the lease is being granted */
     uint64_t lease;      /* 0 if there is none */
-    enum error refused;  /* why the change wasn't made; needed while the lease is being revoked */
+    enum error rejected; /* why the change wasn't made; needed while the lease is being revoked */
     int64_t ttl_s;
 };
 
@@ -68,7 +68,7 @@ static enum api_wait propose_change(struct api_call *call, struct bytes value)
 
 static enum api_wait reply_changed(const struct api_call *call, const struct kv_result *result)
 {
-    const struct txn_answer *change = &result->outcome->answer.answers[0];
+    const struct txn_response *change = &result->outcome->response.responses[0];
     if (change->kind == TXN_DELETE) return rest_reply_deleted(call, change->count > 0, result->revision);
     struct buffer body = {0};
     buffer_append_format(&body, "{\"revision\":%lld", (long long)result->revision);
@@ -91,13 +91,13 @@ static enum api_wait finish(struct api_call *call, const struct kv_result *resul
 {
     struct rest_write *write = call->write;
     /* If the revoke failed, the lease ends by itself. */
-    if (write->step == REVOKE) return api_fail(call, write->refused, NULL);
+    if (write->step == REVOKE) return api_fail(call, write->rejected, NULL);
     if (write->step == GRANT && result->error == ERR_OK) return propose_change(call, buffer_bytes(&write->value));
     enum error error = result->error;
-    if (error == ERR_OK && !result->outcome->answer.succeeded) error = ERR_PRECONDITION;
+    if (error == ERR_OK && !result->outcome->response.succeeded) error = ERR_PRECONDITION;
     if (error == ERR_OK) return reply_changed(call, result);
     if (write->step == GRANT || write->lease == 0 || !is_not_done(error)) return api_fail(call, error, NULL);
-    write->refused = error;
+    write->rejected = error;
     return propose(call, REVOKE, &(struct command){COMMAND_LEASE_REVOKE, .revoke = write->lease});
 }
 

@@ -90,14 +90,14 @@ enum error archive_fail_object(struct archive *archive, struct archive_object ob
     snprintf(archive->text, sizeof archive->text, "%.200s/%s: %.400s", archive->place,
              archive_object_name(object, name), problem);
     archive->missing = (struct archive_object){0};
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 enum error archive_fail_missing(struct archive *archive, struct archive_object object)
 {
     archive_fail_object(archive, object, "it is missing");
     archive->missing = object;
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 /* ---- the listing ---- */
@@ -287,15 +287,15 @@ enum error archive_read_object(struct archive *archive, struct archive_object ob
 static enum error load_file(struct archive *archive, uint64_t number, bool *is_stale)
 {
     const struct listed_object *merged = NULL;
-    enum error error = ERR_DAMAGED;
+    enum error error = ERR_CORRUPT_FILE;
     bool has_tried = false;
-    while (error == ERR_DAMAGED && (merged = next_merged_with(archive, number, merged)) != NULL) {
+    while (error == ERR_CORRUPT_FILE && (merged = next_merged_with(archive, number, merged)) != NULL) {
         error = load_object(archive, merged->object, archive->read_ahead_to);
         *is_stale |= archive->missing.kind != OBJECT_UNKNOWN;
         has_tried = true;
     }
     bool is_listed = find_single(archive, number) != NULL;
-    if (error != ERR_DAMAGED || (has_tried && !is_listed)) return error;
+    if (error != ERR_CORRUPT_FILE || (has_tried && !is_listed)) return error;
 
     error = load_object(archive, archive_object_of(OBJECT_CHANGES, number), archive->read_ahead_to);
     /* A listing isn't atomic: during a merge, it may have neither the old object nor the new one. */
@@ -310,7 +310,7 @@ enum error archive_read(struct archive *archive, uint64_t number, const uint8_t 
         bool is_stale = false;
         enum error error = load_file(archive, number, &is_stale);
         if (error == ERR_OK) break;
-        if (error != ERR_DAMAGED || !is_stale || attempt == ATTEMPTS_MAX) return error;
+        if (error != ERR_CORRUPT_FILE || !is_stale || attempt == ATTEMPTS_MAX) return error;
 
         archive->has_changed = true;
         if ((error = archive_relist(archive)) != ERR_OK) return error;
@@ -325,14 +325,14 @@ enum error archive_read(struct archive *archive, uint64_t number, const uint8_t 
 
 /* ---- scanning ---- */
 
-/* Returns ERR_NO_FILE, or ERR_DAMAGED without a text, if there is no valid marker. */
+/* Returns ERR_NO_FILE, or ERR_CORRUPT_FILE without a text, if there is no valid marker. */
 static enum error read_marker(struct archive *archive, const char *name, struct archive_marker *out)
 {
     struct buffer content = {0};
     *out = (struct archive_marker){0};
     enum error error = target_read(archive->target, name, MARKER_BYTES_MAX, &content, archive->text);
     if (error == ERR_OK && content.size > 0 && archive_marker_decode(buffer_bytes(&content), out) != NULL) {
-        error = ERR_DAMAGED;
+        error = ERR_CORRUPT_FILE;
     }
     buffer_free(&content);
     return error;
@@ -342,7 +342,7 @@ static enum error read_identity(struct archive *archive)
 {
     struct archive_marker marker;
     enum error error = read_marker(archive, ARCHIVE_ID_NAME, &marker);
-    if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_DAMAGED && error != ERR_CONFIG) return error;
+    if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_CORRUPT_FILE && error != ERR_CONFIG) return error;
 
     bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;
     archive->id_marker = is_intact ? ID_MARKER_INTACT : error == ERR_NO_FILE ? ID_MARKER_MISSING : ID_MARKER_CORRUPT;
@@ -379,7 +379,7 @@ static enum error find_newest_of(struct archive *archive, enum object_kind kind)
 
         enum error error = archive_read_object(archive, object);
         if (error == ERR_OK) take_newest(archive);
-        if (error != ERR_DAMAGED) return error;
+        if (error != ERR_CORRUPT_FILE) return error;
         if (archive->missing.kind != OBJECT_UNKNOWN) return ERR_PRECONDITION;
         if (archive->cache->is_foreign) {
             return archive_fail_object(
@@ -402,7 +402,8 @@ static enum error find_end_mark(struct archive *archive, const struct target_lis
         enum error error = read_marker(archive, marks->files[i - 1].name, &marker);
         if (error == ERR_NO_FILE) continue;
         /* Key and permissions have just served for the newest change file, so it is this object that doesn't belong. */
-        if (error != ERR_OK && error != ERR_DAMAGED && error != ERR_CONFIG && error != ERR_NO_PERMISSION) return error;
+        if (error != ERR_OK && error != ERR_CORRUPT_FILE && error != ERR_CONFIG && error != ERR_NO_PERMISSION)
+            return error;
 
         bool is_authentic =
             marker.archive_id == 0
@@ -507,7 +508,7 @@ bool archive_has_expired(const struct archive *archive)
 enum error archive_confirm(struct archive *archive)
 {
     enum error error = archive_read_object(archive, archive->cache->newest_object);
-    if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_PRECONDITION : error;
+    if (error != ERR_OK) return error == ERR_CORRUPT_FILE ? ERR_PRECONDITION : error;
     return memcmp(archive->file.head.checksum, archive->newest.checksum, ARCHIVE_CHECKSUM_BYTES) == 0
                ? ERR_OK
                : ERR_PRECONDITION;
@@ -541,7 +542,7 @@ static enum error follow_listing(struct archive *archive, const struct target_li
         }
 
         enum error error = archive_read_object(archive, object);
-        if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_PRECONDITION : error;
+        if (error != ERR_OK) return error == ERR_CORRUPT_FILE ? ERR_PRECONDITION : error;
         const struct change_head *head = &archive->file.head;
         bool has_unknown_id = archive->identity.archive_id == 0 && head->archive_id != 0;
         if (!follows(head, archive->newest.checksum) || has_unknown_id) {

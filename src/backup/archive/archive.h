@@ -4,7 +4,7 @@
  *
  * An archiver may merge and expire files meanwhile. A read that misses an object lists the target again.
  *
- * A call that fails writes a sentence to archive->text. ERR_DAMAGED means that an object is missing, corrupt or from
+ * A call that fails writes a sentence to archive->text. ERR_CORRUPT_FILE means that an object is missing, corrupt or from
  * another archive, and the sentence names it. All other errors are those of the target (target.h), and ERR_BAD_VERSION.
  * One thread at a time may use an archive.
  */
@@ -52,7 +52,7 @@ struct archive {
     uint64_t read_count;     /* the same in objects */
     struct change_file file; /* set by archive_read, and valid until the next call */
 
-    struct archive_object missing; /* of the last ERR_DAMAGED; OBJECT_UNKNOWN if the object was there */
+    struct archive_object missing; /* of the last ERR_CORRUPT_FILE; OBJECT_UNKNOWN if the object was there */
     char text[ERROR_TEXT_BYTES];
 
     struct archive_cache *cache;
@@ -76,7 +76,7 @@ struct archive *archive_open_to_read(const char *place, const char *key_file, co
 /* Accepts NULL. */
 void archive_close(struct archive *archive);
 
-/* Lists the target, and finds the newest change file. Warns about stray objects. Returns ERR_DAMAGED if the target isn't
+/* Lists the target, and finds the newest change file. Warns about stray objects. Returns ERR_CORRUPT_FILE if the target isn't
    empty but has no intact change file, or if it can't be told which of two archives it holds. */
 enum error archive_scan(struct archive *archive);
 /* Does the same with two or three small requests, if the archive has only grown since: reads each new file, and checks
@@ -89,10 +89,10 @@ enum error archive_confirm(struct archive *archive);
 enum error archive_read(struct archive *archive, uint64_t number, const uint8_t *previous);
 /* Reads and validates exactly this object, of OBJECT_CHANGES or OBJECT_MERGED. archive->file is its last file. */
 enum error archive_read_object(struct archive *archive, struct archive_object object);
-/* Sets archive->text and archive->missing for an object that isn't there or isn't intact, and returns ERR_DAMAGED. */
+/* Sets archive->text and archive->missing for an object that isn't there or isn't intact, and returns ERR_CORRUPT_FILE. */
 enum error archive_fail_object(struct archive *archive, struct archive_object object, const char *problem);
 enum error archive_fail_missing(struct archive *archive, struct archive_object object);
-/* After ERR_DAMAGED: returns true if that is no corruption, because the object has expired meanwhile. This scans the
+/* After ERR_CORRUPT_FILE: returns true if that is no corruption, because the object has expired meanwhile. This scans the
    target, so don't ask for each of many files. */
 bool archive_has_expired(const struct archive *archive);
 

@@ -47,7 +47,7 @@ static void report_copy_progress(void *user, const struct progress *progress)
 static enum error note_corruption(struct checker *checker, enum error error)
 {
     struct archive_check *result = checker->result;
-    if (error != ERR_DAMAGED) return error;
+    if (error != ERR_CORRUPT_FILE) return error;
     if (checker->archive->has_changed && result->corrupt_count < ATTEMPTS_MAX && archive_has_expired(checker->archive))
         return ERR_COMPACTED;
     if (result->corrupt_count++ < ARCHIVE_CORRUPT_FILES_MAX)
@@ -159,7 +159,7 @@ static enum error check_objects(struct checker *checker)
             has_previous = false;
         }
         enum error error = archive_read(archive, number, has_previous ? previous : NULL);
-        bool is_unlinked = error == ERR_DAMAGED && has_previous;
+        bool is_unlinked = error == ERR_CORRUPT_FILE && has_previous;
         has_previous = error == ERR_OK;
         if ((error = note_corruption(checker, error)) != ERR_OK) return error;
         if (is_unlinked) {

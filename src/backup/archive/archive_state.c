@@ -31,7 +31,7 @@ struct archive_state {
     bool has_old_users;           /* they were changed after the copy */
     uint64_t guessed_lease_count; /* leases with keys whose TTL is unknown */
     uint64_t good_ms;             /* the store has all changes that were made before this time */
-    struct arena answer;          /* of the last range */
+    struct arena response;        /* of the last range */
 };
 
 /* Why the changes after a copy ended. */
@@ -97,7 +97,7 @@ void archive_state_free(struct archive_state *state)
     store_free(state->later_leases);
     buffer_free(&state->sessions);
     buffer_free(&state->others);
-    arena_free(&state->answer);
+    arena_free(&state->response);
     mem_free(state);
 }
 
@@ -211,8 +211,8 @@ static enum error replay_changes(struct replay *replay, const struct archive_cop
             break;
         }
         enum error error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
-        if (error == ERR_DAMAGED) replay->end = REPLAY_CORRUPTION;
-        if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_OK : error;
+        if (error == ERR_CORRUPT_FILE) replay->end = REPLAY_CORRUPTION;
+        if (error != ERR_OK) return error == ERR_CORRUPT_FILE ? ERR_OK : error;
 
         observer_progress(archive->observer, "replaying", PROGRESS_BYTES,
                           MIN(archive->read_bytes - start_bytes, total_bytes), total_bytes);
@@ -231,7 +231,7 @@ static enum error replay_changes(struct replay *replay, const struct archive_cop
     return ERR_OK;
 }
 
-/* Goes from the copy towards the point. Returns ERR_DAMAGED if the copy can't be used at all. */
+/* Goes from the copy towards the point. Returns ERR_CORRUPT_FILE if the copy can't be used at all. */
 static enum error replay_from(struct replay *replay, const struct archive_copy *copy)
 {
     archive_state_free(replay->state);
@@ -406,7 +406,7 @@ static bool replay_best_copy(struct replay *replay, struct buffer *problem)
         enum error error = replay_from(replay, &archive->catalog.copies[i - 1]);
         observer_progress_end(archive->observer);
         if (error == ERR_OK) return judge_replay(replay, problem);
-        if (error != ERR_DAMAGED) {
+        if (error != ERR_CORRUPT_FILE) {
             buffer_append_format(problem, "%s\n", archive->text);
             return false;
         }
@@ -547,19 +547,19 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
     };
     struct range_result result;
     CHECK(range_collect(state->store, &range, &result) == ERR_OK);
-    arena_reset(&state->answer);
-    Etcdserverpb__RangeResponse *answer = arena_alloc(&state->answer, sizeof *answer);
-    etcdserverpb__range_response__init(answer);
-    answer->header = arena_alloc(&state->answer, sizeof *answer->header);
-    etcdserverpb__response_header__init(answer->header);
-    answer->header->revision = store_current_revision(state->store);
-    answer->count = (int64_t)result.count;
-    answer->more = result.more;
-    answer->n_kvs = result.record_count;
-    answer->kvs = arena_alloc(&state->answer, (answer->n_kvs + 1) * sizeof *answer->kvs);
-    for (size_t i = 0; i < answer->n_kvs; i++) {
+    arena_reset(&state->response);
+    Etcdserverpb__RangeResponse *response = arena_alloc(&state->response, sizeof *response);
+    etcdserverpb__range_response__init(response);
+    response->header = arena_alloc(&state->response, sizeof *response->header);
+    etcdserverpb__response_header__init(response->header);
+    response->header->revision = store_current_revision(state->store);
+    response->count = (int64_t)result.count;
+    response->more = result.more;
+    response->n_kvs = result.record_count;
+    response->kvs = arena_alloc(&state->response, (response->n_kvs + 1) * sizeof *response->kvs);
+    for (size_t i = 0; i < response->n_kvs; i++) {
         const struct store_record *record = result.records[i];
-        Mvccpb__KeyValue *kv = answer->kvs[i] = arena_alloc(&state->answer, sizeof *kv);
+        Mvccpb__KeyValue *kv = response->kvs[i] = arena_alloc(&state->response, sizeof *kv);
         mvccpb__key_value__init(kv);
         kv->key = proto_binary(store_record_key(record));
         if (!request->keys_only) kv->value = proto_binary(store_record_value(record));
@@ -569,7 +569,7 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
         kv->lease = (int64_t)store_record_lease(record);
     }
     range_result_free(&result);
-    return answer;
+    return response;
 }
 
 /* ---- the state as a snapshot ---- */

@@ -630,7 +630,7 @@ static void step_opening(struct archiver *archiver)
     forget_safe_point(archiver, BACKUP_REPORT_VERIFYING);
 
     enum error error = archive_scan(archive);
-    if (error == ERR_DAMAGED) error = ERR_CONFIG;
+    if (error == ERR_CORRUPT_FILE) error = ERR_CONFIG;
     if (error != ERR_OK) {
         archive->newest.number = 0;
         if (archiver->generation == 0 && is_permanent(error)) {
@@ -1015,7 +1015,7 @@ static void write_file(struct archiver *archiver)
     if (archive->newest.number < archiver->write.head.number) {
         /* A listing may be stale for a while, but a file that can't be read either won't appear. */
         error = archive_read_object(archive, archive_object_of(OBJECT_CHANGES, archiver->write.head.number));
-        bool is_lost = error == ERR_DAMAGED && archive->missing.kind != OBJECT_UNKNOWN;
+        bool is_lost = error == ERR_CORRUPT_FILE && archive->missing.kind != OBJECT_UNKNOWN;
         snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but %s", archive->place, name,
                  is_lost ? "has no such file; remove whatever else has that name, or use a new target"
                          : "doesn't list it");

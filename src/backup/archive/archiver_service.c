@@ -267,7 +267,7 @@ static void run_threads(struct service *service, struct archiver_outcome *out)
 {
     pthread_t core;
     if (!os_thread_start("archiver", run_core_thread, service, &core)) {
-        *out = (struct archiver_outcome){.has_failed = true, .text = OS_THREADS_REFUSED};
+        *out = (struct archiver_outcome){.has_failed = true, .text = OS_THREADS_REJECTED};
         return;
     }
     follow_cluster(service, out);

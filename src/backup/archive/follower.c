@@ -113,7 +113,7 @@ static struct client_call *send_request(struct follower *follower, enum client_m
 static const void *unpack_response(struct follower *follower, enum client_method method, struct bytes message)
 {
     arena_reset(&follower->unpacked);
-    return client_unpack(client_method_row(method)->answer, message, &follower->unpacked);
+    return client_unpack(client_method_row(method)->response, message, &follower->unpacked);
 }
 
 /* ---- the probe ---- */

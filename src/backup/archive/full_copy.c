@@ -62,7 +62,7 @@ static enum error decompress_piece(struct download *download, struct bytes piece
         ZSTD_outBuffer out = {plain, sizeof plain, 0};
         if (ZSTD_isError(ZSTD_decompressStream(download->decompressor, &out, &in)) ||
             out.pos > download->copy->plain_bytes - download->snapshot->size_bytes) {
-            return storage_fail(text, ERR_DAMAGED, "it is corrupt, and can't be decompressed");
+            return storage_fail(text, ERR_CORRUPT_FILE, "it is corrupt, and can't be decompressed");
         }
         enum error error = scratch_file_append(download->snapshot, bytes_of(plain, out.pos), text);
         if (error != ERR_OK) return error;
@@ -203,6 +203,6 @@ enum error full_copy_store(struct archive *archive, const struct scratch_file *s
 
     /* The next attempt may have the same content, and so the same name. */
     error = full_copy_verify(archive, copy);
-    if (error == ERR_DAMAGED) target_remove(archive->target, name, ignored);
+    if (error == ERR_CORRUPT_FILE) target_remove(archive->target, name, ignored);
     return error;
 }

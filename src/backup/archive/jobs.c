@@ -58,13 +58,13 @@ static enum error scan_own_archive(struct archive_job *job)
     struct archive *archive = job->archive;
     enum error error = target_pin(archive->target, archive->text);
     if (error == ERR_OK) error = archive_scan(archive);
-    if (error != ERR_OK && error != ERR_DAMAGED) return error;
+    if (error != ERR_OK && error != ERR_CORRUPT_FILE) return error;
 
     bool is_own = error == ERR_OK && archive->identity.archive_id == job->identity.archive_id &&
                   archive->newest.number >= job->head.number;
     if (is_own && !catalog_is_obsolete(&archive->catalog, archive_object_of(OBJECT_CHANGES, job->head.number))) {
         error = archive_read(archive, job->head.number, NULL);
-        if (error != ERR_OK && error != ERR_DAMAGED) return error;
+        if (error != ERR_OK && error != ERR_CORRUPT_FILE) return error;
         /* A corrupt file is the scrub's business. */
         is_own =
             error != ERR_OK || memcmp(archive->file.head.checksum, job->head.checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
@@ -151,7 +151,7 @@ static enum error audit_archive(struct archive_job *job)
         return ERR_OK;
     }
     error = scrub_newest(job, copy, last);
-    if (error != ERR_DAMAGED) {
+    if (error != ERR_CORRUPT_FILE) {
         job->maintenance.audit = error == ERR_OK ? AUDIT_INTACT : AUDIT_UNREADABLE;
         return error;
     }
@@ -197,7 +197,7 @@ static enum error find_boundary(struct archive_job *job)
 
         enum error error = full_copy_verify(job->archive, copy);
         if (error == ERR_OK) job->maintenance.boundary = copy->first_file;
-        if (error != ERR_DAMAGED) return error;
+        if (error != ERR_CORRUPT_FILE) return error;
         logger_warn(job->logger, "a full copy is corrupt, so an older one is kept", "reason=\"%s\"",
                     job->archive->text);
         job->maintenance.corrupt_copies[job->maintenance.corrupt_copy_count++ % JOB_CORRUPT_COPIES_MAX] =
@@ -270,7 +270,7 @@ static enum error remove_merged_singles(struct archive_job *job, struct archive_
 {
     struct archive *archive = job->archive;
     enum error error = archive_read_object(archive, merged);
-    if (error == ERR_DAMAGED) {
+    if (error == ERR_CORRUPT_FILE) {
         logger_warn(job->logger, "a merged file is corrupt, so the single files are kept", "reason=\"%s\"",
                     archive->text);
         return ERR_OK;
@@ -296,7 +296,7 @@ static enum error collect_singles(struct archive_job *job, uint64_t last, struct
         if (listed == NULL || listed->object.kind != OBJECT_CHANGES) break;
 
         enum error error = archive_read(archive, merged->last + 1, content->size > 0 ? previous : NULL);
-        if (error != ERR_OK) return error == ERR_DAMAGED ? ERR_OK : error;
+        if (error != ERR_OK) return error == ERR_CORRUPT_FILE ? ERR_OK : error;
         if (content->size > 0 && content->size + archive->file.all.size > MERGED_BYTES_TARGET) break;
         change_file_append(&archive->file, content);
         memcpy(previous, archive->file.head.checksum, sizeof previous);

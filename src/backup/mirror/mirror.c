@@ -312,7 +312,7 @@ static void follow_changes(struct mirror *mirror)
         logger_warn(mirror->options->logger, "the source has compacted changes that aren't copied yet",
                     "compact_revision=%" PRId64, end->compact_revision);
         mirror->must_copy = true;
-    } else if (end != NULL && !session_refused(mirror->source, ETCD_WATCH, NULL, end->cancel_reason)) {
+    } else if (end != NULL && !session_rejected(mirror->source, ETCD_WATCH, NULL, end->cancel_reason)) {
         fail_attempt(mirror, mirror->source);
     }
     session_stream_free(stream);

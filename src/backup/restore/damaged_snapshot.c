@@ -109,7 +109,7 @@ struct search {
     const char *directory;
     const struct observer *observer;
     struct snapshot_metadata metadata; /* epoch 0 if they can't be read */
-    struct found_snapshot *whole, *damaged;
+    struct found_snapshot *whole, *corrupt;
 };
 
 static void read_metadata(struct search *search)
@@ -117,9 +117,9 @@ static void read_metadata(struct search *search)
     char *path = path_join(search->directory, "metadata");
     struct buffer file = {0};
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     slots_file_read(search->disk, path, &file);
-    if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, damage) != ERR_OK)
+    if (snapshot_metadata_decode(buffer_bytes(&file), &search->metadata, &generation, corruption) != ERR_OK)
         search->metadata.epoch = 0;
     buffer_free(&file);
     mem_free(path);
@@ -183,20 +183,20 @@ static void visit_snapshot(void *user, const char *name)
     bool known = examine(search, epoch, &found);
     /* The node ended while it was making this snapshot. The log has everything that the snapshot lacks. */
     bool is_unfinished = !found.whole && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
-    if (known && !is_unfinished) take_if_newer(found.whole ? search->whole : search->damaged, &found);
+    if (known && !is_unfinished) take_if_newer(found.whole ? search->whole : search->corrupt, &found);
     found_snapshot_free(&found);
 }
 
 void snapshots_find(struct disk *disk, const char *directory, const struct observer *observer,
-                    struct found_snapshot *whole, struct found_snapshot *damaged)
+                    struct found_snapshot *whole, struct found_snapshot *corrupt)
 {
     struct search search = {
-        .disk = disk, .directory = directory, .observer = observer, .whole = whole, .damaged = damaged};
-    *whole = *damaged = (struct found_snapshot){.path = NULL};
+        .disk = disk, .directory = directory, .observer = observer, .whole = whole, .corrupt = corrupt};
+    *whole = *corrupt = (struct found_snapshot){.path = NULL};
     read_metadata(&search);
     disk_list(disk, directory, visit_snapshot, &search);
-    bool outdated = whole->path != NULL && whole->header.index >= damaged->header.index;
-    if (outdated) found_snapshot_free(damaged);
+    bool outdated = whole->path != NULL && whole->header.index >= corrupt->header.index;
+    if (outdated) found_snapshot_free(corrupt);
 }
 
 void found_snapshot_free(struct found_snapshot *snapshot)
@@ -260,7 +260,7 @@ static enum error mend_keys(struct mending *mending, struct bytes payload)
         while (mending->subs.size <= item.sub_revision) buffer_append_byte(&mending->subs, 0);
         mending->subs.data[item.sub_revision] = 1;
     }
-    if (reader.failed) return ERR_DAMAGED;
+    if (reader.failed) return ERR_CORRUPT_FILE;
     return replog_load_chunk(mending->replog, KV_CHUNK_KEYS, buffer_bytes(&mending->kept));
 }
 
@@ -323,7 +323,7 @@ static enum error mend_chunk(struct mending *mending, const struct snapshot_chun
     return replog_load_chunk(mending->replog, chunk->type, chunk->payload);
 }
 
-static enum error load_damaged(struct chunks *chunks, struct mending *mending)
+static enum error load_corrupt(struct chunks *chunks, struct mending *mending)
 {
     struct snapshot_chunk chunk;
     enum error error = ERR_OK;
@@ -368,7 +368,7 @@ enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *s
     } else if (error == ERR_OK) {
         struct mending mending = {
             .replog = replog, .leases = store_new(), .missing = missing, .revision = header.position};
-        error = load_damaged(&chunks, &mending);
+        error = load_corrupt(&chunks, &mending);
         store_free(mending.leases);
         buffer_free(&mending.kept);
         buffer_free(&mending.last_key);

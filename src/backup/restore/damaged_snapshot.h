@@ -18,11 +18,11 @@ struct found_snapshot {
 /* Finds the newest undamaged snapshot, and the newest damaged one that is newer than it. Either may be missing. The
    caller frees both with found_snapshot_free. */
 void snapshots_find(struct disk *disk, const char *directory, const struct observer *observer,
-                    struct found_snapshot *whole, struct found_snapshot *damaged);
+                    struct found_snapshot *whole, struct found_snapshot *corrupt);
 void found_snapshot_free(struct found_snapshot *snapshot);
 
 /* Loads the snapshot into a replog that wasn't booted yet. Appends a line to `missing` for each loss. Returns
-   ERR_DAMAGED if nothing in it can be used. */
+   ERR_CORRUPT_FILE if nothing in it can be used. */
 enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *snapshot, struct replog *replog,
                                const struct observer *observer, struct buffer *missing);
 

@@ -190,7 +190,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
         buffer_append_byte(&problem, '\0');
         const char *lines = (const char *)problem.data;
         if (state == NULL)
-            drill_stop(&worker->result, DRILL_FAILED, ERR_DAMAGED, "%.*s", (int)strcspn(lines, "\n"), lines);
+            drill_stop(&worker->result, DRILL_FAILED, ERR_CORRUPT_FILE, "%.*s", (int)strcspn(lines, "\n"), lines);
         buffer_free(&problem);
     }
     archive_close(archive);
@@ -293,11 +293,11 @@ static bool worker_load_and_compare(struct worker *worker)
                      report.identity.cluster_id == worker->restored.cluster_id;
     buffer_free(&report.missing);
     if (!is_intact || (error != ERR_OK && text[0] != '\0')) {
-        return drill_stop(result, DRILL_FAILED, ERR_DAMAGED, "a node can't load the restored data%s%s",
+        return drill_stop(result, DRILL_FAILED, ERR_CORRUPT_FILE, "a node can't load the restored data%s%s",
                           text[0] != '\0' ? ": " : "", text);
     }
     if (tally->difference_count > 0) {
-        return drill_stop(result, DRILL_FAILED, ERR_CORRUPT,
+        return drill_stop(result, DRILL_FAILED, ERR_DIVERGED,
                           "the archive differs from the cluster at revision %" PRId64 ", in %" PRIu64
                           " key%s; keep it, and start a new archive in another target",
                           result->revision, tally->difference_count, tally->difference_count == 1 ? "" : "s");

@@ -249,20 +249,20 @@ static enum error apply_log(struct reading *reading, struct bytes database, cons
     if (reading->header->index == 1 && reading->header->position > 1) {
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
                  "it doesn't say which entries of the log it has: it is damaged");
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     if (reading->next_index <= wal->snapshot_index) {
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
                  "it ends at entry %" PRIu64 ", but the log says that it has all entries up to %" PRIu64
                  ": the member was stopped while it caught up. Use the data of another member",
                  reading->next_index - 1, wal->snapshot_index);
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     if (wal->count > 0 && wal->entries[0].index > reading->next_index) {
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
                  "its log begins at entry %" PRIu64 ", but the database needs entry %" PRIu64, wal->entries[0].index,
                  reading->next_index);
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     for (size_t i = 0; i < wal->count; i++) {
         if (wal->entries[i].index >= reading->next_index) apply_entry(reading, &wal->entries[i]);

@@ -51,9 +51,9 @@ static void read_identity(struct reading *reading)
     struct buffer file = {0};
     struct raft_state state;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     slots_file_read(reading->disk, reading->config->raft_state_file, &file);
-    if (raft_state_decode(buffer_bytes(&file), &state, &generation, damage) == ERR_OK) {
+    if (raft_state_decode(buffer_bytes(&file), &state, &generation, corruption) == ERR_OK) {
         reading->identity = state;
         reading->log_id = state.log_id;
     }
@@ -112,10 +112,10 @@ static void find_segments(struct reading *reading)
     struct buffer file = {0}, *missing = &reading->report->missing;
     struct log_metadata metadata;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     disk_list(reading->disk, reading->config->log_directory, visit_segment, reading);
     slots_file_read(reading->disk, reading->config->log_metadata_file, &file);
-    if (log_metadata_decode(buffer_bytes(&file), &metadata, &generation, damage) != ERR_OK) {
+    if (log_metadata_decode(buffer_bytes(&file), &metadata, &generation, corruption) != ERR_OK) {
         buffer_append_string(missing, "log: its metadata, so newer segments may be missing, too\n");
         metadata = (struct log_metadata){.last_segment = 0};
     } else if (reading->log_id == 0) {
@@ -218,19 +218,19 @@ static bool load_snapshot(struct reading *reading, struct found_snapshot *snapsh
  */
 static void load_state(struct reading *reading)
 {
-    struct found_snapshot whole, damaged, none = {.path = NULL};
-    snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &whole, &damaged);
+    struct found_snapshot whole, corrupt, none = {.path = NULL};
+    snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &whole, &corrupt);
     salvage_log(reading, whole.header.index);
     bool goes_on = log_salvage_first_index(reading->salvage) == whole.header.index + 1;
     bool loaded = false;
-    if (damaged.path != NULL && !goes_on) {
-        loaded = load_snapshot(reading, &damaged);
-        if (loaded) salvage_log(reading, damaged.header.index);
+    if (corrupt.path != NULL && !goes_on) {
+        loaded = load_snapshot(reading, &corrupt);
+        if (loaded) salvage_log(reading, corrupt.header.index);
     }
     if (!loaded && whole.path != NULL) loaded = load_snapshot(reading, &whole);
     if (!loaded) load_snapshot(reading, &none);
     found_snapshot_free(&whole);
-    found_snapshot_free(&damaged);
+    found_snapshot_free(&corrupt);
 }
 
 /* ---- the log's entries ---- */

@@ -259,7 +259,7 @@ static enum error write_small_files(struct restore *restore, const struct snapsh
     struct raft_state state = {
         .cluster_id = restore->cluster_id,
         .member = name_hash(config_text(config, SETTING_NODE_ID)),
-        .founding_nonce = random_number(),
+        .bootstrap_nonce = random_number(),
         .log_id = log.log_id,
         .term = header->term,
         /* Higher than any incarnation of this member that the new cluster knows already (raft_state.h), if the member

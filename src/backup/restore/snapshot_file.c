@@ -35,11 +35,11 @@ struct reading {
     char *text;
 };
 
-static enum error damaged(struct reading *reading, uint64_t offset, const char *what)
+static enum error corrupt(struct reading *reading, uint64_t offset, const char *what)
 {
     snprintf(reading->text, ERROR_TEXT_BYTES, "%.500s: offset %llu: %s", reading->path, (unsigned long long)offset,
              what);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 static enum error take_chunks(struct reading *reading)
@@ -52,17 +52,17 @@ static enum error take_chunks(struct reading *reading)
         if (chunk.type == SNAPSHOT_CHUNK_HEADER) reading->summary->header = *header;
         if (chunk.type == KV_CHUNK_USERS && chunk.payload.size == 0) reading->summary->lacks_users = true;
         if (chunk.type == KV_CHUNK_KEYS && !snapshot_count_keys(&reading->summary->key_count, chunk.payload)) {
-            return damaged(reading, chunk.offset, "the keys can't be read");
+            return corrupt(reading, chunk.offset, "the keys can't be read");
         }
         if (reading->take != NULL && !reading->take(reading->user, header, &chunk)) return ERR_IO;
         reading->ended = chunk.type == SNAPSHOT_CHUNK_END;
         if (reading->ended) return ERR_OK;
     }
     if (error == ERR_NOT_READY) return ERR_OK;
-    if (error == ERR_DAMAGED && reading->summary->chunk_count == 0) {
-        return damaged(reading, 0, "this is neither a snapshot nor a backup of an etcd, or its beginning is damaged");
+    if (error == ERR_CORRUPT_FILE && reading->summary->chunk_count == 0) {
+        return corrupt(reading, 0, "this is neither a snapshot nor a backup of an etcd, or its beginning is damaged");
     }
-    damaged(reading, snapshot_reader_offset(reading->reader), snapshot_reader_damage(reading->reader));
+    corrupt(reading, snapshot_reader_offset(reading->reader), snapshot_reader_corruption(reading->reader));
     return error;
 }
 
@@ -73,14 +73,14 @@ static enum error check_rest(struct reading *reading, uint64_t offset, struct by
     uint64_t end = snapshot_reader_offset(reading->reader), sha_at = reading->size_bytes - SHA256_BYTES;
     if (end == reading->size_bytes) return ERR_OK;
     uint64_t aligned = (end + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
-    if (!reading->is_copy || sha_at != aligned) return damaged(reading, end, "bytes follow the end");
+    if (!reading->is_copy || sha_at != aligned) return corrupt(reading, end, "bytes follow the end");
     uint8_t digest[SHA256_BYTES];
     digest_get(reading->sha, digest, sizeof digest);
     for (size_t i = 0; i < slice.size; i++) {
         uint64_t at = offset + i;
         if (at < end) continue;
         if (slice.data[i] == (at < sha_at ? 0 : digest[at - sha_at])) continue;
-        return damaged(reading, at, at < sha_at ? "bytes follow the end" : "the SHA-256 doesn't match");
+        return corrupt(reading, at, at < sha_at ? "bytes follow the end" : "the SHA-256 doesn't match");
     }
     return ERR_OK;
 }
@@ -120,7 +120,7 @@ static enum error read_slices(struct reading *reading, struct disk *disk, struct
     }
     reading->summary->size_bytes = offset;
     reading->summary->snapshot_bytes = snapshot_reader_offset(reading->reader);
-    if (error == ERR_OK && !reading->ended) error = damaged(reading, offset, "the file ends early");
+    if (error == ERR_OK && !reading->ended) error = corrupt(reading, offset, "the file ends early");
     digest_free(reading->sha);
     mem_free(slice);
     return error;
@@ -184,14 +184,14 @@ char *snapshot_file_newest(const char *directory, char text[static ERROR_TEXT_BY
     struct buffer content = {0};
     struct snapshot_metadata metadata;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES] = "", name[SNAPSHOT_NAME_BYTES], *path = path_join(directory, "metadata");
+    char corruption[SLOT_CORRUPTION_BYTES] = "", name[SNAPSHOT_NAME_BYTES], *path = path_join(directory, "metadata");
     os_disk_init(&disk);
     enum error error = slots_file_read(&disk.port, path, &content);
     if (error != ERR_OK) {
         disk_text_copy(text, disk.port.error_text);
     } else {
-        error = snapshot_metadata_decode(buffer_bytes(&content), &metadata, &generation, damage);
-        if (error != ERR_OK) disk_text_format(text, "%s: %s", path, damage);
+        error = snapshot_metadata_decode(buffer_bytes(&content), &metadata, &generation, corruption);
+        if (error != ERR_OK) disk_text_format(text, "%s: %s", path, corruption);
     }
     os_disk_destroy(&disk);
     buffer_free(&content);

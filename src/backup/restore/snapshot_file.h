@@ -23,7 +23,7 @@ struct snapshot_summary {
 
 /*
  * Reads all of `path`, and passes its chunks to `take`, unless that is NULL. Returns ERR_OK if the file is good.
- * Otherwise returns ERR_NO_FILE, ERR_IO, ERR_NO_PERMISSION, ERR_DAMAGED or ERR_BAD_VERSION, and `text` names the file and
+ * Otherwise returns ERR_NO_FILE, ERR_IO, ERR_NO_PERMISSION, ERR_CORRUPT_FILE or ERR_BAD_VERSION, and `text` names the file and
  * the offset. If `take` returned false, returns ERR_IO with an empty text.
  */
 enum error snapshot_file_read(const char *path, snapshot_taker *take, void *user, struct snapshot_summary *out,

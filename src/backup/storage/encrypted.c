@@ -122,9 +122,9 @@ struct opening {
     struct cipher cipher;
 };
 
-static enum error fail_as_damaged(char *text)
+static enum error fail_as_corrupt(char *text)
 {
-    return storage_fail(text, ERR_DAMAGED, "the file was cut, changed or renamed after it was encrypted");
+    return storage_fail(text, ERR_CORRUPT_FILE, "the file was cut, changed or renamed after it was encrypted");
 }
 
 static enum error check_header(struct opening *opening, char *text)
@@ -138,7 +138,7 @@ static enum error check_header(struct opening *opening, char *text)
     bool has_magic = memcmp(found->magic, right.magic, sizeof right.magic) == 0;
     if (has_magic ? get_u32(found->crc) != crc32c(0, found, offsetof(struct header, crc))
                   : memcmp(found->key_check, right.key_check, sizeof right.key_check) == 0) {
-        return fail_as_damaged(text);
+        return fail_as_corrupt(text);
     }
     opening->is_foreign = true;
     return storage_fail(text, ERR_CONFIG, "%s",
@@ -149,13 +149,13 @@ static enum error check_header(struct opening *opening, char *text)
 static enum error open_chunk(struct opening *opening, char *text)
 {
     struct cipher *cipher = &opening->cipher;
-    if (opening->chunk_bytes < AEAD_TAG_BYTES) return fail_as_damaged(text);
+    if (opening->chunk_bytes < AEAD_TAG_BYTES) return fail_as_corrupt(text);
     size_t content_bytes = opening->chunk_bytes - AEAD_TAG_BYTES;
     uint8_t nonce[AEAD_NONCE_BYTES];
     make_nonce(opening->number++, content_bytes, nonce);
     opening->chunk_bytes = 0;
     if (!aead_open(cipher->key, nonce, bytes_of_string(cipher->name), cipher->chunk, content_bytes)) {
-        return fail_as_damaged(text);
+        return fail_as_corrupt(text);
     }
     return opening->plain->write(opening->plain, bytes_of(cipher->chunk, content_bytes), text);
 }
@@ -219,7 +219,8 @@ static enum error encrypted_read(struct storage *storage, const char *name, stru
     enum error proof_error = prove_key(encrypted, text);
     if (proof_error != ERR_OK) return proof_error;
     if (!encrypted->is_key_proven) return error;
-    return storage_fail(text, ERR_DAMAGED, "the file isn't encrypted with this key, as others are; it was replaced");
+    return storage_fail(text, ERR_CORRUPT_FILE,
+                        "the file isn't encrypted with this key, as others are; it was replaced");
 }
 
 static enum error encrypted_list(struct storage *storage, const char *prefix, const char *after,

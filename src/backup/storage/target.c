@@ -126,7 +126,7 @@ static enum error download_write(struct storage_sink *sink, struct bytes piece, 
         return storage_fail(text, ERR_CONFIG, "the file is encrypted; name the archive's key with --key-file");
     }
     if (piece.size > download->bytes_max - download->size_bytes) {
-        return storage_fail(text, ERR_DAMAGED, "the file is larger than such a file can be; it was replaced");
+        return storage_fail(text, ERR_CORRUPT_FILE, "the file is larger than such a file can be; it was replaced");
     }
     download->size_bytes += piece.size;
     if (download->buffer == NULL) return download->next->write(download->next, piece, text);

@@ -61,10 +61,10 @@ enum error target_list(struct target *target, const char *prefix, const char *af
 /*
  * Appends a file's content to `out`, which is unchanged after an error.
  *   ERR_NO_FILE   there is no such file
- *   ERR_DAMAGED   it is larger than `bytes_max`; or, with a key, it was cut, changed, renamed or replaced
+ *   ERR_CORRUPT_FILE   it is larger than `bytes_max`; or, with a key, it was cut, changed, renamed or replaced
  *   ERR_CONFIG    the key is missing or wrong, or there is a key and the archive isn't encrypted
- * With a key, a file that is plain or has another key is ERR_DAMAGED if the key fits other files of the target, and
- * ERR_CONFIG otherwise. An empty file is always ERR_DAMAGED. Without a key, any encrypted file is ERR_CONFIG.
+ * With a key, a file that is plain or has another key is ERR_CORRUPT_FILE if the key fits other files of the target, and
+ * ERR_CONFIG otherwise. An empty file is always ERR_CORRUPT_FILE. Without a key, any encrypted file is ERR_CONFIG.
  */
 enum error target_read(struct target *target, const char *name, size_t bytes_max, struct buffer *out,
                        char text[static ERROR_TEXT_BYTES]);

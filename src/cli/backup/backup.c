@@ -36,7 +36,7 @@ struct backup {
     struct call_run *run;
     const char *path, *format;
     const char *places[PLACE_COUNT]; /* NULL if not given */
-    bool only_check, is_damaged;
+    bool only_check, is_corrupt;
     struct config config;   /* of the node whose files are read */
     bool has_only_snapshot; /* later writes are missing */
     struct node_data_report report;
@@ -60,7 +60,7 @@ static void print_json(const struct backup *backup, const struct snapshot_summar
                        ", 'bytes': %" PRIu64 ", 'cluster_id': %s, 'snapshot_id': %s",
                        header->index, header->term, header->position, summary->key_count, summary->size_bytes,
                        cluster_id, snapshot_id);
-    if (backup->is_damaged) {
+    if (backup->is_corrupt) {
         json_append_format(&out,
                            ", 'entries_lost': %" PRIu64 ", 'last_index': %" PRIu64 ", 'committed_index': %" PRIu64
                            ", 'missing': ",
@@ -114,7 +114,7 @@ static int check(const struct backup *backup)
                " may be writes that were never acknowledged, or that the other nodes have replaced\n",
                backup->report.commit_index);
     }
-    if (backup->is_damaged) print_losses(&backup->report);
+    if (backup->is_corrupt) print_losses(&backup->report);
     return CLI_OK;
 }
 
@@ -147,7 +147,7 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
 }
 
 /* The usual exit code for a witness says that another try may succeed. With its files, it won't. */
-static int refuse_witness(bool json, const char *text)
+static int reject_witness(bool json, const char *text)
 {
     cli_fail_with(json, ERR_WITNESS, "%s", text);
     return CLI_FAILED;
@@ -162,10 +162,11 @@ static int write_files(void *user, struct new_file *file)
     enum error error = backup->has_only_snapshot ? read_newest_snapshot(backup, text)
                                                  : node_data_read(&backup->config, backup_take_chunk, backup,
                                                                   cli_observer(), &backup->report, text);
-    if (error == ERR_WITNESS) return refuse_witness(file->json, text);
+    if (error == ERR_WITNESS) return reject_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
-    if (missing->size == 0 || backup->is_damaged) return CLI_OK;
-    return cli_fail_with(file->json, ERR_DAMAGED, "not all data can be read (%.*s); add --damaged to save the rest",
+    if (missing->size == 0 || backup->is_corrupt) return CLI_OK;
+    return cli_fail_with(file->json, ERR_CORRUPT_FILE,
+                         "not all data can be read (%.*s); add --damaged to save the rest",
                          (int)strcspn((const char *)missing->data, "\n"), (const char *)missing->data);
 }
 
@@ -229,12 +230,12 @@ static int save_files(struct backup *backup, bool as_etcd)
         backup->places[DATA_DIR] != NULL || backup->places[SETTINGS_FILE] != NULL || backup->places[LOG] != NULL;
     int exit_code;
     backup->has_only_snapshot = runs || !knows_log;
-    if (runs && backup->is_damaged) {
+    if (runs && backup->is_corrupt) {
         exit_code = cli_fail_with(json, ERR_LOCKED, "a node runs on these data (%s is locked); stop it first",
                                   backup->config.lock_file);
     } else if (backup->has_only_snapshot && node_data_is_witness(&backup->config)) {
         exit_code =
-            refuse_witness(json, "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
+            reject_witness(json, "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
                                  "--data-dir: then its log is saved, too");
     } else {
         exit_code = new_file_make(backup->path, json, write_files, backup);
@@ -263,8 +264,8 @@ static int save(struct backup *backup)
     if (to_stdout) backup->run->remote.json = false; /* failures go to stderr */
     if (!as_etcd && strcmp(backup->format, "coracle") != 0)
         return cli_fail(CLI_USAGE, "--format: \"%s\" is neither coracle nor etcd", backup->format);
-    if (backup->is_damaged && !from_files) return cli_fail(CLI_USAGE, "say where the node's files are: --data-dir=DIR");
-    if (to_stdout && (backup->only_check || backup->is_damaged || (from_files && as_etcd)))
+    if (backup->is_corrupt && !from_files) return cli_fail(CLI_USAGE, "say where the node's files are: --data-dir=DIR");
+    if (to_stdout && (backup->only_check || backup->is_corrupt || (from_files && as_etcd)))
         return cli_fail(CLI_USAGE, "give the name of a file");
     if (backup->only_check) return check(backup);
     if (from_files && !find_files(backup)) return CLI_USAGE;
@@ -296,7 +297,7 @@ static const struct option_row backup_flags[] = {
     OPT_TEXT("log-metadata-path", &given.places[LOG_METADATA], "PATH", NULL),
     OPT_TEXT("raft-state-path", &given.places[RAFT_STATE], "PATH", NULL),
     OPT_TEXT("snapshot-path", &given.places[SNAPSHOTS], "DIR", NULL),
-    OPT_SWITCH("damaged", &given.is_damaged,
+    OPT_SWITCH("damaged", &given.is_corrupt,
                "Save what can still be read of damaged files, and list what is missing. The node must be stopped. In "
                "a cluster, a node repairs itself from the others."),
     OPT_TEXT("format", &given.format, "coracle|etcd",

@@ -171,7 +171,7 @@ static bool watch_ended(struct comparison *comparison, const struct side *side, 
                           "%s: its history was compacted during the comparison; compare again", side->name);
         return false;
     }
-    session_refused(side->session, ETCD_WATCH, NULL, end->cancel_reason);
+    session_rejected(side->session, ETCD_WATCH, NULL, end->cancel_reason);
     return failed(comparison, side);
 }
 
@@ -298,11 +298,11 @@ struct numbers {
 static bool list_leases(struct comparison *comparison, struct side *side, struct numbers *out)
 {
     Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
-    const Etcdserverpb__LeaseLeasesResponse *answer = session_ask(side->session, ETCD_LEASE_LEASES, &request.base, 0);
-    if (answer == NULL) return failed(comparison, side);
-    out->count = answer->n_leases;
+    const Etcdserverpb__LeaseLeasesResponse *response = session_ask(side->session, ETCD_LEASE_LEASES, &request.base, 0);
+    if (response == NULL) return failed(comparison, side);
+    out->count = response->n_leases;
     out->items = mem_alloc((out->count + 1) * sizeof out->items[0]);
-    for (size_t i = 0; i < out->count; i++) out->items[i] = answer->leases[i]->id;
+    for (size_t i = 0; i < out->count; i++) out->items[i] = response->leases[i]->id;
     qsort(out->items, out->count, sizeof out->items[0], by_number);
     return true;
 }
@@ -335,23 +335,24 @@ static bool describe_user(struct side *side, const char *name, struct buffer *ou
 {
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
     request.name = (char *)name;
-    const Etcdserverpb__AuthUserGetResponse *answer = session_ask(side->session, ETCD_USER_GET, &request.base, 0);
-    for (size_t i = 0; answer != NULL && i < answer->n_roles; i++) buffer_append_format(out, "%s,", answer->roles[i]);
-    return answer != NULL;
+    const Etcdserverpb__AuthUserGetResponse *response = session_ask(side->session, ETCD_USER_GET, &request.base, 0);
+    for (size_t i = 0; response != NULL && i < response->n_roles; i++)
+        buffer_append_format(out, "%s,", response->roles[i]);
+    return response != NULL;
 }
 
 static bool describe_role(struct side *side, const char *name, struct buffer *out)
 {
     Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
     request.role = (char *)name;
-    const Etcdserverpb__AuthRoleGetResponse *answer = session_ask(side->session, ETCD_ROLE_GET, &request.base, 0);
-    for (size_t i = 0; answer != NULL && i < answer->n_perm; i++) {
-        const Authpb__Permission *permission = answer->perm[i];
+    const Etcdserverpb__AuthRoleGetResponse *response = session_ask(side->session, ETCD_ROLE_GET, &request.base, 0);
+    for (size_t i = 0; response != NULL && i < response->n_perm; i++) {
+        const Authpb__Permission *permission = response->perm[i];
         buffer_append_format(out, "%d", (int)permission->permtype);
         buffer_append_quoted(out, proto_bytes(permission->key));
         buffer_append_quoted(out, proto_bytes(permission->range_end));
     }
-    return answer != NULL;
+    return response != NULL;
 }
 
 struct names {
@@ -383,21 +384,21 @@ static bool list_names(struct comparison *comparison, struct side *side, bool us
     Etcdserverpb__AuthUserListRequest user_request = ETCDSERVERPB__AUTH_USER_LIST_REQUEST__INIT;
     Etcdserverpb__AuthRoleListRequest role_request = ETCDSERVERPB__AUTH_ROLE_LIST_REQUEST__INIT;
     if (users) {
-        const Etcdserverpb__AuthUserListResponse *answer =
+        const Etcdserverpb__AuthUserListResponse *response =
             session_ask(side->session, ETCD_USER_LIST, &user_request.base, 0);
-        if (answer == NULL) return failed(comparison, side);
-        *out = copy_names(answer->users, answer->n_users);
+        if (response == NULL) return failed(comparison, side);
+        *out = copy_names(response->users, response->n_users);
     } else {
-        const Etcdserverpb__AuthRoleListResponse *answer =
+        const Etcdserverpb__AuthRoleListResponse *response =
             session_ask(side->session, ETCD_ROLE_LIST, &role_request.base, 0);
-        if (answer == NULL) return failed(comparison, side);
-        *out = copy_names(answer->roles, answer->n_roles);
+        if (response == NULL) return failed(comparison, side);
+        *out = copy_names(response->roles, response->n_roles);
     }
     return true;
 }
 
 /* Compares the rights of a user or a role that is in both clusters. */
-static bool compare_rights(struct comparison *comparison, bool users, const char *name)
+static bool compare_permissions(struct comparison *comparison, bool users, const char *name)
 {
     struct buffer texts[2] = {{0}};
     bool good = true;
@@ -423,7 +424,7 @@ static bool compare_names(struct comparison *comparison, bool users)
         int order = a == names[0].count ? 1 : b == names[1].count ? -1 : strcmp(names[0].items[a], names[1].items[b]);
         const char *name = order <= 0 ? names[0].items[a] : names[1].items[b];
         if (order == 0) {
-            good = compare_rights(comparison, users, name);
+            good = compare_permissions(comparison, users, name);
         } else {
             note_difference(comparison, users ? "user" : "role", bytes_of_string(name),
                             order < 0 ? "only in the first" : "only in the second");

@@ -421,7 +421,7 @@ static void print_snapshot(struct debug_print *print, struct bytes file)
     }
     uint64_t offset = snapshot_reader_offset(reader);
     if (error != ERR_NOT_READY) {
-        print_failure(print, offset, snapshot_reader_damage(reader));
+        print_failure(print, offset, snapshot_reader_corruption(reader));
     } else if (file.size > 0 && !snapshot_reader_complete(reader)) {
         print_failure(print, offset, "the file ends early");
     }
@@ -454,7 +454,7 @@ static void print_raft_state(struct debug_print *print, const struct raft_state 
     field_text(print, "node_id", state->node_id);
     field_hex(print, "member", state->member);
     field_hex(print, "cluster_id", state->cluster_id);
-    field_hex(print, "founding_nonce", state->founding_nonce);
+    field_hex(print, "founding_nonce", state->bootstrap_nonce);
     field_hex(print, "log_id", state->log_id);
     field_number(print, "term", state->term);
     field_hex(print, "vote", state->vote);
@@ -473,20 +473,20 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
         struct snapshot_metadata snapshot_metadata;
     } content;
     uint64_t generation = 0;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     uint32_t magic = slot.size >= 8 ? get_u32(slot.data + 4) : 0;
     enum error error;
     const char *kind;
     if (magic == LOG_METADATA_MAGIC) {
         kind = "log metadata";
-        error = log_metadata_decode(slot, &content.log_metadata, &generation, damage);
+        error = log_metadata_decode(slot, &content.log_metadata, &generation, corruption);
     } else if (magic == SNAPSHOT_METADATA_MAGIC) {
         kind = "snapshot metadata";
-        error = snapshot_metadata_decode(slot, &content.snapshot_metadata, &generation, damage);
+        error = snapshot_metadata_decode(slot, &content.snapshot_metadata, &generation, corruption);
     } else {
         /* Everything else is read as a raft state. If that isn't good, nothing tells its kind. */
         kind = magic == RAFT_STATE_MAGIC ? "raft state" : "unknown";
-        error = raft_state_decode(slot, &content.raft_state, &generation, damage);
+        error = raft_state_decode(slot, &content.raft_state, &generation, corruption);
     }
 
     line_begin(print, "slot");

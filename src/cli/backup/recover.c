@@ -59,8 +59,8 @@ static bool look_at_node(struct recovery *recovery, const char *flag, struct byt
     bool good = config_load(&config, strcmp(flag, "data-dir") == 0 ? 2 : 1, arguments, no_environment, &problems);
     cli_print_error(buffer_bytes(&problems));
     if (good) {
-        const char *founders = config_text(&config, SETTING_CLUSTER_CONFIG_PATH);
-        if (founders != NULL) join_static_read(founders, &recovery->listed, &problems);
+        const char *initial_members = config_text(&config, SETTING_CLUSTER_CONFIG_PATH);
+        if (initial_members != NULL) join_static_read(initial_members, &recovery->listed, &problems);
         if (recovery->data_dir == NULL && strcmp(flag, "config-file") == 0)
             recovery->data_dir = mem_copy_string(config_text(&config, SETTING_DATA_DIR));
         survey_read_files(&recovery->survey, &config);
@@ -160,7 +160,7 @@ static bool note_gone(struct recovery *recovery)
             if (!bytes_equal(name, bytes_of_string(survey->members.items[i].node_id))) continue;
             struct sighting *sighting = survey_member(survey, i);
             found = true;
-            sighting->is_gone = !sighting->answers; /* a node that answers isn't gone, whatever anybody says */
+            sighting->is_gone = !sighting->responses; /* a node that answers isn't gone, whatever anybody says */
         }
         if (found) continue;
         cli_fail(CLI_USAGE, "--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
@@ -190,7 +190,7 @@ static uint32_t choose_source(struct survey *survey)
     for (uint32_t i = 0; i < survey->members.count; i++) {
         const struct sighting *one = survey_member(survey, i);
         if (one->last_index == 0 || one->diverged || one->lacks_state) continue;
-        int rank = (one->damaged ? 0 : 8) + (one->recovering ? 0 : 4) + (survey->members.items[i].witness ? 0 : 2) +
+        int rank = (one->corrupt ? 0 : 8) + (one->recovering ? 0 : 4) + (survey->members.items[i].witness ? 0 : 2) +
                    (one->is_gone ? 0 : 1);
         const struct sighting *other = best != MEMBERS_MAX ? survey_member(survey, best) : NULL;
         if (other != NULL && (sighting_is_newer(other, one) || (!sighting_is_newer(one, other) && rank <= best_rank)))
@@ -209,7 +209,7 @@ static void say_losses(struct recovery *recovery, uint32_t position, member_set 
     const char *name = survey->members.items[position].node_id;
     SAY(recovery, "%s has the newest data%s: up to entry %" PRIu64 " of term %" PRIu64 ".\n", name,
         sighting_is_newer(&survey->newest, source) ? " that can be used" : "", source->last_index, source->last_term);
-    bool has_all = !source->damaged && !sighting_is_newer(&survey->newest, source);
+    bool has_all = !source->corrupt && !sighting_is_newer(&survey->newest, source);
     if (has_all && !configuration_is_quorum(&survey->members, ~intact)) {
         SAY(recovery, "No acknowledged write is lost: each one reached one of the members that are left.\n");
         return;
@@ -218,8 +218,8 @@ static void say_losses(struct recovery *recovery, uint32_t position, member_set 
         SAY(recovery, "Lost for certain: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
             source->last_index + 1, survey->newest.commit_index);
     }
-    if (source->damaged) SAY(recovery, "Some of its files are damaged. `coracle backup` will list what they lack.\n");
-    if (source->recovering && !source->damaged) {
+    if (source->corrupt) SAY(recovery, "Some of its files are damaged. `coracle backup` will list what they lack.\n");
+    if (source->recovering && !source->corrupt) {
         SAY(recovery, "It was catching up after a loss of its own, so a backup or an archive (--from) may be newer.\n");
     }
     SAY(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
@@ -273,7 +273,7 @@ static enum verdict judge(struct recovery *recovery)
         const struct sighting *one = survey_member(survey, i);
         bool is_seen = sighting_is_seen(one);
         if (members->items[i].node_id[0] == '\0') continue; /* it has never run */
-        if (is_seen && !one->recovering && !one->damaged) intact |= 1u << i;
+        if (is_seen && !one->recovering && !one->corrupt) intact |= 1u << i;
         if (one->is_gone) gone |= 1u << i;
         if (one->is_wiped) {
             recovering |= 1u << i;
@@ -281,8 +281,8 @@ static enum verdict judge(struct recovery *recovery)
         }
         if (!one->is_gone && !is_seen) unseen |= 1u << i;
         if (!one->is_gone && !one->recovering && !one->diverged) could_vote |= 1u << i;
-        if (!one->is_gone && !one->answers) stopped |= 1u << i;
-        if (one->answers && one->recovering) recovering |= 1u << i;
+        if (!one->is_gone && !one->responses) stopped |= 1u << i;
+        if (one->responses && one->recovering) recovering |= 1u << i;
     }
     if (is_cluster_empty(survey)) {
         SAY(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
@@ -339,7 +339,7 @@ static enum verdict judge(struct recovery *recovery)
     }
     /* A running node reports its log only up to the first damage, and a node with a damaged log can't go on alone. */
     const struct sighting *newest = survey_member(survey, source);
-    if (newest->answers && newest->recovering) {
+    if (newest->responses && newest->recovering) {
         SAY(recovery,
             "%s has the newest data, but it is recovering: its files may be damaged, and may hold more than it "
             "reports.\n%s, so that the files can be read.\n",
@@ -360,7 +360,7 @@ static const char *state_of(const struct sighting *one)
     if (one->is_wiped) return "wiped";
     if (!sighting_is_seen(one)) return "unknown";
     if (one->diverged) return "diverged";
-    if (one->damaged) return "damaged";
+    if (one->corrupt) return "damaged";
     return one->recovering ? "recovering" : "intact";
 }
 
@@ -384,7 +384,7 @@ static void print_members(struct survey *survey)
         printf("%-*s  %-7s  %-10s  ", width, member->node_id, role_of(member), state_of(one));
         if (sighting_is_seen(one)) {
             printf("%6" PRIu64 "  %10" PRIu64 "  %s\n", one->last_term, one->last_index,
-                   one->answers ? "it answers" : one->directory);
+                   one->responses ? "it answers" : one->directory);
         } else {
             printf("%6s  %10s  no%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
         }
@@ -431,7 +431,7 @@ static void print_json(struct recovery *recovery, bool has_run)
         const struct configured_member *member = &survey->members.items[i];
         const struct sighting *one = survey_member(survey, i);
         json_append_format(&out, ",{'node_id':%s,'role':%s,'state':%s,'answers':%hhd,'directory':%s", member->node_id,
-                           role_of(member), state_of(one), one->answers, one->directory);
+                           role_of(member), state_of(one), one->responses, one->directory);
         if (sighting_is_seen(one)) {
             json_append_format(&out, ",'last_term':%" PRIu64 ",'last_index':%" PRIu64, one->last_term, one->last_index);
         } else if (one->note[0] != '\0') {

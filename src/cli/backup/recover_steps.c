@@ -64,7 +64,7 @@ static void move_aside(struct steps *steps, const char *directory)
 static void save_source(struct steps *steps, const char *directory, const char *file)
 {
     type(steps, "coracle backup %s --data-dir=%s", file, directory);
-    if (survey_member(steps->survey, steps->source)->damaged) type(steps, " --damaged");
+    if (survey_member(steps->survey, steps->source)->corrupt) type(steps, " --damaged");
     type(steps, "\n");
 }
 
@@ -296,7 +296,7 @@ void steps_for_machines(struct steps *steps)
         type(steps, "systemctl stop coracle\n");
     }
     const struct sighting *own = survey_member(survey, first);
-    bool restores = steps->backup != NULL || first != steps->source || own->damaged || own->is_gone;
+    bool restores = steps->backup != NULL || first != steps->source || own->corrupt || own->is_gone;
     if (restores) {
         restore_first(steps, first);
     } else {

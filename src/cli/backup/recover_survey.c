@@ -83,7 +83,7 @@ void survey_read_files(struct survey *survey, const struct config *config)
     const struct raft_state *identity = &report.identity;
     struct sighting found = {.member = identity->member,
                              .recovering = identity->recovering,
-                             .damaged = report.missing.size > 0 && !report.lacks_state,
+                             .corrupt = report.missing.size > 0 && !report.lacks_state,
                              .lacks_state = report.lacks_state,
                              .last_term = report.last_term,
                              .last_index = report.last_index,
@@ -97,7 +97,7 @@ void survey_read_files(struct survey *survey, const struct config *config)
         if (error == ERR_NO_FILE && identity->node_id[0] != '\0') note_node(survey, identity->node_id, 0, true);
         return;
     }
-    found.is_empty = found.revision <= 1 && !found.damaged && !found.lacks_state;
+    found.is_empty = found.revision <= 1 && !found.corrupt && !found.lacks_state;
     note_node(survey, identity->node_id, identity->cluster_id, found.is_empty);
     struct sighting *sighting = note_log(survey, identity->cluster_id, &found, &identity->members);
     if (sighting == NULL || (sighting->directory != NULL && !sighting_is_newer(&found, sighting))) return;
@@ -164,7 +164,7 @@ static const char *read_answer(struct survey *survey, const json_t *root)
     if (members.count == 0 || read_id(root, "cluster_id") == 0) return "it isn't a member of a cluster yet";
     if (json_object_get(root, "last_term") == NULL) return TOO_OLD;
     struct sighting found = {.member = read_id(root, "member_id"),
-                             .answers = true,
+                             .responses = true,
                              .recovering = json_get_flag(root, "recovering"),
                              .diverged = json_get_flag(root, "diverged"),
                              .last_term = (raft_term)json_get_integer(root, "last_term"),
@@ -218,7 +218,7 @@ static const char *read_metrics(struct survey *survey, const char *text, member_
     }
     if (strstr(text, "\ncoracle_raft_last_term ") == NULL) return TOO_OLD;
     struct sighting found = {.member = member,
-                             .answers = true,
+                             .responses = true,
                              .recovering = read_metric(text, "\ncoracle_raft_recovering ", 10) != 0,
                              .diverged = read_metric(text, "\ncoracle_diverged ", 10) != 0,
                              .last_term = read_metric(text, "\ncoracle_raft_last_term ", 10),
@@ -234,23 +234,23 @@ static const char *read_metrics(struct survey *survey, const char *text, member_
 /* Asks the endpoints. `members` has the member of each one, or is NULL if they aren't known. */
 static bool ask(struct survey *survey, const struct remote_options *options, const char *path, const member_id *members)
 {
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(options, path, answers);
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = ask_nodes(options, path, responses);
     for (uint32_t i = 0; i < count; i++) {
         struct arena arena = {0};
-        const char *why = answers[i].text;
-        if (answers[i].error == ERR_OK && members != NULL && strcmp(path, METRICS_PATH) == 0) {
-            why = read_metrics(survey, answers[i].text, members[i]);
-        } else if (answers[i].error == ERR_OK) {
-            why = read_answer(survey, response_parse_json(answers[i].text, &arena));
+        const char *why = responses[i].text;
+        if (responses[i].error == ERR_OK && members != NULL && strcmp(path, METRICS_PATH) == 0) {
+            why = read_metrics(survey, responses[i].text, members[i]);
+        } else if (responses[i].error == ERR_OK) {
+            why = read_answer(survey, response_parse_json(responses[i].text, &arena));
         }
         struct sighting *sighting = members != NULL ? sighting_of(survey, members[i], MEMBERS_MAX) : NULL;
         if (why != NULL && sighting != NULL) snprintf(sighting->note, sizeof sighting->note, "%s", why);
         if (why != NULL && members == NULL)
-            buffer_append_format(&survey->problems, "%s: %s\n", answers[i].endpoint, why);
+            buffer_append_format(&survey->problems, "%s: %s\n", responses[i].endpoint, why);
         arena_free(&arena);
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
     return count > 0;
 }
 
@@ -276,7 +276,7 @@ static bool ask_the_silent(struct survey *survey, const struct remote_options *o
         const struct sighting *sighting = sighting_of(survey, survey->members.items[i].id, MEMBERS_MAX);
         char address[ADDRESS_TEXT_BYTES];
         address_format(address, sizeof address, url->host, url->port);
-        if (sighting == NULL || sighting->answers || url->port == 0 || url->host[0] == '\0') continue;
+        if (sighting == NULL || sighting->responses || url->port == 0 || url->host[0] == '\0') continue;
         if (!remote_may_ask(options, address)) continue;
         buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", address);
         members[count++] = sighting->member;

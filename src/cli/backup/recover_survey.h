@@ -23,10 +23,10 @@
 /* The survey's findings about one member. */
 struct sighting {
     member_id member;
-    bool answers;    /* its node runs, and has told what it has */
+    bool responses;  /* its node runs, and has told what it has */
     char *directory; /* its --data-dir, if its files were read; owned */
     bool recovering; /* it has lost something, and doesn't vote */
-    bool damaged;    /* some of its files can't be read */
+    bool corrupt;    /* some of its files can't be read */
     bool diverged;
     bool is_wiped;    /* its node has restarted without data; only for a member that wasn't seen */
     bool is_empty;    /* no key was ever written */
@@ -73,7 +73,7 @@ void survey_free(struct survey *survey);
 
 static inline bool sighting_is_seen(const struct sighting *sighting)
 {
-    return sighting->answers || sighting->directory != NULL;
+    return sighting->responses || sighting->directory != NULL;
 }
 static inline bool sighting_is_newer(const struct sighting *a, const struct sighting *b)
 {

@@ -94,10 +94,10 @@ static int find_nodes(const struct bench_options *options, struct nodes *out)
 {
     struct session *session = remote_connect(&options->remote, false);
     if (session == NULL) return CLI_USAGE;
-    const char *answer = node_view_ask(session), *endpoint = session_endpoint(session);
+    const char *response = node_view_ask(session), *endpoint = session_endpoint(session);
     struct node_view view;
     int exit_code = CLI_OK;
-    if (answer == NULL || !node_view_read(answer, &view)) {
+    if (response == NULL || !node_view_read(response, &view)) {
         exit_code = remote_fail(session, NULL);
     } else {
         for (uint32_t i = 0; i < view.member_count; i++) {
@@ -120,9 +120,9 @@ static int find_nodes(const struct bench_options *options, struct nodes *out)
 }
 
 /* Returns -1 if the metric is missing. */
-static double read_metric(const struct node_answer *answer, const char *line_begin)
+static double read_metric(const struct node_response *response, const char *line_begin)
 {
-    const char *at = answer->error == ERR_OK ? strstr(answer->text, line_begin) : NULL;
+    const char *at = response->error == ERR_OK ? strstr(response->text, line_begin) : NULL;
     return at != NULL ? strtod(at + strlen(line_begin), NULL) : -1;
 }
 
@@ -137,13 +137,13 @@ static void read_usage(const struct bench_options *options, const struct nodes *
     buffer_append_byte(&endpoints, '\0');
     struct remote_options remote = options->remote;
     remote.endpoints = (const char *)endpoints.data;
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(&remote, "/metrics", answers);
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = ask_nodes(&remote, "/metrics", responses);
     for (uint32_t i = 0; i < count; i++) {
-        out[i].cpu_s = read_metric(&answers[i], "\nprocess_cpu_seconds_total ");
-        out[i].resident_bytes = read_metric(&answers[i], "\nprocess_resident_memory_bytes ");
+        out[i].cpu_s = read_metric(&responses[i], "\nprocess_cpu_seconds_total ");
+        out[i].resident_bytes = read_metric(&responses[i], "\nprocess_resident_memory_bytes ");
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
     buffer_free(&endpoints);
 }
 
@@ -208,12 +208,12 @@ static void print_text(const struct bench_options *options, enum bench_operation
 }
 
 /* Appends the figures of all nodes as an object. A negative figure isn't known. */
-static void append_nodes(const struct nodes *nodes, const double figures[], struct buffer *out)
+static void append_nodes(const struct nodes *nodes, const double stats[], struct buffer *out)
 {
     buffer_append_byte(out, '{');
     for (uint32_t i = 0; i < nodes->count; i++) {
         json_append_format(out, ", %s: ", nodes->names[i]);
-        buffer_append_format(out, figures[i] >= 0 ? "%.9g" : "null", figures[i]);
+        buffer_append_format(out, stats[i] >= 0 ? "%.9g" : "null", stats[i]);
     }
     buffer_append_byte(out, '}');
 }

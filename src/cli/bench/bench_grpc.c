@@ -36,44 +36,44 @@ static void bench_grpc_on_ask(struct load *load, struct lane *lane)
     }
 }
 
-static void on_watched(struct load *load, const struct load_answer *answer)
+static void on_watched(struct load *load, const struct load_response *response)
 {
-    if (answer->status != 0) {
+    if (response->status != 0) {
         bench_watcher_lost(load);
-    } else if (answer->created) {
+    } else if (response->created) {
         bench_watcher_created(load);
     } else {
-        bench_event(load, answer->value);
+        bench_event(load, response->value);
     }
 }
 
-static void bench_grpc_on_answered(void *user, struct load_caller *caller, const struct load_answer *answer)
+static void bench_grpc_on_answered(void *user, struct load_caller *caller, const struct load_response *response)
 {
     struct bench_connection *connection = user;
     struct load *load = connection->load;
     if (caller == &connection->watching) {
-        on_watched(load, answer);
+        on_watched(load, response);
         return;
     }
     struct lane *lane = CONTAINER_OF(caller, struct lane, caller);
-    if (answer->status != 0) {
-        if (lane->state == LANE_WAITING) bench_refused(load, lane, answer->status);
+    if (response->status != 0) {
+        if (lane->state == LANE_WAITING) bench_rejected(load, lane, response->status);
         return;
     }
     if (load_options(load)->operation == BENCH_TXN) {
-        lane->revision = answer->revision;
+        lane->revision = response->revision;
         lane->last_key = lane->key;
-        if (!answer->updated) { /* the key had another revision, with which the lane tries again */
+        if (!response->updated) { /* the key had another revision, with which the lane tries again */
             lane->again = true;
             bench_content_unknown(load_options(load)->content, lane->key);
         }
     }
     if (load_options(load)->operation == BENCH_FILL) {
         uint64_t *first = &load_options(load)->content->first_revision;
-        if (*first == 0 || answer->revision < *first) *first = answer->revision;
+        if (*first == 0 || response->revision < *first) *first = response->revision;
     }
     /* An answer about a lease has no value, but doesn't count as a missing key. */
-    bench_answered(load, lane, caller->lease != 0 ? bytes_of("", 0) : answer->value);
+    bench_answered(load, lane, caller->lease != 0 ? bytes_of("", 0) : response->value);
 }
 
 static void create_watchers(struct bench_connection *connection, const struct bench_content *content)

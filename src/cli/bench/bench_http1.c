@@ -58,7 +58,7 @@ static void bench_http1_on_ask(struct load *load, struct lane *lane)
 
 /* ---- answers ---- */
 
-struct answer {
+struct response {
     int status;
     size_t head_bytes, body_bytes;
     bool close;
@@ -73,12 +73,12 @@ static uint64_t parse_decimal(const uint8_t *at, const uint8_t *end)
 }
 
 /* Returns 1 if the answer is complete, 0 if more bytes are needed, and -1 if the bytes aren't an answer. */
-static int read_answer(struct bytes bytes, struct answer *out)
+static int read_answer(struct bytes bytes, struct response *out)
 {
     const uint8_t *end = bytes.size > 0 ? memmem(bytes.data, bytes.size, "\r\n\r\n", 4) : NULL;
     if (end == NULL) return bytes.size > HEAD_BYTES_MAX ? -1 : 0;
     if (bytes.size < 12 || memcmp(bytes.data, "HTTP/1.1 ", 9) != 0) return -1;
-    *out = (struct answer){.status = (int)parse_decimal(bytes.data + 9, bytes.data + 12)};
+    *out = (struct response){.status = (int)parse_decimal(bytes.data + 9, bytes.data + 12)};
     out->head_bytes = (size_t)(end - bytes.data) + 4;
     for (const uint8_t *line = bytes.data; line < end;) {
         const uint8_t *line_end = memchr(line, '\n', (size_t)(end + 2 - line));
@@ -108,20 +108,20 @@ static bool bench_http1_on_receive(struct load *load, struct bench_connection *c
 {
     struct buffer *received = &connection->received;
     buffer_append(received, bytes.data, bytes.size);
-    struct answer answer;
-    int complete = read_answer(buffer_bytes(received), &answer);
+    struct response response;
+    int complete = read_answer(buffer_bytes(received), &response);
     if (complete <= 0) return complete == 0;
     struct lane *lane = connection->lanes;
-    struct bytes body = bytes_of(received->data + answer.head_bytes, answer.body_bytes);
-    if (answer.status == 200) {
+    struct bytes body = bytes_of(received->data + response.head_bytes, response.body_bytes);
+    if (response.status == 200) {
         bench_answered(load, lane, lane->is_put ? body : value_in(body));
-    } else if (answer.status == 404 && !lane->is_put) {
+    } else if (response.status == 404 && !lane->is_put) {
         bench_answered(load, lane, bytes_of(NULL, 0));
     } else {
-        bench_refused(load, lane, answer.status);
+        bench_rejected(load, lane, response.status);
     }
     buffer_clear(received);
-    return !answer.close;
+    return !response.close;
 }
 
 const struct bench_protocol bench_http1 = {.open = bench_http1_on_open,

@@ -246,7 +246,7 @@ void bench_answered(struct load *load, struct lane *lane, struct bytes value)
     begin_request(load, lane);
 }
 
-void bench_refused(struct load *load, struct lane *lane, int status)
+void bench_rejected(struct load *load, struct lane *lane, int status)
 {
     if (load->result->failed++ == 0) load->result->first_failed_status = status;
     if (lane->is_put) bench_content_unknown(load->options->content, lane->key);

@@ -79,9 +79,9 @@ struct bench_protocol {
 const struct bench_load_options *load_options(const struct load *load);
 
 /* bench_answered: the lane's request got 2xx or OK, and the lane begins its next one. `value` is what a get found; its
-   data is NULL if the key wasn't there. bench_refused: the request was refused with `status`, and the lane rests. */
+   data is NULL if the key wasn't there. bench_rejected: the request was refused with `status`, and the lane rests. */
 void bench_answered(struct load *load, struct lane *lane, struct bytes value);
-void bench_refused(struct load *load, struct lane *lane, int status);
+void bench_rejected(struct load *load, struct lane *lane, int status);
 
 /* For watch: a watcher was created; a watcher received an event; a watcher was lost, which ends the run. */
 void bench_watcher_created(struct load *load);

@@ -12,7 +12,7 @@ struct asked {
 };
 
 struct call {
-    struct node_answer *answer;
+    struct node_response *response;
     struct session *session;
     uint32_t *missing; /* number of answers that haven't come */
 };
@@ -27,17 +27,17 @@ static char *copy_text(struct bytes text)
 
 static void ask_nodes_answered(void *user, struct bytes body)
 {
-    ((struct call *)user)->answer->text = copy_text(body);
+    ((struct call *)user)->response->text = copy_text(body);
 }
 
 static void ask_nodes_closed(void *user, const struct client_outcome *outcome)
 {
     struct call *call = user;
-    struct node_answer *answer = call->answer;
-    answer->error = outcome->error;
-    if (answer->text == NULL) answer->text = copy_text(outcome->text);
-    if (answer->error != ERR_OK) utf8_sanitize(answer->text);
-    client_endpoint_text(outcome->endpoint, answer->endpoint);
+    struct node_response *response = call->response;
+    response->error = outcome->error;
+    if (response->text == NULL) response->text = copy_text(outcome->text);
+    if (response->error != ERR_OK) utf8_sanitize(response->text);
+    client_endpoint_text(outcome->endpoint, response->endpoint);
     (*call->missing)--;
     session_wake(call->session);
 }
@@ -53,7 +53,8 @@ static time_ns ask_nodes_turn(void *user)
     return deadline;
 }
 
-uint32_t ask_nodes(const struct remote_options *options, const char *path, struct node_answer out[CLIENT_ENDPOINTS_MAX])
+uint32_t ask_nodes(const struct remote_options *options, const char *path,
+                   struct node_response out[CLIENT_ENDPOINTS_MAX])
 {
     static const struct client_handler handler = {.message = ask_nodes_answered, .closed = ask_nodes_closed};
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
@@ -63,7 +64,7 @@ uint32_t ask_nodes(const struct remote_options *options, const char *path, struc
     uint32_t missing = asked.count;
     struct call calls[CLIENT_ENDPOINTS_MAX];
     for (uint32_t i = 0; i < asked.count; i++) {
-        out[i] = (struct node_answer){0};
+        out[i] = (struct node_response){0};
         calls[i] = (struct call){&out[i], asked.session, &missing};
         struct client_request request = {.method = "GET",
                                          .path = path,
@@ -82,7 +83,7 @@ uint32_t ask_nodes(const struct remote_options *options, const char *path, struc
     return asked.count;
 }
 
-void node_answers_free(struct node_answer *answers, uint32_t count)
+void node_responses_free(struct node_response *responses, uint32_t count)
 {
-    for (uint32_t i = 0; i < count; i++) mem_free(answers[i].text);
+    for (uint32_t i = 0; i < count; i++) mem_free(responses[i].text);
 }

@@ -6,7 +6,7 @@
 
 #include "cli/remote.h"
 
-struct node_answer {
+struct node_response {
     enum error error;
     char *text; /* the body of the answer, or else the reason why there is none; owned */
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
@@ -16,8 +16,8 @@ struct node_answer {
    Returns 0 after printing what is wrong with the endpoints, the user or the certificates: then the command exits with
    CLI_USAGE. */
 uint32_t ask_nodes(const struct remote_options *options, const char *path,
-                   struct node_answer out[CLIENT_ENDPOINTS_MAX]);
+                   struct node_response out[CLIENT_ENDPOINTS_MAX]);
 /* Frees the texts. Answers that are all zeros are allowed. */
-void node_answers_free(struct node_answer *answers, uint32_t count);
+void node_responses_free(struct node_response *responses, uint32_t count);
 
 #endif

@@ -53,13 +53,13 @@ static bool append_end(struct new_file *tar)
 /* Appends the addresses of the other members that `options` let us ask. */
 static void append_members(const struct remote_options *options, struct buffer *endpoints)
 {
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
     struct node_view view = {0};
-    uint32_t count = ask_nodes(options, NODE_VIEW_PATH, answers);
+    uint32_t count = ask_nodes(options, NODE_VIEW_PATH, responses);
     for (uint32_t i = 0; i < count && view.member_count == 0; i++) {
-        if (answers[i].error == ERR_OK) node_view_read(answers[i].text, &view);
+        if (responses[i].error == ERR_OK) node_view_read(responses[i].text, &view);
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
     for (uint32_t i = 0; i < view.member_count && count < CLIENT_ENDPOINTS_MAX; i++) {
         const struct member_view *member = &view.members[i];
         bool is_known =
@@ -71,13 +71,13 @@ static void append_members(const struct remote_options *options, struct buffer *
 }
 
 /* Leaves out the metrics that name folders, since these names are parts of keys. */
-static void append_without_folders(const char *answer, struct buffer *out)
+static void append_without_folders(const char *response, struct buffer *out)
 {
-    while (answer[0] != '\0') {
-        size_t size = strcspn(answer, "\n");
-        size += answer[size] == '\n';
-        if (strncmp(answer, USAGE_METRICS, strlen(USAGE_METRICS)) != 0) buffer_append(out, answer, size);
-        answer += size;
+    while (response[0] != '\0') {
+        size_t size = strcspn(response, "\n");
+        size += response[size] == '\n';
+        if (strncmp(response, USAGE_METRICS, strlen(USAGE_METRICS)) != 0) buffer_append(out, response, size);
+        response += size;
     }
 }
 
@@ -85,18 +85,18 @@ static void append_without_folders(const char *answer, struct buffer *out)
 static bool append_answers(struct new_file *tar, const struct remote_options *options, const char *path,
                            const char *name)
 {
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(options, path, answers);
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = ask_nodes(options, path, responses);
     bool good = true;
     for (uint32_t i = 0; i < count && good; i++) {
-        const char *slash = strrchr(answers[i].endpoint, '/');
+        const char *slash = strrchr(responses[i].endpoint, '/');
         struct buffer text = {0};
-        if (answers[i].error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(answers[i].error));
-        append_without_folders(answers[i].text, &text);
-        good = append_file(tar, slash != NULL ? slash + 1 : answers[i].endpoint, name, buffer_bytes(&text));
+        if (responses[i].error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(responses[i].error));
+        append_without_folders(responses[i].text, &text);
+        good = append_file(tar, slash != NULL ? slash + 1 : responses[i].endpoint, name, buffer_bytes(&text));
         buffer_free(&text);
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
     return good;
 }
 

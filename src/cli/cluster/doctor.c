@@ -50,12 +50,12 @@ static void print_command(const char *command)
     buffer_free(&text);
 }
 
-static void print_findings(const json_t *answer, const char *endpoint)
+static void print_findings(const json_t *response, const char *endpoint)
 {
-    printf("%s\n", json_get_text(answer, "sentence"));
+    printf("%s\n", json_get_text(response, "sentence"));
     size_t index;
     const json_t *finding;
-    json_array_foreach (json_object_get(answer, "findings"), index, finding) {
+    json_array_foreach (json_object_get(response, "findings"), index, finding) {
         printf("\n%-*s%s\n", TEXT_INDENT, json_get_text(finding, "level"), json_get_text(finding, "what"));
         print_wrapped(json_get_text(finding, "why"));
         const char *command = json_get_text(finding, "command");
@@ -64,9 +64,9 @@ static void print_findings(const json_t *answer, const char *endpoint)
     printf("\n%s says this.", endpoint);
 }
 
-static bool is_bad(const json_t *answer)
+static bool is_bad(const json_t *response)
 {
-    return strcmp(json_get_text(answer, "level"), "bad") == 0;
+    return strcmp(json_get_text(response, "level"), "bad") == 0;
 }
 
 /* Asks the first node that answers. A node that has lost the others sees a bad cluster, which may be well without it. So
@@ -79,10 +79,10 @@ static const json_t *ask(struct session *session, const struct remote_options *o
     const json_t *first = NULL;
     for (; left > 0 && (first == NULL || is_bad(first)); left--) {
         if (first != NULL) session_use_next_node(session);
-        const json_t *answer = session_ask_json(session, "GET", FINDINGS_PATH, "", "findings", arena);
-        if (answer == NULL) break;
-        if (first != NULL && is_bad(answer)) continue;
-        first = answer;
+        const json_t *response = session_ask_json(session, "GET", FINDINGS_PATH, "", "findings", arena);
+        if (response == NULL) break;
+        if (first != NULL && is_bad(response)) continue;
+        first = response;
         snprintf(endpoint, CLIENT_ENDPOINT_TEXT_BYTES, "%s", session_endpoint(session));
     }
     return first;
@@ -92,9 +92,9 @@ static int diagnose(struct call_run *run)
 {
     struct session *session = run->session;
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
-    const json_t *answer = ask(session, &run->remote, &run->arena, endpoint);
+    const json_t *response = ask(session, &run->remote, &run->arena, endpoint);
     int exit_code;
-    if (answer == NULL) {
+    if (response == NULL) {
         exit_code = remote_fail(session, NULL);
         if (exit_code == CLI_UNAVAILABLE && !run->remote.json) {
             fputs("Start a node, or name others with --endpoints. On a node's machine, `systemctl status coracle` says "
@@ -103,16 +103,16 @@ static int diagnose(struct call_run *run)
                   stderr);
         }
     } else {
-        const char *level = json_get_text(answer, "level");
+        const char *level = json_get_text(response, "level");
         exit_code = strcmp(level, "note") == 0 ? CLI_OK : CLI_FAILED;
         if (run->remote.json) {
             struct buffer out = {0};
-            json_append_value(&out, answer, "");
+            json_append_value(&out, response, "");
             buffer_append_byte(&out, '\n');
             cli_print_and_free(&out);
         } else {
-            print_findings(answer, endpoint);
-            puts(is_bad(answer) ? " If other nodes run, ask them, too, with --endpoints." : "");
+            print_findings(response, endpoint);
+            puts(is_bad(response) ? " If other nodes run, ask them, too, with --endpoints." : "");
         }
     }
     return exit_code;

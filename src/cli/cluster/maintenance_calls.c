@@ -30,21 +30,21 @@ static int ask_hash(struct call_run *run, struct node_hash *node, bool follow, b
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     struct session *session = run->session;
     time_ns end = session_now(session) + session_timeout(session);
-    const Etcdserverpb__HashKVResponse *answer;
+    const Etcdserverpb__HashKVResponse *response;
     request.revision = (int64_t)revision;
-    while ((answer = session_ask(session, ETCD_HASH_KV, &request.base, 0)) == NULL && follow &&
+    while ((response = session_ask(session, ETCD_HASH_KV, &request.base, 0)) == NULL && follow &&
            session_error(session) == ERR_FUTURE_REVISION && session_now(session) < end) {
         session_wait(session, session_now(session) + FOLLOW_PAUSE);
     }
-    if (answer == NULL && session_error(session) == ERR_WITNESS && has_others) {
+    if (response == NULL && session_error(session) == ERR_WITNESS && has_others) {
         fprintf(stderr, "%s is a witness, which has no contents\n", node->endpoint);
         return CLI_OK;
     }
-    if (answer == NULL) return remote_fail(session, NULL);
-    node->hash = answer->hash;
-    node->revision = answer->hash_revision != 0 ? answer->hash_revision : answer->header->revision;
-    node->compacted = answer->compact_revision;
-    if (call_print_answer(run, ETCD_HASH_KV, &answer->base)) return CLI_OK;
+    if (response == NULL) return remote_fail(session, NULL);
+    node->hash = response->hash;
+    node->revision = response->hash_revision != 0 ? response->hash_revision : response->header->revision;
+    node->compacted = response->compact_revision;
+    if (call_print_answer(run, ETCD_HASH_KV, &response->base)) return CLI_OK;
     printf("%s  %08" PRIx32 "  at revision %" PRId64 ", ", node->endpoint, node->hash, node->revision);
     printf(node->compacted > 0 ? "compacted at %" PRId64 "\n" : "never compacted\n", node->compacted);
     return CLI_OK;
@@ -81,10 +81,10 @@ static int hashkv(struct call_run *run)
 
 /* ---- alarms ---- */
 
-static void print_alarms(struct call_run *run, const void *answer, struct buffer *out)
+static void print_alarms(struct call_run *run, const void *response, struct buffer *out)
 {
     static const char *const names[] = {"none", "NOSPACE", "CORRUPT"};
-    const Etcdserverpb__AlarmResponse *list = answer;
+    const Etcdserverpb__AlarmResponse *list = response;
     for (size_t i = 0; i < list->n_alarms; i++) {
         unsigned number = (unsigned)list->alarms[i]->alarm;
         const char *name = number < ARRAY_COUNT(names) ? names[number] : "unknown";
@@ -157,17 +157,17 @@ static int move_leader(struct call_run *run)
     if (list == NULL) return run->exit_code;
     request.targetid = find_member(list, wanted);
     if (request.targetid == 0) return CLI_NOT_FOUND;
-    const void *answer = call_try(run, ETCD_MOVE_LEADER, &request.base);
-    if (answer == NULL && session_error(run->session) == ERR_NO_LEADER) {
+    const void *response = call_try(run, ETCD_MOVE_LEADER, &request.base);
+    if (response == NULL && session_error(run->session) == ERR_NO_LEADER) {
         return remote_fail_with(run->session, ERR_NO_LEADER,
                                 "only the leader can hand leadership over, and the endpoints don't include it");
     }
-    if (answer == NULL && strstr(session_error_text(run->session), "bad leader transferee") != NULL) {
+    if (response == NULL && strstr(session_error_text(run->session), "bad leader transferee") != NULL) {
         return remote_fail_with(run->session, ERR_BAD_REQUEST,
                                 "a witness or a learner can't lead; name a member that has the data and votes");
     }
-    if (answer == NULL) return call_fail(run);
-    if (!call_print_answer(run, ETCD_MOVE_LEADER, answer)) printf("%s leads\n", wanted);
+    if (response == NULL) return call_fail(run);
+    if (!call_print_answer(run, ETCD_MOVE_LEADER, response)) printf("%s leads\n", wanted);
     return run->exit_code;
 }
 

@@ -61,7 +61,7 @@ static void append_urls(struct call_run *run, const char *urls, struct buffer *b
         struct bytes text = bytes_of(at, strcspn(at, ","));
         end = at + text.size;
         if (!member_url_parse(text, &url)) {
-            call_refuse(run, CTL_BAD_ARGUMENTS,
+            call_reject(run, CTL_BAD_ARGUMENTS,
                         "\"%s\" isn't a valid address; write HOST:PORT, or several with commas between them", urls);
         }
         if (at > urls) buffer_append_byte(body, ',');

@@ -38,17 +38,17 @@ static void ask_members(const struct remote_options *options, const struct node_
     buffer_append_byte(&endpoints, '\0');
     to_members.endpoints = (const char *)endpoints.data;
     if (to_members.timeout_ms > MEMBERS_TIMEOUT_MS) to_members.timeout_ms = MEMBERS_TIMEOUT_MS;
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
-    if (count > 0) count = ask_nodes(&to_members, NODE_VIEW_PATH, answers);
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    if (count > 0) count = ask_nodes(&to_members, NODE_VIEW_PATH, responses);
     for (uint32_t i = 0; i < count; i++) {
         struct node_view *member = &out[members[i]];
-        bool good = answers[i].error == ERR_OK && node_view_read(answers[i].text, member);
+        bool good = responses[i].error == ERR_OK && node_view_read(responses[i].text, member);
         /* Behind a tunnel, that address may belong to another cluster. */
         good = good && strcmp(member->cluster_id, view->cluster_id) == 0 &&
                strcmp(member->node_id, view->members[members[i]].node_id) == 0;
         if (!good) *member = (struct node_view){0};
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
     buffer_free(&endpoints);
 }
 
@@ -105,16 +105,16 @@ static void print_members(const struct node_view *view, const struct node_view s
     }
 }
 
-static int print_status(const struct remote_options *options, const char *answer, const char *endpoint)
+static int print_status(const struct remote_options *options, const char *response, const char *endpoint)
 {
     struct node_view view;
-    if (!node_view_read(answer, &view)) {
+    if (!node_view_read(response, &view)) {
         return cli_fail(CLI_FAILED, "the answer of %s can't be read", endpoint);
     }
     int exit_code = view.leader[0] != '\0' ? CLI_OK : CLI_UNAVAILABLE;
     if (options->json) {
         struct buffer out = {0};
-        node_view_json(answer, endpoint, &out);
+        node_view_json(response, endpoint, &out);
         buffer_append_byte(&out, '\n');
         cli_print_and_free(&out);
         return exit_code;
@@ -146,9 +146,9 @@ static int print_status(const struct remote_options *options, const char *answer
 static int status(struct call_run *run)
 {
     if (!call_begin(run, false)) return run->exit_code;
-    const char *answer = node_view_ask(run->session);
-    if (answer == NULL) return remote_fail(run->session, NULL);
-    return print_status(&run->remote, answer, session_endpoint(run->session));
+    const char *response = node_view_ask(run->session);
+    if (response == NULL) return remote_fail(run->session, NULL);
+    return print_status(&run->remote, response, session_endpoint(run->session));
 }
 
 const struct call status_calls[] = {

@@ -19,12 +19,11 @@ static uint64_t limit = 20;
 enum { KEYS, BYTES, BYTES_WITH_HISTORY, CHANGES, COLUMN_COUNT };
 static const char *const fields[COLUMN_COUNT] = {"keys", "bytes", "bytes_with_history", "changes"};
 
-static void append_figures(const int64_t figures[static COLUMN_COUNT], struct buffer *out)
+static void append_stats(const int64_t stats[static COLUMN_COUNT], struct buffer *out)
 {
     char bytes[CLI_SIZE_TEXT_BYTES], with_history[CLI_SIZE_TEXT_BYTES];
-    buffer_append_format(out, "%10" PRId64 "  %8s  %12s  %9" PRId64 "  ", figures[KEYS],
-                         cli_size(figures[BYTES], bytes), cli_size(figures[BYTES_WITH_HISTORY], with_history),
-                         figures[CHANGES]);
+    buffer_append_format(out, "%10" PRId64 "  %8s  %12s  %9" PRId64 "  ", stats[KEYS], cli_size(stats[BYTES], bytes),
+                         cli_size(stats[BYTES_WITH_HISTORY], with_history), stats[CHANGES]);
 }
 
 /* Names with anything unusual are quoted, so that none can pass for another line of the table. */
@@ -44,31 +43,31 @@ static void append_name(const json_t *item, struct buffer *out)
     buffer_free(&name);
 }
 
-static void print_table(const json_t *answer)
+static void print_table(const json_t *response)
 {
     struct buffer out = {0};
-    int64_t total[COLUMN_COUNT], rest[COLUMN_COUNT], figures[COLUMN_COUNT];
-    for (size_t i = 0; i < COLUMN_COUNT; i++) rest[i] = total[i] = json_get_integer(answer, fields[i]);
-    int64_t all = json_get_integer(answer, "items"),
-            listed = (int64_t)json_array_size(json_object_get(answer, "largest"));
+    int64_t total[COLUMN_COUNT], rest[COLUMN_COUNT], stats[COLUMN_COUNT];
+    for (size_t i = 0; i < COLUMN_COUNT; i++) rest[i] = total[i] = json_get_integer(response, fields[i]);
+    int64_t all = json_get_integer(response, "items"),
+            listed = (int64_t)json_array_size(json_object_get(response, "largest"));
     buffer_append_format(&out, "%10s  %8s  %12s  %9s  %s\n", "KEYS", "SIZE", "WITH HISTORY", "CHANGES", "NAME");
     size_t index;
     const json_t *item;
-    json_array_foreach (json_object_get(answer, "largest"), index, item) {
+    json_array_foreach (json_object_get(response, "largest"), index, item) {
         for (size_t i = 0; i < COLUMN_COUNT; i++) {
-            figures[i] = json_get_integer(item, fields[i]);
-            rest[i] = (int64_t)((uint64_t)rest[i] - (uint64_t)figures[i]);
+            stats[i] = json_get_integer(item, fields[i]);
+            rest[i] = (int64_t)((uint64_t)rest[i] - (uint64_t)stats[i]);
         }
-        append_figures(figures, &out);
+        append_stats(stats, &out);
         append_name(item, &out);
         buffer_append_byte(&out, '\n');
     }
     if (all > listed) {
-        append_figures(rest, &out);
+        append_stats(rest, &out);
         buffer_append_format(&out, "(%" PRId64 " more)\n", all - listed);
     }
-    append_figures(total, &out);
-    int64_t seconds = json_get_integer(answer, "changes_seconds");
+    append_stats(total, &out);
+    int64_t seconds = json_get_integer(response, "changes_seconds");
     buffer_append_format(&out, "(in all)\n\nChanges are those of the last %" PRId64 " %s.\n",
                          seconds < 120 ? seconds : seconds / 60, seconds < 120 ? "s" : "minutes");
     cli_print_and_free(&out);
@@ -83,16 +82,16 @@ static int show_usage(struct call_run *run)
     buffer_append_string(&path, "&prefix=");
     if (run->argument_count > 0) buffer_append_for_url(&path, bytes_of_string(run->arguments[0]));
     buffer_append_byte(&path, '\0');
-    const json_t *answer = session_ask_json(run->session, "GET", (const char *)path.data, "", "largest", &run->arena);
+    const json_t *response = session_ask_json(run->session, "GET", (const char *)path.data, "", "largest", &run->arena);
     buffer_free(&path);
-    if (answer == NULL) return remote_fail(run->session, NULL);
+    if (response == NULL) return remote_fail(run->session, NULL);
     if (run->remote.json) {
         struct buffer out = {0};
-        json_append_value(&out, answer, "");
+        json_append_value(&out, response, "");
         buffer_append_byte(&out, '\n');
         cli_print_and_free(&out);
     } else {
-        print_table(answer);
+        print_table(response);
     }
     return CLI_OK;
 }

@@ -103,12 +103,12 @@ static void make_arguments(struct etcd_given *given, const struct join_listen *l
         char room[24];
         if (etcd_flags[i].effect == HANDED_ON) value = translated(given, (enum etcd_flag_number)i, value, room);
         if (etcd_flags[i].effect == HANDED_ON && value != NULL) hand_on(out, etcd_flags[i].text, value);
-        bool refuses = etcd_flags[i].effect == REFUSED && !etcd_cluster_is_known(given);
-        if (etcd_flags[i].effect == IGNORED || (etcd_flags[i].effect == REFUSED && !refuses)) {
+        bool rejects = etcd_flags[i].effect == REJECTED && !etcd_cluster_is_known(given);
+        if (etcd_flags[i].effect == IGNORED || (etcd_flags[i].effect == REJECTED && !rejects)) {
             buffer_append_format(&needless, "%s%s", needless.size > 0 ? ", " : "", etcd_flags[i].name);
         }
         if (etcd_flags[i].notice != NULL) buffer_append_format(&given->warnings, "%s\n", etcd_flags[i].notice);
-        if (refuses) etcd_add_problem(given, i, "is not supported", etcd_flags[i].text);
+        if (rejects) etcd_add_problem(given, i, "is not supported", etcd_flags[i].text);
     }
     if (needless.size > 0) {
         buffer_append_format(&given->warnings, "has no effect here: %.*s; `coracle etcd --explain-flags` says why\n",

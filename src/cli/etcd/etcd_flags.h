@@ -10,7 +10,7 @@ enum etcd_flag_effect {
     HANDED_ON, /* passed on to the flag of `coracle serve` that `text` names */
     READ_HERE, /* read by `coracle etcd` itself */
     IGNORED,   /* accepted without effect; `text` says why */
-    REFUSED,   /* refused for a new node; `text` says why */
+    REJECTED,  /* refused for a new node; `text` says why */
 };
 
 /* The flags that the code names. The others have no number of their own. */

@@ -56,7 +56,7 @@ static uint64_t member_of(struct call_run *run)
     const char *text = run->arguments[0];
     size_t size = strlen(text);
     if (size > 0 && size <= 16 && strspn(text, "0123456789abcdefABCDEF") == size) return strtoull(text, NULL, 16);
-    call_refuse(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't the id of a member, which has up to 16 hexadecimal digits", text);
+    call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't the id of a member, which has up to 16 hexadecimal digits", text);
     return 0;
 }
 
@@ -64,7 +64,7 @@ static uint64_t member_of(struct call_run *run)
 static size_t split_urls(struct call_run *run, char ***out)
 {
     if (peer_urls == NULL || peer_urls[0] == '\0') {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "member peer urls not provided; give --peer-urls=http://HOST:PORT");
+        call_reject(run, CTL_BAD_ARGUMENTS, "member peer urls not provided; give --peer-urls=http://HOST:PORT");
         return 0;
     }
     size_t size = strlen(peer_urls) + 1, count = 1;
@@ -98,17 +98,18 @@ static void append_in_double_quotes(const char *text, struct buffer *out)
 
 static void print_add(struct call_run *run, const void *message, struct buffer *out)
 {
-    const Etcdserverpb__MemberAddResponse *answer = message;
+    const Etcdserverpb__MemberAddResponse *response = message;
     const char *name = run->arguments[0], *comma = "";
-    buffer_append_format(out, "Member %16" PRIx64 " added%s to cluster %16" PRIx64 "\n\nETCD_NAME=", answer->member->id,
-                         answer->member->islearner ? " as learner" : "", answer->header->cluster_id);
-    answer_text_quote(bytes_of_string(name), out);
+    buffer_append_format(out,
+                         "Member %16" PRIx64 " added%s to cluster %16" PRIx64 "\n\nETCD_NAME=", response->member->id,
+                         response->member->islearner ? " as learner" : "", response->header->cluster_id);
+    response_text_quote(bytes_of_string(name), out);
     buffer_append_string(out, "\nETCD_INITIAL_CLUSTER=\"");
-    for (size_t i = 0; i < answer->n_members; i++) {
-        const Etcdserverpb__Member *member = answer->members[i];
+    for (size_t i = 0; i < response->n_members; i++) {
+        const Etcdserverpb__Member *member = response->members[i];
         for (size_t j = 0; j < member->n_peerurls; j++, comma = ",") {
             buffer_append_string(out, comma);
-            append_in_double_quotes(member->id == answer->member->id ? name : member->name, out);
+            append_in_double_quotes(member->id == response->member->id ? name : member->name, out);
             buffer_append_byte(out, '=');
             append_in_double_quotes(member->peerurls[j], out);
         }
@@ -134,9 +135,9 @@ static void fill_id(struct call_run *run, void *message)
 /* All these types of answers begin with the same fields. */
 static void print_change(struct call_run *run, const void *message, struct buffer *out)
 {
-    const Etcdserverpb__MemberRemoveResponse *answer = message;
+    const Etcdserverpb__MemberRemoveResponse *response = message;
     buffer_append_format(out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n", member_of(run), run->call->ctl_done,
-                         answer->header->cluster_id);
+                         response->header->cluster_id);
 }
 
 /* ---- downgrades, snapshots ---- */
@@ -154,8 +155,8 @@ static void fill_downgrade(struct call_run *run, void *message)
 
 static void print_downgrade(struct call_run *run, const void *message, struct buffer *out)
 {
-    const Etcdserverpb__DowngradeResponse *answer = message;
-    buffer_append_format(out, "Downgrade %s success, cluster version %s\n", run->call->ctl_done, answer->version);
+    const Etcdserverpb__DowngradeResponse *response = message;
+    buffer_append_format(out, "Downgrade %s success, cluster version %s\n", run->call->ctl_done, response->version);
 }
 
 /* Saves the snapshot without a time limit. The timeout is only for finding a node that can serve. */

@@ -91,25 +91,25 @@ static bool tour_next(struct tour *tour)
 /* Returns a node's answer, or NULL after printing the reason. */
 static void *tour_ask(struct tour *tour, enum client_method method, const ProtobufCMessage *request, const char *what)
 {
-    void *answer = call_try(tour->run, method, request);
-    if (answer != NULL) return answer;
+    void *response = call_try(tour->run, method, request);
+    if (response != NULL) return response;
     fprintf(stderr, "Failed to get the %s of endpoint %s (%s)\n", what, tour->endpoint, call_ctl_error(tour->run));
     tour->run->exit_code = CTL_FAILED;
     return NULL;
 }
 
 /* Adds the answer to the JSON list or to the fields. Returns false if the format needs cells. */
-static bool tour_note(struct tour *tour, const char *name, const ProtobufCMessage *answer)
+static bool tour_note(struct tour *tour, const char *name, const ProtobufCMessage *response)
 {
     if (tour->run->format == CALL_FIELDS) {
-        answer_text_fields(answer, tour->endpoint, tour->run->hex, &tour->text);
+        response_text_fields(response, tour->endpoint, tour->run->hex, &tour->text);
         return true;
     }
     if (tour->run->format != CALL_JSON) return false;
     buffer_append_string(&tour->text, tour->text.size == 0 ? "[{\"Endpoint\":" : ",{\"Endpoint\":");
-    answer_text_quote(bytes_of_string(tour->endpoint), &tour->text);
+    response_text_quote(bytes_of_string(tour->endpoint), &tour->text);
     buffer_append_format(&tour->text, ",\"%s\":", name);
-    answer_text_json(answer, false, &tour->text);
+    response_text_json(response, false, &tour->text);
     buffer_append_byte(&tour->text, '}');
     return true;
 }
@@ -178,7 +178,7 @@ static void note_health(struct tour *tour, const char *took, const char *why)
                              tour->endpoint, healthy ? "true" : "false", took);
         if (!healthy) {
             buffer_append_string(out, ",\"error\":");
-            answer_text_quote(bytes_of_string(why), out);
+            response_text_quote(bytes_of_string(why), out);
         }
         buffer_append_byte(out, '}');
     } else if (tour->run->format == CALL_FIELDS) {

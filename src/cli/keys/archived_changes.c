@@ -78,12 +78,12 @@ const json_t *archived_changes_next(struct call_run *run, struct archived_change
     for (bool found = false; !found && query->number != 0;) {
         enum error error = archive_read(archive, query->number, NULL);
         query->number = catalog_previous_kept(&archive->catalog, query->number - 1);
-        if (error == ERR_DAMAGED && query->corrupt_count == 0 && archive_has_expired(archive)) {
+        if (error == ERR_CORRUPT_FILE && query->corrupt_count == 0 && archive_has_expired(archive)) {
             query->number = 0;
             break;
         }
         if (error != ERR_OK) run->exit_code = cli_fail(CLI_FAILED, "%s", archive->text);
-        if (error != ERR_OK && (error != ERR_DAMAGED || ++query->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX)) {
+        if (error != ERR_OK && (error != ERR_CORRUPT_FILE || ++query->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX)) {
             buffer_free(&out);
             return NULL;
         }

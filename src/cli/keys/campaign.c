@@ -50,9 +50,9 @@ static void *win(struct contest *contest, enum client_method method, const Proto
         time_ns left = contest->until;
         if (left != TIME_NS_NEVER) left -= session_now(contest->session);
         *lease = lease_keeper_id(contest->keeper);
-        void *answer = session_ask(contest->session, method, request, left > 0 ? left : 1);
+        void *response = session_ask(contest->session, method, request, left > 0 ? left : 1);
         bool lost = lease_keeper_state(contest->keeper) != LEASE_KEPT;
-        if (answer != NULL || !lost || session_signal(contest->session) != 0) return answer;
+        if (response != NULL || !lost || session_signal(contest->session) != 0) return response;
         lease_keeper_free(contest->keeper);
         contest->keeper = lease_keeper_new(contest->session, contest->ttl_s, contest->until);
         if (contest->keeper == NULL) return NULL;
@@ -96,12 +96,12 @@ static int hold_key(struct contest *contest, const char *what, ProtobufCBinaryDa
     buffer_append(&contest->key, key.data, key.len); /* a copy, since the next answer replaces the last one */
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(buffer_bytes(&contest->key));
-    Etcdserverpb__RangeResponse *answer = session_ask(contest->session, ETCD_RANGE, &request.base, 0);
-    if (answer == NULL) return remote_fail(contest->session, NULL);
-    if (answer->n_kvs == 0)
+    Etcdserverpb__RangeResponse *response = session_ask(contest->session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL) return remote_fail(contest->session, NULL);
+    if (response->n_kvs == 0)
         return remote_fail_with(contest->session, ERR_LEASE_NOT_FOUND, "it was won, but lost at once");
-    contest->revision = answer->kvs[0]->create_revision;
-    if (command == NULL) contest->print(contest->user, answer);
+    contest->revision = response->kvs[0]->create_revision;
+    if (command == NULL) contest->print(contest->user, response);
     return hold(contest, what, command);
 }
 
@@ -111,9 +111,9 @@ int contest_lock(struct contest *contest, const char *name, char **command)
     if (exit_code != CLI_OK) return end(contest, exit_code);
     V3lockpb__LockRequest request = V3LOCKPB__LOCK_REQUEST__INIT;
     request.name = proto_binary(bytes_of_string(name));
-    V3lockpb__LockResponse *answer = win(contest, ETCD_LOCK, &request.base, &request.lease);
-    exit_code = answer != NULL ? hold_key(contest, "the lock", answer->key, command)
-                               : fail_to_win(contest, "the lock wasn't acquired");
+    V3lockpb__LockResponse *response = win(contest, ETCD_LOCK, &request.base, &request.lease);
+    exit_code = response != NULL ? hold_key(contest, "the lock", response->key, command)
+                                 : fail_to_win(contest, "the lock wasn't acquired");
     return end(contest, exit_code);
 }
 
@@ -124,9 +124,9 @@ int contest_elect(struct contest *contest, const char *name, const char *value, 
     V3electionpb__CampaignRequest request = V3ELECTIONPB__CAMPAIGN_REQUEST__INIT;
     request.name = proto_binary(bytes_of_string(name));
     request.value = proto_binary(bytes_of_string(value));
-    V3electionpb__CampaignResponse *answer = win(contest, ETCD_CAMPAIGN, &request.base, &request.lease);
-    exit_code = answer != NULL ? hold_key(contest, "the leadership", answer->leader->key, command)
-                               : fail_to_win(contest, "the election wasn't won");
+    V3electionpb__CampaignResponse *response = win(contest, ETCD_CAMPAIGN, &request.base, &request.lease);
+    exit_code = response != NULL ? hold_key(contest, "the leadership", response->leader->key, command)
+                                 : fail_to_win(contest, "the election wasn't won");
     return end(contest, exit_code);
 }
 
@@ -145,11 +145,11 @@ static int observe(struct contest *contest, const char *name)
         while ((leader = session_stream_next(stream)) != NULL) {
             if (leader->kv == NULL || leader->kv->mod_revision == last_revision) continue;
             last_revision = leader->kv->mod_revision;
-            Etcdserverpb__RangeResponse answer = ETCDSERVERPB__RANGE_RESPONSE__INIT;
-            answer.header = leader->header;
-            answer.kvs = &leader->kv;
-            answer.n_kvs = 1;
-            contest->print(contest->user, &answer);
+            Etcdserverpb__RangeResponse response = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+            response.header = leader->header;
+            response.kvs = &leader->kv;
+            response.n_kvs = 1;
+            contest->print(contest->user, &response);
         }
         if (session_stream_ended(stream) && !session_stream_broke(stream))
             exit_code = remote_fail(contest->session, NULL);

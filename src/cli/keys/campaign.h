@@ -11,7 +11,7 @@ struct contest {
     const struct remote_options *remote;
     uint64_t ttl_s, wait_s; /* wait_s 0 means no limit */
     /* Prints the key that was won, or the leader. */
-    void (*print)(void *user, const Etcdserverpb__RangeResponse *answer);
+    void (*print)(void *user, const Etcdserverpb__RangeResponse *response);
     void *user;
 
     /* The fields below are set by campaign.c. */

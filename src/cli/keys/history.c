@@ -90,7 +90,7 @@ static int history(struct call_run *run)
     if (writers == NULL) return run->exit_code;
     struct buffer path = {0}, note = {0};
     struct arena arena = {0};
-    if (key.size == 0 && !is_prefix) call_refuse(run, CTL_BAD_ARGUMENTS, "KEY is empty; for all keys, add --prefix");
+    if (key.size == 0 && !is_prefix) call_reject(run, CTL_BAD_ARGUMENTS, "KEY is empty; for all keys, add --prefix");
     past_append_path(run, key, is_prefix, at, &path);
     buffer_append_format(&path, "&limit=%" PRIu64, limit > 0 && limit < PAGE_CHANGES ? limit + 1 : PAGE_CHANGES);
     uint64_t printed = 0;

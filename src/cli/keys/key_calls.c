@@ -36,7 +36,7 @@ static bool value_only, raw, all, is_range, physical, ignored;
 static void check_ctl_key(struct call_run *run, const struct range_options *range)
 {
     if (!run->as_etcdctl || run->arguments[0][0] != '\0' || range->prefix || range->from_key) return;
-    call_refuse(run, CTL_FAILED, "etcdserver: key is not provided; for all keys, get and del take --prefix");
+    call_reject(run, CTL_FAILED, "etcdserver: key is not provided; for all keys, get and del take --prefix");
 }
 
 /* ---- put ---- */
@@ -47,7 +47,7 @@ static bool take_value(struct call_run *run, struct buffer *content, struct byte
 {
     *value = bytes_of(NULL, 0);
     if (run->argument_count > 1) {
-        if (file != NULL) call_refuse(run, CTL_BAD_ARGUMENTS, "give the value either as an argument or by --file");
+        if (file != NULL) call_reject(run, CTL_BAD_ARGUMENTS, "give the value either as an argument or by --file");
         *value = bytes_of_string(run->arguments[1]);
         return true;
     }
@@ -59,7 +59,7 @@ static bool take_value(struct call_run *run, struct buffer *content, struct byte
     }
     *value = content->size > 0 ? buffer_bytes(content) : bytes_of("", 0);
     if (run->as_etcdctl && value->size == 0)
-        call_refuse(run, CTL_BAD_ARGUMENTS, "the value is missing; give it as an argument, or on stdin");
+        call_reject(run, CTL_BAD_ARGUMENTS, "the value is missing; give it as an argument, or on stdin");
     return true;
 }
 
@@ -75,7 +75,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
         return NULL;
     }
     request->lease = lease->id;
-    const Etcdserverpb__PutResponse *answer = call_ask_text(run, ETCD_PUT, &request->base);
+    const Etcdserverpb__PutResponse *response = call_ask_text(run, ETCD_PUT, &request->base);
     /* The lease may go only if the put was surely refused. Otherwise the key may exist, and would be deleted with it. */
     enum error error = session_error(run->session);
     if (error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500)) {
@@ -83,7 +83,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
         revoke.id = request->lease;
         session_ask(run->session, ETCD_LEASE_REVOKE, &revoke.base, 0);
     }
-    return answer;
+    return response;
 }
 
 static int put(struct call_run *run)
@@ -96,18 +96,18 @@ static int put(struct call_run *run)
     if (run->as_etcdctl && put_options.lease != NULL && strcmp(put_options.lease, "0") == 0) put_options.lease = NULL;
     if (!take_value(run, &content, &value)) return run->exit_code;
     if (ttl_s > 0 && (put_options.lease != NULL || put_options.ignore_lease))
-        call_refuse(run, CTL_BAD_ARGUMENTS, "give only one of --ttl, --lease and --ignore-lease");
+        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --ttl, --lease and --ignore-lease");
     if (run->problem.size == 0)
         request = put_request(&put_options, run->arguments[0], value, &run->arena, &run->problem);
-    const Etcdserverpb__PutResponse *answer =
+    const Etcdserverpb__PutResponse *response =
         ttl_s > 0 ? put_with_lease(run, request) : call_ask_text(run, ETCD_PUT, (ProtobufCMessage *)request);
     buffer_free(&content);
-    if (answer == NULL) return run->exit_code;
+    if (response == NULL) return run->exit_code;
     if (style.json) {
-        buffer_append_format(&out, "{\"revision\":%" PRId64 "}\n", answer->header->revision);
-        if (answer->prev_kv != NULL) key_print(&style, answer->prev_kv, &out);
+        buffer_append_format(&out, "{\"revision\":%" PRId64 "}\n", response->header->revision);
+        if (response->prev_kv != NULL) key_print(&style, response->prev_kv, &out);
     } else {
-        key_print_put(&style, answer, &out);
+        key_print_put(&style, response, &out);
     }
     cli_print_and_free(&out);
     return run->exit_code;
@@ -116,16 +116,16 @@ static int put(struct call_run *run)
 /* ---- get ---- */
 
 static int print_get(const struct call_run *run, const struct key_style *style,
-                     const Etcdserverpb__RangeRequest *request, const Etcdserverpb__RangeResponse *answer)
+                     const Etcdserverpb__RangeRequest *request, const Etcdserverpb__RangeResponse *response)
 {
-    if (answer->count == 0 && request->range_end.len == 0 && !request->count_only && !run->as_etcdctl) {
+    if (response->count == 0 && request->range_end.len == 0 && !request->count_only && !run->as_etcdctl) {
         return remote_fail_with(run->session, ERR_NOT_FOUND, NULL);
     }
     struct buffer out = {0};
     if (request->count_only) {
-        buffer_append_format(&out, style->json ? "{\"count\":%" PRId64 "}\n" : "%" PRId64 "\n", answer->count);
+        buffer_append_format(&out, style->json ? "{\"count\":%" PRId64 "}\n" : "%" PRId64 "\n", response->count);
     }
-    key_print_all(style, answer->kvs, answer->n_kvs, &out);
+    key_print_all(style, response->kvs, response->n_kvs, &out);
     cli_print_and_free(&out);
     return CLI_OK;
 }
@@ -144,15 +144,15 @@ static void get_all(struct call_run *run, const struct key_style *style, Etcdser
     struct buffer next = {0};
     for (bool more = true; more;) {
         if (pages) request->limit = left < PAGE_KEYS ? left : PAGE_KEYS;
-        const Etcdserverpb__RangeResponse *answer =
+        const Etcdserverpb__RangeResponse *response =
             archived != NULL ? archive_state_range(archived, request) : call_ask_text(run, method, &request->base);
-        if (answer == NULL) break;
-        run->exit_code = print_get(run, style, request, answer);
-        left -= (int64_t)answer->n_kvs;
-        more = pages && answer->more && answer->n_kvs > 0 && left > 0;
+        if (response == NULL) break;
+        run->exit_code = print_get(run, style, request, response);
+        left -= (int64_t)response->n_kvs;
+        more = pages && response->more && response->n_kvs > 0 && left > 0;
         if (!more) break;
-        if (request->revision == 0) request->revision = answer->header->revision;
-        struct bytes last = proto_bytes(answer->kvs[answer->n_kvs - 1]->key);
+        if (request->revision == 0) request->revision = response->header->revision;
+        struct bytes last = proto_bytes(response->kvs[response->n_kvs - 1]->key);
         buffer_clear(&next);
         buffer_append(&next, last.data, last.size);
         buffer_append_byte(&next, 0); /* the next possible key */
@@ -194,21 +194,21 @@ static void get_level(struct call_run *run, const struct key_style *style, Etcds
     request->limit = PAGE_KEYS_OF_FOLDERS;
     request->keys_only = true;
     for (bool more = true; more;) {
-        const Etcdserverpb__RangeResponse *answer =
+        const Etcdserverpb__RangeResponse *response =
             archived != NULL ? archive_state_range(archived, request) : call_ask(run, method, &request->base);
-        if (answer == NULL) break;
-        if (request->revision == 0) request->revision = answer->header->revision;
+        if (response == NULL) break;
+        if (request->revision == 0) request->revision = response->header->revision;
         size_t folder = 0;
         struct bytes last = {0};
-        for (size_t i = 0; i < answer->n_kvs && folder == 0 && left > 0; i++, left--) {
-            last = proto_bytes(answer->kvs[i]->key);
+        for (size_t i = 0; i < response->n_kvs && folder == 0 && left > 0; i++, left--) {
+            last = proto_bytes(response->kvs[i]->key);
             folder = folder_bytes(last, prefix_bytes);
             if (folder > 0) print_folder(style, bytes_of(last.data, folder), &out);
-            if (folder == 0) key_print(style, answer->kvs[i], &out);
+            if (folder == 0) key_print(style, response->kvs[i], &out);
         }
         cli_print(buffer_bytes(&out));
         buffer_clear(&out);
-        more = left > 0 && last.size > 0 && (folder > 0 || answer->more);
+        more = left > 0 && last.size > 0 && (folder > 0 || response->more);
         if (!more) break;
         buffer_clear(&next);
         if (folder > 0) {
@@ -231,7 +231,7 @@ static void check_level(struct call_run *run)
     bool sorted = get_options.order != NULL || get_options.sort_by != NULL;
     if (sorted || get_options.count_only || get_options.range.end != NULL || get_options.range.from_key ||
         !call_prints_text(run)) {
-        call_refuse(run, CTL_BAD_ARGUMENTS,
+        call_reject(run, CTL_BAD_ARGUMENTS,
                     "--separator can be used with --prefix, --limit, --rev, --consistency and --json only");
     }
 }
@@ -239,11 +239,11 @@ static void check_level(struct call_run *run)
 static void check_ctl_get(struct call_run *run)
 {
     if (get_options.keys_only && get_options.count_only) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "give only one of --keys-only and --count-only");
+        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --keys-only and --count-only");
     } else if (get_options.count_only && run->format != CALL_FIELDS) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "--count-only is only for --write-out=fields");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--count-only is only for --write-out=fields");
     } else if (value_only && run->format != CALL_SIMPLE) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "--print-value-only is only for --write-out=simple");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--print-value-only is only for --write-out=simple");
     }
 }
 
@@ -261,9 +261,9 @@ static int get(struct call_run *run)
     if (level) check_level(run);
     if (run->as_etcdctl) check_ctl_get(run);
     if (at_time != NULL && get_options.revision != 0)
-        call_refuse(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
+        call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
     if (archive.place != NULL && !call_prints_text(run))
-        call_refuse(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; give --json");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; give --json");
     if (!call_begin(run, false)) return run->exit_code;
     if (archive.place != NULL) {
         archived = past_load(run, &archive, at_time, request->revision);
@@ -296,41 +296,41 @@ static void check_deletion(struct call_run *run)
 {
     const struct range_options *range = &del_options.range;
     if (all && (run->argument_count > 0 || range->prefix || range->from_key || range->end != NULL)) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "--all deletes all keys; leave out KEY and the other flags");
+        call_reject(run, CTL_BAD_ARGUMENTS, "--all deletes all keys; leave out KEY and the other flags");
     } else if (!all && run->argument_count == 0) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "KEY is missing");
+        call_reject(run, CTL_BAD_ARGUMENTS, "KEY is missing");
     } else if (run->as_etcdctl) {
         check_ctl_key(run, range);
     } else if (run->argument_count > 1) {
-        call_refuse(run, CTL_BAD_ARGUMENTS,
+        call_reject(run, CTL_BAD_ARGUMENTS,
                     "give one KEY; for two keys run the command twice, and for all keys from \"%s\" up to \"%s\" write "
                     "--range=%s",
                     run->arguments[0], run->arguments[1], run->arguments[1]);
     } else if (!all && run->arguments[0][0] == '\0') {
-        call_refuse(run, CTL_BAD_ARGUMENTS,
+        call_reject(run, CTL_BAD_ARGUMENTS,
                     "KEY is empty; is a variable not set? `coracle del --all` deletes all keys");
     } else if (range->end != NULL && range->end[0] == '\0') {
-        call_refuse(run, CTL_BAD_ARGUMENTS,
+        call_reject(run, CTL_BAD_ARGUMENTS,
                     "--range is empty; is a variable not set? --from-key deletes all keys from KEY on");
     }
 }
 
-static void print_del(const struct call_run *run, bool one, const Etcdserverpb__DeleteRangeResponse *answer)
+static void print_del(const struct call_run *run, bool one, const Etcdserverpb__DeleteRangeResponse *response)
 {
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
     if (style.json) {
         buffer_append_format(&out, "{\"deleted\":%s,\"count\":%" PRId64 ",\"revision\":%" PRId64 "}\n",
-                             answer->deleted > 0 ? "true" : "false", answer->deleted, answer->header->revision);
+                             response->deleted > 0 ? "true" : "false", response->deleted, response->header->revision);
     } else if (run->as_etcdctl) {
-        buffer_append_format(&out, "%" PRId64 "\n", answer->deleted);
+        buffer_append_format(&out, "%" PRId64 "\n", response->deleted);
     } else if (one) {
-        buffer_append_string(&out, answer->deleted > 0 ? "deleted\n" : "there was no such key\n");
+        buffer_append_string(&out, response->deleted > 0 ? "deleted\n" : "there was no such key\n");
     } else {
-        buffer_append_format(&out, "deleted %" PRId64 " key%s\n", answer->deleted,
-                             cli_plural((uint64_t)answer->deleted));
+        buffer_append_format(&out, "deleted %" PRId64 " key%s\n", response->deleted,
+                             cli_plural((uint64_t)response->deleted));
     }
-    key_print_all(&style, answer->prev_kvs, answer->n_prev_kvs, &out);
+    key_print_all(&style, response->prev_kvs, response->n_prev_kvs, &out);
     cli_print_and_free(&out);
 }
 
@@ -351,8 +351,8 @@ static int del(struct call_run *run)
                 run->arguments[0], run->arguments[1], DELETE_PAUSE_S);
         sleep(DELETE_PAUSE_S);
     }
-    const Etcdserverpb__DeleteRangeResponse *answer = call_ask_text(run, ETCD_DELETE, (ProtobufCMessage *)request);
-    if (answer != NULL) print_del(run, request->range_end.len == 0, answer);
+    const Etcdserverpb__DeleteRangeResponse *response = call_ask_text(run, ETCD_DELETE, (ProtobufCMessage *)request);
+    if (response != NULL) print_del(run, request->range_end.len == 0, response);
     return run->exit_code;
 }
 
@@ -363,7 +363,7 @@ static void fill_compact(struct call_run *run, void *message)
     Etcdserverpb__CompactionRequest *request = message;
     uint64_t revision = 0;
     if (!options_read_number(run->arguments[0], &revision) || revision == 0 || revision > INT64_MAX) {
-        call_refuse(run, CTL_FAILED, "\"%s\" isn't a valid revision; `coracle status` shows the current one",
+        call_reject(run, CTL_FAILED, "\"%s\" isn't a valid revision; `coracle status` shows the current one",
                     run->arguments[0]);
     }
     request->revision = (int64_t)revision;

@@ -49,10 +49,10 @@ void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct
     buffer_append_string(out, "}\n");
 }
 
-void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *answer, struct buffer *out)
+void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *response, struct buffer *out)
 {
     buffer_append_string(out, style->ctl ? "OK\n" : "ok\n");
-    if (answer->prev_kv != NULL) key_print(style, answer->prev_kv, out);
+    if (response->prev_kv != NULL) key_print(style, response->prev_kv, out);
 }
 
 void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, size_t count, struct buffer *out)

@@ -21,7 +21,7 @@ void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct
 /* Appends "NAME":"…", or "NAME_base64":"…" if the text isn't UTF-8. */
 void key_print_field(const char *name, struct bytes text, struct buffer *out);
 /* Appends that a key was put, and its previous version if the answer has it. */
-void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *answer, struct buffer *out);
+void key_print_put(const struct key_style *style, const Etcdserverpb__PutResponse *response, struct buffer *out);
 void key_print_all(const struct key_style *style, Mvccpb__KeyValue *const *kvs, size_t count, struct buffer *out);
 
 #endif

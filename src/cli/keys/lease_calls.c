@@ -22,7 +22,7 @@ static int64_t lease_of(struct call_run *run)
 {
     int64_t id = 0;
     if (!lease_id_read(run->arguments[0], &id)) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a valid lease id; `coracle lease list` shows them",
+        call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a valid lease id; `coracle lease list` shows them",
                     run->arguments[0]);
     }
     return id;
@@ -37,18 +37,18 @@ static void fill_grant(struct call_run *run, void *message)
     bool is_number = options_read_number(run->arguments[0], &ttl);
     /* An etcd takes 0 for the shortest time that it has. */
     if (!is_number || (!run->as_etcdctl && (ttl == 0 || ttl > SECONDS_MAX))) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a valid time; give whole seconds, 1 to %llu",
+        call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a valid time; give whole seconds, 1 to %llu",
                     run->arguments[0], SECONDS_MAX);
     } else if (wanted_id != NULL && !lease_id_read(wanted_id, &request->id)) {
-        call_refuse(run, CTL_BAD_ARGUMENTS,
+        call_reject(run, CTL_BAD_ARGUMENTS,
                     "--id: \"%s\" isn't a valid lease id; give up to 16 hexadecimal digits, not only 0", wanted_id);
     }
     request->ttl = (int64_t)ttl;
 }
 
-static void print_grant(struct call_run *run, const void *answer, struct buffer *out)
+static void print_grant(struct call_run *run, const void *response, struct buffer *out)
 {
-    const Etcdserverpb__LeaseGrantResponse *lease = answer;
+    const Etcdserverpb__LeaseGrantResponse *lease = response;
     if (run->as_etcdctl) {
         buffer_append_format(out, "lease %016" PRIx64 " granted with TTL(%" PRId64 "s)\n", lease->id, lease->ttl);
     } else {
@@ -62,9 +62,9 @@ static void fill_revoke(struct call_run *run, void *message)
     request->id = lease_of(run);
 }
 
-static void print_revoke(struct call_run *run, const void *answer, struct buffer *out)
+static void print_revoke(struct call_run *run, const void *response, struct buffer *out)
 {
-    (void)answer;
+    (void)response;
     if (run->as_etcdctl) buffer_append_format(out, "lease %016" PRIx64 " ", lease_of(run));
     buffer_append_string(out, "revoked\n");
 }
@@ -94,9 +94,9 @@ static void print_ttl_as_etcdctl(const Etcdserverpb__LeaseTimeToLiveResponse *le
     buffer_append_string(out, with_keys ? "])\n" : "\n");
 }
 
-static void print_ttl(struct call_run *run, const void *answer, struct buffer *out)
+static void print_ttl(struct call_run *run, const void *response, struct buffer *out)
 {
-    const Etcdserverpb__LeaseTimeToLiveResponse *lease = answer;
+    const Etcdserverpb__LeaseTimeToLiveResponse *lease = response;
     if (run->as_etcdctl) {
         print_ttl_as_etcdctl(lease, out);
     } else if (lease->grantedttl == 0) {
@@ -110,9 +110,9 @@ static void print_ttl(struct call_run *run, const void *answer, struct buffer *o
     }
 }
 
-static void print_list(struct call_run *run, const void *answer, struct buffer *out)
+static void print_list(struct call_run *run, const void *response, struct buffer *out)
 {
-    const Etcdserverpb__LeaseLeasesResponse *list = answer;
+    const Etcdserverpb__LeaseLeasesResponse *list = response;
     if (run->as_etcdctl) buffer_append_format(out, "found %zu leases\n", list->n_leases);
     for (size_t i = 0; i < list->n_leases; i++) buffer_append_format(out, "%016" PRIx64 "\n", list->leases[i]->id);
 }

@@ -38,9 +38,9 @@ static void close_stream(struct lease_keeper *keeper)
 
 static void take_answers(struct lease_keeper *keeper)
 {
-    Etcdserverpb__LeaseKeepAliveResponse *answer;
-    while (keeper->stream != NULL && (answer = session_stream_take(keeper->stream)) != NULL) {
-        if (answer->ttl <= 0) {
+    Etcdserverpb__LeaseKeepAliveResponse *response;
+    while (keeper->stream != NULL && (response = session_stream_take(keeper->stream)) != NULL) {
+        if (response->ttl <= 0) {
             set_state(keeper, LEASE_LOST);
         } else if (keeper->asked != 0) {
             keeper->renewed = keeper->asked;
@@ -94,10 +94,10 @@ static void *ask_until_known(struct session *session, enum client_method method,
     if (until < end) end = until;
     for (;;) {
         time_ns left = end - session_now(session);
-        void *answer = session_ask(session, method, request, left > 0 ? left : 1);
+        void *response = session_ask(session, method, request, left > 0 ? left : 1);
         enum error error = session_error(session);
-        bool unknown = answer == NULL && (error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED);
-        if (!unknown || session_signal(session) != 0 || session_now(session) >= end) return answer;
+        bool unknown = response == NULL && (error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED);
+        if (!unknown || session_signal(session) != 0 || session_now(session) >= end) return response;
     }
 }
 
@@ -106,12 +106,12 @@ struct lease_keeper *lease_keeper_new(struct session *session, uint64_t ttl_s, t
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     request.ttl = (int64_t)ttl_s;
     time_ns asked = session_now(session);
-    Etcdserverpb__LeaseGrantResponse *answer = ask_until_known(session, ETCD_LEASE_GRANT, &request.base, until);
-    if (answer == NULL) return NULL;
+    Etcdserverpb__LeaseGrantResponse *response = ask_until_known(session, ETCD_LEASE_GRANT, &request.base, until);
+    if (response == NULL) return NULL;
     struct lease_keeper *keeper = mem_alloc_zero(sizeof *keeper);
     keeper->session = session;
-    keeper->id = answer->id;
-    keeper->ttl = (time_ns)answer->ttl * TIME_NS_PER_S;
+    keeper->id = response->id;
+    keeper->ttl = (time_ns)response->ttl * TIME_NS_PER_S;
     keeper->renewed = asked;
     keeper->next = asked + RENEW_AFTER(keeper->ttl);
     session_set_background_work(session, keep, keeper);

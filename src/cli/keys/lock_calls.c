@@ -12,14 +12,14 @@
 static bool listens;
 static uint64_t ttl_s = 10, wait_s;
 
-static void print_holder(void *user, const Etcdserverpb__RangeResponse *answer)
+static void print_holder(void *user, const Etcdserverpb__RangeResponse *response)
 {
     struct call_run *run = user;
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
-    if (call_print_answer(run, ETCD_RANGE, &answer->base)) return;
-    if (answer->kvs[0]->value.len == 0 && !run->as_etcdctl) style.parts = KEY_ONLY;
-    key_print_all(&style, answer->kvs, answer->n_kvs, &out);
+    if (call_print_answer(run, ETCD_RANGE, &response->base)) return;
+    if (response->kvs[0]->value.len == 0 && !run->as_etcdctl) style.parts = KEY_ONLY;
+    key_print_all(&style, response->kvs, response->n_kvs, &out);
     cli_print_and_free(&out);
 }
 
@@ -46,7 +46,7 @@ static int elect(struct call_run *run)
                               .print = print_holder,
                               .user = run};
     if (listens != (run->argument_count == 1)) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "give either a VALUE to take part with, or --listen");
+        call_reject(run, CTL_BAD_ARGUMENTS, "give either a VALUE to take part with, or --listen");
         call_begin(run, false);
         return run->exit_code;
     }

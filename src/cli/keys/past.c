@@ -20,7 +20,7 @@ void past_append_path(struct call_run *run, struct bytes key, bool is_prefix, co
     buffer_append_string(path, is_prefix ? "/v1/history?prefix=" : "/v1/history?key=");
     buffer_append_for_url(path, key);
     if (path->size > PATH_BYTES_MAX) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; give its beginning, and add --prefix");
+        call_reject(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; give its beginning, and add --prefix");
     }
     if (at == NULL || run->problem.size > 0 || !moment_read(at, time(NULL), &second, &run->problem)) return;
     /* "Ten minutes ago" goes by the cluster's clock, which may differ from that of this machine. */

@@ -68,7 +68,7 @@ static bool read_text(struct call_run *run, struct buffer *out)
     bool has_file = run->argument_count > 0;
     if (run->as_etcdctl && !has_file) {
         if (!read_lists(out)) {
-            call_refuse(run, CTL_BAD_INPUT,
+            call_reject(run, CTL_BAD_INPUT,
                         "the input ended early: conditions, operations for success and operations for failure each end "
                         "with an empty line");
         }
@@ -117,16 +117,16 @@ static void print_operation(const struct key_style *style, const Etcdserverpb__R
 }
 
 static void print_txn(const struct call_run *run, const Etcdserverpb__TxnRequest *request,
-                      const Etcdserverpb__TxnResponse *answer)
+                      const Etcdserverpb__TxnResponse *response)
 {
-    Etcdserverpb__RequestOp *const *asked = answer->succeeded ? request->success : request->failure;
-    size_t asked_count = answer->succeeded ? request->n_success : request->n_failure;
+    Etcdserverpb__RequestOp *const *asked = response->succeeded ? request->success : request->failure;
+    size_t asked_count = response->succeeded ? request->n_success : request->n_failure;
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
-    buffer_append_string(&out, answer->succeeded ? "SUCCESS\n" : "FAILURE\n");
-    for (size_t i = 0; i < answer->n_responses && i < asked_count; i++) {
+    buffer_append_string(&out, response->succeeded ? "SUCCESS\n" : "FAILURE\n");
+    for (size_t i = 0; i < response->n_responses && i < asked_count; i++) {
         buffer_append_byte(&out, '\n');
-        print_operation(&style, asked[i], answer->responses[i], &out);
+        print_operation(&style, asked[i], response->responses[i], &out);
     }
     cli_print_and_free(&out);
 }
@@ -144,8 +144,8 @@ static int txn(struct call_run *run)
         run->problem_code = CTL_BAD_INPUT;
     }
     buffer_free(&text);
-    const Etcdserverpb__TxnResponse *answer = call_ask_text(run, ETCD_TXN, (ProtobufCMessage *)request);
-    if (answer != NULL) print_txn(run, request, answer);
+    const Etcdserverpb__TxnResponse *response = call_ask_text(run, ETCD_TXN, (ProtobufCMessage *)request);
+    if (response != NULL) print_txn(run, request, response);
     return run->exit_code;
 }
 

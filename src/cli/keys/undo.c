@@ -160,7 +160,7 @@ static void print_json(const struct undo_plan *plan)
 
 static int ask_user(const struct call_run *run)
 {
-    char answer[16] = "";
+    char response[16] = "";
     if (yes) return CLI_OK;
     cli_flush();
     if (run->remote.json || !isatty(STDIN_FILENO)) {
@@ -168,8 +168,8 @@ static int ask_user(const struct call_run *run)
                         "nothing was changed, since nobody can be asked; add --yes to do it, or --dry-run to look");
     }
     fputs("Do this? [y/N] ", stderr);
-    if (fgets(answer, sizeof answer, stdin) != NULL &&
-        (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0))
+    if (fgets(response, sizeof response, stdin) != NULL &&
+        (strcasecmp(response, "y\n") == 0 || strcasecmp(response, "yes\n") == 0))
         return CLI_OK;
     return cli_fail(CLI_FAILED, "nothing was changed");
 }
@@ -201,12 +201,12 @@ static int carry_out(struct call_run *run, struct undo_plan *plan)
 static void check_arguments(struct call_run *run)
 {
     if ((to != NULL) == (revision != 0)) {
-        call_refuse(run, CTL_BAD_ARGUMENTS,
+        call_reject(run, CTL_BAD_ARGUMENTS,
                     "give one of --to=TIME and --rev=REVISION; `coracle history PREFIX --prefix` shows both");
     } else if (all == (run->argument_count > 0)) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "give PREFIX, or --all for all keys");
+        call_reject(run, CTL_BAD_ARGUMENTS, "give PREFIX, or --all for all keys");
     } else if (!all && run->arguments[0][0] == '\0') {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a variable not set? --all stands for all keys");
+        call_reject(run, CTL_BAD_ARGUMENTS, "PREFIX is empty; is a variable not set? --all stands for all keys");
     }
 }
 

@@ -88,15 +88,15 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
     }
     qsort(leased, count, sizeof *leased, by_lease);
     Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    const Etcdserverpb__LeaseTimeToLiveResponse *answer = NULL;
+    const Etcdserverpb__LeaseTimeToLiveResponse *response = NULL;
     size_t i = 0;
     for (; i < count; i++) {
         if (request.id != leased[i]->lease) {
             request.id = leased[i]->lease;
-            answer = session_ask(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
+            response = session_ask(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
         }
-        if (answer == NULL) break;
-        if (answer->ttl < 0) {
+        if (response == NULL) break;
+        if (response->ttl < 0) {
             note_ended_lease(plan, leased[i]);
         } else if (!plan->includes_leased) {
             leased[i]->action = UNDO_LEASE_RELEASED;
@@ -169,8 +169,8 @@ static enum error send_txn(struct session *session, struct undo_step *const *ste
     request.compare = compares;
     request.success = ops;
     for (int tries = 1;; tries++) {
-        const Etcdserverpb__TxnResponse *answer = session_ask(session, ETCD_TXN, &request.base, 0);
-        if (answer != NULL) return answer->succeeded ? ERR_OK : ERR_PRECONDITION;
+        const Etcdserverpb__TxnResponse *response = session_ask(session, ETCD_TXN, &request.base, 0);
+        if (response != NULL) return response->succeeded ? ERR_OK : ERR_PRECONDITION;
         enum error error = session_error(session);
         if ((error != ERR_TIMEOUT && error != ERR_LEADER_CHANGED) || tries == TXN_TRIES) return error;
     }
@@ -182,9 +182,9 @@ static bool check_conflict(struct session *session, struct undo_step *step)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(step->key);
-    const Etcdserverpb__RangeResponse *answer = session_ask(session, ETCD_RANGE, &request.base, 0);
-    if (answer == NULL) return false;
-    const Mvccpb__KeyValue *now = answer->n_kvs > 0 ? answer->kvs[0] : NULL;
+    const Etcdserverpb__RangeResponse *response = session_ask(session, ETCD_RANGE, &request.base, 0);
+    if (response == NULL) return false;
+    const Mvccpb__KeyValue *now = response->n_kvs > 0 ? response->kvs[0] : NULL;
     bool has_version = now != NULL && now->lease == step->lease && bytes_equal(proto_bytes(now->value), step->value);
     if (step->action == UNDO_DELETE ? now != NULL : !has_version) step->action = UNDO_CONFLICT;
     return true;

@@ -33,7 +33,7 @@ static char *variable_of(const char *name, struct bytes value)
 static char *quoted_variable_of(const char *name, struct bytes value)
 {
     struct buffer quoted = {0};
-    answer_text_quote(value, &quoted);
+    response_text_quote(value, &quoted);
     char *variable = variable_of(name, quoted.size <= QUOTED_BYTES_MAX ? buffer_bytes(&quoted) : bytes_of("\"\"", 2));
     buffer_free(&quoted);
     return variable;
@@ -91,7 +91,7 @@ static int take_end(struct watch *watch, const Etcdserverpb__WatchRequest *reque
                  response->compact_revision);
         return remote_fail_with(session, ERR_COMPACTED, text);
     }
-    watch->again = session_refused(session, ETCD_WATCH, &request->base, response->cancel_reason) && !watch->renewed;
+    watch->again = session_rejected(session, ETCD_WATCH, &request->base, response->cancel_reason) && !watch->renewed;
     watch->renewed = true;
     watch->cancelled = !watch->again;
     return watch->again ? CLI_OK : remote_fail(session, NULL);

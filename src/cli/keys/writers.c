@@ -170,12 +170,12 @@ static void give_up(struct writers *writers, uint32_t member, struct buffer *nam
 static void take_answer(struct writers *writers, uint32_t member, const char *text, store_revision *next)
 {
     struct arena arena = {0};
-    const json_t *answer = text != NULL ? json_parse(bytes_of_string(text), &arena, NULL) : NULL;
-    const json_t *changes = json_object_get(answer, "changes");
+    const json_t *response = text != NULL ? json_parse(bytes_of_string(text), &arena, NULL) : NULL;
+    const json_t *changes = json_object_get(response, "changes");
     /* Behind a tunnel, the member's address may belong to another cluster. */
-    if (changes == NULL || strcmp(json_get_text(answer, "cluster_id"), writers->view.cluster_id) != 0) {
+    if (changes == NULL || strcmp(json_get_text(response, "cluster_id"), writers->view.cluster_id) != 0) {
         give_up(writers, member, &writers->unheard);
-    } else if (!json_get_flag(answer, "enabled")) {
+    } else if (!json_get_flag(response, "enabled")) {
         give_up(writers, member, &writers->without_log);
     } else {
         writers->has_log = true;
@@ -184,7 +184,7 @@ static void take_answer(struct writers *writers, uint32_t member, const char *te
         json_array_foreach (changes, index, change) {
             take(find(writers, json_get_integer(change, "revision")), change);
         }
-        store_revision more = json_get_integer(answer, "next_revision");
+        store_revision more = json_get_integer(response, "next_revision");
         if (more > 0 && more < *next) *next = more;
     }
     arena_free(&arena);
@@ -217,12 +217,12 @@ static store_revision ask_members(struct writers *writers, const char *path)
     remote_keep_scheme(&options);
     options.endpoints = (const char *)endpoints.data;
     if (options.timeout_ms > MEMBERS_TIMEOUT_MS) options.timeout_ms = MEMBERS_TIMEOUT_MS;
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
-    count = count > 0 && !writers->is_denied ? ask_nodes(&options, path, answers) : 0;
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    count = count > 0 && !writers->is_denied ? ask_nodes(&options, path, responses) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        take_answer(writers, members[i], answers[i].error == ERR_OK ? answers[i].text : NULL, &next);
+        take_answer(writers, members[i], responses[i].error == ERR_OK ? responses[i].text : NULL, &next);
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
     buffer_free(&endpoints);
     return next;
 }

@@ -200,11 +200,12 @@ static bool is_owner(const struct local_node *node, const struct node_view *view
     struct buffer file = {0};
     struct raft_state state;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES], cluster_id[17];
+    char corruption[SLOT_CORRUPTION_BYTES], cluster_id[17];
     char *data = config_data_directory(node->data), *path = path_join(data, "state");
     os_disk_init(&disk);
     slots_file_read(&disk.port, path, &file);
-    bool known = raft_state_decode(buffer_bytes(&file), &state, &generation, damage) == ERR_OK && state.cluster_id != 0;
+    bool known =
+        raft_state_decode(buffer_bytes(&file), &state, &generation, corruption) == ERR_OK && state.cluster_id != 0;
     os_disk_destroy(&disk);
     buffer_free(&file);
     mem_free(path);
@@ -215,10 +216,10 @@ static bool is_owner(const struct local_node *node, const struct node_view *view
 }
 
 /* Returns false if nothing answered at the node's address, or something else did. */
-static bool read_view(const struct local_cluster *cluster, uint32_t i, const struct node_answer *answer,
+static bool read_view(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
                       struct node_view *view)
 {
-    return answer->error == ERR_OK && node_view_read(answer->text, view) && is_owner(&cluster->nodes[i], view);
+    return response->error == ERR_OK && node_view_read(response->text, view) && is_owner(&cluster->nodes[i], view);
 }
 
 /* Asks the nodes that this process started or joined again, all at once. Returns true if each one answers and knows the leader.
@@ -226,7 +227,7 @@ static bool read_view(const struct local_cluster *cluster, uint32_t i, const str
 static bool all_take_part(const struct local_cluster *cluster, const struct remote_options *options, char *leader,
                           size_t capacity)
 {
-    struct node_answer views[CLIENT_ENDPOINTS_MAX], probes[CLIENT_ENDPOINTS_MAX];
+    struct node_response views[CLIENT_ENDPOINTS_MAX], probes[CLIENT_ENDPOINTS_MAX];
     uint32_t count = ask_nodes(options, NODE_VIEW_PATH, views);
     /* /readyz answers without a user, also with authentication on. A node is ready if it serves reads, for which it
        needs a leader. */
@@ -242,8 +243,8 @@ static bool all_take_part(const struct local_cluster *cluster, const struct remo
         if (cluster->nodes[i].rejoins && probes[i].error != ERR_OK) good = false;
         if (good) snprintf(leader, capacity, "%s", view.leader);
     }
-    node_answers_free(views, count);
-    node_answers_free(probes, probe_count);
+    node_responses_free(views, count);
+    node_responses_free(probes, probe_count);
     return good;
 }
 
@@ -461,16 +462,16 @@ static uint32_t find_node(const struct local_cluster *cluster, const char *name)
 static void find_leader(const struct local_cluster *cluster, struct remote_options *options,
                         char leader[NODE_ID_BYTES_MAX + 1])
 {
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(options, NODE_VIEW_PATH, answers);
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
+    uint32_t count = ask_nodes(options, NODE_VIEW_PATH, responses);
     leader[0] = '\0';
     for (uint32_t i = 0; i < count; i++) {
         struct node_view view;
-        bool leads =
-            !cluster->nodes[i].is_cut && read_view(cluster, i, &answers[i], &view) && strcmp(view.role, "leader") == 0;
+        bool leads = !cluster->nodes[i].is_cut && read_view(cluster, i, &responses[i], &view) &&
+                     strcmp(view.role, "leader") == 0;
         if (leads) memcpy(leader, view.leader, sizeof view.leader);
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
 }
 
 /* A leader that is cut off takes writes until it misses its majority, and their outcome is unknown. So this function
@@ -479,12 +480,12 @@ static void wait_until_alone(const struct local_cluster *cluster, const struct r
 {
     time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
     for (bool names_leader = true; names_leader && clock_now() < end;) {
-        struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+        struct node_response responses[CLIENT_ENDPOINTS_MAX];
         struct node_view view;
         nanosleep(&(struct timespec){.tv_nsec = LEADER_POLL_MS * 1000000}, NULL);
-        uint32_t count = ask_nodes(options, NODE_VIEW_PATH, answers);
-        names_leader = i < count && read_view(cluster, i, &answers[i], &view) && view.leader[0] != '\0';
-        node_answers_free(answers, count);
+        uint32_t count = ask_nodes(options, NODE_VIEW_PATH, responses);
+        names_leader = i < count && read_view(cluster, i, &responses[i], &view) && view.leader[0] != '\0';
+        node_responses_free(responses, count);
     }
 }
 
@@ -661,41 +662,41 @@ static int down_command(int argument_count, char **arguments)
 /* ---- status ---- */
 
 /* `width` is that of the widest node name. */
-static void print_row(const struct local_cluster *cluster, uint32_t i, const struct node_answer *answer, int width)
+static void print_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response, int width)
 {
     struct node_view view;
     char pid[16] = "-";
     const char *node_id = cluster->members.items[i].node_id;
     if (cluster->nodes[i].pid != 0) snprintf(pid, sizeof pid, "%d", (int)cluster->nodes[i].pid);
-    if (read_view(cluster, i, answer, &view)) {
+    if (read_view(cluster, i, response, &view)) {
         printf("%-*s  %-8s %-14s %-11s %-*s  %6" PRIu64 " %10" PRIu64 " %10" PRIu64 "  %s\n", width, node_id, pid,
                view.is_witness ? "witness" : view.role, cluster->nodes[i].is_cut ? "cut off" : node_view_health(&view),
                width, view.leader[0] != '\0' ? view.leader : "-", view.term, view.commit_index, view.applied_index,
                view.is_witness ? "-" : view.apply_hash);
-    } else if (error_http_status(answer->error) == 401) {
+    } else if (error_http_status(response->error) == 401) {
         printf("%-*s  %-8s %-14s %sauthentication is on; give --user and its password\n", width, node_id, pid, "-",
                cluster->nodes[i].is_cut ? "cut off; " : "");
     } else {
-        bool runs = cluster->nodes[i].pid != 0, is_taken = answer->error != ERR_NETWORK;
+        bool runs = cluster->nodes[i].pid != 0, is_taken = response->error != ERR_NETWORK;
         printf("%-*s  %-8s %-14s %s%s\n", width, node_id, pid, "-", runs ? "no answer" : "not running",
                !runs && is_taken ? "; another program has its port" : "");
     }
 }
 
-static void append_row(const struct local_cluster *cluster, uint32_t i, const struct node_answer *answer,
+static void append_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
                        struct buffer *out)
 {
     struct node_view view;
     json_append_format(out, ", {'node_id': %s, 'pid': ", cluster->members.items[i].node_id);
     buffer_append_format(out, cluster->nodes[i].pid != 0 ? "%d" : "null", (int)cluster->nodes[i].pid);
     buffer_append_format(out, ", \"cut_off\": %s, \"status\": ", cluster->nodes[i].is_cut ? "true" : "false");
-    if (!read_view(cluster, i, answer, &view) || !node_view_json(answer->text, answer->endpoint, out)) {
+    if (!read_view(cluster, i, response, &view) || !node_view_json(response->text, response->endpoint, out)) {
         buffer_append_string(out, "null");
     }
     buffer_append_byte(out, '}');
 }
 
-static void print_cluster(const struct local_cluster *cluster, const struct node_answer *answers, bool json)
+static void print_cluster(const struct local_cluster *cluster, const struct node_response *responses, bool json)
 {
     if (!json) {
         int width = (int)strlen("LEADER");
@@ -705,12 +706,12 @@ static void print_cluster(const struct local_cluster *cluster, const struct node
         }
         printf("%-*s  %-8s %-14s %-11s %-*s  %6s %10s %10s  %s\n", width, "NODE", "PID", "ROLE", "HEALTH", width,
                "LEADER", "TERM", "COMMITTED", "APPLIED", "HASH");
-        for (uint32_t i = 0; i < cluster->members.count; i++) print_row(cluster, i, &answers[i], width);
+        for (uint32_t i = 0; i < cluster->members.count; i++) print_row(cluster, i, &responses[i], width);
         return;
     }
     struct buffer out = {0};
     buffer_append_byte(&out, '[');
-    for (uint32_t i = 0; i < cluster->members.count; i++) append_row(cluster, i, &answers[i], &out);
+    for (uint32_t i = 0; i < cluster->members.count; i++) append_row(cluster, i, &responses[i], &out);
     buffer_append_string(&out, "]\n");
     cli_print_and_free(&out);
 }
@@ -736,17 +737,17 @@ static int cluster_status_command(int argument_count, char **arguments)
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     if (!local_cluster_open(directory, &cluster)) return CLI_FAILED;
 
-    struct node_answer answers[CLIENT_ENDPOINTS_MAX];
+    struct node_response responses[CLIENT_ENDPOINTS_MAX];
     struct buffer endpoints = {0};
     set_access(&cluster, &endpoints, &options);
-    uint32_t count = ask_nodes(&options, NODE_VIEW_PATH, answers);
+    uint32_t count = ask_nodes(&options, NODE_VIEW_PATH, responses);
     int exit_code = count > 0 ? CLI_OK : CLI_FAILED;
-    if (count > 0) print_cluster(&cluster, answers, options.json);
+    if (count > 0) print_cluster(&cluster, responses, options.json);
     for (uint32_t i = 0; i < count; i++) {
         struct node_view view;
-        if (!read_view(&cluster, i, &answers[i], &view)) exit_code = CLI_FAILED;
+        if (!read_view(&cluster, i, &responses[i], &view)) exit_code = CLI_FAILED;
     }
-    node_answers_free(answers, count);
+    node_responses_free(responses, count);
     buffer_free(&endpoints);
     local_cluster_close(&cluster);
     return exit_code;

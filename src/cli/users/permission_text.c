@@ -7,17 +7,17 @@
 const char *const permission_types[] = {"read", "write", "readwrite"};
 
 /* The role root permits everything, though it has no permissions of its own. */
-static bool permits_all(const char *role, const Etcdserverpb__AuthRoleGetResponse *answer)
+static bool permits_all(const char *role, const Etcdserverpb__AuthRoleGetResponse *response)
 {
-    return strcmp(role, "root") == 0 && answer->n_perm == 0;
+    return strcmp(role, "root") == 0 && response->n_perm == 0;
 }
 
-void permission_text(const char *role, const Etcdserverpb__AuthRoleGetResponse *answer, const char *indent,
+void permission_text(const char *role, const Etcdserverpb__AuthRoleGetResponse *response, const char *indent,
                      struct buffer *out)
 {
-    if (permits_all(role, answer)) buffer_append_format(out, "%sreadwrite  all keys\n", indent);
-    for (size_t i = 0; i < answer->n_perm; i++) {
-        const Authpb__Permission *permission = answer->perm[i];
+    if (permits_all(role, response)) buffer_append_format(out, "%sreadwrite  all keys\n", indent);
+    for (size_t i = 0; i < response->n_perm; i++) {
+        const Authpb__Permission *permission = response->perm[i];
         unsigned type = (unsigned)permission->permtype;
         buffer_append_format(out, "%s%-9s  ", indent,
                              type < PERMISSION_TYPE_COUNT ? permission_types[type] : "unknown");
@@ -27,11 +27,11 @@ void permission_text(const char *role, const Etcdserverpb__AuthRoleGetResponse *
 }
 
 /* Appends the permissions for `right`, READ or WRITE. */
-static void append_right(const Etcdserverpb__AuthRoleGetResponse *answer, Authpb__Permission__Type right,
+static void append_right(const Etcdserverpb__AuthRoleGetResponse *response, Authpb__Permission__Type right,
                          struct buffer *out)
 {
-    for (size_t i = 0; i < answer->n_perm; i++) {
-        const Authpb__Permission *permission = answer->perm[i];
+    for (size_t i = 0; i < response->n_perm; i++) {
+        const Authpb__Permission *permission = response->perm[i];
         struct bytes key = proto_bytes(permission->key), end = proto_bytes(permission->range_end);
         if (permission->permtype != right && permission->permtype != AUTHPB__PERMISSION__TYPE__READWRITE) continue;
         struct buffer after_prefix = {0};
@@ -51,11 +51,11 @@ static void append_right(const Etcdserverpb__AuthRoleGetResponse *answer, Authpb
     }
 }
 
-void permission_text_of_etcdctl(const char *role, const Etcdserverpb__AuthRoleGetResponse *answer, struct buffer *out)
+void permission_text_of_etcdctl(const char *role, const Etcdserverpb__AuthRoleGetResponse *response, struct buffer *out)
 {
-    const char *all = permits_all(role, answer) ? "\t[, <open ended>\n" : "";
+    const char *all = permits_all(role, response) ? "\t[, <open ended>\n" : "";
     buffer_append_format(out, "Role %s\nKV Read:\n%s", role, all);
-    append_right(answer, AUTHPB__PERMISSION__TYPE__READ, out);
+    append_right(response, AUTHPB__PERMISSION__TYPE__READ, out);
     buffer_append_format(out, "KV Write:\n%s", all);
-    append_right(answer, AUTHPB__PERMISSION__TYPE__WRITE, out);
+    append_right(response, AUTHPB__PERMISSION__TYPE__WRITE, out);
 }

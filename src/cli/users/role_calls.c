@@ -16,18 +16,18 @@ static struct range_options range;
 
 /* ---- roles ---- */
 
-static void print_role(struct call_run *run, const void *answer, struct buffer *out)
+static void print_role(struct call_run *run, const void *response, struct buffer *out)
 {
     if (run->as_etcdctl) {
-        permission_text_of_etcdctl(run->arguments[0], answer, out);
+        permission_text_of_etcdctl(run->arguments[0], response, out);
     } else {
-        permission_text(run->arguments[0], answer, "", out);
+        permission_text(run->arguments[0], response, "", out);
     }
 }
 
-static void print_list(struct call_run *run, const void *answer, struct buffer *out)
+static void print_list(struct call_run *run, const void *response, struct buffer *out)
 {
-    const Etcdserverpb__AuthRoleListResponse *list = answer;
+    const Etcdserverpb__AuthRoleListResponse *list = response;
     (void)run;
     for (size_t i = 0; i < list->n_roles; i++) {
         terminal_append_name(out, bytes_of_string(list->roles[i]));
@@ -49,7 +49,7 @@ static void fill_grant(struct call_run *run, void *message)
     size_t type = 0;
     while (type < PERMISSION_TYPE_COUNT && strcasecmp(run->arguments[1], permission_types[type]) != 0) type++;
     if (type == PERMISSION_TYPE_COUNT) {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a permission; give read, write or readwrite",
+        call_reject(run, CTL_BAD_ARGUMENTS, "\"%s\" isn't a permission; give read, write or readwrite",
                     run->arguments[1]);
         return;
     }
@@ -65,11 +65,11 @@ static void fill_revoke(struct call_run *run, void *message)
     read_keys(run, 1, &request->key, &request->range_end);
 }
 
-static void print_revoke(struct call_run *run, const void *answer, struct buffer *out)
+static void print_revoke(struct call_run *run, const void *response, struct buffer *out)
 {
     const Etcdserverpb__AuthRoleRevokePermissionRequest *request = run->request;
     const char *key = run->arguments[1], *end = (const char *)request->range_end.data;
-    (void)answer;
+    (void)response;
     if (!run->as_etcdctl) {
         buffer_append_string(out, "revoked\n");
         return;
@@ -105,20 +105,20 @@ static int auth_enable(struct call_run *run)
     role.name = grant.user = grant.role = root;
     if (!call_begin(run, false)) return run->exit_code;
     bool lacks_secret = lacks_cluster_secret(run); /* afterwards, only a user may ask */
-    const void *answer = call_try(run, ETCD_AUTH_ENABLE, &request.base);
-    if (answer == NULL && strstr(session_error_text(run->session), "does not have root role") != NULL) {
+    const void *response = call_try(run, ETCD_AUTH_ENABLE, &request.base);
+    if (response == NULL && strstr(session_error_text(run->session), "does not have root role") != NULL) {
         bool good = call_try(run, ETCD_ROLE_ADD, &role.base) != NULL || session_error(run->session) == ERR_ROLE_EXISTS;
         good = good && call_try(run, ETCD_USER_GRANT_ROLE, &grant.base) != NULL;
-        if (good) answer = call_try(run, ETCD_AUTH_ENABLE, &request.base);
+        if (good) response = call_try(run, ETCD_AUTH_ENABLE, &request.base);
     }
-    bool lacks_root = answer == NULL && strstr(session_error_text(run->session), "root user does not exist") != NULL;
+    bool lacks_root = response == NULL && strstr(session_error_text(run->session), "root user does not exist") != NULL;
     if (lacks_root && !run->as_etcdctl) {
         return remote_fail_with(run->session, ERR_USER_NOT_FOUND,
                                 "there is no user root yet; add it with `coracle user add root`");
     }
-    if (answer == NULL) return call_fail(run);
+    if (response == NULL) return call_fail(run);
     run->format = CALL_SIMPLE; /* etcdctl has no other format for this answer */
-    if (!call_print_answer(run, ETCD_AUTH_ENABLE, answer))
+    if (!call_print_answer(run, ETCD_AUTH_ENABLE, response))
         puts(run->as_etcdctl ? "Authentication Enabled" : "authentication is on");
     if (lacks_secret) {
         fputs(
@@ -136,9 +136,9 @@ static void fill_disable(struct call_run *run, void *message)
     run->format = CALL_SIMPLE; /* as above */
 }
 
-static void print_status(struct call_run *run, const void *answer, struct buffer *out)
+static void print_status(struct call_run *run, const void *response, struct buffer *out)
 {
-    const Etcdserverpb__AuthStatusResponse *status = answer;
+    const Etcdserverpb__AuthStatusResponse *status = response;
     if (run->as_etcdctl) {
         buffer_append_format(out, "Authentication Status: %s\nAuthRevision: %" PRIu64 "\n",
                              status->enabled ? "true" : "false", status->authrevision);

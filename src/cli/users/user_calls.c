@@ -79,7 +79,7 @@ static int user_add(struct call_run *run)
     char *name = (char *)run->arguments[0], *colon = password == NULL && !no_password ? strchr(name, ':') : NULL;
     if (colon != NULL) *colon = '\0';
     if (name[0] == '\0') {
-        call_refuse(run, CTL_BAD_ARGUMENTS, "the user's name is empty");
+        call_reject(run, CTL_BAD_ARGUMENTS, "the user's name is empty");
     } else if (!no_password && !take_password(run, colon != NULL ? colon + 1 : NULL, &secret)) {
         buffer_free(&secret);
         return run->exit_code;
@@ -152,9 +152,9 @@ static int user_get(struct call_run *run)
     return run->exit_code;
 }
 
-static void print_list(struct call_run *run, const void *answer, struct buffer *out)
+static void print_list(struct call_run *run, const void *response, struct buffer *out)
 {
-    const Etcdserverpb__AuthUserListResponse *list = answer;
+    const Etcdserverpb__AuthUserListResponse *list = response;
     (void)run;
     for (size_t i = 0; i < list->n_users; i++) {
         terminal_append_name(out, bytes_of_string(list->users[i]));

@@ -5,46 +5,48 @@
 
 /* ---- nodes that were met ---- */
 
-const struct founding_node *founding_find(const struct founding *founding, member_id id)
+const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, member_id id)
 {
-    for (uint32_t i = 0; i < founding->count; i++) {
-        if (founding->nodes[i].id == id) return &founding->nodes[i];
+    for (uint32_t i = 0; i < bootstrap->count; i++) {
+        if (bootstrap->nodes[i].id == id) return &bootstrap->nodes[i];
     }
     return NULL;
 }
 
 /* Returns the node's place. A new node gets a free place, or else the place of a node that isn't connected. Returns
    NULL if there is none. */
-static struct founding_node *place_of(struct founding *founding, member_id id)
+static struct bootstrap_node *place_of(struct bootstrap *bootstrap, member_id id)
 {
-    struct founding_node *place = NULL;
-    for (uint32_t i = 0; i < founding->count; i++) {
-        if (founding->nodes[i].id == id) return &founding->nodes[i];
-        if (!founding->nodes[i].connected) place = &founding->nodes[i];
+    struct bootstrap_node *place = NULL;
+    for (uint32_t i = 0; i < bootstrap->count; i++) {
+        if (bootstrap->nodes[i].id == id) return &bootstrap->nodes[i];
+        if (!bootstrap->nodes[i].connected) place = &bootstrap->nodes[i];
     }
-    return founding->count < FOUNDING_NODES_MAX ? &founding->nodes[founding->count++] : place;
+    return bootstrap->count < BOOTSTRAP_NODES_MAX ? &bootstrap->nodes[bootstrap->count++] : place;
 }
 
-void founding_met(struct founding *founding, const struct peer_identity *peer)
+void bootstrap_met(struct bootstrap *bootstrap, const struct peer_identity *peer)
 {
-    struct founding_node *node = place_of(founding, peer->hello.member);
+    struct bootstrap_node *node = place_of(bootstrap, peer->hello.member);
     if (node == NULL) return;
-    *node = (struct founding_node){.id = peer->hello.member, .connected = true, .key = peer->key, .hello = peer->hello};
+    *node =
+        (struct bootstrap_node){.id = peer->hello.member, .connected = true, .key = peer->key, .hello = peer->hello};
 }
 
-void founding_lost(struct founding *founding, member_id id)
+void bootstrap_lost(struct bootstrap *bootstrap, member_id id)
 {
-    for (uint32_t i = 0; i < founding->count; i++) {
-        if (founding->nodes[i].id == id) founding->nodes[i].connected = false;
+    for (uint32_t i = 0; i < bootstrap->count; i++) {
+        if (bootstrap->nodes[i].id == id) bootstrap->nodes[i].connected = false;
     }
 }
 
 /* ---- decisions ---- */
 
-uint64_t founding_cluster_id(const struct founder *founders, uint32_t count)
+uint64_t bootstrap_cluster_id(const struct initial_member *initial_members, uint32_t count)
 {
     uint64_t sum = 0;
-    for (uint32_t i = 0; i < count; i++) sum += random_mix(founders[i].member ^ random_mix(founders[i].nonce));
+    for (uint32_t i = 0; i < count; i++)
+        sum += random_mix(initial_members[i].member ^ random_mix(initial_members[i].nonce));
     uint64_t id = random_mix(sum + count);
     return id == 0 ? 1 : id;
 }
@@ -56,20 +58,21 @@ static bool has_lost_raft_state(const struct peer_hello *hello)
     return hello->standing != PEER_IN_CLUSTER && peer_hello_nonce(hello) == 0;
 }
 
-struct founding_decision founding_decide(const struct founding *founding, const struct configuration *members,
-                                         const struct raft_state *state, bool forced)
+struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
+                                           const struct raft_state *state, bool forced)
 {
-    const struct founding_decision wait = {.cluster_id = 0};
-    struct founder founders[MEMBERS_MAX] = {{0}};
+    const struct bootstrap_decision wait = {.cluster_id = 0};
+    struct initial_member initial_members[MEMBERS_MAX] = {{0}};
     uint32_t count = 0;
     member_set others_founded = 0;
     uint64_t known_id = 0;
-    bool lost = state->founding_nonce == 0;
-    if (!lost) founders[count++] = (struct founder){.member = state->member, .nonce = state->founding_nonce};
+    bool lost = state->bootstrap_nonce == 0;
+    if (!lost)
+        initial_members[count++] = (struct initial_member){.member = state->member, .nonce = state->bootstrap_nonce};
     for (uint32_t i = 0; i < members->count; i++) {
-        const struct founding_node *node = founding_find(founding, members->items[i].id);
+        const struct bootstrap_node *node = bootstrap_find(bootstrap, members->items[i].id);
         if (node == NULL || !node->connected || has_lost_raft_state(&node->hello)) continue;
-        founders[count++] = (struct founder){.member = node->id, .nonce = peer_hello_nonce(&node->hello)};
+        initial_members[count++] = (struct initial_member){.member = node->id, .nonce = peer_hello_nonce(&node->hello)};
         uint64_t id = peer_hello_cluster_id(&node->hello);
         if (id == 0) continue;
         if (known_id != 0 && known_id != id) return wait; /* their connections will report the conflict */
@@ -77,43 +80,43 @@ struct founding_decision founding_decide(const struct founding *founding, const 
         others_founded |= 1u << i;
     }
     if (count == members->count) {
-        uint64_t id = founding_cluster_id(founders, count);
+        uint64_t id = bootstrap_cluster_id(initial_members, count);
         bool wiped = known_id != 0 && known_id != id && !forced;
-        return (struct founding_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
+        return (struct bootstrap_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
     }
     /* These members can elect a leader without this one. So this member can safely catch up first, and will finish. */
     if (configuration_is_quorum(members, others_founded)) {
-        return (struct founding_decision){.cluster_id = known_id, .wiped = !forced};
+        return (struct bootstrap_decision){.cluster_id = known_id, .wiped = !forced};
     }
-    if (known_id != 0 && forced) return (struct founding_decision){.cluster_id = known_id};
+    if (known_id != 0 && forced) return (struct bootstrap_decision){.cluster_id = known_id};
     return wait;
 }
 
-uint32_t founding_release(const struct founding *founding, const struct configuration *members, uint32_t own)
+uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct configuration *members, uint32_t own)
 {
     uint32_t oldest = own;
     for (uint32_t i = 0; i < members->count; i++) {
-        const struct founding_node *node = founding_find(founding, members->items[i].id);
+        const struct bootstrap_node *node = bootstrap_find(bootstrap, members->items[i].id);
         uint32_t release = node != NULL ? release_of(node->hello.version) : own;
         if (release < oldest) oldest = release;
     }
     return oldest;
 }
 
-void founding_missing(const struct founding *founding, const struct configuration *members,
-                      const struct raft_state *state, struct buffer *out)
+void bootstrap_missing(const struct bootstrap *bootstrap, const struct configuration *members,
+                       const struct raft_state *state, struct buffer *out)
 {
-    bool lost = state->founding_nonce == 0, first = true;
+    bool lost = state->bootstrap_nonce == 0, first = true;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
-        const struct founding_node *node = founding_find(founding, member->id);
+        const struct bootstrap_node *node = bootstrap_find(bootstrap, member->id);
         bool connected = node != NULL && node->connected;
         if (member->id == state->member) continue;
         if (connected && (node->hello.standing == PEER_IN_CLUSTER || (peer_hello_nonce(&node->hello) != 0 && !lost)))
             continue;
-        bool no_founder = connected && has_lost_raft_state(&node->hello);
+        bool no_initial_member = connected && has_lost_raft_state(&node->hello);
         buffer_append_format(out, "%s%s%s", first ? "" : ",", member->node_id,
-                             no_founder ? " (lost its raft state)" : "");
+                             no_initial_member ? " (lost its raft state)" : "");
         first = false;
     }
 }

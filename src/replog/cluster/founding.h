@@ -14,44 +14,44 @@
 
 /* Other nodes, whether members or not. Only connected ones count. A node that isn't connected may have founded the
    cluster in the meantime, together with another node whose disk was wiped after that. */
-#define FOUNDING_NODES_MAX (2u * MEMBERS_MAX)
-struct founding {
-    struct founding_node {
+#define BOOTSTRAP_NODES_MAX (2u * MEMBERS_MAX)
+struct bootstrap {
+    struct bootstrap_node {
         member_id id;
         bool connected;
         struct public_key key;
         struct peer_hello hello; /* the last one that was received */
-    } nodes[FOUNDING_NODES_MAX];
+    } nodes[BOOTSTRAP_NODES_MAX];
     uint32_t count;
 };
 
 /* Returns NULL if the node was never connected. */
-const struct founding_node *founding_find(const struct founding *founding, member_id id);
-void founding_met(struct founding *founding, const struct peer_identity *peer);
-void founding_lost(struct founding *founding, member_id id);
+const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, member_id id);
+void bootstrap_met(struct bootstrap *bootstrap, const struct peer_identity *peer);
+void bootstrap_lost(struct bootstrap *bootstrap, member_id id);
 
-/* A founder and its nonce. founding_cluster_id returns the cluster id of these founders, whatever their order. The id
+/* A founder and its nonce. bootstrap_cluster_id returns the cluster id of these founders, whatever their order. The id
    is never 0. */
-struct founder {
+struct initial_member {
     member_id member;
     uint64_t nonce;
 };
-uint64_t founding_cluster_id(const struct founder *founders, uint32_t count);
+uint64_t bootstrap_cluster_id(const struct initial_member *initial_members, uint32_t count);
 
-struct founding_decision {
+struct bootstrap_decision {
     uint64_t cluster_id; /* 0 means to wait for more members */
     bool wiped; /* the others founded the cluster without this member's present disk, so it must catch up first */
 };
 /* `forced` is true if an operator wants this member to take part at once. */
-struct founding_decision founding_decide(const struct founding *founding, const struct configuration *members,
-                                         const struct raft_state *state, bool forced);
+struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
+                                           const struct raft_state *state, bool forced);
 
 /* Returns the oldest release (base/release.h) among the founders' programs, which is the release of the new cluster.
    `own` is this member's. */
-uint32_t founding_release(const struct founding *founding, const struct configuration *members, uint32_t own);
+uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct configuration *members, uint32_t own);
 
 /* Appends the names of the members that this one waits for, separated by commas. */
-void founding_missing(const struct founding *founding, const struct configuration *members,
-                      const struct raft_state *state, struct buffer *out);
+void bootstrap_missing(const struct bootstrap *bootstrap, const struct configuration *members,
+                       const struct raft_state *state, struct buffer *out);
 
 #endif

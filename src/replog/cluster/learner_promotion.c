@@ -13,7 +13,7 @@
  * committed, and before anybody else becomes a voter. All of this follows from the configuration alone, so the next
  * leader can continue it.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/cluster/membership_change.h"
 #include "replog/replog_internal.h"
 
@@ -36,8 +36,8 @@ static void promote(struct replog *log, member_id member, struct replog_effects 
 {
     if (!raft_peer_status(log->raft, member).caught_up) return;
     if (!propose(log, (struct member_change){.kind = MEMBER_PROMOTE, .member.id = member}, effects)) return;
-    MARK(MEMBER_PROMOTED);
-    if (any_recovers(log)) MARK(PROMOTED_WHILE_RECOVERING);
+    PROBE(MEMBER_PROMOTED);
+    if (any_recovers(log)) PROBE(PROMOTED_WHILE_RECOVERING);
     logger_info(log->logger, "a new member has caught up, and votes from now on", "member=%016llx",
                 (unsigned long long)member);
 }
@@ -47,7 +47,7 @@ static void remove_replaced(struct replog *log, const struct configured_member *
 {
     member_id old = successor->replaces, self = successor->id;
     if (!propose(log, (struct member_change){.kind = MEMBER_REMOVE, .member.id = old}, effects)) return;
-    MARK(MEMBER_REPLACED);
+    PROBE(MEMBER_REPLACED);
     logger_info(log->logger, "removing the member that was replaced", "member=%016llx successor=%016llx",
                 (unsigned long long)old, (unsigned long long)self);
 }

@@ -1,7 +1,7 @@
 #include "replog/cluster/membership.h"
 
 #include "base/check.h"
-#include "base/mark.h"
+#include "base/probe.h"
 #include "base/random.h"
 
 #include <stdio.h>
@@ -30,33 +30,33 @@ void membership_set_initial_policy(const struct member_config *config, const str
     if (config->secret != NULL) members->secret_key = keys->public_of(config->secret);
 }
 
-void membership_note_founders(const struct configuration *members, struct raft_state *state)
+void membership_note_initial_members(const struct configuration *members, struct raft_state *state)
 {
     state->members = *members;
     state->members.assumed = false;
 }
 
 /* Gives the founders the addresses in the settings. `self` may have another name there than at the founding. */
-static void take_addresses(const struct member_config *config, member_id self, struct configuration *founders,
+static void take_addresses(const struct member_config *config, member_id self, struct configuration *initial_members,
                            struct logger *logger)
 {
     for (uint32_t i = 0; i < config->members.count; i++) {
         const struct configured_member *configured = &config->members.items[i];
         const struct configured_member *known = configured == member_config_self(config)
-                                                    ? configuration_find(founders, self)
-                                                    : configuration_find_name(founders, configured->node_id);
+                                                    ? configuration_find(initial_members, self)
+                                                    : configuration_find_name(initial_members, configured->node_id);
         if (known == NULL) {
             logger_warn(logger, "the configuration names a node that is no member of this cluster; it is ignored",
                         "node=%s", configured->node_id);
             continue;
         }
-        struct configured_member *member = &founders->items[known - founders->items];
-        if (!config->members.assumed || founders->count == config->members.count)
+        struct configured_member *member = &initial_members->items[known - initial_members->items];
+        if (!config->members.assumed || initial_members->count == config->members.count)
             member->peer_urls = configured->peer_urls;
         member->client_urls = configured->client_urls;
     }
-    for (uint32_t i = 0; i < founders->count; i++) {
-        const struct configured_member *member = &founders->items[i];
+    for (uint32_t i = 0; i < initial_members->count; i++) {
+        const struct configured_member *member = &initial_members->items[i];
         bool is_named = member->id == self || configuration_find_name(&config->members, member->node_id) != NULL;
         if (config->members.assumed || is_named) continue;
         char address[ADDRESS_TEXT_BYTES];
@@ -173,7 +173,7 @@ struct peer_hello membership_hello(const struct membership *membership, const st
 
     if (state->cluster_id != 0) {
         hello.standing = PEER_IN_CLUSTER;
-        hello.cluster.nonce = state->founding_nonce;
+        hello.cluster.nonce = state->bootstrap_nonce;
         hello.cluster.cluster_token = state->token;
         hello.cluster.id = state->cluster_id;
         hello.cluster.members_index = membership_committed(membership, replog)->index;
@@ -184,7 +184,7 @@ struct peer_hello membership_hello(const struct membership *membership, const st
                                            : PEER_JOINS_AS_VOTER;
     } else {
         hello.standing = PEER_BOOTSTRAPPING;
-        hello.bootstrap.nonce = state->founding_nonce;
+        hello.bootstrap.nonce = state->bootstrap_nonce;
         hello.bootstrap.cluster_token = membership_token(config);
         hello.bootstrap.settings_hash = hash_of_settings(membership);
     }
@@ -258,7 +258,7 @@ static bool has_entry_waiting(const struct configuration *members, const struct 
 
 static bool is_running(const struct membership *membership, member_id id)
 {
-    const struct founding_node *node = founding_find(&membership->others, id);
+    const struct bootstrap_node *node = bootstrap_find(&membership->others, id);
     return id == membership->state->member || (node != NULL && node->connected);
 }
 
@@ -456,10 +456,10 @@ static bool same_urls(const struct member_urls *a, const struct member_urls *b)
 
 /* Returns false if the settings don't name the client URLs of all founders, as with etcd's flags. Then each founder
    puts its own into the log, so that clients are told about a member that is down. */
-static bool all_have_client_urls(const struct configuration *founders)
+static bool all_have_client_urls(const struct configuration *initial_members)
 {
-    for (uint32_t i = 0; i < founders->count; i++) {
-        if (founders->items[i].client_urls.count == 0) return false;
+    for (uint32_t i = 0; i < initial_members->count; i++) {
+        if (initial_members->items[i].client_urls.count == 0) return false;
     }
     return true;
 }
@@ -542,7 +542,7 @@ struct membership_meeting membership_meet(struct membership *membership, const s
 static const struct peer_hello *any_member(const struct membership *membership)
 {
     for (uint32_t i = 0; i < membership->others.count; i++) {
-        const struct founding_node *node = &membership->others.nodes[i];
+        const struct bootstrap_node *node = &membership->others.nodes[i];
         if (node->connected && node->hello.standing == PEER_IN_CLUSTER) return &node->hello;
     }
     return NULL;
@@ -550,13 +550,13 @@ static const struct peer_hello *any_member(const struct membership *membership)
 
 void membership_connected(struct membership *membership, const struct peer_identity *peer)
 {
-    founding_met(&membership->others, peer);
+    bootstrap_met(&membership->others, peer);
     if (peer->hello.standing == PEER_IN_CLUSTER) membership->rejected.reason = ERR_OK;
 }
 
 void membership_lost(struct membership *membership, member_id member)
 {
-    founding_lost(&membership->others, member);
+    bootstrap_lost(&membership->others, member);
     if (membership->joins && any_member(membership) == NULL) membership->has_changed = true;
 }
 
@@ -643,7 +643,7 @@ static enum error join(struct membership *membership, char text[static ERROR_TEX
     state->members = membership->members;
     membership->joins = false;
     membership->has_changed = true;
-    MARK(MEMBER_JOINED);
+    PROBE(MEMBER_JOINED);
     logger_info(membership->ports->logger, "joined the cluster", "cluster_id=%016llx member=%016llx",
                 (unsigned long long)state->cluster_id, (unsigned long long)state->member);
     return state_file_save_now(membership->state_file, state, text);
@@ -654,7 +654,7 @@ static enum error join(struct membership *membership, char text[static ERROR_TEX
 static enum error begin_to_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
-    state->member = random_mix(state->log_id ^ state->founding_nonce) | 1;
+    state->member = random_mix(state->log_id ^ state->bootstrap_nonce) | 1;
     state->recovering = false;
     state->no_vote_before_term = 0;
     membership->joins = true;
@@ -669,7 +669,7 @@ static void note_keys(struct membership *membership)
 {
     for (uint32_t i = 0; i < membership->members.count; i++) {
         struct configured_member *member = &membership->members.items[i];
-        const struct founding_node *node = founding_find(&membership->others, member->id);
+        const struct bootstrap_node *node = bootstrap_find(&membership->others, member->id);
         if (node != NULL) member->key = node->key;
         if (member->id == membership->state->member) member->key = membership->key;
     }
@@ -682,24 +682,24 @@ enum error membership_found_or_join(struct membership *membership, char text[sta
     if (membership->joins) return join(membership, text);
     if (is_left_out(membership)) return ERR_OK;
     if (is_unknown(membership)) return begin_to_join(membership, text);
-    struct founding_decision decision =
-        founding_decide(&membership->others, &membership->members, state, config->force_start);
+    struct bootstrap_decision decision =
+        bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
     if (decision.cluster_id == 0) return ERR_OK;
     /* Members that were heard stay as the others recorded them. A new key has to be pinned through the log. */
     if (!membership->heard) {
         membership->members.release =
-            founding_release(&membership->others, &membership->members, member_config_release(config));
+            bootstrap_release(&membership->others, &membership->members, member_config_release(config));
         note_keys(membership);
     }
     state->cluster_id = decision.cluster_id;
     state->token = membership_token(config);
-    membership_note_founders(&membership->members, state);
+    membership_note_initial_members(&membership->members, state);
     state->recovering = decision.wiped;
     state->no_vote_before_term = decision.wiped ? 1 : 0;
     enum error error = state_file_save_now(membership->state_file, state, text);
     if (error != ERR_OK) return error;
     if (decision.wiped) {
-        MARK(WIPED_MEMBER_JOINED);
+        PROBE(WIPED_MEMBER_JOINED);
         logger_warn(membership->ports->logger, "this node's disk was wiped: it must catch up before it votes again",
                     "cluster_id=%016llx", (unsigned long long)state->cluster_id);
     } else {
@@ -760,15 +760,15 @@ static void report_distrust(const struct membership *membership, time_ns now)
         advice);
 }
 
-void membership_report_founding(struct membership *membership, time_ns now)
+void membership_report_bootstrap(struct membership *membership, time_ns now)
 {
     if (now < membership->report_at) return;
-    membership->report_at = now + MEMBERSHIP_FOUNDING_REPORT_INTERVAL;
+    membership->report_at = now + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
     report_distrust(membership, now);
     if (report_joining(membership)) return;
-    bool lost = membership->state->founding_nonce == 0;
+    bool lost = membership->state->bootstrap_nonce == 0;
     struct buffer missing = {0};
-    founding_missing(&membership->others, &membership->members, membership->state, &missing);
+    bootstrap_missing(&membership->others, &membership->members, membership->state, &missing);
     buffer_append_byte(&missing, 0);
     logger_line(membership->ports->logger, lost ? LOGGER_LEVEL_WARN : LOGGER_LEVEL_INFO,
                 lost ? "the raft state was lost: waiting until a majority of others has founded the cluster"
@@ -843,7 +843,7 @@ void membership_report_leader(struct membership *membership, const struct replog
                               time_ns now)
 {
     struct logger *logger = membership->ports->logger;
-    bool has_leader = replog_moment(replog)->leader != 0;
+    bool has_leader = replog_time(replog)->leader != 0;
     if (has_leader && membership->leaderless_told) logger_info(logger, "there is a leader again", "");
     if (has_leader || membership->leader_seen == 0) {
         membership->leaderless_told = false;
@@ -853,11 +853,11 @@ void membership_report_leader(struct membership *membership, const struct replog
     advise_on_unknown_keys(membership, replog, peers, now);
     if (membership->leaderless_told) return;
     membership->leaderless_told = true;
-    struct peer_figures figures[MEMBERS_MAX];
+    struct peer_stats stats[MEMBERS_MAX];
     struct buffer away = {0};
-    for (uint32_t i = 0, count = peers_report(peers, figures); i < count; i++) {
-        const struct configured_member *other = configuration_find(replog_members(replog), figures[i].id);
-        if (!figures[i].reachable && other != NULL)
+    for (uint32_t i = 0, count = peers_report(peers, stats); i < count; i++) {
+        const struct configured_member *other = configuration_find(replog_members(replog), stats[i].id);
+        if (!stats[i].reachable && other != NULL)
             buffer_append_format(&away, "%s%s", away.size > 0 ? "," : "", other->node_id);
     }
     logger_error(logger, "there is no leader, so writes and reads wait until a majority of the members is back",

@@ -46,9 +46,9 @@ struct membership {
         time_ns since, last_at;
     } rejected; /* by members, with no success in between; the reason is ERR_OK if there was no rejection */
 
-    struct life files;      /* the first life of this process, with what the files had when it began to take part */
-    struct founding others; /* the others' Hello messages, and which of them are connected */
-    uint64_t accounted_for; /* the newest life of this member after which it has begun anew (old_disk.h) */
+    struct life files;       /* the first life of this process, with what the files had when it began to take part */
+    struct bootstrap others; /* the others' Hello messages, and which of them are connected */
+    uint64_t accounted_for;  /* the newest life of this member after which it has begun anew (old_disk.h) */
     struct {
         member_id with;
         uint64_t life;
@@ -66,7 +66,7 @@ struct membership {
 uint64_t membership_token(const struct member_config *config);
 
 /* Notes the members of the configuration as the founders of the cluster. */
-void membership_note_founders(const struct configuration *members, struct raft_state *state);
+void membership_note_initial_members(const struct configuration *members, struct raft_state *state);
 
 /* Gives a new cluster the admission policy that follows from the settings. */
 void membership_set_initial_policy(const struct member_config *config, const struct keys *keys,
@@ -140,11 +140,11 @@ enum error membership_found_or_join(struct membership *membership, char text[sta
 /* These functions log at intervals what keeps this node from taking part. Before there is a replog, that is the members
    that the node hasn't met yet. For a recovering member, that is the members that it hasn't heard from yet, or a leader
    that the others elect without it. */
-#define MEMBERSHIP_FOUNDING_REPORT_INTERVAL (5 * TIME_NS_PER_S)
+#define MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL (5 * TIME_NS_PER_S)
 #define MEMBERSHIP_RECOVERING_REPORT_INTERVAL (30 * TIME_NS_PER_S)
 /* Longer than an election takes. */
 #define MEMBERSHIP_LEADERLESS_PATIENCE (10 * TIME_NS_PER_S)
-void membership_report_founding(struct membership *membership, time_ns now);
+void membership_report_bootstrap(struct membership *membership, time_ns now);
 void membership_report_recovering(struct membership *membership, const struct replog *replog, time_ns now);
 /* Logs an error if there has been no leader for MEMBERSHIP_LEADERLESS_PATIENCE, and logs when there is one again.
    If this member and its peers reject each other's keys meanwhile, logs how it can rejoin. */

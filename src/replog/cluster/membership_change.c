@@ -1,7 +1,7 @@
 #include "replog/cluster/membership_change.h"
 
-#include "base/mark.h"
 #include "base/node_id.h"
+#include "base/probe.h"
 #include "replog/replog_internal.h"
 
 /* The first release whose configurations have an admission policy. */
@@ -224,7 +224,7 @@ static enum error check_quorum(const struct replog *log, const struct member_cha
     bool grows = adds && change->member.replaces == 0 && voters > 1;
     bool can_grow = !grows || votes > (voters + 1) / 2;
     if (can_grow && configuration_is_quorum(next, works)) return ERR_OK;
-    MARK(CHANGE_REFUSED);
+    PROBE(CHANGE_REJECTED);
     return ERR_UNHEALTHY;
 }
 
@@ -301,7 +301,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     struct member_change change;
     if (!member_change_read(request, &change)) return ERR_BAD_REQUEST;
     if (!raft_may_change_members(log->raft)) {
-        MARK(CHANGE_WAITED);
+        PROBE(CHANGE_WAITED);
         return ERR_NO_LEADER;
     }
     struct configuration next = *raft_members(log->raft);
@@ -317,7 +317,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
         error = check_quorum(log, &change, &next);
     }
     if (error != ERR_OK) return error;
-    if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) MARK(MEMBER_MOVED);
+    if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);
     struct entry_identity identity = entry_identity(request);
     *out = configuration_entry(&next);
     entry_set_identity(*out, &identity);

@@ -69,7 +69,7 @@ void raft_state_append_payload(const struct raft_state *state, struct buffer *ou
     CHECK(id_bytes >= 1 && id_bytes <= NODE_ID_BYTES_MAX);
     put_u64(payload, state->cluster_id);
     put_u64(payload + 8, state->member);
-    put_u64(payload + 16, state->founding_nonce);
+    put_u64(payload + 16, state->bootstrap_nonce);
     put_u64(payload + 24, state->log_id);
     put_u64(payload + 32, state->term);
     put_u64(payload + 40, state->vote);
@@ -135,7 +135,7 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     *out = (struct raft_state){0};
     out->cluster_id = reader_u64(&reader);
     out->member = reader_u64(&reader);
-    out->founding_nonce = reader_u64(&reader);
+    out->bootstrap_nonce = reader_u64(&reader);
     out->log_id = reader_u64(&reader);
     out->term = reader_u64(&reader);
     out->vote = reader_u64(&reader);
@@ -169,7 +169,7 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
 
 bool raft_state_same_identity(const struct raft_state *a, const struct raft_state *b)
 {
-    if (a->cluster_id != b->cluster_id || a->member != b->member || a->founding_nonce != b->founding_nonce ||
+    if (a->cluster_id != b->cluster_id || a->member != b->member || a->bootstrap_nonce != b->bootstrap_nonce ||
         a->log_id != b->log_id || a->spent_settings != b->spent_settings || strcmp(a->node_id, b->node_id) != 0) {
         return false;
     }
@@ -183,15 +183,15 @@ bool raft_state_same_identity(const struct raft_state *a, const struct raft_stat
     return same;
 }
 
-enum error raft_state_decode(struct bytes file, struct raft_state *out, uint64_t *generation, char *damage)
+enum error raft_state_decode(struct bytes file, struct raft_state *out, uint64_t *generation, char *corruption)
 {
     struct slot_content content;
-    enum error error = slot_choose(RAFT_STATE_MAGIC, RAFT_STATE_VERSION, file, &content, damage);
+    enum error error = slot_choose(RAFT_STATE_MAGIC, RAFT_STATE_VERSION, file, &content, corruption);
     if (error != ERR_OK) return error;
     if (!raft_state_decode_payload(content.payload, out)) {
-        text_format(damage, SLOT_DAMAGE_BYTES, "the raft state at offset %zu makes no sense",
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "the raft state at offset %zu makes no sense",
                     (size_t)(content.payload.data - file.data));
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     *generation = content.generation;
     return ERR_OK;

@@ -63,7 +63,7 @@ enum { SPENT_FORCE_START = 1, SPENT_FORCE_NEW_CLUSTER = 2 };
 struct raft_state {
     uint64_t cluster_id;
     member_id member;
-    uint64_t founding_nonce;
+    uint64_t bootstrap_nonce;
     uint64_t log_id;
     raft_term term;
     member_id vote;
@@ -106,8 +106,8 @@ bool raft_state_same_identity(const struct raft_state *a, const struct raft_stat
 
 /* `slot` has SLOT_BYTES. */
 void raft_state_encode(const struct raft_state *state, uint64_t generation, uint8_t *slot);
-/* Decodes the slot that slot_choose chooses. Errors: those of slot_choose, and ERR_DAMAGED if the payload makes no
+/* Decodes the slot that slot_choose chooses. Errors: those of slot_choose, and ERR_CORRUPT_FILE if the payload makes no
    sense. */
-enum error raft_state_decode(struct bytes file, struct raft_state *out, uint64_t *generation, char *damage);
+enum error raft_state_decode(struct bytes file, struct raft_state *out, uint64_t *generation, char *corruption);
 
 #endif

@@ -1,8 +1,8 @@
 #include "replog/files/raft_state_file.h"
 
 #include "base/check.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 
 struct state_file {
     struct slot_file slots;
@@ -53,16 +53,16 @@ enum error state_file_load(struct state_file *file, struct raft_state *out, char
     struct bytes content;
     enum error error = slot_file_load(&file->slots, file->disk, data, &content, text);
     if (error == ERR_OK) {
-        char damage[256] = "";
+        char corruption[256] = "";
         uint64_t generation;
-        error = raft_state_decode(content, out, &generation, damage);
+        error = raft_state_decode(content, out, &generation, corruption);
         if (error != ERR_OK) {
-            disk_text_format(text, "%s: %s", file->slots.path, damage[0] != 0 ? damage : error_text(error));
-            if (error == ERR_NO_FILE) error = ERR_DAMAGED; /* the file exists, so it was saved once */
+            disk_text_format(text, "%s: %s", file->slots.path, corruption[0] != 0 ? corruption : error_text(error));
+            if (error == ERR_NO_FILE) error = ERR_CORRUPT_FILE; /* the file exists, so it was saved once */
         }
     }
     if (error == ERR_OK && file->slots.slots_differ) {
-        MARK(STATE_SLOT_DAMAGED);
+        PROBE(STATE_SLOT_CORRUPT);
         slot_file_warn(&file->slots, file->logger, "raft state slot is damaged or older");
     }
     mem_free(data);

@@ -26,7 +26,7 @@ struct state_file *state_file_new(const char *path, struct disk *disk, struct di
 void state_file_free(struct state_file *file);
 
 /* Loads the state at the start, synchronously and past the page cache. Errors: ERR_NO_FILE if it was never saved;
-   ERR_DAMAGED, ERR_BAD_VERSION, ERR_IO with `text`, which names file and offset. If one slot is damaged, this is logged
+   ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO with `text`, which names file and offset. If one slot is damaged, this is logged
    and the next save repairs it. */
 enum error state_file_load(struct state_file *file, struct raft_state *out, char text[static ERROR_TEXT_BYTES]);
 /* Saves the state at the start, synchronously. Creates the file and its directory if they don't exist. The state is

@@ -44,15 +44,15 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
     *content = bytes_of(data, got);
 
     struct slot_content chosen;
-    char damage[256] = "";
-    error = slot_choose(file->magic, file->version, *content, &chosen, damage);
+    char corruption[256] = "";
+    error = slot_choose(file->magic, file->version, *content, &chosen, corruption);
     if (error == ERR_NO_FILE) {
         disk_text_format(text, "%s: the file has only zeros (%zu bytes), although a record was saved in it", file->path,
                          got);
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     if (error != ERR_OK) {
-        disk_text_format(text, "%s: %s%s%.200s", file->path, damage[0] != 0 ? damage : error_text(error),
+        disk_text_format(text, "%s: %s%s%.200s", file->path, corruption[0] != 0 ? corruption : error_text(error),
                          unreadable.bytes > 0 ? "; " : "", unreadable.text);
         return error;
     }
@@ -61,7 +61,7 @@ enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *da
     bool same = got == SLOT_COUNT * SLOT_BYTES && memcmp(data, data + SLOT_BYTES, SLOT_BYTES) == 0;
     file->first_slot = same ? 0 : 1 - newest;
     file->slots_differ = !same;
-    file->slot_damaged = !chosen.slot_good[1 - newest];
+    file->slot_corrupt = !chosen.slot_good[1 - newest];
     return ERR_OK;
 }
 

@@ -30,7 +30,7 @@ struct slot_file {
     bool name_is_durable; /* true once this process has made the name durable */
     unsigned first_slot;  /* the slot that the next save writes first */
     bool slots_differ;    /* one slot was damaged or older when the file was loaded */
-    bool slot_damaged;    /* that slot was damaged, not older */
+    bool slot_corrupt;    /* that slot was damaged, not older */
 };
 
 void slot_file_init(struct slot_file *file, const char *path, uint32_t magic, uint32_t version);
@@ -41,7 +41,7 @@ uint8_t *slot_file_buffer(void);
 /*
  * Reads the file past the page cache into `data` (slot_file_buffer) and notes which slot is good. *content is the bytes
  * that were read, for the decoder. A slot that the device can't read counts as damaged. Errors: ERR_NO_FILE if there is
- * no such file; ERR_DAMAGED, ERR_BAD_VERSION, ERR_IO with text.
+ * no such file; ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO with text.
  */
 enum error slot_file_load(struct slot_file *file, struct disk *disk, uint8_t *data, struct bytes *content,
                           char text[static ERROR_TEXT_BYTES]);

@@ -36,10 +36,10 @@ static const char *slot_fault(uint32_t magic, struct bytes file, size_t offset)
     return NULL;
 }
 
-enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, struct slot_content *out, char *damage)
+enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, struct slot_content *out, char *corruption)
 {
     *out = (struct slot_content){0};
-    damage[0] = '\0';
+    corruption[0] = '\0';
     if (all_zero(file)) return ERR_NO_FILE;
 
     const uint8_t *chosen = NULL;
@@ -55,15 +55,15 @@ enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, stru
             chosen = slot; /* the newest */
         }
     }
-    text_format(damage, SLOT_DAMAGE_BYTES, "%.*s", (int)text.size, (const char *)text.data);
+    text_format(corruption, SLOT_CORRUPTION_BYTES, "%.*s", (int)text.size, (const char *)text.data);
     buffer_free(&text);
-    if (chosen == NULL) return ERR_DAMAGED;
+    if (chosen == NULL) return ERR_CORRUPT_FILE;
 
     out->version = get_u32(chosen + 8);
     out->generation = get_u64(chosen + 16);
     if (out->version != version) {
-        text_format(damage, SLOT_DAMAGE_BYTES, "written in format version %u, this program reads %u", out->version,
-                    version);
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "written in format version %u, this program reads %u",
+                    out->version, version);
         return ERR_BAD_VERSION;
     }
     out->payload = bytes_of(chosen + SLOT_HEADER_BYTES, get_u32(chosen + 12));

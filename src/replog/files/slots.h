@@ -28,7 +28,7 @@
 #define SLOT_COUNT 2u
 #define SLOT_HEADER_BYTES 24u
 #define SLOT_PAYLOAD_BYTES_MAX (SLOT_BYTES - SLOT_HEADER_BYTES)
-#define SLOT_DAMAGE_BYTES 256
+#define SLOT_CORRUPTION_BYTES 256
 
 /* Writes SLOT_BYTES to `slot`. The payload must fit. */
 void slot_encode(uint32_t magic, uint32_t version, uint64_t generation, struct bytes payload, uint8_t *slot);
@@ -42,10 +42,10 @@ struct slot_content {
 
 /*
  * Chooses the newest good slot from the file's bytes. Errors: ERR_NO_FILE if the file is empty or all zero (never
- * saved); ERR_DAMAGED if there is no good slot; ERR_BAD_VERSION if another version wrote it. `damage`
- * (SLOT_DAMAGE_BYTES) describes for a person the slots that aren't good, with their offsets, also if the other one was
+ * saved); ERR_CORRUPT_FILE if there is no good slot; ERR_BAD_VERSION if another version wrote it. `damage`
+ * (SLOT_CORRUPTION_BYTES) describes for a person the slots that aren't good, with their offsets, also if the other one was
  * chosen. The text is "" if both are good.
  */
-enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, struct slot_content *out, char *damage);
+enum error slot_choose(uint32_t magic, uint32_t version, struct bytes file, struct slot_content *out, char *corruption);
 
 #endif

@@ -56,7 +56,7 @@ enum error log_batch_parse(struct log_batch *batch, struct bytes content, const 
     *reason = parse(batch, content, header);
     if (*reason == NULL) return ERR_OK;
     log_batch_clear(batch);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 enum error log_batch_decode(const struct log_batch_place *place, const uint8_t *data, size_t size,
@@ -68,20 +68,20 @@ enum error log_batch_decode(const struct log_batch_place *place, const uint8_t *
     for (uint32_t i = 0; i < first.count && error == ERR_OK; i++) {
         *bad_offset = place->offset + (uint64_t)i * LOG_BLOCK_BYTES;
         if (size < LOG_BLOCK_BYTES) {
-            error = ERR_DAMAGED;
+            error = ERR_CORRUPT_FILE;
             break;
         }
         struct log_block_header header;
         uint32_t block_number = (uint32_t)(*bad_offset / LOG_BLOCK_BYTES);
         if (log_block_read(place->log_id, place->file, block_number, data, &header) != LOG_BLOCK_GOOD) {
-            error = ERR_DAMAGED;
+            error = ERR_CORRUPT_FILE;
             break;
         }
         if (i == 0) first = header;
         if (header.number != i || header.count != first.count || header.batch_number != first.batch_number ||
             header.batch_number != (uint32_t)place->batch_number || header.last_index != first.last_index ||
             header.last_term != first.last_term) {
-            error = ERR_DAMAGED;
+            error = ERR_CORRUPT_FILE;
             break;
         }
         buffer_append(&content, data + LOG_BLOCK_CONTENT_OFFSET, header.used_bytes);

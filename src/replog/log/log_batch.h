@@ -18,7 +18,7 @@ struct log_batch {
  * Parses `content`, joined from the batch's blocks, into `batch`. The array of entries is reused and grows as needed; the
  * entries belong to the caller. Checks everything that the batch can show by itself: sizes, consecutive indexes, terms
  * that don't fall, the chain from the first record on, and that the last record is the one that `header` names. Doesn't
- * check what the first record follows. Returns ERR_DAMAGED, with *reason (static), if a check fails; `batch` then has no
+ * check what the first record follows. Returns ERR_CORRUPT_FILE, with *reason (static), if a check fails; `batch` then has no
  * entries.
  */
 enum error log_batch_parse(struct log_batch *batch, struct bytes content, const struct log_block_header *header,
@@ -30,7 +30,7 @@ void log_batch_free(struct log_batch *batch);
 
 /*
  * Decodes one batch at a known place, for reading entries back for a peer. `data` holds the `size` bytes that the batch
- * takes in the file. The entries (out) and their array (mem_free) are owned by the caller. Errors: ERR_DAMAGED, with the
+ * takes in the file. The entries (out) and their array (mem_free) are owned by the caller. Errors: ERR_CORRUPT_FILE, with the
  * offset in the file of the first bad block in *bad_offset.
  */
 enum error log_batch_decode(const struct log_batch_place *place, const uint8_t *data, size_t size,

@@ -1,8 +1,8 @@
 /* log_chores.c - the log's disk work besides writing batches: it prepares the next segment, removes segments that
    aren't needed, and begins the log anew. */
 #include "base/check.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "replog/log/log_manager_internal.h"
 #include "replog/log/log_verify.h"
 
@@ -101,7 +101,7 @@ static void undo_fill(struct log_chore *chore, struct disk *disk)
 static enum error remove_retired(struct log_chore *chore, struct disk *disk)
 {
     enum error error;
-    if (chore->damaged) {
+    if (chore->corrupt) {
         char *aside;
         error = disk_set_aside(disk, chore->path, "damaged", &aside);
         mem_free(aside);
@@ -197,14 +197,14 @@ static void retire_segments(struct log_manager *manager, uint32_t count, bool ke
     drop_kept_files(manager);
     for (uint32_t i = 0; i < count; i++) {
         const struct log_segment *segment = &manager->segments[i];
-        if (segment->damaged) drop_kept_files(manager); /* kept segments have no gap between them: see submit_spare */
+        if (segment->corrupt) drop_kept_files(manager); /* kept segments have no gap between them: see submit_spare */
         MEM_GROW(manager->retired, manager->retired_count, manager->retired_capacity);
         manager->retired[manager->retired_count++] = (struct log_retired){
             .file = segment->file,
             .tags = segment->tags,
             .size_bytes = segment->size_bytes,
-            .damaged = segment->damaged,
-            .kept = keep && segment->tags != 0 && !segment->damaged && !manager->full && count - i <= LOG_KEPT_MAX,
+            .corrupt = segment->corrupt,
+            .kept = keep && segment->tags != 0 && !segment->corrupt && !manager->full && count - i <= LOG_KEPT_MAX,
         };
         mem_free(segment->batches);
     }
@@ -255,7 +255,7 @@ static void check_done(struct log_manager *manager)
     retired->checked_bytes += chore->bytes;
     if (!chore->bad) return;
     retired->kept = false;
-    retired->damaged = !chore->gone;
+    retired->corrupt = !chore->gone;
 }
 
 static void fill_done(struct log_manager *manager)
@@ -373,8 +373,8 @@ static void submit_tidy(struct log_manager *manager, bool outdated)
     if (chore->removes) {
         struct log_retired retired = take_retired(manager, next);
         chore->path = log_segment_path(manager, retired.file);
-        chore->damaged = retired.damaged;
-        logger_info(manager->config.logger, retired.damaged ? "log segment is set aside" : "log segment is removed",
+        chore->corrupt = retired.corrupt;
+        logger_info(manager->config.logger, retired.corrupt ? "log segment is set aside" : "log segment is removed",
                     "file=%s", chore->path);
     }
     CHECK(manager->segment_count > 0);
@@ -412,7 +412,7 @@ static void submit_reuse(struct log_manager *manager)
     struct log_chore *chore = &manager->chore;
     struct log_retired retired = take_retired(manager, 0);
     uint64_t number = manager->next_number++;
-    MARK(LOG_FILE_USED_AGAIN);
+    PROBE(LOG_FILE_USED_AGAIN);
     manager->spare = (struct log_spare){.file = {.number = number, .made_as = retired.file.made_as},
                                         .tags = retired.tags | log_tag_bit(number),
                                         .filled_bytes = retired.size_bytes,
@@ -528,8 +528,8 @@ static void submit_leave(struct log_manager *manager)
 /* Returns true if the segment for the next write is damaged, and no write is running that may begin another one. */
 static bool must_leave(const struct log_manager *manager)
 {
-    bool damaged = manager->segment_count > 0 && manager->segments[manager->segment_count - 1].damaged;
-    return damaged && !manager->write.active && manager->spare.ready;
+    bool corrupt = manager->segment_count > 0 && manager->segments[manager->segment_count - 1].corrupt;
+    return corrupt && !manager->write.active && manager->spare.ready;
 }
 
 /* Returns true if a file isn't needed any more, or if the metadata don't say so yet. */
@@ -610,7 +610,7 @@ raft_index log_manager_remove_before(struct log_manager *manager, raft_index ind
     for (uint32_t next = 1; next < manager->segment_count && !keeps_evidence(manager); next++) {
         used -= manager->segments[next - 1].used_bytes;
         if (log_index_first(manager, next) > index + 1) break;
-        if (used >= tail_bytes || manager->segments[next - 1].damaged) count = next;
+        if (used >= tail_bytes || manager->segments[next - 1].corrupt) count = next;
     }
     if (count > 0 && !manager->failed) {
         retire_segments(manager, count, true);

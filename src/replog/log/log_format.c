@@ -107,10 +107,10 @@ void log_segment_header_encode(const struct log_segment_header *header, uint8_t 
 enum error log_segment_header_decode(const uint8_t *block, struct log_segment_header *out)
 {
     if (log_block_is_zero(block)) return ERR_NO_FILE;
-    if (!log_block_is_marked(block) || get_u32(block + CRC_OFFSET) != block_crc(0, block)) return ERR_DAMAGED;
-    if (get_u32(block + 8) != SEGMENT_MAGIC) return ERR_DAMAGED;
+    if (!log_block_is_marked(block) || get_u32(block + CRC_OFFSET) != block_crc(0, block)) return ERR_CORRUPT_FILE;
+    if (get_u32(block + 8) != SEGMENT_MAGIC) return ERR_CORRUPT_FILE;
     uint32_t version = get_u32(block + 12);
-    if (version == 0) return ERR_DAMAGED;
+    if (version == 0) return ERR_CORRUPT_FILE;
     if (version != LOG_VERSION) return ERR_BAD_VERSION;
     uint8_t flags = block[88];
     *out = (struct log_segment_header){
@@ -127,7 +127,7 @@ enum error log_segment_header_decode(const uint8_t *block, struct log_segment_he
         .known_last_term = get_u64(block + 80),
     };
     bool possible = out->first_index > 0 && out->file.number > 0 && block[0] == tag_of(out->file.number);
-    return possible ? ERR_OK : ERR_DAMAGED;
+    return possible ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
 bool log_segment_header_is_old(const struct log_segment_header *header, uint64_t log_id, struct log_file file)
@@ -170,9 +170,9 @@ enum log_block_state log_block_read(uint64_t log_id, struct log_file file, uint3
 {
     if (log_block_is_zero(block)) return LOG_BLOCK_UNTOUCHED;
     if (log_block_is_cut(file.number, block)) return LOG_BLOCK_CUT;
-    if (!log_block_is_marked(block)) return LOG_BLOCK_DAMAGED;
+    if (!log_block_is_marked(block)) return LOG_BLOCK_CORRUPT;
     if (get_u32(block + CRC_OFFSET) != placed_crc(file_seed(log_id, file), block_number, block)) {
-        return LOG_BLOCK_DAMAGED;
+        return LOG_BLOCK_CORRUPT;
     }
     if (block[0] != tag_of(file.number)) return LOG_BLOCK_UNTOUCHED;
     log_block_header_decode(block, out);
@@ -181,7 +181,7 @@ enum log_block_state log_block_read(uint64_t log_id, struct log_file file, uint3
     bool possible = out->number < out->count && out->count <= LOG_BATCH_BLOCKS_MAX && out->number <= block_number &&
                     out->used_bytes >= 1 && out->used_bytes <= LOG_BLOCK_CONTENT_BYTES &&
                     (last || out->used_bytes == LOG_BLOCK_CONTENT_BYTES) && out->last_index > 0;
-    return possible ? LOG_BLOCK_GOOD : LOG_BLOCK_DAMAGED;
+    return possible ? LOG_BLOCK_GOOD : LOG_BLOCK_CORRUPT;
 }
 
 const char *log_block_state_name(enum log_block_state state)
@@ -193,7 +193,7 @@ const char *log_block_state_name(enum log_block_state state)
         return "untouched";
     case LOG_BLOCK_CUT:
         return "cut";
-    case LOG_BLOCK_DAMAGED:
+    case LOG_BLOCK_CORRUPT:
         return "damaged";
     }
     return "unknown";

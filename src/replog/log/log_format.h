@@ -141,7 +141,7 @@ struct log_segment_header {
 
 /* Writes LOG_BLOCK_BYTES to `block`. */
 void log_segment_header_encode(const struct log_segment_header *header, uint8_t *block);
-/* Errors: ERR_DAMAGED; ERR_BAD_VERSION; ERR_NO_FILE if the block is all zero (a spare). */
+/* Errors: ERR_CORRUPT_FILE; ERR_BAD_VERSION; ERR_NO_FILE if the block is all zero (a spare). */
 enum error log_segment_header_decode(const uint8_t *block, struct log_segment_header *out);
 /* Returns true if the header is left from an earlier use of the file. The segment is then a spare, too. */
 bool log_segment_header_is_old(const struct log_segment_header *header, uint64_t log_id, struct log_file file);
@@ -168,7 +168,7 @@ enum log_block_state {
     LOG_BLOCK_GOOD,
     LOG_BLOCK_UNTOUCHED, /* all zero, or good but left from an earlier use of the file */
     LOG_BLOCK_CUT,       /* a write was cut inside the block, which still has its old end */
-    LOG_BLOCK_DAMAGED,
+    LOG_BLOCK_CORRUPT,
 };
 
 struct log_block_header {

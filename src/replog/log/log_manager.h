@@ -63,8 +63,8 @@ struct log_manager_handler {
     void (*written)(void *user, uint64_t number, uint64_t file_bytes);
     void (*full)(void *user, bool full);
     void (*failed)(void *user, const char *text);
-    /* A segment was found damaged while the member serves. Called once for each; see log_manager_damage. */
-    void (*damaged)(void *user);
+    /* A segment was found damaged while the member serves. Called once for each; see log_manager_corruption. */
+    void (*corrupt)(void *user);
 };
 
 /* Receives what recovery reads. The entry is moved. After each batch, `commit` reports the commit index known by then
@@ -81,7 +81,7 @@ void log_manager_free(struct log_manager *manager);
 
 /*
  * Reads from the metadata who this member is, with an old term and vote. For use before log_manager_recover if the raft
- * state is lost. Changes no file. Errors: ERR_NO_FILE if there are no metadata; ERR_DAMAGED, ERR_BAD_VERSION, ERR_IO
+ * state is lost. Changes no file. Errors: ERR_NO_FILE if there are no metadata; ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO
  * with `text`.
  */
 enum error log_manager_load_identity(struct log_manager *manager, struct raft_state *out,
@@ -152,9 +152,9 @@ void log_manager_give_room(struct log_manager *manager);
  */
 
 /* Returns the number of segments in use that are damaged. *until is the last entry that one of them may hold. */
-uint32_t log_manager_damage(const struct log_manager *manager, raft_index *until);
+uint32_t log_manager_corruption(const struct log_manager *manager, raft_index *until);
 /* Marks a segment as damaged, after the scrub found its block at `offset` bad. Has no effect if the segment is gone. */
-void log_manager_mark_damaged(struct log_manager *manager, uint64_t number, uint64_t offset, const char *why);
+void log_manager_mark_corrupt(struct log_manager *manager, uint64_t number, uint64_t offset, const char *why);
 /* Saves both slots of the metadata again, the bad one first. */
 void log_manager_resave_metadata(struct log_manager *manager, unsigned bad_slot);
 /* Saves the metadata again, since they have a copy of the member's identity, which has changed. */
@@ -166,7 +166,7 @@ struct log_segment_view {
     uint64_t log_id;
     struct log_file file;
     uint64_t used_bytes; /* written and synced; a multiple of LOG_BATCH_ALIGNMENT */
-    bool damaged;        /* known to be damaged */
+    bool corrupt;        /* known to be damaged */
     bool headless;       /* see log_verify.h */
     bool unread;         /* see log_verify.h; used_bytes is then the file's size */
 };

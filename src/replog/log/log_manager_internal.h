@@ -35,7 +35,7 @@ struct log_segment {
     uint32_t tags;
     uint64_t size_bytes;
     uint64_t used_bytes;
-    bool damaged;  /* is set aside, not removed, once a snapshot covers it */
+    bool corrupt;  /* is set aside, not removed, once a snapshot covers it */
     bool headless; /* a crash left it without its header */
     bool unread;   /* not read at the start, since a snapshot covers it; its content isn't known */
     /* First indexes ascend over all segments. An entry lies in the last batch that begins at or before its index. */
@@ -58,7 +58,7 @@ struct log_retired {
     uint32_t tags;
     uint64_t size_bytes;
     uint64_t checked_bytes; /* of a kept file: bytes that were found fit for reuse */
-    bool damaged;
+    bool corrupt;
     bool kept; /* the file is kept until it becomes the spare, or until more segments are retired */
 };
 
@@ -96,7 +96,7 @@ struct log_chore {
     uint64_t ready_bytes;
     bool lacks_room;
     uint8_t header[LOG_BLOCK_BYTES];
-    bool removes, damaged; /* remove the file at `path`, or set it aside if it is damaged */
+    bool removes, corrupt; /* remove the file at `path`, or set it aside if it is damaged */
     bool saves;
     struct slot_save save;
     struct log_metadata metadata; /* the content of `save` */
@@ -212,7 +212,7 @@ void log_fail(struct log_manager *manager, const char *text);
 /* ---- log_damage.c ---- */
 
 /* Marks the segment as damaged. The first call for a segment logs this and tells the owner. */
-void log_mark_damaged(struct log_manager *manager, struct log_segment *segment, uint64_t offset, const char *why);
+void log_mark_corrupt(struct log_manager *manager, struct log_segment *segment, uint64_t offset, const char *why);
 
 /* ---- log_read.c ---- */
 

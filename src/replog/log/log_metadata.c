@@ -13,10 +13,10 @@ void log_metadata_encode(const struct log_metadata *metadata, uint64_t generatio
     buffer_free(&payload);
 }
 
-enum error log_metadata_decode(struct bytes file, struct log_metadata *out, uint64_t *generation, char *damage)
+enum error log_metadata_decode(struct bytes file, struct log_metadata *out, uint64_t *generation, char *corruption)
 {
     struct slot_content content;
-    enum error error = slot_choose(LOG_METADATA_MAGIC, LOG_METADATA_VERSION, file, &content, damage);
+    enum error error = slot_choose(LOG_METADATA_MAGIC, LOG_METADATA_VERSION, file, &content, corruption);
     if (error != ERR_OK) return error;
     struct reader reader = reader_of(content.payload);
     *out = (struct log_metadata){0};
@@ -25,9 +25,9 @@ enum error log_metadata_decode(struct bytes file, struct log_metadata *out, uint
     out->last_segment = reader_u64(&reader);
     struct bytes identity = reader_bytes(&reader, reader_left(&reader));
     if (reader.failed || (identity.size > 0 && !raft_state_decode_payload(identity, &out->identity))) {
-        text_format(damage, SLOT_DAMAGE_BYTES, "the log's metadata at offset %zu make no sense",
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "the log's metadata at offset %zu make no sense",
                     (size_t)(content.payload.data - file.data));
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     *generation = content.generation;
     return ERR_OK;

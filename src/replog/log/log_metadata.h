@@ -26,6 +26,6 @@ struct log_metadata {
 };
 
 void log_metadata_encode(const struct log_metadata *metadata, uint64_t generation, uint8_t *slot);
-enum error log_metadata_decode(struct bytes file, struct log_metadata *out, uint64_t *generation, char *damage);
+enum error log_metadata_decode(struct bytes file, struct log_metadata *out, uint64_t *generation, char *corruption);
 
 #endif

@@ -80,7 +80,7 @@ enum log_proof_verdict log_proof_header(struct log_proof *proof, const struct lo
         return LOG_PROOF_BESIDE;
     }
     *reason = previous.index > proof->last.index ? "entries before it are missing" : "it doesn't continue the chain";
-    return LOG_PROOF_REFUSED;
+    return LOG_PROOF_REJECTED;
 }
 
 static void move_beside(struct log_proof *proof, enum log_proof_branch branch, const struct log_batch *batch)
@@ -119,13 +119,13 @@ enum log_proof_verdict log_proof_batch(struct log_proof *proof, const struct log
             return LOG_PROOF_BESIDE;
         }
         *reason = previous > proof->last.index ? "entries before it are missing" : "it doesn't continue the chain";
-        return LOG_PROOF_REFUSED;
+        return LOG_PROOF_REJECTED;
     }
 
     if (proof->branch != LOG_BRANCH_PROVEN && proof->beside.index == previous &&
         !entry_follows(first, proof->beside.chain)) {
         *reason = "it doesn't continue the chain";
-        return LOG_PROOF_REFUSED;
+        return LOG_PROOF_REJECTED;
     }
     if (batch->last_index < anchor->index) {
         move_beside(proof, LOG_BRANCH_BEFORE, batch);
@@ -148,5 +148,5 @@ enum log_proof_verdict log_proof_batch(struct log_proof *proof, const struct log
         return LOG_PROOF_BESIDE;
     }
     *reason = proof->last.index == proof->base.index ? "it differs from the snapshot" : "it changes committed entries";
-    return LOG_PROOF_REFUSED;
+    return LOG_PROOF_REJECTED;
 }

@@ -50,7 +50,7 @@ enum log_proof_verdict {
     LOG_PROOF_CONTINUES, /* continues after the last entry */
     LOG_PROOF_CUTS,      /* continues after an earlier entry */
     LOG_PROOF_BESIDE,    /* before the anchor, or on a refuted branch: proves nothing, and nothing is lost */
-    LOG_PROOF_REFUSED,
+    LOG_PROOF_REJECTED,
 };
 
 void log_proof_init(struct log_proof *proof, struct log_position base);

@@ -106,7 +106,7 @@ static enum error read_batch(struct log_read *read, struct read_batch *batch, st
     if (error == ERR_OK &&
         (got < LOG_BLOCK_BYTES || log_block_read(read->log_id, batch->file, (uint32_t)(batch->offset / LOG_BLOCK_BYTES),
                                                  data, &first) != LOG_BLOCK_GOOD)) {
-        error = ERR_DAMAGED;
+        error = ERR_CORRUPT_FILE;
     }
     if (error == ERR_OK) {
         struct log_batch_place place = {
@@ -124,7 +124,7 @@ static void log_read_read_run(struct disk_job *job, struct disk *disk)
         struct read_batch *batch = &read->batches[i];
         batch->error = read_batch(read, batch, disk);
         if (batch->error == ERR_OK) continue;
-        if (batch->error != ERR_DAMAGED) disk_outcome_take(&read->outcome, batch->error, disk);
+        if (batch->error != ERR_CORRUPT_FILE) disk_outcome_take(&read->outcome, batch->error, disk);
         break;
     }
 }
@@ -159,8 +159,8 @@ static void log_read_read_done(struct disk_job *job)
             break;
         }
         if (batch->error != ERR_OK) {
-            log_mark_damaged(manager, &manager->segments[position.segment], batch->bad_offset,
-                             batch->error == ERR_DAMAGED ? "the block is damaged" : read->outcome.text);
+            log_mark_corrupt(manager, &manager->segments[position.segment], batch->bad_offset,
+                             batch->error == ERR_CORRUPT_FILE ? "the block is damaged" : read->outcome.text);
             break;
         }
         raft_index last = batch_last(manager, position);

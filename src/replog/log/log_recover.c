@@ -1,6 +1,6 @@
 #include "base/check.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "replog/log/log_copy.h"
 #include "replog/log/log_manager_internal.h"
 #include "replog/log/log_start.h"
@@ -13,8 +13,8 @@ struct found_file {
     struct log_file file;
     uint64_t size_bytes;
     bool untouched; /* a spare */
-    bool damaged;
-    uint64_t damaged_offset; /* of the first bad block */
+    bool corrupt;
+    uint64_t corrupt_offset; /* of the first bad block */
 };
 
 struct recovery {
@@ -68,10 +68,10 @@ static enum error read_metadata(struct log_manager *manager, struct log_metadata
     struct bytes content;
     enum error error = slot_file_load(&manager->metadata_file, manager->config.disk, data, &content, text);
     if (error == ERR_OK) {
-        char damage[SLOT_DAMAGE_BYTES] = "";
+        char corruption[SLOT_CORRUPTION_BYTES] = "";
         uint64_t generation;
-        error = log_metadata_decode(content, out, &generation, damage);
-        if (error != ERR_OK) disk_text_format(text, "%s: %s", manager->metadata_file.path, damage);
+        error = log_metadata_decode(content, out, &generation, corruption);
+        if (error != ERR_OK) disk_text_format(text, "%s: %s", manager->metadata_file.path, corruption);
     }
     mem_free(data);
     return error;
@@ -86,7 +86,7 @@ enum error log_manager_load_identity(struct log_manager *manager, struct raft_st
     mem_free(metadata);
     if (error != ERR_OK || out->member != 0) return error;
     disk_text_format(text, "%s: the identity of the member is missing", manager->metadata_file.path);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 static enum error load_metadata(struct recovery *recovery, uint64_t log_id)
@@ -96,12 +96,12 @@ static enum error load_metadata(struct recovery *recovery, uint64_t log_id)
     enum error error = read_metadata(manager, &manager->metadata, text);
     if (error == ERR_OK && manager->metadata.log_id != log_id) {
         disk_text_format(text, "%s: belongs to another log", manager->metadata_file.path);
-        error = ERR_DAMAGED;
+        error = ERR_CORRUPT_FILE;
     }
     if (error == ERR_NO_FILE) disk_text_format(text, "%s: the file is missing", manager->metadata_file.path);
-    if (error == ERR_NO_FILE || error == ERR_DAMAGED) {
+    if (error == ERR_NO_FILE || error == ERR_CORRUPT_FILE) {
         recovery->metadata_lost = true;
-        MARK(LOG_METADATA_LOST);
+        PROBE(LOG_METADATA_LOST);
         manager->metadata = (struct log_metadata){0};
         return ERR_OK;
     }
@@ -225,7 +225,7 @@ static uint32_t first_needed(struct recovery *recovery)
 static enum error scan_files(struct recovery *recovery)
 {
     recovery->first_needed = first_needed(recovery);
-    if (recovery->first_needed > 0) MARK(LOG_COVERED_UNREAD);
+    if (recovery->first_needed > 0) PROBE(LOG_COVERED_UNREAD);
     /* A copy's metadata may be newer than its snapshot, and have given up segments that this snapshot needs. */
     struct log_metadata *metadata = &recovery->manager->metadata;
     if (recovery->manager->expects_gap && recovery->file_count > 0) {
@@ -250,14 +250,14 @@ static enum error scan_files(struct recovery *recovery)
     return ERR_OK;
 }
 
-static void note_damage(struct found_file *found, uint64_t offset)
+static void note_corruption(struct found_file *found, uint64_t offset)
 {
-    if (!found->damaged) found->damaged_offset = offset;
-    found->damaged = true;
+    if (!found->corrupt) found->corrupt_offset = offset;
+    found->corrupt = true;
 }
 
-static void look_for_damage(struct recovery *recovery, struct found_file *found, uint64_t offset, const uint8_t *data,
-                            size_t size)
+static void look_for_corruption(struct recovery *recovery, struct found_file *found, uint64_t offset,
+                                const uint8_t *data, size_t size)
 {
     uint64_t log_id = recovery->manager->log_id;
     for (size_t at = 0; at + LOG_BLOCK_BYTES <= size; at += LOG_BLOCK_BYTES) {
@@ -266,29 +266,29 @@ static void look_for_damage(struct recovery *recovery, struct found_file *found,
         uint32_t number = (uint32_t)((offset + at) / LOG_BLOCK_BYTES);
         if (number == 0) {
             bool cut = log_block_is_cut(found->file.number, data);
-            if (log_segment_header_decode(data, &header) == ERR_DAMAGED && !cut) note_damage(found, 0);
-        } else if (log_block_read(log_id, found->file, number, data + at, &block) == LOG_BLOCK_DAMAGED) {
-            note_damage(found, offset + at);
+            if (log_segment_header_decode(data, &header) == ERR_CORRUPT_FILE && !cut) note_corruption(found, 0);
+        } else if (log_block_read(log_id, found->file, number, data + at, &block) == LOG_BLOCK_CORRUPT) {
+            note_corruption(found, offset + at);
         }
     }
 }
 
 /* Marks the damaged files, which are set aside instead of removed once they are of no use. */
-static enum error mark_damaged(struct recovery *recovery)
+static enum error mark_corrupt(struct recovery *recovery)
 {
     for (uint32_t i = 0, segment = 0; i < recovery->file_count; i++) {
         struct found_file *found = &recovery->files[i];
         if (found->file.number < recovery->manager->metadata.first_segment) continue;
         struct log_segment *in_use = &recovery->manager->segments[segment++];
         if (i < recovery->first_needed) continue;
-        enum error error = read_file(recovery, found, look_for_damage);
+        enum error error = read_file(recovery, found, look_for_corruption);
         if (error != ERR_OK) return error;
-        in_use->damaged = found->damaged;
-        if (found->damaged) {
+        in_use->corrupt = found->corrupt;
+        if (found->corrupt) {
             char name[LOG_SEGMENT_NAME_BYTES];
             log_segment_name(found->file, name);
             logger_error(recovery->manager->config.logger, "log segment is damaged", "file=%s/%s offset=%llu",
-                         recovery->manager->config.directory, name, (unsigned long long)found->damaged_offset);
+                         recovery->manager->config.directory, name, (unsigned long long)found->corrupt_offset);
         }
     }
     return ERR_OK;
@@ -372,7 +372,7 @@ static enum error cut_at_gap(struct recovery *recovery, const struct log_gap *ga
     struct log_manager *manager = recovery->manager;
     enum error error = ERR_OK;
     bool done = false;
-    MARK(COPY_WITH_GAP);
+    PROBE(COPY_WITH_GAP);
     while (!done && error == ERR_OK) {
         struct log_file file = recovery->files[recovery->file_count - 1].file;
         bool stays = file.number == gap->segment_number && gap->offset != 0;
@@ -540,7 +540,7 @@ static enum error get_ready(struct recovery *recovery, const struct log_scan_res
     if (error != ERR_OK) return error;
 
     struct log_segment *last = manager->segment_count > 0 ? &manager->segments[manager->segment_count - 1] : NULL;
-    bool continues = result->outcome == LOG_CLEAN && last != NULL && !last->damaged &&
+    bool continues = result->outcome == LOG_CLEAN && last != NULL && !last->corrupt &&
                      last->file.number == result->last_segment_number;
     manager->roll = !continues;
     if (continues && last->used_bytes < result->end_offset) last->used_bytes = result->end_offset;
@@ -582,21 +582,21 @@ static enum error get_ready(struct recovery *recovery, const struct log_scan_res
     return remove_leftovers(recovery, metadata.first_segment);
 }
 
-static void set_damage(struct log_scan_result *result, const struct buffer *text)
+static void set_corruption(struct log_scan_result *result, const struct buffer *text)
 {
-    size_t size = text->size < sizeof result->damage ? text->size : sizeof result->damage - 1;
-    memcpy(result->damage, text->data, size);
-    result->damage[size] = 0;
+    size_t size = text->size < sizeof result->corruption ? text->size : sizeof result->corruption - 1;
+    memcpy(result->corruption, text->data, size);
+    result->corruption[size] = 0;
 }
 
 /* Puts the directory in front of the file name, which is all that the scan knows. */
 static void name_directory(const struct log_manager *manager, struct log_scan_result *result)
 {
-    if (result->damage[0] == 0) return;
-    struct buffer damage = {0};
-    buffer_append_format(&damage, "%s/%s", manager->config.directory, result->damage);
-    set_damage(result, &damage);
-    buffer_free(&damage);
+    if (result->corruption[0] == 0) return;
+    struct buffer corruption = {0};
+    buffer_append_format(&corruption, "%s/%s", manager->config.directory, result->corruption);
+    set_corruption(result, &corruption);
+    buffer_free(&corruption);
 }
 
 static enum error recover(struct recovery *recovery, struct log_scan_result *result)
@@ -624,14 +624,14 @@ static enum error recover(struct recovery *recovery, struct log_scan_result *res
     log_scan_finish(recovery->scan, expected_segment(recovery), result);
     name_directory(manager, result);
     if (result->other_version) {
-        disk_text_copy(recovery->text, result->damage);
+        disk_text_copy(recovery->text, result->corruption);
         return ERR_BAD_VERSION;
     }
     if (recovery->metadata_lost && result->outcome == LOG_UNCERTAIN) {
-        struct buffer damage = {0};
-        buffer_append_format(&damage, "%s; %s", recovery->metadata_text, result->damage);
-        set_damage(result, &damage);
-        buffer_free(&damage);
+        struct buffer corruption = {0};
+        buffer_append_format(&corruption, "%s; %s", recovery->metadata_text, result->corruption);
+        set_corruption(result, &corruption);
+        buffer_free(&corruption);
     }
     if (result->gap.segment_number != 0) {
         if (!is_gap_of_copy(recovery, &result->gap)) {
@@ -640,7 +640,7 @@ static enum error recover(struct recovery *recovery, struct log_scan_result *res
             error = cut_at_gap(recovery, &result->gap);
         }
     }
-    if (error == ERR_OK && result->damaged_blocks > 0) error = mark_damaged(recovery);
+    if (error == ERR_OK && result->corrupt_blocks > 0) error = mark_corrupt(recovery);
     /* The owner ends the process now. If an operator repairs the file, everything else is as it was. */
     const struct raft_state *identity = manager->config.identity;
     bool alone =
@@ -683,10 +683,10 @@ enum error log_manager_recover(struct log_manager *manager, uint64_t log_id, boo
     if (error != ERR_OK) return error;
     /* A write that a crash cut isn't an error. Damage is a sign of a bad disk even if nothing was lost. */
     enum logger_level level = result->outcome == LOG_UNCERTAIN ? LOGGER_LEVEL_ERROR : LOGGER_LEVEL_INFO;
-    if (result->outcome == LOG_CLEAN && result->damaged_blocks > 0) level = LOGGER_LEVEL_WARN;
+    if (result->outcome == LOG_CLEAN && result->corrupt_blocks > 0) level = LOGGER_LEVEL_WARN;
     logger_line(manager->config.logger, level, "log recovered",
                 "outcome=%s last_index=%llu last_term=%llu damaged_blocks=%llu damage=\"%s\"",
                 log_outcome_name(result->outcome), (unsigned long long)result->last_index,
-                (unsigned long long)result->last_term, (unsigned long long)result->damaged_blocks, result->damage);
+                (unsigned long long)result->last_term, (unsigned long long)result->corrupt_blocks, result->corruption);
     return ERR_OK;
 }

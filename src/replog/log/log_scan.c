@@ -40,7 +40,7 @@ struct group {
     bool good;      /* a good block was seen: `batch` is its header, `start` where its batch begins */
     bool number_fits;
     bool complete; /* all blocks of `batch` were good, but the batch wasn't taken */
-    bool damaged;
+    bool corrupt;
     bool open_before; /* log_scan.open before the group's first good block */
     struct log_block_header batch;
     uint32_t start;
@@ -64,9 +64,9 @@ struct log_scan {
     uint64_t next_number;
     uint64_t number_slack; /* batch numbers that unreadable blocks may have used since then */
 
-    uint64_t damaged_blocks;
-    bool damage_harmless; /* later blocks made the damage that `damage` describes harmless */
-    char damage[256];
+    uint64_t corrupt_blocks;
+    bool corruption_harmless; /* later blocks made the damage that `damage` describes harmless */
+    char corruption[256];
     struct buffer text;
     bool other_version;
 
@@ -151,7 +151,7 @@ void log_scan_expect_gap(struct log_scan *scan)
 /* Returns a buffer for the text, or NULL if an earlier text must stay. */
 static struct buffer *note_begin(struct log_scan *scan, struct log_file file, uint64_t offset)
 {
-    if (scan->damage[0] != '\0' && !scan->damage_harmless) return NULL;
+    if (scan->corruption[0] != '\0' && !scan->corruption_harmless) return NULL;
     char name[LOG_SEGMENT_NAME_BYTES];
     log_segment_name(file, name);
     buffer_clear(&scan->text);
@@ -161,10 +161,10 @@ static struct buffer *note_begin(struct log_scan *scan, struct log_file file, ui
 
 static void note_end(struct log_scan *scan)
 {
-    size_t size = scan->text.size < sizeof scan->damage - 1 ? scan->text.size : sizeof scan->damage - 1;
-    memcpy(scan->damage, scan->text.data, size);
-    scan->damage[size] = '\0';
-    scan->damage_harmless = false;
+    size_t size = scan->text.size < sizeof scan->corruption - 1 ? scan->text.size : sizeof scan->corruption - 1;
+    memcpy(scan->corruption, scan->text.data, size);
+    scan->corruption[size] = '\0';
+    scan->corruption_harmless = false;
 }
 
 #define NOTE(scan, block, ...)                                                                                         \
@@ -218,7 +218,7 @@ static void take_stated(struct log_scan *scan)
     scan->uncertainty = scan->segment_uncertainty;
     scan->claim = (struct extent){0};
     scan->open = false;
-    scan->damage_harmless = scan->damage[0] != '\0' && !is_uncertain(scan);
+    scan->corruption_harmless = scan->corruption[0] != '\0' && !is_uncertain(scan);
 }
 
 /* ---- Segments ---- */
@@ -266,7 +266,7 @@ static void read_header(struct log_scan *scan, const uint8_t *block)
         if (wrong != NULL) NOTE(scan, 0, "the segment's header %s", wrong);
     }
     if (scan->header_state != HEADER_GOOD) {
-        scan->damaged_blocks++;
+        scan->corrupt_blocks++;
         scan->number_slack++;
         /* A bad header may have stated that entries are missing. A cut header counts for nothing. */
         if (scan->header_state == HEADER_BAD) lose_extent(scan);
@@ -285,7 +285,7 @@ static void read_header(struct log_scan *scan, const uint8_t *block)
         .extent_unknown = header->uncertain && !header->extent_known,
         .known_last = {.term = header->known_last_term, .index = header->known_last_index},
     };
-    if (scan->header_verdict == LOG_PROOF_REFUSED) {
+    if (scan->header_verdict == LOG_PROOF_REJECTED) {
         NOTE(scan, 0, "the segment begins at entry %llu after a log that ends with %llu: %s",
              (unsigned long long)header->first_index, (unsigned long long)scan->proof.last.index, reason);
         /* A copy may lack the end of the previous segment. If it lacks the file, acknowledged entries went with it. */
@@ -335,7 +335,7 @@ static void close_segment(struct log_scan *scan)
     struct group *group = &scan->group;
     if (scan->header_state == HEADER_UNTOUCHED || scan->header_state == HEADER_CUT) scan->torn = true;
     /* A batch whose sync never returned doesn't prove that the damage before it was replaced. */
-    if (group->good && !group->complete && !group->damaged && group->open_before) scan->open = true;
+    if (group->good && !group->complete && !group->corrupt && group->open_before) scan->open = true;
     if (group->good || group->cut) {
         scan->torn = true;
         NOTE(scan, group->place, "the batch is incomplete");
@@ -408,13 +408,13 @@ static bool complete_batch(struct log_scan *scan)
     scan->collecting = false;
 
     const char *reason;
-    enum log_proof_verdict verdict = LOG_PROOF_REFUSED;
+    enum log_proof_verdict verdict = LOG_PROOF_REJECTED;
     if (!group->number_fits) {
         reason = "its number doesn't follow";
     } else if (log_batch_parse(batch, buffer_bytes(&scan->content), &group->batch, &reason) == ERR_OK) {
         verdict = log_proof_batch(&scan->proof, batch, &reason);
     }
-    if (verdict == LOG_PROOF_REFUSED) {
+    if (verdict == LOG_PROOF_REJECTED) {
         NOTE(scan, group->start, "batch %u, up to entry %llu, is not part of the log: %s", group->batch.batch_number,
              (unsigned long long)group->batch.last_index, reason);
         bool misses = group->number_fits && batch->entry_count > 0 && batch->first_index > scan->proof.last.index + 1;
@@ -521,12 +521,12 @@ static bool collect(struct log_scan *scan, uint32_t block, const uint8_t *data, 
 static void bad_block(struct log_scan *scan, uint32_t block, enum log_block_state state)
 {
     struct group *group = &scan->group;
-    scan->damaged_blocks++;
+    scan->corrupt_blocks++;
     scan->number_slack++;
     bool inside = group->good && block >= group->start && block < end_of(group);
     if (!inside) scan->open = true;
-    if (state == LOG_BLOCK_DAMAGED) {
-        group->damaged = true;
+    if (state == LOG_BLOCK_CORRUPT) {
+        group->corrupt = true;
         NOTE(scan, block, "the block is damaged");
         make_uncertain(scan);
         return;
@@ -576,9 +576,9 @@ static bool step_block(struct log_scan *scan, uint32_t block, const uint8_t *dat
     scan->segment_untouched = false;
     if (state != LOG_BLOCK_GOOD && (block < scan->padding_end || scan->place_untouched)) {
         /* The block holds nothing; the batch before it is whole. */
-        scan->damaged_blocks++;
+        scan->corrupt_blocks++;
         NOTE(scan, block, "a block that holds nothing is damaged");
-        if (!is_uncertain(scan) && !scan->torn) scan->damage_harmless = true;
+        if (!is_uncertain(scan) && !scan->torn) scan->corruption_harmless = true;
         if (block < scan->padding_end) return false;
         scan->touched = scan->torn = true; /* nothing may be written around it */
         scan->end_block = block + 1;
@@ -711,10 +711,10 @@ void log_scan_finish(struct log_scan *scan, uint64_t expected_last_segment, stru
         .last_segment_number = scan->last_file.number,
         .next_segment_number = next_segment,
         .end_offset = (scan->last_end_block + PLACE_BLOCKS - 1) / PLACE_BLOCKS * LOG_BATCH_ALIGNMENT,
-        .damaged_blocks = scan->damaged_blocks,
+        .corrupt_blocks = scan->corrupt_blocks,
         .gap = scan->gap,
     };
-    memcpy(out->damage, scan->damage, sizeof scan->damage);
+    memcpy(out->corruption, scan->corruption, sizeof scan->corruption);
 }
 
 void log_scan_next_header(const struct log_scan_result *result, struct log_segment_header *out)

@@ -82,11 +82,11 @@ struct log_scan_result {
     uint64_t next_segment_number; /* above the numbers of all segments that were fed, spares included */
     /* If clean, where the next batch may go in the last segment; else after all blocks that aren't untouched. */
     uint64_t end_offset;
-    uint64_t damaged_blocks; /* includes cut blocks */
+    uint64_t corrupt_blocks; /* includes cut blocks */
     struct log_gap gap;
     /* The first damage or torn end that mattered, or else the first that was harmless, for a person to read: file name,
        offset, and what was found. Empty if there was none. */
-    char damage[320];
+    char corruption[320];
 };
 
 struct log_scan;

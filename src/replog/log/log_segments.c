@@ -74,7 +74,7 @@ bool log_manager_next_segment(const struct log_manager *manager, uint64_t after,
         *out = (struct log_segment_view){.log_id = manager->log_id,
                                          .file = segment->file,
                                          .used_bytes = segment->used_bytes,
-                                         .damaged = segment->damaged,
+                                         .corrupt = segment->corrupt,
                                          .headless = segment->headless,
                                          .unread = segment->unread};
         if (segment->unread) out->used_bytes = segment->size_bytes / LOG_BATCH_ALIGNMENT * LOG_BATCH_ALIGNMENT;

@@ -22,18 +22,19 @@ static bool header_is_good(const struct log_verify *verify, const uint8_t *block
     }
 }
 
-static bool is_damaged(const struct log_verify *verify, uint32_t number, const uint8_t *block)
+static bool is_corrupt(const struct log_verify *verify, uint32_t number, const uint8_t *block)
 {
     struct log_segment_header header;
     struct log_block_header batch;
-    if (number > 0) return log_block_read(verify->log_id, verify->file, number, block, &batch) == LOG_BLOCK_DAMAGED;
-    return log_segment_header_decode(block, &header) == ERR_DAMAGED && !log_block_is_cut(verify->file.number, block);
+    if (number > 0) return log_block_read(verify->log_id, verify->file, number, block, &batch) == LOG_BLOCK_CORRUPT;
+    return log_segment_header_decode(block, &header) == ERR_CORRUPT_FILE &&
+           !log_block_is_cut(verify->file.number, block);
 }
 
 static bool block_is_good(struct log_verify *verify, const uint8_t *block)
 {
     uint32_t number = (uint32_t)(verify->offset / LOG_BLOCK_BYTES);
-    if (verify->apart) return !is_damaged(verify, number, block);
+    if (verify->apart) return !is_corrupt(verify, number, block);
     if (number == 0) return header_is_good(verify, block);
     bool begins = verify->offset % LOG_BATCH_ALIGNMENT == 0 && verify->offset >= LOG_SEGMENT_HEADER_BYTES;
     struct log_block_header header;
@@ -62,7 +63,7 @@ enum error log_verify_feed(struct log_verify *verify, const uint8_t *data, size_
     for (size_t at = 0; at < size; at += LOG_BLOCK_BYTES, verify->offset += LOG_BLOCK_BYTES) {
         if (block_is_good(verify, data + at)) continue;
         *bad_offset = verify->offset;
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     return ERR_OK;
 }
@@ -70,7 +71,7 @@ enum error log_verify_feed(struct log_verify *verify, const uint8_t *data, size_
 enum error log_verify_end(const struct log_verify *verify, uint64_t *bad_offset)
 {
     *bad_offset = verify->offset;
-    return verify->left == 0 ? ERR_OK : ERR_DAMAGED;
+    return verify->left == 0 ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
 bool log_verify_reusable(uint64_t log_id, struct log_file file, uint64_t offset, const uint8_t *data, size_t size)

@@ -23,14 +23,14 @@ struct log_verify {
 /* Begins at offset 0 of a segment. */
 void log_verify_begin(struct log_verify *verify, uint64_t log_id, struct log_file file, bool headless);
 
-/* Checks the next bytes in use, a multiple of LOG_BATCH_ALIGNMENT. Returns ERR_DAMAGED if the block at *bad_offset
+/* Checks the next bytes in use, a multiple of LOG_BATCH_ALIGNMENT. Returns ERR_CORRUPT_FILE if the block at *bad_offset
    isn't as it was written; no more may be fed then. */
 enum error log_verify_feed(struct log_verify *verify, const uint8_t *data, size_t size, uint64_t *bad_offset);
 
 /* Returns true if this part of the file (whole blocks) doesn't prevent its reuse: no block is damaged or cut. */
 bool log_verify_reusable(uint64_t log_id, struct log_file file, uint64_t offset, const uint8_t *data, size_t size);
 
-/* Ends the check after all bytes in use were fed. Returns ERR_DAMAGED if a batch is incomplete. */
+/* Ends the check after all bytes in use were fed. Returns ERR_CORRUPT_FILE if a batch is incomplete. */
 enum error log_verify_end(const struct log_verify *verify, uint64_t *bad_offset);
 
 #endif

@@ -3,8 +3,8 @@
  */
 #include "replog/peers/handshake.h"
 
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "replog/peers/peer_connections_internal.h"
 
 #include <stdio.h>
@@ -424,7 +424,7 @@ static bool is_second_process(const struct peer_identity *first, const struct pe
 
 static void reject_second_process(struct connection *connection, struct peer *peer)
 {
-    MARK(SECOND_PROCESS);
+    PROBE(SECOND_PROCESS);
     if (!peer->double_logged) {
         logger_warn(connection->peers->ports->logger,
                     "two processes claim to be the same member, refusing the newer one",
@@ -489,9 +489,9 @@ static void receive_first_hello(struct connection *connection, const struct peer
     struct peers *peers = connection->peers;
     if (!enforce_admission(connection, decide_admission(connection, hello))) return;
     connection->identity.hello = *hello;
-    if (connection->identity.admitted.credential == ADMITTED_BY_TOKEN) MARK(PEER_ADMITTED_BY_TOKEN);
-    if (connection->identity.admitted.credential == ADMITTED_BY_SECRET) MARK(PEER_ADMITTED_BY_SECRET);
-    if (connection->identity.admitted.credential == ADMITTED_BY_ADDRESS) MARK(PEER_ADMITTED_BY_ADDRESS);
+    if (connection->identity.admitted.credential == ADMITTED_BY_TOKEN) PROBE(PEER_ADMITTED_BY_TOKEN);
+    if (connection->identity.admitted.credential == ADMITTED_BY_SECRET) PROBE(PEER_ADMITTED_BY_SECRET);
+    if (connection->identity.admitted.credential == ADMITTED_BY_ADDRESS) PROBE(PEER_ADMITTED_BY_ADDRESS);
 
     /* Another node than the dialed member is at its address. It may know newer members, so the handshake goes on. */
     struct peer *dialed = connection->peer;

@@ -111,7 +111,7 @@ struct public_key peers_secret_key(const struct peers *peers, member_id member);
 time_ns peers_unknown_key_seen_at(const struct peers *peers);
 
 /* For metrics and status. */
-struct peer_figures {
+struct peer_stats {
     member_id id;
     bool reachable;
     char version[PEER_VERSION_BYTES]; /* of the member's program; "" if not known yet */
@@ -123,6 +123,6 @@ struct peer_figures {
     uint64_t seconds_away; /* time without a connection since this member started */
 };
 /* Fills in `out`, which must have room for MEMBERS_MAX. Returns the number of peers. */
-uint32_t peers_report(const struct peers *peers, struct peer_figures *out);
+uint32_t peers_report(const struct peers *peers, struct peer_stats *out);
 
 #endif

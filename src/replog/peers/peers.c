@@ -1,8 +1,8 @@
 /*
  * peers.c - connects to the other members, and passes messages.
  */
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "replog/peers/handshake.h"
 #include "replog/peers/peer_connections_internal.h"
 
@@ -489,7 +489,7 @@ member_set peers_connected(const struct peers *peers, const struct configuration
     return set;
 }
 
-uint32_t peers_report(const struct peers *peers, struct peer_figures *out)
+uint32_t peers_report(const struct peers *peers, struct peer_stats *out)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < peers->count; i++) {
@@ -497,14 +497,14 @@ uint32_t peers_report(const struct peers *peers, struct peer_figures *out)
         if (peer->guest) continue;
         bool reachable = connection_is_up(peer->connection);
         time_ns time_away = peer->time_away + (reachable ? 0 : peers_now(peers) - peer->lost_at);
-        out[count] = (struct peer_figures){.id = peer->id,
-                                           .reachable = reachable,
-                                           .round_trip = peer->round_trip.last,
-                                           .round_trips = peer->round_trip.all,
-                                           .report = bytes_of(peer->status.report, peer->status.report_bytes),
-                                           .bytes_sent = peer->bytes_sent,
-                                           .bytes_received = peer->bytes_received,
-                                           .seconds_away = (uint64_t)(time_away / TIME_NS_PER_S)};
+        out[count] = (struct peer_stats){.id = peer->id,
+                                         .reachable = reachable,
+                                         .round_trip = peer->round_trip.last,
+                                         .round_trips = peer->round_trip.all,
+                                         .report = bytes_of(peer->status.report, peer->status.report_bytes),
+                                         .bytes_sent = peer->bytes_sent,
+                                         .bytes_received = peer->bytes_received,
+                                         .seconds_away = (uint64_t)(time_away / TIME_NS_PER_S)};
         memcpy(out[count].version, peer->version, sizeof out[count].version);
         out[count++].client_urls = peer->client_urls;
     }

@@ -19,7 +19,7 @@ struct round_trip {
     time_ns sent; /* when the heartbeat was sent; 0 if it was answered */
     raft_term term;
     uint64_t read_round;
-    bool must_be_answered;
+    bool must_be_responded;
 };
 
 /* Call this when a PEER_APPEND without entries is sent. */

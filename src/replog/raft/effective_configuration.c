@@ -11,7 +11,7 @@
  * Entries are appended, cut off and committed here (raft_append, raft_truncate, raft_commit_up_to), because each of
  * these may change the configuration in effect.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
 const struct configuration *raft_members(const struct raft *raft)
@@ -128,7 +128,7 @@ void raft_members_cut(struct raft *raft, raft_index index)
     uint32_t count = raft->configuration_count;
     while (count > 1 && raft->configurations[count - 1]->index >= index) mem_free(raft->configurations[--count]);
     if (count == raft->configuration_count) return;
-    MARK(CONFIGURATION_ROLLED_BACK);
+    PROBE(CONFIGURATION_ROLLED_BACK);
     raft->configuration_count = count;
     take_effect(raft);
 }

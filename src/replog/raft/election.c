@@ -2,7 +2,7 @@
    decides when to campaign (LeaderElectionManager). */
 #include "replog/raft/raft_internal.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
 /* After the leader's process has crashed, a member waits at most this long before it campaigns. */
 #define QUICK_WAIT_MAX (20 * TIME_NS_PER_MS)
@@ -50,7 +50,7 @@ static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_te
                     (raft->known_last_term == last_term && raft->known_last_index > last_index);
     if (raft->recovering && had_more) {
         if (!(term > raft->known_last_term || (term == raft->known_last_term && index >= raft->known_last_index))) {
-            MARK(RECOVERING_REFUSED_VOTE);
+            PROBE(RECOVERING_REJECTED_VOTE);
         }
         last_term = raft->known_last_term;
         last_index = raft->known_last_index;
@@ -214,7 +214,7 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
     note_candidate(raft, message);
     bool granted = message->term > raft->term && !election_is_sticky(raft) && may_vote(raft, message->term) &&
                    log_is_up_to_date(raft, message->index, message->log_term);
-    if (!granted && election_is_sticky(raft)) MARK(PREVOTE_REFUSED_LEADER_LIVES);
+    if (!granted && election_is_sticky(raft)) PROBE(PREVOTE_REJECTED_LEADER_LIVES);
     if (granted && raft->leader_crashed && raft->election_deadline < raft->now + QUICK_RETRY) {
         /* Two members that campaign at the same time split the vote. So this member waits, and lets the first one
            continue. */
@@ -244,7 +244,7 @@ void election_on_vote(struct raft *raft, const struct peer_message *message, str
     bool free_to_vote = raft->vote == message->from || (raft->vote == 0 && raft->leader == 0);
     bool granted = message->term == raft->term && free_to_vote && may_vote(raft, message->term) &&
                    log_is_up_to_date(raft, message->index, message->log_term);
-    if (message->term == raft->term && free_to_vote && !granted) MARK(VOTE_REFUSED_OLDER_LOG);
+    if (message->term == raft->term && free_to_vote && !granted) PROBE(VOTE_REJECTED_OLDER_LOG);
     if (granted) {
         raft_set_vote(raft, raft->term, message->from);
         election_reset_timer(raft);
@@ -262,7 +262,7 @@ void election_on_vote_reply(struct raft *raft, const struct peer_message *messag
         peer->rejected = true;
         if (is_rejected(raft)) {
             member_id vote = raft->vote;
-            MARK(VOTE_SPLIT);
+            PROBE(VOTE_SPLIT);
             raft_become_follower(raft, raft->term, 0, effects);
             CHECK(raft->vote == vote);
         }

@@ -6,7 +6,7 @@
  * leader's log and its last durable index. So one acknowledgement for each disk write is enough, and a late or repeated
  * one does no harm.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
 /* Notes that the leader has another entry at `index`, and that this member can't replace its own: it is committed here,
@@ -52,7 +52,7 @@ static bool take_entries(struct raft *raft, raft_index previous, const struct pe
             }
             logger_info(raft->logger, "cut a conflicting end of the log", "from_index=%llu last_index=%llu",
                         (unsigned long long)index, (unsigned long long)log->last_index);
-            MARK(FOLLOWER_CUT_CONFLICT);
+            PROBE(FOLLOWER_CUT_CONFLICT);
             raft_truncate(raft, index);
         }
         if (entry_term(entry) < raft_log_last_term(log)) return false;

@@ -2,7 +2,7 @@
  * leader_replication.c - a leader sends its entries to each follower, counts who holds them, and commits them
  * (EntryReplicationController, LeaderHeartbeatController). Appends are pipelined.
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
 /* Appends the entry (moved) to the leader's log. */
@@ -17,8 +17,8 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     CHECK(raft->role == RAFT_CANDIDATE && !raft->recovering);
     raft->role = RAFT_LEADER;
     raft->leader = raft->config.self;
-    if (raft->transfer_campaign) MARK(LEADERSHIP_TRANSFERRED);
-    if (raft->log.last_index > raft->commit) MARK(LEADER_WITH_OLD_UNCOMMITTED);
+    if (raft->transfer_campaign) PROBE(LEADERSHIP_TRANSFERRED);
+    if (raft->log.last_index > raft->commit) PROBE(LEADER_WITH_OLD_UNCOMMITTED);
     raft->leader_crashed = false;
     raft->quick_tries = 0;
     raft->heartbeat_deadline = raft->now + raft->config.heartbeat_interval;
@@ -28,7 +28,7 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     raft->round_ends = raft->now + raft->config.election_timeout;
     raft->transfer_target = raft->transfer_failed = 0;
     raft->is_ahead = false;
-    if (raft->config.witness) MARK(WITNESS_LED);
+    if (raft->config.witness) PROBE(WITNESS_LED);
     for (uint32_t i = 0; i < raft->peer_count; i++) progress_begin(raft, &raft->peers[i]);
     append_entry(raft, entry_new(ENTRY_EMPTY, 0));
     effects->role_changed = true;
@@ -81,11 +81,11 @@ static void send_append(struct raft *raft, struct progress *peer, struct entry *
 static void replicate_to(struct raft *raft, struct progress *peer, struct raft_effects *effects)
 {
     struct raft_log *log = &raft->log;
-    if (peer->state == PROGRESS_REPLICATE && !progress_window_is_open(raft, peer)) MARK(WINDOW_FULL);
+    if (peer->state == PROGRESS_REPLICATE && !progress_window_is_open(raft, peer)) PROBE(WINDOW_FULL);
     while (peer->connected && !peer->log_read_pending) {
         if (peer->next < log->first_index) {
             if (peer->state != PROGRESS_SNAPSHOT) {
-                MARK(FOLLOWER_NEEDS_SNAPSHOT);
+                PROBE(FOLLOWER_NEEDS_SNAPSHOT);
                 progress_probe(peer);
                 peer->state = PROGRESS_SNAPSHOT;
             }
@@ -124,7 +124,7 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
     peer->log_read_pending = false;
     if (peer->state != PROGRESS_REPLICATE || !peer->connected) return;
     if (event->entry_count == 0) {
-        MARK(LOG_READ_GONE);
+        PROBE(LOG_READ_GONE);
         progress_probe(peer);
         peer->probe_sent = true; /* until the next heartbeat */
         if (event->rejected) return;
@@ -144,7 +144,7 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
         bytes += entry->record_bytes;
         count++;
     }
-    if (count > 0) MARK(LOG_READ_BACK);
+    if (count > 0) PROBE(LOG_READ_BACK);
     if (count > 0) send_append(raft, peer, event->entries, count, bytes, effects);
 }
 
@@ -225,7 +225,7 @@ static void check_quorum(struct raft *raft, struct raft_effects *effects)
     member_set active = heard_after(raft, raft->now - raft->config.election_timeout);
     raft->quorum_deadline = raft->now + raft->config.election_timeout;
     if (configuration_is_quorum(members, active)) return;
-    MARK(LEADER_LOST_QUORUM);
+    PROBE(LEADER_LOST_QUORUM);
     logger_warn(raft->logger, "lost touch with the quorum, stepping down", "term=%llu active=%u of=%u",
                 (unsigned long long)raft->term, configuration_votes(members, active),
                 configuration_votes(members, UINT32_MAX));
@@ -247,7 +247,7 @@ static void leave_if_unfit(struct raft *raft, struct raft_effects *effects)
     if (configuration_may_lead(raft_committed_members(raft), raft->config.self) || may_lead(raft, raft->config.self))
         return;
     if (raft->transfer_target != 0 || raft->commit < raft->term_first_index) return;
-    if (raft->number == MEMBERS_MAX) MARK(LEADER_REMOVED_ITSELF);
+    if (raft->number == MEMBERS_MAX) PROBE(LEADER_REMOVED_ITSELF);
     leader_transfer(raft, 0, effects);
 }
 
@@ -317,7 +317,7 @@ static void on_rejection(struct raft *raft, struct progress *peer, const struct 
      */
     if (peer->state == PROGRESS_PROBE && message->index != peer->next - 1) return;
     if (message->hint_index < peer->match) return;
-    MARK(APPEND_REJECTED);
+    PROBE(APPEND_REJECTED);
     raft_index hint = raft_log_last_at_most(&raft->log, message->hint_index, message->hint_term);
     raft_index next = hint + 1;
     if (next > message->index) next = message->index;
@@ -335,7 +335,7 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
     if (raft->role != RAFT_LEADER || peer == NULL) return;
     peer->last_heard = raft->now;
     bool was_recovering = peer->recovering;
-    if (message->recovering && !message->rejected) MARK(ACK_OF_RECOVERING);
+    if (message->recovering && !message->rejected) PROBE(ACK_OF_RECOVERING);
     peer->recovering = message->recovering;
     if (message->rejected) {
         on_rejection(raft, peer, message);

@@ -102,18 +102,18 @@ static uint64_t digest_leader(const struct raft *raft, const member_id *names)
 
 static uint64_t digest_follower(const struct raft *raft)
 {
-    bool owes_answer = raft->now >= raft->last_ack_at + raft->config.election_timeout / 3;
+    bool owes_response = raft->now >= raft->last_ack_at + raft->config.election_timeout / 3;
     uint64_t digest = DIGEST(raft->verified, raft->ack_context, raft->last_acked_context,
-                             owes_answer ? UINT64_MAX : raft->last_acked, raft->leader_heard_lately);
+                             owes_response ? UINT64_MAX : raft->last_acked, raft->leader_heard_lately);
     for (uint32_t i = 0; i < raft->forwarded_count; i++) digest = DIGEST(digest, raft->forwarded[i].context);
     return digest;
 }
 
 static uint64_t digest_recovering(const struct raft *raft)
 {
-    bool awaits_answer =
+    bool awaits_response =
         raft->recovery_read_asked && raft->now < raft->recovery_read_asked_at + raft->config.election_timeout;
-    return DIGEST(raft->extent_known, raft->known_last_index, raft->known_last_term, awaits_answer,
+    return DIGEST(raft->extent_known, raft->known_last_index, raft->known_last_term, awaits_response,
                   raft->recovery_read_index);
 }
 

@@ -1,7 +1,7 @@
 /* raft_step.c - starts consensus, and hands each event to the file that handles it. */
 #include "replog/raft/raft_internal.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
 /* A follower divides the cache budget by this: its entries in memory serve other members only if it becomes leader. */
 #define FOLLOWERS_CACHE_PART 8u

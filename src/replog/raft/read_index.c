@@ -7,7 +7,7 @@
  */
 #include "replog/raft/raft_internal.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
 /* How long a round waits for the members that were asked, before it asks all of them. */
 #define ROUND_PATIENCE (2 * TIME_NS_PER_MS)
@@ -18,7 +18,7 @@ static void push(struct pending_read **array, uint32_t *count, uint32_t *capacit
     (*array)[(*count)++] = read;
 }
 
-static void answer(struct raft *raft, const struct pending_read *read, enum error error, struct raft_effects *effects)
+static void response(struct raft *raft, const struct pending_read *read, enum error error, struct raft_effects *effects)
 {
     if (read->from == 0) {
         if (read->context == READ_CONTEXT_RECOVERY) {
@@ -46,7 +46,7 @@ void read_index_ask(struct raft *raft, member_id from, uint64_t context, struct 
     }
     const struct progress *leader = raft->leader == 0 ? NULL : raft_peer(raft, raft->leader);
     if (from != 0 || leader == NULL || !leader->connected) {
-        answer(raft, &read, ERR_NO_LEADER, effects);
+        response(raft, &read, ERR_NO_LEADER, effects);
         return;
     }
     struct peer_message message = raft_message_to(raft, PEER_READ, raft->leader);
@@ -82,7 +82,7 @@ void read_index_flush(struct raft *raft, struct raft_effects *effects)
     if (raft->commit < raft->term_first_index) {
         /* A leader doesn't know the commit index before an entry of its own term is committed (dissertation §6.4, step
            1). */
-        MARK(READS_WAIT_FOR_OWN_COMMIT);
+        PROBE(READS_WAIT_FOR_OWN_COMMIT);
         return;
     }
     raft->read_round++;
@@ -95,7 +95,7 @@ void read_index_flush(struct raft *raft, struct raft_effects *effects)
 void read_index_tick(struct raft *raft, struct raft_effects *effects)
 {
     if (raft->role != RAFT_LEADER || raft->round_reads == 0 || raft->now < raft->round_deadline) return;
-    MARK(READ_ROUND_WIDENED);
+    PROBE(READ_ROUND_WIDENED);
     raft->round_deadline = TIME_NS_NEVER;
     heartbeat_send_all(raft, MEMBERS_ALL, effects);
 }
@@ -110,7 +110,7 @@ void read_index_acked(struct raft *raft, struct raft_effects *effects)
     if (!configuration_is_quorum(raft_members(raft), confirmed)) return;
     uint32_t done = raft->round_reads;
     raft->round_reads = 0;
-    for (uint32_t i = 0; i < done; i++) answer(raft, &raft->reads[i], ERR_OK, effects);
+    for (uint32_t i = 0; i < done; i++) response(raft, &raft->reads[i], ERR_OK, effects);
     raft->read_count -= done;
     memmove(raft->reads, raft->reads + done, raft->read_count * sizeof raft->reads[0]);
 }
@@ -121,7 +121,7 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
     for (uint32_t i = 0; i < raft->forwarded_count; i++) {
         if (raft->forwarded[i].context != message->context) continue;
         if (message->rejected) {
-            MARK(READ_REFUSED);
+            PROBE(READ_REJECTED);
             return false;
         }
         struct pending_read read = raft->forwarded[i];
@@ -142,11 +142,11 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
 
 void read_index_fail_all(struct raft *raft, struct raft_effects *effects)
 {
-    for (uint32_t i = 0; i < raft->read_count; i++) answer(raft, &raft->reads[i], ERR_LEADER_CHANGED, effects);
+    for (uint32_t i = 0; i < raft->read_count; i++) response(raft, &raft->reads[i], ERR_LEADER_CHANGED, effects);
     raft->read_count = 0;
     raft->round_reads = 0;
     for (uint32_t i = 0; i < raft->forwarded_count; i++) {
-        answer(raft, &raft->forwarded[i], ERR_LEADER_CHANGED, effects);
+        response(raft, &raft->forwarded[i], ERR_LEADER_CHANGED, effects);
     }
     raft->forwarded_count = 0;
 }

@@ -1,7 +1,7 @@
 /*
  * recovering.c - a member that lost entries or votes catches up before it counts for a quorum (raft.h, 'Recovering').
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
 void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncertainty)
@@ -16,7 +16,7 @@ void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncer
    again, because it continues as another life. */
 void recovering_forgot(struct raft *raft, struct raft_effects *effects)
 {
-    MARK(OLD_DISK);
+    PROBE(OLD_DISK);
     raft_become_follower(raft, raft->term, 0, effects);
     raft->recovering = true;
     raft->extent_known = false;
@@ -85,8 +85,8 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     raft_index held = raft_acknowledged(raft);
     if (held < raft->recovery_read_index) return;
     raft->recovering = false;
-    if (is_wiped(raft)) MARK(WIPED_MEMBER_CERTAIN);
-    if (!is_wiped(raft)) MARK(MEMBER_RECOVERED);
+    if (is_wiped(raft)) PROBE(WIPED_MEMBER_CERTAIN);
+    if (!is_wiped(raft)) PROBE(MEMBER_RECOVERED);
     /* A wiped member has also lost its votes. So it votes only in terms in which it can't have voted before. */
     if (is_wiped(raft)) raft->no_vote_before_term = before_wipe + 1;
     raft->state_dirty = true;

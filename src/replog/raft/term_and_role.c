@@ -1,7 +1,7 @@
 /*
  * term_and_role.c - steps into newer terms, and follows the leader of a term (RaftStateManager).
  */
-#include "base/mark.h"
+#include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
 /* The upper bound leaves enough time for the election itself to end within two election timeouts. */
@@ -28,7 +28,7 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
     if (new_term) raft_set_vote(raft, term, 0);
     if (raft->role != RAFT_FOLLOWER) {
         if (raft->role == RAFT_LEADER) {
-            if (new_term) MARK(HIGHER_TERM_DEPOSED_LEADER);
+            if (new_term) PROBE(HIGHER_TERM_DEPOSED_LEADER);
             if (leader != 0) {
                 logger_info(raft->logger, "stepped down", "term=%llu leader=%016llx", (unsigned long long)term,
                             (unsigned long long)leader);

@@ -6,17 +6,17 @@
 
 #include <stdint.h>
 
-enum damaged_file {
-    DAMAGED_RAFT_STATE,
-    DAMAGED_LOG_METADATA,
-    DAMAGED_SNAPSHOT_METADATA,
-    DAMAGED_LOG,
-    DAMAGED_SNAPSHOT,
-    DAMAGED_FILE_COUNT,
+enum corrupt_file {
+    CORRUPT_RAFT_STATE,
+    CORRUPT_LOG_METADATA,
+    CORRUPT_SNAPSHOT_METADATA,
+    CORRUPT_LOG,
+    CORRUPT_SNAPSHOT,
+    CORRUPT_FILE_COUNT,
 };
 
-struct damage_counts {
-    uint64_t found[DAMAGED_FILE_COUNT]; /* slots, segments, snapshots */
+struct corruption_counts {
+    uint64_t found[CORRUPT_FILE_COUNT]; /* slots, segments, snapshots */
     uint64_t open;                      /* found at the start; repaired once this member has recovered */
     uint64_t repaired;
 };

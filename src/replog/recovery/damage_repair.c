@@ -1,8 +1,8 @@
 #include "replog/recovery/damage_repair.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 
-static void found(struct repair *repair, enum damaged_file file)
+static void found(struct repair *repair, enum corrupt_file file)
 {
     repair->counts->found[file]++;
 }
@@ -14,17 +14,17 @@ static void repaired(struct repair *repair, uint64_t count, const char *what)
     logger_info(repair->logger, "damage is repaired", "what=\"%s\"", what);
 }
 
-void repair_bad_slot(struct repair *repair, struct replog *replog, enum damaged_file file, unsigned slot,
+void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_file file, unsigned slot,
                      const char *text)
 {
-    MARK(SLOT_SCRUBBED_BAD);
+    PROBE(SLOT_SCRUBBED_BAD);
     logger_error(repair->logger, "a slot is damaged; it is saved again", "%s", text);
     found(repair, file);
     switch (file) {
-    case DAMAGED_RAFT_STATE:
+    case CORRUPT_RAFT_STATE:
         state_file_repair(repair->state_file, slot);
         break;
-    case DAMAGED_LOG_METADATA:
+    case CORRUPT_LOG_METADATA:
         repair->resaving = true;
         log_manager_resave_metadata(repair->log, slot);
         break;
@@ -39,18 +39,18 @@ void repair_bad_slot(struct repair *repair, struct replog *replog, enum damaged_
 void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t epoch, const char *text)
 {
     if (epoch != snapshot_handler_current(repair->snapshots)->epoch) return; /* there is a newer snapshot */
-    MARK(SNAPSHOT_SCRUBBED_BAD);
+    PROBE(SNAPSHOT_SCRUBBED_BAD);
     logger_error(repair->logger, "the snapshot is damaged; another one is made", "%s", text);
-    found(repair, DAMAGED_SNAPSHOT);
+    found(repair, CORRUPT_SNAPSHOT);
     replog_snapshot_lost(replog);
     snapshot_handler_mark_bad(repair->snapshots, epoch, true);
     repair->renewals++;
 }
 
-void repair_segment_damaged(struct repair *repair)
+void repair_segment_corrupt(struct repair *repair)
 {
-    MARK(SEGMENT_FOUND_BAD);
-    found(repair, DAMAGED_LOG);
+    PROBE(SEGMENT_FOUND_BAD);
+    found(repair, CORRUPT_LOG);
 }
 
 void repair_state_saved(struct repair *repair)
@@ -95,7 +95,7 @@ static void note_progress(struct repair *repair, uint32_t segments, bool renewin
 enum repair_action repair_next(struct repair *repair, const struct replog *replog, time_ns now)
 {
     raft_index until;
-    uint32_t segments = log_manager_damage(repair->log, &until);
+    uint32_t segments = log_manager_corruption(repair->log, &until);
     bool renewing = snapshot_handler_renewing(repair->snapshots);
     note_progress(repair, segments, renewing);
     if (segments == 0 && !renewing) return REPAIR_NOTHING;

@@ -33,7 +33,7 @@ struct repair {
     struct log_manager *log;
     struct snapshot_handler *snapshots;
     struct state_file *state_file;
-    struct damage_counts *counts;
+    struct corruption_counts *counts;
 
     uint32_t segments; /* number of damaged segments at the last check */
     uint32_t renewals; /* number of findings that are repaired once a new snapshot counts */
@@ -42,13 +42,13 @@ struct repair {
 };
 
 /* Note damage that was found, and begin its repair. `text` names file and offset. */
-void repair_bad_slot(struct repair *repair, struct replog *replog, enum damaged_file file, unsigned slot,
+void repair_bad_slot(struct repair *repair, struct replog *replog, enum corrupt_file file, unsigned slot,
                      const char *text);
 void repair_bad_snapshot(struct repair *repair, struct replog *replog, uint64_t epoch, const char *text);
 
 /* The member reports: a segment became damaged; both slots of the raft state were saved again; making a snapshot
    failed; this member has recovered. */
-void repair_segment_damaged(struct repair *repair);
+void repair_segment_corrupt(struct repair *repair);
 void repair_state_saved(struct repair *repair);
 void repair_snapshot_failed(struct repair *repair, time_ns now);
 void repair_member_recovered(struct repair *repair);

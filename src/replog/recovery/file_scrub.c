@@ -12,7 +12,7 @@ struct scrub_job {
     struct disk_job job;
     bool active;
     /* For the job's run: */
-    enum damaged_file file;
+    enum corrupt_file file;
     char *path;
     uint64_t offset;
     size_t bytes;
@@ -28,7 +28,7 @@ struct scrub_job {
     struct snapshot_reader *reader;
     uint64_t total;
     /* The result: */
-    enum error error; /* ERR_DAMAGED with the fields below; another error if the file couldn't be opened */
+    enum error error; /* ERR_CORRUPT_FILE with the fields below; another error if the file couldn't be opened */
     unsigned bad_slot;
     uint64_t bad_offset;
     char text[ERROR_TEXT_BYTES];
@@ -45,7 +45,7 @@ struct scrub {
     bool running;
     time_ns began;
 
-    enum damaged_file file; /* the file that the pass is checking */
+    enum corrupt_file file; /* the file that the pass is checking */
     uint64_t segment;       /* the segment's number; 0 if there is none yet */
     struct log_segment_view view;
     uint64_t epoch; /* of the snapshot that is being read; 0 if there is none */
@@ -85,20 +85,20 @@ static enum error bad(struct scrub_job *job, uint64_t offset, const char *what)
 {
     job->bad_offset = offset;
     disk_text_copy(job->text, what);
-    return ERR_DAMAGED;
+    return ERR_CORRUPT_FILE;
 }
 
 static enum error check_slots(struct scrub_job *job)
 {
     struct slot_content content;
-    char damage[SLOT_DAMAGE_BYTES] = "";
+    char corruption[SLOT_CORRUPTION_BYTES] = "";
     struct bytes file = bytes_of(job->data, job->got);
-    enum error error = slot_choose(job->magic, job->version, file, &content, damage);
+    enum error error = slot_choose(job->magic, job->version, file, &content, corruption);
     if (error == ERR_BAD_VERSION) return ERR_OK; /* another version wrote it, which isn't damage */
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         if (error == ERR_OK && content.slot_good[slot]) continue;
         job->bad_slot = slot;
-        return bad(job, slot * SLOT_BYTES, error == ERR_NO_FILE ? "both slots are empty" : damage);
+        return bad(job, slot * SLOT_BYTES, error == ERR_NO_FILE ? "both slots are empty" : corruption);
     }
     if (content.generation < job->generation_min) {
         job->bad_slot = 0;
@@ -126,8 +126,8 @@ static enum error check_snapshot(struct scrub_job *job)
     do {
         error = snapshot_reader_next(job->reader, &chunk);
     } while (error == ERR_OK);
-    if (error == ERR_DAMAGED) {
-        return bad(job, snapshot_reader_offset(job->reader), snapshot_reader_damage(job->reader));
+    if (error == ERR_CORRUPT_FILE) {
+        return bad(job, snapshot_reader_offset(job->reader), snapshot_reader_corruption(job->reader));
     }
     if (error != ERR_NOT_READY) return ERR_OK; /* another version wrote it */
     if (job->got < job->bytes) return bad(job, job->offset + job->got, "the file ends early");
@@ -155,10 +155,10 @@ static void run(struct disk_job *disk_job, struct disk *disk)
     }
     if (job->got > job->bytes) job->got = job->bytes; /* the file may be longer than the part in use */
     switch (job->file) {
-    case DAMAGED_LOG:
+    case CORRUPT_LOG:
         job->error = check_segment(job);
         break;
-    case DAMAGED_SNAPSHOT:
+    case CORRUPT_SNAPSHOT:
         job->error = check_snapshot(job);
         break;
     default:
@@ -172,7 +172,7 @@ static void run(struct disk_job *disk_job, struct disk *disk)
 
 static void done(struct disk_job *disk_job);
 
-static void submit(struct scrub *scrub, enum damaged_file file, char *path, uint64_t offset, uint64_t left)
+static void submit(struct scrub *scrub, enum corrupt_file file, char *path, uint64_t offset, uint64_t left)
 {
     struct scrub_job *job = &scrub->job;
     if (job->data == NULL) job->data = mem_alloc_aligned(DISK_ALIGNMENT, SCRUB_SLICE_BYTES);
@@ -188,12 +188,12 @@ static void submit(struct scrub *scrub, enum damaged_file file, char *path, uint
     disk_submit(scrub->config.queue, &job->job);
 }
 
-static const struct slot_file *slots_of(const struct scrub *scrub, enum damaged_file file)
+static const struct slot_file *slots_of(const struct scrub *scrub, enum corrupt_file file)
 {
     switch (file) {
-    case DAMAGED_RAFT_STATE:
+    case CORRUPT_RAFT_STATE:
         return state_file_slots(scrub->config.state_file);
-    case DAMAGED_LOG_METADATA:
+    case CORRUPT_LOG_METADATA:
         return log_manager_metadata_file(scrub->config.log);
     default:
         return snapshot_handler_metadata_file(scrub->config.snapshots);
@@ -227,12 +227,12 @@ static bool look_at_log(struct scrub *scrub)
     while (scrub->segment == 0 || scrub->offset >= view->used_bytes) {
         if (!log_manager_next_segment(log, scrub->segment, view)) return false;
         scrub->segment = view->file.number;
-        scrub->offset = view->damaged ? view->used_bytes : 0; /* known damage isn't reported again */
+        scrub->offset = view->corrupt ? view->used_bytes : 0; /* known damage isn't reported again */
         log_verify_begin(&scrub->job.verify, view->log_id, view->file, view->headless);
         scrub->job.verify.apart = view->unread;
     }
     char *path = log_manager_segment_path(log, view->file);
-    submit(scrub, DAMAGED_LOG, path, scrub->offset, view->used_bytes - scrub->offset);
+    submit(scrub, CORRUPT_LOG, path, scrub->offset, view->used_bytes - scrub->offset);
     return true;
 }
 
@@ -251,7 +251,7 @@ static bool look_at_snapshot(struct scrub *scrub)
     }
     if (scrub->offset >= current->size_bytes) return false;
     char *path = snapshot_handler_current_path(snapshots);
-    submit(scrub, DAMAGED_SNAPSHOT, path, scrub->offset, current->size_bytes - scrub->offset);
+    submit(scrub, CORRUPT_SNAPSHOT, path, scrub->offset, current->size_bytes - scrub->offset);
     return true;
 }
 
@@ -291,7 +291,7 @@ static void step(struct scrub *scrub)
         scrub->segment = 0; /* a pass that was reading the log begins with the oldest segment again */
         if (!scrub->running) return;
     }
-    while (scrub->file < DAMAGED_LOG) {
+    while (scrub->file < CORRUPT_LOG) {
         const struct slot_file *slots = slots_of(scrub, scrub->file);
         if (slots->exists) {
             look_at_slots(scrub, slots);
@@ -299,11 +299,11 @@ static void step(struct scrub *scrub)
         }
         next_file(scrub);
     }
-    if (scrub->file == DAMAGED_LOG) {
+    if (scrub->file == CORRUPT_LOG) {
         if (look_at_log(scrub)) return;
         next_file(scrub);
     }
-    if (scrub->file == DAMAGED_SNAPSHOT && look_at_snapshot(scrub)) return;
+    if (scrub->file == CORRUPT_SNAPSHOT && look_at_snapshot(scrub)) return;
     end_snapshot(scrub);
     end_pass(scrub);
 }
@@ -313,10 +313,10 @@ static bool still_in_use(const struct scrub *scrub)
 {
     struct log_segment_view view;
     switch (scrub->job.file) {
-    case DAMAGED_LOG:
+    case CORRUPT_LOG:
         return log_manager_next_segment(scrub->config.log, scrub->view.file.number - 1, &view) &&
                view.file.number == scrub->view.file.number;
-    case DAMAGED_SNAPSHOT:
+    case CORRUPT_SNAPSHOT:
         return snapshot_handler_current(scrub->config.snapshots)->epoch == scrub->epoch;
     default:
         return true;
@@ -330,10 +330,10 @@ static void report(struct scrub *scrub)
     char text[ERROR_TEXT_BYTES];
     disk_text_format(text, "%s: offset %llu: %.200s", job->path, (unsigned long long)job->bad_offset, job->text);
     switch (job->file) {
-    case DAMAGED_LOG:
+    case CORRUPT_LOG:
         scrub->handler.bad_segment(scrub->user, scrub->view.file.number, job->bad_offset, job->text);
         break;
-    case DAMAGED_SNAPSHOT:
+    case CORRUPT_SNAPSHOT:
         scrub->handler.bad_snapshot(scrub->user, scrub->epoch, text);
         break;
     default:
@@ -351,16 +351,16 @@ static void done(struct disk_job *disk_job)
     scrub->bytes += job->got;
     bool good = job->error == ERR_OK;
     if (job->error == ERR_NO_FILE) job->bad_offset = 0;
-    if (job->error == ERR_DAMAGED || job->error == ERR_NO_FILE) {
+    if (job->error == ERR_CORRUPT_FILE || job->error == ERR_NO_FILE) {
         report(scrub);
     } else if (!good) {
         logger_warn(scrub->config.logger, "a file can't be scrubbed", "%s", job->text);
     }
     switch (job->file) {
-    case DAMAGED_LOG:
+    case CORRUPT_LOG:
         scrub->offset = good ? job->offset + job->bytes : scrub->view.used_bytes;
         break;
-    case DAMAGED_SNAPSHOT:
+    case CORRUPT_SNAPSHOT:
         scrub->offset = good ? job->offset + job->bytes : job->total;
         break;
     default:
@@ -411,7 +411,7 @@ void scrub_tick(struct scrub *scrub, time_ns now)
     if (!scrub->running && now >= scrub->pass_due) {
         scrub->running = true;
         scrub->began = now;
-        scrub->file = DAMAGED_RAFT_STATE;
+        scrub->file = CORRUPT_RAFT_STATE;
         scrub->segment = 0;
         scrub->offset = 0;
     }

@@ -47,7 +47,7 @@ struct scrub_config {
 
 struct scrub_handler {
     /* A slot of one of the first three files is bad. `text` says what is wrong, with the file's path. */
-    void (*bad_slot)(void *user, enum damaged_file file, unsigned slot, const char *text);
+    void (*bad_slot)(void *user, enum corrupt_file file, unsigned slot, const char *text);
     void (*bad_segment)(void *user, uint64_t number, uint64_t offset, const char *text);
     void (*bad_snapshot)(void *user, uint64_t epoch, const char *text);
 };

@@ -1,7 +1,7 @@
 #include "replog/recovery/startup_recovery.h"
 
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "base/random.h"
 #include "replog/cluster/incarnation.h"
 #include "replog/cluster/membership.h"
@@ -37,48 +37,48 @@ static void look_at_name(void *user, const char *name)
 
 /* Finds a segment or snapshot, which shows that this member existed before. *out is its path, or NULL if there is
    none. */
-static enum error find_data(const struct bootstrap *bootstrap, char **out, char text[static ERROR_TEXT_BYTES])
+static enum error find_data(const struct startup *startup, char **out, char text[static ERROR_TEXT_BYTES])
 {
-    const char *directories[] = {bootstrap->config->log_directory, bootstrap->config->snapshot_directory};
+    const char *directories[] = {startup->config->log_directory, startup->config->snapshot_directory};
     *out = NULL;
     for (size_t i = 0; i < ARRAY_COUNT(directories) && *out == NULL; i++) {
         struct file_search search = {.is_ours = i == 0 ? is_segment : is_snapshot};
-        enum error error = disk_list(bootstrap->ports->disk, directories[i], look_at_name, &search);
+        enum error error = disk_list(startup->ports->disk, directories[i], look_at_name, &search);
         if (search.found != NULL) *out = path_join(directories[i], search.found);
         mem_free(search.found);
         if (error != ERR_OK && error != ERR_NO_FILE) {
-            snprintf(text, ERROR_TEXT_BYTES, "%s", bootstrap->ports->disk->error_text);
+            snprintf(text, ERROR_TEXT_BYTES, "%s", startup->ports->disk->error_text);
             return error;
         }
     }
     return ERR_OK;
 }
 
-static uint64_t random_number(const struct bootstrap *bootstrap)
+static uint64_t random_number(const struct startup *startup)
 {
     uint64_t number = 0;
-    while (number == 0) loop_entropy(bootstrap->ports->loop, &number, sizeof number);
+    while (number == 0) loop_entropy(startup->ports->loop, &number, sizeof number);
     return number;
 }
 
 /* Returns true if no other member votes, so that nobody else has the entries that this member may lack. */
-static bool is_alone(const struct bootstrap *bootstrap, const struct raft_state *state)
+static bool is_alone(const struct startup *startup, const struct raft_state *state)
 {
-    if (bootstrap->config->force_new_cluster && !(state->spent_settings & SPENT_FORCE_NEW_CLUSTER)) return true;
-    if (state->members.count == 0) return bootstrap->config->members.count == 1 && !bootstrap->config->members.joins;
+    if (startup->config->force_new_cluster && !(state->spent_settings & SPENT_FORCE_NEW_CLUSTER)) return true;
+    if (state->members.count == 0) return startup->config->members.count == 1 && !startup->config->members.joins;
     return configuration_votes_alone(&state->members, state->member);
 }
 
-static void fresh_state(const struct bootstrap *bootstrap, struct raft_state *state)
+static void fresh_state(const struct startup *startup, struct raft_state *state)
 {
-    const struct member_config *config = bootstrap->config;
-    member_id id = config->members.joins ? random_number(bootstrap) : name_hash(config->node_id);
-    *state = (struct raft_state){
-        .member = id, .founding_nonce = random_number(bootstrap), .log_id = random_number(bootstrap)};
+    const struct member_config *config = startup->config;
+    member_id id = config->members.joins ? random_number(startup) : name_hash(config->node_id);
+    *state =
+        (struct raft_state){.member = id, .bootstrap_nonce = random_number(startup), .log_id = random_number(startup)};
     snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     if (config->members.count == 1 && !config->members.joins) {
-        struct founder founder = {.member = state->member, .nonce = state->founding_nonce};
-        state->cluster_id = founding_cluster_id(&founder, 1);
+        struct initial_member initial_member = {.member = state->member, .nonce = state->bootstrap_nonce};
+        state->cluster_id = bootstrap_cluster_id(&initial_member, 1);
         state->token = membership_token(config);
     }
 }
@@ -86,66 +86,66 @@ static void fresh_state(const struct bootstrap *bootstrap, struct raft_state *st
 /* ---- the raft state is lost (RECOVERY.md, 'A lost raft state') ---- */
 
 /* Makes a raft state from the identity in the log's metadata. Only the term and the vote are lost. */
-static void state_from_identity(const struct bootstrap *bootstrap, struct raft_state *state)
+static void state_from_identity(const struct startup *startup, struct raft_state *state)
 {
     state->vote = 0;
     /* The knowledge about the lives of other members is old, too. A member that has begun anew since then doesn't
        remember those lives any more. */
     state->other_count = 0;
-    if (state->term == 0) state->term = 1;  /* there was a log, so this isn't a first start */
-    if (is_alone(bootstrap, state)) return; /* no other member ever got its vote */
+    if (state->term == 0) state->term = 1; /* there was a log, so this isn't a first start */
+    if (is_alone(startup, state)) return;  /* no other member ever got its vote */
     state->recovering = true;
     if (state->no_vote_before_term == 0) state->no_vote_before_term = 1;
 }
 
-static void count_found(const struct bootstrap *bootstrap, enum damaged_file file)
+static void count_found(const struct startup *startup, enum corrupt_file file)
 {
-    bootstrap->damage->found[file]++;
-    bootstrap->damage->open++;
+    startup->corruption->found[file]++;
+    startup->corruption->open++;
 }
 
 /* Makes a raft state if even the identity is lost. The member joins the cluster again, which others must have founded.
    A founder keeps its old id, which may have voted. A member that joined later gets a new id. */
-static void state_without_identity(const struct bootstrap *bootstrap, struct raft_state *state)
+static void state_without_identity(const struct startup *startup, struct raft_state *state)
 {
-    fresh_state(bootstrap, state);
-    state->founding_nonce = 0; /* it founds no cluster */
+    fresh_state(startup, state);
+    state->bootstrap_nonce = 0; /* it founds no cluster */
     state->term = 1;
-    state->recovering = !bootstrap->config->members.joins;
+    state->recovering = !startup->config->members.joins;
     state->no_vote_before_term = state->recovering;
 }
 
 /* Adds advice to the error if this node is alone. Other nodes would take damaged data from each other. */
-static void advise_alone(const struct bootstrap *bootstrap, const struct raft_state *state, enum error error,
+static void advise_alone(const struct startup *startup, const struct raft_state *state, enum error error,
                          char text[static ERROR_TEXT_BYTES])
 {
     static const char advice[] =
         ". Save what can still be read with: coracle backup FILE --damaged --data-dir=DIR; or restore a backup";
-    if (error != ERR_DAMAGED || !is_alone(bootstrap, state)) return;
+    if (error != ERR_CORRUPT_FILE || !is_alone(startup, state)) return;
     size_t size = strlen(text), room = ERROR_TEXT_BYTES - sizeof advice;
     memcpy(text + (size < room ? size : room), advice, sizeof advice);
 }
 
 /* Makes a raft state if there is no good one. `text` says why, and later what failed. Changes no file. */
-static enum error make_state(const struct bootstrap *bootstrap, enum error why, struct raft_state *state,
+static enum error make_state(const struct startup *startup, enum error why, struct raft_state *state,
                              char text[static ERROR_TEXT_BYTES])
 {
-    const struct member_config *config = bootstrap->config;
+    const struct member_config *config = startup->config;
     char identity_text[ERROR_TEXT_BYTES] = "";
     char *data = NULL;
-    enum error error = find_data(bootstrap, &data, text);
+    enum error error = find_data(startup, &data, text);
     if (error != ERR_OK) return error;
-    enum error identity_error = log_manager_load_identity(bootstrap->log, state, identity_text);
+    enum error identity_error = log_manager_load_identity(startup->log, state, identity_text);
     if (identity_error == ERR_NO_FILE && why == ERR_NO_FILE && data == NULL) {
-        fresh_state(bootstrap, state);
+        fresh_state(startup, state);
         return ERR_OK;
     }
     if (identity_error == ERR_OK) {
-        MARK(STATE_LOST);
-        state_from_identity(bootstrap, state);
-        logger_error(bootstrap->ports->logger, "the raft state is lost: term and vote are unknown, the log is kept",
+        PROBE(STATE_LOST);
+        state_from_identity(startup, state);
+        logger_error(startup->ports->logger, "the raft state is lost: term and vote are unknown, the log is kept",
                      "cluster_id=%016llx cause=\"%s\"", (unsigned long long)state->cluster_id, text);
-    } else if (identity_error != ERR_NO_FILE && identity_error != ERR_DAMAGED) {
+    } else if (identity_error != ERR_NO_FILE && identity_error != ERR_CORRUPT_FILE) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", identity_text);
         error = identity_error;
     } else if (config->members.count == 1 && !config->members.joins) {
@@ -155,13 +155,13 @@ static enum error make_state(const struct bootstrap *bootstrap, enum error why, 
                  "the raft state is lost (%.120s). It can't be made again from the log's metadata, which are lost too "
                  "(%.120s), and there is no other member to take the state from",
                  lost, identity_text);
-        error = ERR_DAMAGED;
+        error = ERR_CORRUPT_FILE;
         *state = (struct raft_state){0};
-        advise_alone(bootstrap, state, error, text);
+        advise_alone(startup, state, error, text);
     } else {
-        MARK(STATE_AND_IDENTITY_LOST);
-        state_without_identity(bootstrap, state);
-        logger_error(bootstrap->ports->logger,
+        PROBE(STATE_AND_IDENTITY_LOST);
+        state_without_identity(startup, state);
+        logger_error(startup->ports->logger,
                      "raft state and log metadata are lost: this node joins the cluster of the other members again",
                      "cause=\"%s; %s\"", text, identity_text);
     }
@@ -169,14 +169,14 @@ static enum error make_state(const struct bootstrap *bootstrap, enum error why, 
     return error;
 }
 
-static enum error copy_aside(const struct bootstrap *bootstrap, char text[static ERROR_TEXT_BYTES])
+static enum error copy_aside(const struct startup *startup, char text[static ERROR_TEXT_BYTES])
 {
     char *aside;
-    enum error error = disk_copy_aside(bootstrap->ports->disk, bootstrap->config->raft_state_file, "damaged", &aside);
+    enum error error = disk_copy_aside(startup->ports->disk, startup->config->raft_state_file, "damaged", &aside);
     if (error == ERR_OK) {
-        logger_error(bootstrap->ports->logger, "a copy of the damaged raft state is set aside", "file=%s", aside);
+        logger_error(startup->ports->logger, "a copy of the damaged raft state is set aside", "file=%s", aside);
     } else {
-        snprintf(text, ERROR_TEXT_BYTES, "%s", bootstrap->ports->disk->error_text);
+        snprintf(text, ERROR_TEXT_BYTES, "%s", startup->ports->disk->error_text);
     }
     mem_free(aside);
     return error;
@@ -185,21 +185,21 @@ static enum error copy_aside(const struct bootstrap *bootstrap, char text[static
 /* Checks if the files are a copy. A copy that was made while the member ran lacks what the member has said since. If
    the member had stopped in order, the copy is complete, and the other members know if the original continued after
    that (old_disk.h). */
-static void look_for_copy(const struct bootstrap *bootstrap, struct raft_state *state)
+static void look_for_copy(const struct startup *startup, struct raft_state *state)
 {
-    const struct member_config *config = bootstrap->config;
-    uint64_t identity = disk_identity(bootstrap->ports->disk, config->raft_state_file);
+    const struct member_config *config = startup->config;
+    uint64_t identity = disk_identity(startup->ports->disk, config->raft_state_file);
     bool other_file = identity != 0 && state->file_identity != 0 && identity != state->file_identity;
     bool copied = other_file && !state->stopped && state->cluster_id != 0;
-    if (copied && is_alone(bootstrap, state)) {
+    if (copied && is_alone(startup, state)) {
         /* The state doesn't name the new file before the log is recovered, so that a crash doesn't hide the copy. */
-        log_manager_expect_gap(bootstrap->log);
+        log_manager_expect_gap(startup->log);
         return;
     }
     state->file_identity = identity;
     if (!copied || config->force_start) return;
-    MARK(COPIED_FILES);
-    logger_warn(bootstrap->ports->logger,
+    PROBE(COPIED_FILES);
+    logger_warn(startup->ports->logger,
                 "these files are a copy that was made while the member ran: it catches up before it votes", "file=%s",
                 config->raft_state_file);
     state->recovering = true;
@@ -208,26 +208,26 @@ static void look_for_copy(const struct bootstrap *bootstrap, struct raft_state *
 
 /* Returns true if the node in the settings may be the one that the files belong to, under another name. Returns false
    if the old and the new name stand for two nodes, so that somebody has mixed up the paths. */
-static bool is_renamed(const struct bootstrap *bootstrap, const struct raft_state *state)
+static bool is_renamed(const struct startup *startup, const struct raft_state *state)
 {
-    const struct member_config *config = bootstrap->config;
+    const struct member_config *config = startup->config;
     const struct configured_member *namesake = configuration_find_name(&state->members, config->node_id);
     if (state->cluster_id == 0 || (namesake != NULL && namesake->id != state->member)) return false;
     if (configuration_find_name(&config->members, state->node_id) != NULL) return false;
     /* Somebody may have copied the data of a cluster's only member to a node that is to join it. */
-    return !(config->members.joins && is_alone(bootstrap, state));
+    return !(config->members.joins && is_alone(startup, state));
 }
 
 /*
  * A damaged file is copied aside and stays in place until the new state is written over it. So a crash in between
  * leaves the old file, and the next start never looks like a first start.
  */
-enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state *state,
-                           char text[static ERROR_TEXT_BYTES])
+enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
+                                 char text[static ERROR_TEXT_BYTES])
 {
-    const struct member_config *config = bootstrap->config;
-    enum error loaded = state_file_load(bootstrap->state_file, state, text), error = loaded;
-    if (loaded == ERR_NO_FILE || loaded == ERR_DAMAGED) error = make_state(bootstrap, loaded, state, text);
+    const struct member_config *config = startup->config;
+    enum error loaded = state_file_load(startup->state_file, state, text), error = loaded;
+    if (loaded == ERR_NO_FILE || loaded == ERR_CORRUPT_FILE) error = make_state(startup, loaded, state, text);
     if (error != ERR_OK) return error;
     if (state->removed) {
         snprintf(
@@ -238,16 +238,16 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
         return ERR_REMOVED;
     }
     if (strcmp(state->node_id, config->node_id) != 0) {
-        if (!is_renamed(bootstrap, state)) {
+        if (!is_renamed(startup, state)) {
             snprintf(text, ERROR_TEXT_BYTES,
                      "%s belongs to node \"%.100s\", not to \"%.100s\": check node_id and the paths",
                      config->raft_state_file, state->node_id, config->node_id);
             return ERR_CONFIG;
         }
-        logger_info(bootstrap->ports->logger, "this node has another name now", "before=%s", state->node_id);
+        logger_info(startup->ports->logger, "this node has another name now", "before=%s", state->node_id);
         snprintf(state->node_id, sizeof state->node_id, "%s", config->node_id);
     }
-    bool forced = forced_start_review(bootstrap->config, state, bootstrap->ports->logger);
+    bool forced = forced_start_review(startup->config, state, startup->ports->logger);
     bool named_alone = config->members.count == 1 && !config->members.joins;
     if (state->cluster_id == 0 && named_alone && state->member != name_hash(state->node_id)) {
         /* Only a node that joins has a random id. The members that it asked aren't in its files. */
@@ -266,7 +266,7 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
         return ERR_CONFIG;
     }
     bool founded_alone = state->cluster_id != 0 && state->members.count == 1 && state->members.index == 0;
-    if (founded_alone && config->names_founders && config->members.count > 1 && !config->force_new_cluster) {
+    if (founded_alone && config->names_initial_members && config->members.count > 1 && !config->force_new_cluster) {
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s says that this node is a cluster by itself, and the configuration names %u members. To add the others, "
@@ -277,16 +277,16 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
     }
     /* Before anything is written, so that the release that the message names can still use the files. */
     if (!member_config_fits(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
-    if (loaded == ERR_DAMAGED) error = copy_aside(bootstrap, text);
+    if (loaded == ERR_CORRUPT_FILE) error = copy_aside(startup, text);
     if (error != ERR_OK) return error;
-    if (loaded == ERR_DAMAGED || (loaded == ERR_NO_FILE && state->recovering)) {
-        count_found(bootstrap, DAMAGED_RAFT_STATE);
-    } else if (loaded == ERR_OK && state_file_slots(bootstrap->state_file)->slot_damaged) {
-        bootstrap->damage->found[DAMAGED_RAFT_STATE]++;
-        bootstrap->damage->repaired++; /* the save below repairs it */
+    if (loaded == ERR_CORRUPT_FILE || (loaded == ERR_NO_FILE && state->recovering)) {
+        count_found(startup, CORRUPT_RAFT_STATE);
+    } else if (loaded == ERR_OK && state_file_slots(startup->state_file)->slot_corrupt) {
+        startup->corruption->found[CORRUPT_RAFT_STATE]++;
+        startup->corruption->repaired++; /* the save below repairs it */
     }
     if (state->cluster_id != 0 && state->recovering && (config->force_start || config->force_new_cluster)) {
-        logger_warn(bootstrap->ports->logger,
+        logger_warn(startup->ports->logger,
                     "voting without catching up, as the operator forced; earlier votes are unknown", "");
         state->recovering = false;
         state->no_vote_before_term = 0;
@@ -296,19 +296,19 @@ enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state 
     if (!state->recovering && state->term >= state->no_vote_before_term) state->no_vote_before_term = 0;
     struct private_key none = {{0}};
     if (memcmp(&state->key, &none, sizeof none) == 0) {
-        loop_entropy(bootstrap->ports->loop, &state->key, sizeof state->key);
+        loop_entropy(startup->ports->loop, &state->key, sizeof state->key);
     }
     if (state->cluster_id != 0 && state->members.count == 0) { /* this node founds a cluster alone */
-        membership_note_founders(&config->members, state);
+        membership_note_initial_members(&config->members, state);
         state->members.release = member_config_release(config);
-        membership_set_initial_policy(config, bootstrap->ports->keys, &state->members);
-        state->members.items[0].key = bootstrap->ports->keys->public_of(&state->key);
+        membership_set_initial_policy(config, startup->ports->keys, &state->members);
+        state->members.items[0].key = startup->ports->keys->public_of(&state->key);
     }
-    look_for_copy(bootstrap, state);
+    look_for_copy(startup, state);
     state->stopped = false;
-    lives_begin(state, (uint64_t)(loop_wall_clock(bootstrap->ports->loop) / TIME_NS_PER_S), random_number(bootstrap));
+    lives_begin(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S), random_number(startup));
     state->incarnation = life_mark_forced(state->incarnation, forced);
-    return state_file_save_now(bootstrap->state_file, state, text);
+    return state_file_save_now(startup->state_file, state, text);
 }
 
 /* ---- snapshot and log ---- */
@@ -323,19 +323,19 @@ static void take_commit(void *user, raft_index commit, uint64_t file_bytes)
     replog_recover_commit(user, commit, file_bytes);
 }
 
-static struct replog *new_log(const struct bootstrap *bootstrap, const struct raft_state *state)
+static struct replog *new_log(const struct startup *startup, const struct raft_state *state)
 {
-    const struct member_config *config = bootstrap->config;
+    const struct member_config *config = startup->config;
     struct replog_config *settings = mem_alloc_zero(sizeof *settings);
     struct raft_config *raft = &settings->raft;
     raft->self = state->member;
-    raft->members = bootstrap->members;
+    raft->members = startup->members;
     raft->witness = member_config_self(config)->witness;
     raft->election_timeout = config->election_timeout;
     raft->heartbeat_interval = config->heartbeat_interval;
     raft->quick_start = true;
     raft->listen_time = config->election_timeout;
-    raft->seed = random_number(bootstrap);
+    raft->seed = random_number(startup);
     raft->append_bytes_max = config->append_bytes_max;
     raft->inflight_bytes_max = config->inflight_bytes_max;
     raft->cache_bytes_max = config->cache_bytes_max;
@@ -359,47 +359,47 @@ static struct replog *new_log(const struct bootstrap *bootstrap, const struct ra
     settings->requests_max = REPLOG_REQUESTS_LIMIT;
     settings->request_timeout = config->request_timeout;
     settings->forward_timeout = config->forward_timeout;
-    struct replog *replog = replog_new(settings, bootstrap->functions, bootstrap->machine, bootstrap->ports->logger);
+    struct replog *replog = replog_new(settings, startup->functions, startup->machine, startup->ports->logger);
     mem_free(settings);
     return replog;
 }
 
 /* Returns true if a damaged snapshot held entries that the log doesn't have. A member that is alone never got a
    snapshot from a leader, so its log reaches at least as far as its snapshot. */
-static bool lost_with_snapshot(const struct bootstrap *bootstrap, const struct raft_state *state,
+static bool lost_with_snapshot(const struct startup *startup, const struct raft_state *state,
                                const struct log_scan_result *scan)
 {
-    const struct snapshot_lost *lost = snapshot_handler_lost(bootstrap->snapshots);
-    if (!lost->any || is_alone(bootstrap, state)) return false;
+    const struct snapshot_lost *lost = snapshot_handler_lost(startup->snapshots);
+    if (!lost->any || is_alone(startup, state)) return false;
     return !lost->extent_known || life_reaches_further(lost->term, lost->index, scan->last_term, scan->last_index);
 }
 
 /* Notes that the log is uncertain, before anything may be written over the evidence. */
-static enum error note_uncertain(const struct bootstrap *bootstrap, struct raft_state *state, struct replog *replog,
+static enum error note_uncertain(const struct startup *startup, struct raft_state *state, struct replog *replog,
                                  const struct log_scan_result *scan, char text[static ERROR_TEXT_BYTES])
 {
-    struct logger *logger = bootstrap->ports->logger;
-    const struct snapshot_lost *lost = snapshot_handler_lost(bootstrap->snapshots);
-    bool damaged = scan->outcome == LOG_UNCERTAIN, shorter = lost_with_snapshot(bootstrap, state, scan);
-    if (!damaged && !shorter && !state->recovering) return ERR_OK;
-    if (is_alone(bootstrap, state) && !damaged) {
+    struct logger *logger = startup->ports->logger;
+    const struct snapshot_lost *lost = snapshot_handler_lost(startup->snapshots);
+    bool corrupt = scan->outcome == LOG_UNCERTAIN, shorter = lost_with_snapshot(startup, state, scan);
+    if (!corrupt && !shorter && !state->recovering) return ERR_OK;
+    if (is_alone(startup, state) && !corrupt) {
         snprintf(
             text, ERROR_TEXT_BYTES,
             "%s says that this member must catch up, but no other member votes: to continue with the existing data, "
             "start it with --force-start",
-            bootstrap->config->raft_state_file);
-        return ERR_DAMAGED;
+            startup->config->raft_state_file);
+        return ERR_CORRUPT_FILE;
     }
-    if (is_alone(bootstrap, state)) {
+    if (is_alone(startup, state)) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "the log is damaged (%s): entry %llu can't be read, and there is no other member to take it from",
-                 scan->damage, (unsigned long long)(scan->last_index + 1));
-        return ERR_DAMAGED;
+                 scan->corruption, (unsigned long long)(scan->last_index + 1));
+        return ERR_CORRUPT_FILE;
     }
-    if (bootstrap->config->force_start) {
+    if (startup->config->force_start) {
         logger_warn(logger, "voting without what was lost of the log, as the operator forced; writes may be lost",
-                    "last_index=%llu damage=\"%s\"", (unsigned long long)scan->last_index, scan->damage);
-        log_manager_note_recovered(bootstrap->log);
+                    "last_index=%llu damage=\"%s\"", (unsigned long long)scan->last_index, scan->corruption);
+        log_manager_note_recovered(startup->log);
         return ERR_OK;
     }
     /* If the member was already recovering before the restart, the extent of its old log isn't known any more. */
@@ -414,12 +414,12 @@ static enum error note_uncertain(const struct bootstrap *bootstrap, struct raft_
         }
     }
     replog_set_recovering(replog, &uncertainty);
-    if (damaged) MARK(LOG_UNCERTAIN);
-    if (damaged) {
-        count_found(bootstrap, DAMAGED_LOG);
+    if (corrupt) PROBE(LOG_UNCERTAIN);
+    if (corrupt) {
+        count_found(startup, CORRUPT_LOG);
         logger_error(logger, "the log is damaged; taking what is missing from the other members",
                      "from_index=%llu known_last_index=%llu damage=\"%s\"", (unsigned long long)(scan->last_index + 1),
-                     (unsigned long long)scan->known_last_index, scan->damage);
+                     (unsigned long long)scan->known_last_index, scan->corruption);
     } else if (shorter) {
         logger_error(logger,
                      "the damaged snapshot held more than the log; taking what is missing from the other members",
@@ -431,21 +431,21 @@ static enum error note_uncertain(const struct bootstrap *bootstrap, struct raft_
     }
     if (state->recovering) return ERR_OK;
     state->recovering = true;
-    return state_file_save_now(bootstrap->state_file, state, text);
+    return state_file_save_now(startup->state_file, state, text);
 }
 
-enum error bootstrap_log(const struct bootstrap *bootstrap, struct raft_state *state, struct replog **out,
-                         char text[static ERROR_TEXT_BYTES])
+enum error startup_recover_log(const struct startup *startup, struct raft_state *state, struct replog **out,
+                               char text[static ERROR_TEXT_BYTES])
 {
-    struct logger *logger = bootstrap->ports->logger;
-    struct replog *replog = new_log(bootstrap, state);
+    struct logger *logger = startup->ports->logger;
+    struct replog *replog = new_log(startup, state);
     struct snapshot_metadata snapshot;
-    enum error error = snapshot_handler_recover(bootstrap->snapshots, replog, &snapshot, text);
-    if (error == ERR_DAMAGED && !is_alone(bootstrap, state)) {
-        MARK(SNAPSHOT_DAMAGED);
+    enum error error = snapshot_handler_recover(startup->snapshots, replog, &snapshot, text);
+    if (error == ERR_CORRUPT_FILE && !is_alone(startup, state)) {
+        PROBE(SNAPSHOT_CORRUPT);
         /* The log then lacks its beginning. So it is uncertain from there on, and a peer sends its snapshot. */
         logger_error(logger, "the snapshot is damaged; taking the state from the other members", "damage=\"%s\"", text);
-        count_found(bootstrap, DAMAGED_SNAPSHOT);
+        count_found(startup, CORRUPT_SNAPSHOT);
         error = ERR_OK;
         snapshot = (struct snapshot_metadata){0};
     }
@@ -458,20 +458,20 @@ enum error bootstrap_log(const struct bootstrap *bootstrap, struct raft_state *s
         struct replog_status status;
         replog_status(replog, &status);
         struct log_manager_sink sink = {.entry = take_entry, .commit = take_commit};
-        error = log_manager_recover(bootstrap->log, state->log_id, state->term == 0, status.raft.last_index,
+        error = log_manager_recover(startup->log, state->log_id, state->term == 0, status.raft.last_index,
                                     status.raft.last_term, replog_applied_chain(replog), &sink, replog, &scan, text);
     }
     if (error == ERR_OK && scan.outcome == LOG_TORN && scan.gap.segment_number != 0) {
         logger_warn(logger, "these files were copied while the node ran: it continues where the copy has a gap",
-                    "last_index=%llu what=\"%s\"", (unsigned long long)scan.last_index, scan.damage);
+                    "last_index=%llu what=\"%s\"", (unsigned long long)scan.last_index, scan.corruption);
     } else if (error == ERR_OK && scan.outcome == LOG_TORN) {
-        MARK(LOG_TORN);
+        PROBE(LOG_TORN);
         logger_info(logger, "cut the torn end of the log", "last_index=%llu what=\"%s\"",
-                    (unsigned long long)scan.last_index, scan.damage);
+                    (unsigned long long)scan.last_index, scan.corruption);
     }
-    if (error == ERR_OK) error = note_uncertain(bootstrap, state, replog, &scan, text);
+    if (error == ERR_OK) error = note_uncertain(startup, state, replog, &scan, text);
     if (error != ERR_OK) {
-        advise_alone(bootstrap, state, error, text);
+        advise_alone(startup, state, error, text);
         replog_free(replog);
         return error;
     }

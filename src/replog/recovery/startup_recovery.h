@@ -13,14 +13,14 @@
 #include "replog/recovery/damage.h"
 #include "replog/snapshot/snapshot_handler.h"
 
-struct bootstrap {
-    struct member_config *config;        /* bootstrap_state clears spent one-time settings (forced_start.h) */
+struct startup {
+    struct member_config *config;        /* startup_recover_state clears spent one-time settings (forced_start.h) */
     const struct configuration *members; /* the members at the log's beginning, if no snapshot names them */
     const struct member_ports *ports;
     struct state_file *state_file;
     struct log_manager *log;
     struct snapshot_handler *snapshots;
-    struct damage_counts *damage; /* counts the damage that is found */
+    struct corruption_counts *corruption; /* counts the damage that is found */
     const struct replog_machine *functions;
     void *machine; /* the state machine of the new log */
 };
@@ -29,19 +29,19 @@ struct bootstrap {
  * Loads or creates the raft state, and counts the start (a new incarnation), durably. If the raft state is damaged, or
  * missing although there is a log or a snapshot, it is made again from the identity in the log's metadata, and the
  * member must catch up first. If the identity is lost, too, the member waits for a cluster that the others have founded
- * (founding_nonce 0). Errors: ERR_DAMAGED if both are lost and there are no other members (no file is changed);
+ * (founding_nonce 0). Errors: ERR_CORRUPT_FILE if both are lost and there are no other members (no file is changed);
  * ERR_CONFIG if the data don't fit the configuration, for example if they belong to another node; ERR_REMOVED if this
  * member has left its cluster; ERR_BAD_VERSION if member_config_fits rejects the cluster (no file is changed).
  */
-enum error bootstrap_state(const struct bootstrap *bootstrap, struct raft_state *state,
-                           char text[static ERROR_TEXT_BYTES]);
+enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
+                                 char text[static ERROR_TEXT_BYTES]);
 
 /*
  * Recovers snapshot and log into a new replog (out, owned by the caller) of the cluster `state->cluster_id`. If the log
- * is uncertain, the raft state says so, durably, before anything is written over the log. Returns ERR_DAMAGED if
+ * is uncertain, the raft state says so, durably, before anything is written over the log. Returns ERR_CORRUPT_FILE if
  * entries are lost and there is no other member to take them from.
  */
-enum error bootstrap_log(const struct bootstrap *bootstrap, struct raft_state *state, struct replog **out,
-                         char text[static ERROR_TEXT_BYTES]);
+enum error startup_recover_log(const struct startup *startup, struct raft_state *state, struct replog **out,
+                               char text[static ERROR_TEXT_BYTES]);
 
 #endif

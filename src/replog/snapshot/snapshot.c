@@ -97,7 +97,7 @@ struct snapshot_reader {
     bool ended;
     enum error error;
     struct snapshot_header header;
-    char damage[256];
+    char corruption[256];
 };
 
 struct snapshot_reader *snapshot_reader_new(void)
@@ -142,21 +142,21 @@ static const uint8_t *look_at(struct snapshot_reader *reader, size_t size)
 static enum error fail(struct snapshot_reader *reader, enum error error, const char *what)
 {
     reader->error = error;
-    text_format(reader->damage, sizeof reader->damage, "%s", what);
+    text_format(reader->corruption, sizeof reader->corruption, "%s", what);
     return error;
 }
 
-static enum error decode_header(struct bytes payload, struct snapshot_header *header, const char **damage)
+static enum error decode_header(struct bytes payload, struct snapshot_header *header, const char **corruption)
 {
     struct reader reader = reader_of(payload);
-    *damage = "this isn't a snapshot";
-    if (reader_u32(&reader) != SNAPSHOT_MAGIC) return ERR_DAMAGED;
+    *corruption = "this isn't a snapshot";
+    if (reader_u32(&reader) != SNAPSHOT_MAGIC) return ERR_CORRUPT_FILE;
     uint32_t version = reader_u32(&reader);
-    *damage = "the header is malformed";
-    if (reader.failed || version == 0) return ERR_DAMAGED;
-    *damage = "it was written by another version";
+    *corruption = "the header is malformed";
+    if (reader.failed || version == 0) return ERR_CORRUPT_FILE;
+    *corruption = "it was written by another version";
     if (version != SNAPSHOT_VERSION) return ERR_BAD_VERSION;
-    *damage = "the header is malformed";
+    *corruption = "the header is malformed";
     header->snapshot_id = reader_u64(&reader);
     header->cluster_id = reader_u64(&reader);
     header->index = reader_u64(&reader);
@@ -167,7 +167,7 @@ static enum error decode_header(struct bytes payload, struct snapshot_header *he
     header->floor = (int64_t)reader_u64(&reader);
     header->apply_hash = reader_u64(&reader);
     bool good = configuration_read(&reader, &header->members) && header->snapshot_id != 0;
-    return good && reader_left(&reader) == 0 ? ERR_OK : ERR_DAMAGED;
+    return good && reader_left(&reader) == 0 ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
 enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_chunk *out)
@@ -176,37 +176,38 @@ enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_
     if (reader->kept_done) buffer_clear(&reader->kept);
     reader->kept_done = false;
     if (reader->ended) {
-        return reader->fed.size == 0 ? ERR_NOT_READY : fail(reader, ERR_DAMAGED, "bytes follow the end");
+        return reader->fed.size == 0 ? ERR_NOT_READY : fail(reader, ERR_CORRUPT_FILE, "bytes follow the end");
     }
     const uint8_t *chunk = look_at(reader, SNAPSHOT_CHUNK_HEADER_BYTES);
     if (chunk == NULL) return ERR_NOT_READY;
     /* The header is checked before the payload has arrived, so that a damaged length can't make the reader collect
        memory. */
     uint32_t payload_bytes = get_u32(chunk + 4);
-    if (payload_bytes > SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX) return fail(reader, ERR_DAMAGED, "the chunk is too long");
-    if (get_u32(chunk + 8) != reader->chunk_count) return fail(reader, ERR_DAMAGED, "the chunk's number is wrong");
+    if (payload_bytes > SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
+        return fail(reader, ERR_CORRUPT_FILE, "the chunk is too long");
+    if (get_u32(chunk + 8) != reader->chunk_count) return fail(reader, ERR_CORRUPT_FILE, "the chunk's number is wrong");
     size_t chunk_bytes = SNAPSHOT_CHUNK_HEADER_BYTES + payload_bytes;
     chunk = look_at(reader, chunk_bytes);
     if (chunk == NULL) return ERR_NOT_READY;
     uint64_t check_id = reader->header_read ? reader->header.snapshot_id : 0;
     if (get_u32(chunk) != chunk_crc(check_id, chunk, payload_bytes)) {
-        return fail(reader, ERR_DAMAGED, "the chunk is damaged");
+        return fail(reader, ERR_CORRUPT_FILE, "the chunk is damaged");
     }
 
     uint8_t type = chunk[12];
     struct bytes payload = bytes_of(chunk + SNAPSHOT_CHUNK_HEADER_BYTES, payload_bytes);
     if ((type == SNAPSHOT_CHUNK_HEADER) == reader->header_read || type < reader->last_type) {
-        return fail(reader, ERR_DAMAGED, "the chunk is out of order");
+        return fail(reader, ERR_CORRUPT_FILE, "the chunk is out of order");
     }
     if (type == SNAPSHOT_CHUNK_HEADER) {
-        const char *damage;
-        enum error error = decode_header(payload, &reader->header, &damage);
-        if (error != ERR_OK) return fail(reader, error, damage);
+        const char *corruption;
+        enum error error = decode_header(payload, &reader->header, &corruption);
+        if (error != ERR_OK) return fail(reader, error, corruption);
         reader->header_read = true;
     } else if (type == SNAPSHOT_CHUNK_END) {
         if (payload.size != END_PAYLOAD_BYTES || get_u32(payload.data) != reader->chunk_count ||
             get_u32(payload.data + 4) != reader->digest) {
-            return fail(reader, ERR_DAMAGED, "the end doesn't match what came before");
+            return fail(reader, ERR_CORRUPT_FILE, "the end doesn't match what came before");
         }
         reader->ended = true;
     }
@@ -239,17 +240,17 @@ uint64_t snapshot_reader_offset(const struct snapshot_reader *reader)
     return reader->offset;
 }
 
-const char *snapshot_reader_damage(const struct snapshot_reader *reader)
+const char *snapshot_reader_corruption(const struct snapshot_reader *reader)
 {
-    return reader->damage;
+    return reader->corruption;
 }
 
 /* ---- Reading a damaged snapshot ---- */
 
 bool snapshot_header_decode(struct bytes payload, struct snapshot_header *out)
 {
-    const char *damage;
-    return decode_header(payload, out, &damage) == ERR_OK;
+    const char *corruption;
+    return decode_header(payload, out, &corruption) == ERR_OK;
 }
 
 bool snapshot_find_chunk(struct bytes bytes, uint64_t snapshot_id, uint32_t number_min, struct snapshot_chunk *out,
@@ -296,10 +297,10 @@ void snapshot_metadata_encode(const struct snapshot_metadata *metadata, uint64_t
 }
 
 enum error snapshot_metadata_decode(struct bytes file, struct snapshot_metadata *out, uint64_t *generation,
-                                    char *damage)
+                                    char *corruption)
 {
     struct slot_content content;
-    enum error error = slot_choose(SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION, file, &content, damage);
+    enum error error = slot_choose(SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION, file, &content, corruption);
     if (error != ERR_OK) return error;
     struct reader reader = reader_of(content.payload);
     out->epoch = reader_u64(&reader);
@@ -308,9 +309,9 @@ enum error snapshot_metadata_decode(struct bytes file, struct snapshot_metadata 
     out->size_bytes = reader_u64(&reader);
     out->snapshot_id = reader_u64(&reader);
     if (reader.failed || reader_left(&reader) != 0) {
-        text_format(damage, SLOT_DAMAGE_BYTES, "the snapshot's metadata at offset %zu make no sense",
+        text_format(corruption, SLOT_CORRUPTION_BYTES, "the snapshot's metadata at offset %zu make no sense",
                     (size_t)(content.payload.data - file.data));
-        return ERR_DAMAGED;
+        return ERR_CORRUPT_FILE;
     }
     *generation = content.generation;
     return ERR_OK;

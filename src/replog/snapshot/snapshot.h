@@ -113,9 +113,9 @@ struct snapshot_chunk {
 typedef bool snapshot_taker(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk);
 
 /*
- * Returns the next chunk and ERR_OK, or ERR_NOT_READY if more bytes are needed. Returns ERR_DAMAGED or ERR_BAD_VERSION,
+ * Returns the next chunk and ERR_OK, or ERR_NOT_READY if more bytes are needed. Returns ERR_CORRUPT_FILE or ERR_BAD_VERSION,
  * also from all later calls, if the file can't be read; snapshot_reader_offset then says where, and
- * snapshot_reader_damage what is wrong. The header chunk is already decoded: see snapshot_reader_header.
+ * snapshot_reader_corruption what is wrong. The header chunk is already decoded: see snapshot_reader_header.
  */
 enum error snapshot_reader_next(struct snapshot_reader *reader, struct snapshot_chunk *out);
 /* Returns the header, or NULL before the header chunk was returned. */
@@ -123,7 +123,7 @@ const struct snapshot_header *snapshot_reader_header(const struct snapshot_reade
 /* Returns true once the END chunk was returned, if nothing was fed after it. */
 bool snapshot_reader_complete(const struct snapshot_reader *reader);
 uint64_t snapshot_reader_offset(const struct snapshot_reader *reader);
-const char *snapshot_reader_damage(const struct snapshot_reader *reader);
+const char *snapshot_reader_corruption(const struct snapshot_reader *reader);
 
 /*
  * Finds the first good chunk in `bytes`, a part of a damaged file, whose number is at least `number_min`. `snapshot_id`
@@ -162,6 +162,6 @@ struct snapshot_metadata {
 
 void snapshot_metadata_encode(const struct snapshot_metadata *metadata, uint64_t generation, uint8_t *slot);
 enum error snapshot_metadata_decode(struct bytes file, struct snapshot_metadata *out, uint64_t *generation,
-                                    char *damage);
+                                    char *corruption);
 
 #endif

@@ -57,11 +57,11 @@ static void remove_run(struct disk_job *job, struct disk *disk)
 {
     struct snapshot_removal *removal = CONTAINER_OF(job, struct snapshot_removal, job);
     enum error error;
-    if (removal->size_bytes > REMOVE_BYTES && !removal->damaged) {
+    if (removal->size_bytes > REMOVE_BYTES && !removal->corrupt) {
         error = shorten(removal, disk);
         if (disk_outcome_take(&removal->outcome, error, disk) != ERR_NO_FILE) return;
     }
-    if (removal->damaged) {
+    if (removal->corrupt) {
         char *aside;
         error = disk_set_aside(disk, removal->path, "damaged", &aside);
         mem_free(aside);
@@ -111,7 +111,7 @@ static bool is_pinned(const struct snapshot_handler *handler, uint64_t epoch)
 
 enum error snapshot_handler_pin(struct snapshot_handler *handler, struct snapshot_pin *pin)
 {
-    if (handler->failed || handler->damaged || handler->current.epoch == 0) return ERR_NOT_READY;
+    if (handler->failed || handler->corrupt || handler->current.epoch == 0) return ERR_NOT_READY;
     pin->snapshot = handler->current;
     LIST_INSERT_HEAD(&handler->pins, pin, in_handler);
     return ERR_OK;
@@ -141,8 +141,8 @@ void snapshot_remove_old(struct snapshot_handler *handler)
                                          .directory = handler->config.directory,
                                          .path = snapshot_path(handler, old.epoch),
                                          .size_bytes = old.size_bytes,
-                                         .damaged = old.damaged};
-    if (old.damaged) logger_error(handler->config.logger, "snapshot is set aside", "file=%s", removal->path);
+                                         .corrupt = old.corrupt};
+    if (old.corrupt) logger_error(handler->config.logger, "snapshot is set aside", "file=%s", removal->path);
     disk_submit(handler->config.queue, &removal->job);
 }
 
@@ -156,11 +156,11 @@ void snapshot_set_current(struct snapshot_handler *handler, const struct snapsho
     const struct snapshot_metadata *old = &handler->current;
     if (old->epoch != 0) {
         add_old(handler,
-                (struct snapshot_old){.epoch = old->epoch, .size_bytes = old->size_bytes, .damaged = handler->damaged});
+                (struct snapshot_old){.epoch = old->epoch, .size_bytes = old->size_bytes, .corrupt = handler->corrupt});
     }
     handler->current = *metadata;
     handler->renewing = false;
-    handler->damaged = false;
+    handler->corrupt = false;
     logger_info(handler->config.logger, "snapshot counts", "epoch=%llu index=%llu bytes=%llu",
                 (unsigned long long)metadata->epoch, (unsigned long long)metadata->index,
                 (unsigned long long)metadata->size_bytes);

@@ -1,12 +1,12 @@
 /* snapshot_damage.c - what follows if the snapshot that counts is found damaged while the member serves. */
 #include "replog/snapshot/snapshot_handler_internal.h"
 
-void snapshot_handler_mark_bad(struct snapshot_handler *handler, uint64_t epoch, bool damaged)
+void snapshot_handler_mark_bad(struct snapshot_handler *handler, uint64_t epoch, bool corrupt)
 {
     if (handler->failed || epoch != handler->current.epoch || epoch == 0) return;
     handler->renewing = true;
-    if (!damaged) return;
-    handler->damaged = true;
+    if (!corrupt) return;
+    handler->corrupt = true;
     snapshot_senders_reject(handler);
 }
 

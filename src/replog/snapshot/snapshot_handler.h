@@ -77,7 +77,7 @@ void snapshot_handler_free(struct snapshot_handler *handler);
 /*
  * Loads the newest good snapshot into the replog at the start (load_begin … load_finish), synchronously and past the
  * page cache. Removes leftover *.tmp files and all other snapshots. *out is all zero if there is no snapshot.
- * Errors, with `text`: ERR_DAMAGED if the metadata name a snapshot and there is no good one (the text has file and
+ * Errors, with `text`: ERR_CORRUPT_FILE if the metadata name a snapshot and there is no good one (the text has file and
  * offset; the owner decides what to do), ERR_BAD_VERSION, ERR_IO.
  */
 enum error snapshot_handler_recover(struct snapshot_handler *handler, struct replog *replog,
@@ -130,7 +130,7 @@ void snapshot_handler_installed(struct snapshot_handler *handler, raft_term term
  * makes one at once. Until then the file stays where it is, since after a crash a damaged snapshot is worth as much as
  * a missing one. Then it is set aside. Has no effect if `epoch` isn't the current one's.
  */
-void snapshot_handler_mark_bad(struct snapshot_handler *handler, uint64_t epoch, bool damaged);
+void snapshot_handler_mark_bad(struct snapshot_handler *handler, uint64_t epoch, bool corrupt);
 /* Returns true if a new snapshot must be made for this reason. */
 bool snapshot_handler_renewing(const struct snapshot_handler *handler);
 const struct slot_file *snapshot_handler_metadata_file(const struct snapshot_handler *handler);

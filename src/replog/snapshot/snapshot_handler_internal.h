@@ -35,7 +35,7 @@ struct snapshot_task {
     enum snapshot_action action;
     char *path;
     const char *directory;
-    bool damaged;           /* SNAPSHOT_DISCARD sets the file aside */
+    bool corrupt;           /* SNAPSHOT_DISCARD sets the file aside */
     struct disk_file *file; /* open while the file is written */
     struct buffer data;
     uint64_t offset;      /* of the next read */
@@ -105,8 +105,8 @@ struct snapshot_sender {
     bool active;
     bool probing;           /* one chunk was sent to find out what the peer has */
     uint32_t asked_in_vain; /* how often a snapshot was asked for since the peer last answered or refused */
-    bool refused;           /* the peer refused: it has no room, is too old, or found the snapshot damaged twice */
-    uint64_t damaged_epoch; /* of the snapshot that the peer last found damaged; 0 if there is none */
+    bool rejected;          /* the peer refused: it has no room, is too old, or found the snapshot damaged twice */
+    uint64_t corrupt_epoch; /* of the snapshot that the peer last found damaged; 0 if there is none */
     raft_term term;
     struct snapshot_metadata snapshot;
     uint64_t acked, next;
@@ -125,7 +125,7 @@ struct snapshot_sender {
 struct snapshot_old {
     uint64_t epoch;
     uint64_t size_bytes;
-    bool damaged;
+    bool corrupt;
 };
 
 /* The old snapshot that is being removed. */
@@ -136,7 +136,7 @@ struct snapshot_removal {
     const char *directory;
     char *path;
     uint64_t size_bytes; /* bytes that are left of the file; 0 once it is gone */
-    bool damaged;        /* is set aside instead of removed */
+    bool corrupt;        /* is set aside instead of removed */
     struct disk_outcome outcome;
 };
 
@@ -149,7 +149,7 @@ struct snapshot_handler {
     struct snapshot_metadata current;
     struct snapshot_lost lost; /* the snapshot that was lost at the start */
     bool renewing;             /* a new snapshot must replace the current one */
-    bool damaged;              /* the current snapshot is damaged */
+    bool corrupt;              /* the current snapshot is damaged */
     uint64_t next_epoch;
     struct snapshot_make make;
     /* snapshot_receive_proceed, for snapshot_make.c, which is below it */

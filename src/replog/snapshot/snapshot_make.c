@@ -34,12 +34,12 @@ static void write_next(struct snapshot_handler *handler)
     snapshot_task_submit(&make->task, SNAPSHOT_WRITE);
 }
 
-static void give_up(struct snapshot_handler *handler, bool damaged, const char *text)
+static void give_up(struct snapshot_handler *handler, bool corrupt, const char *text)
 {
     struct snapshot_make *make = &handler->make;
     disk_text_copy(make->text, text);
     release_pin(make);
-    make->task.damaged = damaged;
+    make->task.corrupt = corrupt;
     make->state = MAKE_DISCARDING;
     snapshot_task_submit(&make->task, SNAPSHOT_DISCARD);
 }
@@ -65,7 +65,7 @@ static void check_slice(struct snapshot_handler *handler)
         make->state = MAKE_SAVING;
         snapshot_task_save_metadata(task, &make->metadata);
     } else {
-        const char *what = error == ERR_NOT_READY ? "it ends early" : snapshot_reader_damage(make->reader);
+        const char *what = error == ERR_NOT_READY ? "it ends early" : snapshot_reader_corruption(make->reader);
         disk_text_format(text, "%s: offset %llu: damaged when read back: %s", task->path,
                          (unsigned long long)snapshot_reader_offset(make->reader), what);
         logger_error(handler->config.logger, "snapshot is damaged", "cause=\"%s\"", text);

@@ -78,13 +78,13 @@ static void give_up(struct snapshot_handler *handler, enum error reason)
     snapshot_task_submit(&receive->task, SNAPSHOT_DISCARD);
 }
 
-static void give_up_damaged(struct snapshot_handler *handler, const char *what)
+static void give_up_corrupt(struct snapshot_handler *handler, const char *what)
 {
     struct snapshot_receive *receive = &handler->receive;
     logger_error(handler->config.logger, "received snapshot is damaged", "file=%s offset=%llu cause=\"%s\"",
                  receive->task.path,
                  (unsigned long long)(receive->reader != NULL ? snapshot_reader_offset(receive->reader) : 0), what);
-    give_up(handler, ERR_DAMAGED);
+    give_up(handler, ERR_CORRUPT_FILE);
 }
 
 /* Returns true if the file's header belongs to the snapshot that the messages announced. */
@@ -102,22 +102,22 @@ static bool check_incoming(struct snapshot_handler *handler, struct bytes bytes)
     enum error error;
     while ((error = snapshot_reader_next(receive->reader, &chunk)) == ERR_OK) {
         if (chunk.type == SNAPSHOT_CHUNK_HEADER && !header_fits(receive, snapshot_reader_header(receive->reader))) {
-            give_up_damaged(handler, "it is another snapshot than announced");
+            give_up_corrupt(handler, "it is another snapshot than announced");
             return false;
         }
     }
     if (error == ERR_BAD_VERSION) {
         logger_error(handler->config.logger, "the leader's snapshot is of another version", "cause=\"%s\"",
-                     snapshot_reader_damage(receive->reader));
+                     snapshot_reader_corruption(receive->reader));
         give_up(handler, ERR_BAD_VERSION);
         return false;
     }
     if (error != ERR_NOT_READY) {
-        give_up_damaged(handler, snapshot_reader_damage(receive->reader));
+        give_up_corrupt(handler, snapshot_reader_corruption(receive->reader));
         return false;
     }
     if (receive->accepted + bytes.size == receive->total && !snapshot_reader_complete(receive->reader)) {
-        give_up_damaged(handler, "it ends early");
+        give_up_corrupt(handler, "it ends early");
         return false;
     }
     return true;
@@ -155,7 +155,7 @@ static enum error load_chunk(struct snapshot_receive *receive, const struct snap
     if (chunk->type != SNAPSHOT_CHUNK_HEADER) return replog_load_chunk(receive->replog, chunk->type, chunk->payload);
 
     const struct snapshot_header *header = snapshot_reader_header(receive->reader);
-    if (!header_fits(receive, header)) return ERR_DAMAGED;
+    if (!header_fits(receive, header)) return ERR_CORRUPT_FILE;
     receive->metadata.index = header->index;
     receive->metadata.term = header->term;
     receive->metadata.snapshot_id = header->snapshot_id;
@@ -172,23 +172,23 @@ static void load_slice(struct snapshot_handler *handler)
     task->offset += task->slice_bytes;
     snapshot_reader_feed(receive->reader, bytes_of(task->slice, task->slice_bytes));
     struct snapshot_chunk chunk;
-    enum error error, refused = ERR_OK;
+    enum error error, rejected = ERR_OK;
     while ((error = snapshot_reader_next(receive->reader, &chunk)) == ERR_OK) {
-        refused = load_chunk(receive, &chunk);
-        if (refused != ERR_OK) break;
+        rejected = load_chunk(receive, &chunk);
+        if (rejected != ERR_OK) break;
     }
-    if (refused != ERR_OK) {
+    if (rejected != ERR_OK) {
         logger_error(handler->config.logger, "received snapshot can't be loaded", "file=%s offset=%llu error=%s",
-                     task->path, (unsigned long long)chunk.offset, error_code(refused));
-        give_up(handler, refused);
+                     task->path, (unsigned long long)chunk.offset, error_code(rejected));
+        give_up(handler, rejected);
     } else if (error == ERR_BAD_VERSION) {
         give_up(handler, ERR_BAD_VERSION);
     } else if (error != ERR_NOT_READY) {
-        give_up_damaged(handler, snapshot_reader_damage(receive->reader));
+        give_up_corrupt(handler, snapshot_reader_corruption(receive->reader));
     } else if (task->slice_bytes == SNAPSHOT_SLICE_BYTES) {
         snapshot_task_submit(task, SNAPSHOT_READ);
     } else if (!snapshot_reader_complete(receive->reader) || task->offset != receive->total) {
-        give_up_damaged(handler, "it ends early");
+        give_up_corrupt(handler, "it ends early");
     } else {
         receive->metadata.size_bytes = receive->total;
         receive->state = RECEIVE_SAVING;
@@ -211,7 +211,7 @@ static void receive_done(struct snapshot_handler *handler)
     }
     if (error != ERR_OK && receive->state == RECEIVE_LOADING) {
         logger_error(handler->config.logger, "snapshot can't be read back", "cause=\"%s\"", task->outcome.text);
-        give_up(handler, ERR_DAMAGED);
+        give_up(handler, ERR_CORRUPT_FILE);
         return;
     }
     if (error != ERR_OK) {

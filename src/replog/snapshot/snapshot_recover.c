@@ -54,7 +54,7 @@ static enum error load_chunks(struct replog *replog, struct snapshot_reader *rea
             error = replog_load_chunk(replog, chunk.type, chunk.payload);
         } else if (expected != NULL && (header->index != expected->index || header->term != expected->term ||
                                         header->snapshot_id != expected->snapshot_id)) {
-            error = ERR_DAMAGED;
+            error = ERR_CORRUPT_FILE;
         } else {
             *begun = true;
             error = replog_load_begin(replog, header);
@@ -67,7 +67,7 @@ static enum error load_chunks(struct replog *replog, struct snapshot_reader *rea
     }
     if (error == ERR_NOT_READY) return ERR_OK;
     disk_text_format(text, "%s: offset %llu: %s", path, (unsigned long long)snapshot_reader_offset(reader),
-                     snapshot_reader_damage(reader));
+                     snapshot_reader_corruption(reader));
     return error;
 }
 
@@ -98,18 +98,18 @@ static enum error load_file(struct snapshot_handler *handler, struct replog *rep
             offset += got;
             snapshot_reader_feed(reader, bytes_of(slice, got));
             error = load_chunks(replog, reader, &begun, expected, path, text);
-            if (error == ERR_DAMAGED && unreadable.bytes > 0) {
+            if (error == ERR_CORRUPT_FILE && unreadable.bytes > 0) {
                 disk_text_format(text, "%s: offset %llu can't be read (%.200s)", path,
                                  (unsigned long long)unreadable.first_offset, unreadable.text);
             }
         }
         disk_close(disk, file);
     }
-    if (error == ERR_IO) error = ERR_DAMAGED; /* an unreadable file is as useless as a damaged one */
+    if (error == ERR_IO) error = ERR_CORRUPT_FILE; /* an unreadable file is as useless as a damaged one */
     if (error == ERR_OK &&
         (!snapshot_reader_complete(reader) || (expected != NULL && offset != expected->size_bytes))) {
         disk_text_format(text, "%s: offset %llu: the file ends early", path, (unsigned long long)offset);
-        error = ERR_DAMAGED;
+        error = ERR_CORRUPT_FILE;
     }
     if (error == ERR_OK) {
         const struct snapshot_header *header = snapshot_reader_header(reader);
@@ -163,10 +163,10 @@ static enum error load_metadata(struct snapshot_handler *handler, struct snapsho
     struct bytes content;
     enum error error = slot_file_load(&handler->metadata_file, handler->config.disk, data, &content, text);
     if (error == ERR_OK) {
-        char damage[256] = "";
+        char corruption[256] = "";
         uint64_t generation;
-        error = snapshot_metadata_decode(content, out, &generation, damage);
-        if (error != ERR_OK) disk_text_format(text, "%s: %s", handler->metadata_file.path, damage);
+        error = snapshot_metadata_decode(content, out, &generation, corruption);
+        if (error != ERR_OK) disk_text_format(text, "%s: %s", handler->metadata_file.path, corruption);
     }
     mem_free(data);
     return error;
@@ -185,8 +185,8 @@ static enum error set_aside(struct snapshot_handler *handler, uint64_t epoch, co
 }
 
 /* Removes what a crash left, and every snapshot except the one that counts. */
-static enum error clean_up(struct snapshot_handler *handler, const struct found *found, const bool *damaged,
-                           const char *damage)
+static enum error clean_up(struct snapshot_handler *handler, const struct found *found, const bool *corrupt,
+                           const char *corruption)
 {
     struct disk *disk = handler->config.disk;
     enum error error = ERR_OK;
@@ -203,8 +203,8 @@ static enum error clean_up(struct snapshot_handler *handler, const struct found 
         /* Somebody may have removed the metadata. If not, this snapshot wasn't finished, and the next one replaces it. */
         if (handler->current.epoch == 0 && found->epochs[i] > found->last_counted) continue;
         changed = true;
-        if (damaged[i]) {
-            error = set_aside(handler, found->epochs[i], damage);
+        if (corrupt[i]) {
+            error = set_aside(handler, found->epochs[i], corruption);
         } else {
             char *path = snapshot_path(handler, found->epochs[i]);
             error = disk_remove(disk, path);
@@ -218,8 +218,8 @@ static enum error clean_up(struct snapshot_handler *handler, const struct found 
 /* Loads the snapshot that the metadata name or, if it isn't good, the newest good one of the others. Returns ERR_OK
    with out->epoch 0 if none is good. */
 static enum error load_newest(struct snapshot_handler *handler, struct replog *replog, const struct found *found,
-                              const struct snapshot_metadata *named, bool *damaged, struct snapshot_metadata *out,
-                              char *damage)
+                              const struct snapshot_metadata *named, bool *corrupt, struct snapshot_metadata *out,
+                              char *corruption)
 {
     char text[ERROR_TEXT_BYTES];
     for (int others = named->epoch == 0; others <= 1; others++) {
@@ -227,36 +227,36 @@ static enum error load_newest(struct snapshot_handler *handler, struct replog *r
             if ((found->epochs[i] == named->epoch) == (others == 1)) continue;
             const struct snapshot_metadata *expected = others == 1 ? NULL : named;
             enum error error = load_file(handler, replog, found->epochs[i], expected, out, text);
-            if (error == ERR_DAMAGED && found->epochs[i] > found->last_counted) continue; /* it wasn't finished */
+            if (error == ERR_CORRUPT_FILE && found->epochs[i] > found->last_counted) continue; /* it wasn't finished */
             /* The file may be good, and only this read of it was wrong. */
-            if (error == ERR_DAMAGED) {
+            if (error == ERR_CORRUPT_FILE) {
                 logger_warn(handler->config.logger, "a snapshot seems to be damaged, reading it again", "cause=\"%s\"",
                             text);
                 error = load_file(handler, replog, found->epochs[i], expected, out, text);
             }
             if (error == ERR_OK) return ERR_OK;
             *out = (struct snapshot_metadata){0};
-            if (damage[0] == 0) disk_text_copy(damage, text);
-            if (error != ERR_DAMAGED) {
-                disk_text_copy(damage, text);
+            if (corruption[0] == 0) disk_text_copy(corruption, text);
+            if (error != ERR_CORRUPT_FILE) {
+                disk_text_copy(corruption, text);
                 return error;
             }
-            damaged[i] = true;
+            corrupt[i] = true;
         }
     }
     return ERR_OK;
 }
 
-static void note_lost(struct snapshot_handler *handler, const struct found *found, const bool *damaged,
+static void note_lost(struct snapshot_handler *handler, const struct found *found, const bool *corrupt,
                       enum error metadata_error, const struct snapshot_metadata *named)
 {
     uint64_t epoch = handler->current.epoch;
     if (metadata_error == ERR_OK) {
         handler->lost = (struct snapshot_lost){
             .any = epoch != named->epoch, .extent_known = true, .index = named->index, .term = named->term};
-    } else if (metadata_error == ERR_DAMAGED) {
+    } else if (metadata_error == ERR_CORRUPT_FILE) {
         handler->lost.any = epoch == 0;
-        for (uint32_t i = 0; i < found->epoch_count; i++) handler->lost.any |= damaged[i] && found->epochs[i] > epoch;
+        for (uint32_t i = 0; i < found->epoch_count; i++) handler->lost.any |= corrupt[i] && found->epochs[i] > epoch;
     }
 }
 
@@ -273,8 +273,8 @@ enum error snapshot_handler_recover(struct snapshot_handler *handler, struct rep
     text[0] = 0;
     struct found found = {0};
     struct snapshot_metadata named = {0};
-    bool *damaged = NULL;
-    char damage[ERROR_TEXT_BYTES] = "";
+    bool *corrupt = NULL;
+    char corruption[ERROR_TEXT_BYTES] = "";
 
     enum error error = disk_make_directory(disk, handler->config.directory);
     if (error == ERR_OK) error = disk_list(disk, handler->config.directory, found_visit, &found);
@@ -289,32 +289,32 @@ enum error snapshot_handler_recover(struct snapshot_handler *handler, struct rep
     }
     if (metadata_error == ERR_OK) {
         slot_file_warn(&handler->metadata_file, handler->config.logger, "snapshot metadata slot is damaged or older");
-    } else if (metadata_error == ERR_DAMAGED) {
+    } else if (metadata_error == ERR_CORRUPT_FILE) {
         logger_error(handler->config.logger, "snapshot metadata are damaged", "cause=\"%s\"", text);
-        disk_text_copy(damage, text);
+        disk_text_copy(corruption, text);
     }
-    found.last_counted = metadata_error == ERR_DAMAGED ? UINT64_MAX : named.epoch;
-    damaged = mem_alloc_zero(found.epoch_count + 1);
-    error = load_newest(handler, replog, &found, &named, damaged, &handler->current, damage);
-    note_lost(handler, &found, damaged, metadata_error, &named);
+    found.last_counted = metadata_error == ERR_CORRUPT_FILE ? UINT64_MAX : named.epoch;
+    corrupt = mem_alloc_zero(found.epoch_count + 1);
+    error = load_newest(handler, replog, &found, &named, corrupt, &handler->current, corruption);
+    note_lost(handler, &found, corrupt, metadata_error, &named);
     handler->next_epoch = (handler->current.epoch > named.epoch ? handler->current.epoch : named.epoch) + 1;
     if (error == ERR_OK && handler->current.epoch == 0 && metadata_error != ERR_NO_FILE) {
         /* A snapshot counted, and the log that it covers may be removed. So the owner must decide what to do. */
-        if (damage[0] == 0) {
-            disk_text_format(damage, "%s: names snapshot %016llx, which is missing", handler->metadata_file.path,
+        if (corruption[0] == 0) {
+            disk_text_format(corruption, "%s: names snapshot %016llx, which is missing", handler->metadata_file.path,
                              (unsigned long long)named.epoch);
         }
-        disk_text_copy(text, damage);
-        error = clean_up(handler, &found, damaged, damage);
+        disk_text_copy(text, corruption);
+        error = clean_up(handler, &found, corrupt, corruption);
         if (error != ERR_OK) {
             disk_text_copy(text, disk->error_text);
         } else {
-            error = ERR_DAMAGED;
+            error = ERR_CORRUPT_FILE;
         }
         goto out;
     }
     if (error != ERR_OK) {
-        disk_text_copy(text, damage);
+        disk_text_copy(text, corruption);
         goto out;
     }
     if (handler->current.epoch != 0) {
@@ -326,11 +326,11 @@ enum error snapshot_handler_recover(struct snapshot_handler *handler, struct rep
         error = make_durable(handler, &handler->current, saved, text);
         if (error != ERR_OK) goto out;
     }
-    error = clean_up(handler, &found, damaged, damage);
+    error = clean_up(handler, &found, corrupt, corruption);
     if (error != ERR_OK) disk_text_copy(text, disk->error_text);
     *out = handler->current;
 out:
     found_free(&found);
-    mem_free(damaged);
+    mem_free(corrupt);
     return error;
 }

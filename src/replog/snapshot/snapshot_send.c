@@ -1,6 +1,6 @@
 #include "base/check.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "replog/snapshot/snapshot_handler_internal.h"
 
 static struct snapshot_sender *find_sender(struct snapshot_handler *handler, member_id peer)
@@ -131,7 +131,7 @@ void snapshot_handler_send(struct snapshot_handler *handler, member_id peer, raf
         return;
     }
     /* A new snapshot is being made, and the peer will ask again. */
-    if (handler->damaged) return;
+    if (handler->corrupt) return;
     struct snapshot_sender *sender = find_sender(handler, peer);
     /* A transfer of an earlier term is stale: its receiver ignored the chunks that came after this member had stepped
        down. */
@@ -140,9 +140,9 @@ void snapshot_handler_send(struct snapshot_handler *handler, member_id peer, raf
         return;
     }
     /* The peer found this snapshot damaged twice, each time after it had arrived as a whole. */
-    if (sender != NULL && sender->refused && sender->damaged_epoch == handler->current.epoch) return;
+    if (sender != NULL && sender->rejected && sender->corrupt_epoch == handler->current.epoch) return;
     /* A peer that has no room, or can't read the snapshot, will probably refuse it at the next heartbeat, too. */
-    if (sender != NULL && sender->refused && ++sender->asked_in_vain < SNAPSHOT_SEND_ASKED_MAX) return;
+    if (sender != NULL && sender->rejected && ++sender->asked_in_vain < SNAPSHOT_SEND_ASKED_MAX) return;
     if (sender == NULL) sender = find_free_sender(handler);
     CHECK(sender != NULL); /* there are at most MEMBERS_MAX - 1 peers */
     sender->handler = handler;
@@ -155,7 +155,7 @@ void snapshot_handler_send(struct snapshot_handler *handler, member_id peer, raf
     sender->active = true;
     sender->probing = true;
     sender->asked_in_vain = 0;
-    sender->refused = false;
+    sender->rejected = false;
     logger_info(handler->config.logger, "snapshot is sent", "peer=%016llx index=%llu bytes=%llu",
                 (unsigned long long)peer, (unsigned long long)sender->snapshot.index,
                 (unsigned long long)sender->snapshot.size_bytes);
@@ -166,7 +166,7 @@ void snapshot_handler_peer_lost(struct snapshot_handler *handler, member_id peer
 {
     struct snapshot_sender *sender = peer == 0 ? NULL : find_sender(handler, peer);
     if (sender == NULL) return;
-    sender->refused = false;
+    sender->rejected = false;
     if (sender->active) sender_stop(sender);
 }
 
@@ -188,16 +188,17 @@ void snapshot_handler_peer_replied(struct snapshot_handler *handler, const struc
                     message->reason < ERROR_COUNT ? error_code((enum error)message->reason) : "unknown");
         bool current = sender->snapshot.epoch == handler->current.epoch;
         /* After damage, another try may help, but not a third one. */
-        bool is_first_damage = message->reason == ERR_DAMAGED && sender->damaged_epoch != sender->snapshot.epoch;
-        sender->refused = !is_first_damage;
-        sender->damaged_epoch = message->reason == ERR_DAMAGED ? sender->snapshot.epoch : 0;
+        bool is_first_corruption =
+            message->reason == ERR_CORRUPT_FILE && sender->corrupt_epoch != sender->snapshot.epoch;
+        sender->rejected = !is_first_corruption;
+        sender->corrupt_epoch = message->reason == ERR_CORRUPT_FILE ? sender->snapshot.epoch : 0;
         sender->asked_in_vain = 0;
         sender_end(sender, true);
-        if (message->reason == ERR_DAMAGED && current) handler->handler.suspect(handler->user);
+        if (message->reason == ERR_CORRUPT_FILE && current) handler->handler.suspect(handler->user);
         return;
     }
     sender->asked_in_vain = 0;
-    if (sender->probing && message->offset > sender->next) MARK(SNAPSHOT_TRANSFER_WENT_ON);
+    if (sender->probing && message->offset > sender->next) PROBE(SNAPSHOT_TRANSFER_WENT_ON);
     sender->probing = false;
     if (message->rejected || message->offset > sender->next) {
         sender->next = message->offset;

@@ -92,7 +92,7 @@ static enum error discard(struct snapshot_task *task, struct disk *disk)
 {
     close_file(task, disk);
     enum error error =
-        task->damaged ? disk_set_aside(disk, task->path, "damaged", &task->aside) : disk_remove(disk, task->path);
+        task->corrupt ? disk_set_aside(disk, task->path, "damaged", &task->aside) : disk_remove(disk, task->path);
     if (error == ERR_NO_FILE) return ERR_OK; /* the file may not exist, because the disk was full */
     return error == ERR_OK ? disk_sync_directory(disk, task->directory) : error;
 }

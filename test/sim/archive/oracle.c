@@ -32,7 +32,7 @@ struct ledger {
     bool is_restorable;
     bool has_lost_boundary;  /* an object was destroyed after a job had verified it, so older ones may expire in vain */
     struct change_head head; /* the highest change file; all zero after damage */
-    uint64_t checked_removal_count, damage_count;
+    uint64_t checked_removal_count, corruption_count;
 };
 
 /* The result of a restore. */
@@ -283,7 +283,7 @@ void oracle_note_misled(struct process *process)
     process->checked_revision = 0;
 }
 
-void oracle_note_damage(struct volume *volume, bool may_be_relied_on)
+void oracle_note_corruption(struct volume *volume, bool may_be_relied_on)
 {
     struct ledger *ledger = ledger_of(volume);
     drop_expired_claims(ledger);
@@ -298,7 +298,7 @@ void oracle_note_damage(struct volume *volume, bool may_be_relied_on)
     ledger->newest = kept > 0 ? ledger->claims[kept - 1] : (struct claim){0};
     ledger->is_restorable = kept > 0;
     ledger->head = (struct change_head){0};
-    ledger->damage_count++;
+    ledger->corruption_count++;
     ledger->has_lost_boundary |= may_be_relied_on;
 }
 
@@ -559,11 +559,11 @@ void oracle_restore_concurrently(void)
         restore(volume, &reader, (struct archive_moment){.revision = (store_revision)revision});
     } else {
         struct claim claim = ledger->claims[world_between(0, ledger->count - 1)];
-        uint64_t damage_count = ledger->damage_count;
+        uint64_t corruption_count = ledger->corruption_count;
         world_trace("reader", "restores revision %" PRIu64 " of timeline %" PRIu64, claim.revision, claim.timeline);
         struct restored restored = restore(volume, &reader, moment_of(&claim));
         bool is_excused = reader.failure_count > 0 || reader.blocked_count > READER_PAUSES_MAX ||
-                          ledger->damage_count != damage_count || !is_inside_keep(&claim);
+                          ledger->corruption_count != corruption_count || !is_inside_keep(&claim);
         if (is_excused || is_state_of(&restored, claim.cluster)) return;
         world_fail("kept", "revision %" PRIu64 " of timeline %" PRIu64 " isn't restored beside an archiver: %s",
                    claim.revision, claim.timeline, restored.problem);

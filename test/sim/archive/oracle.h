@@ -31,7 +31,7 @@ void oracle_note_clone(const struct volume *source, const struct volume *clone);
 void oracle_note_misled(struct process *process);
 /* Drops the claims that the simulator has just destroyed. Drops all if a job may rely on an object that it verified
    before. */
-void oracle_note_damage(struct volume *volume, bool may_be_relied_on);
+void oracle_note_corruption(struct volume *volume, bool may_be_relied_on);
 /* For volumes.on_create. */
 void oracle_note_create(struct volume *volume, const struct stored_object *object, uint64_t timeline_max);
 

@@ -34,7 +34,7 @@ enum fault {
     FAULT_OUTAGE,
     FAULT_FULL,
     FAULT_SWAP,
-    FAULT_DAMAGE,
+    FAULT_CORRUPTION,
     FAULT_STRAY,
     FAULT_COUNT
 };
@@ -232,7 +232,7 @@ static bool may_be_boundary(const struct stored_object *object)
     return false;
 }
 
-static void damage_volume(void)
+static void corruption_volume(void)
 {
     struct volume *volume = volumes.mounted;
     if (volume->count == 0) return;
@@ -261,7 +261,7 @@ static void damage_volume(void)
         volume_corrupt(volume, object);
     }
     volume->is_tampered = true;
-    oracle_note_damage(volume, may_be_relied_on);
+    oracle_note_corruption(volume, may_be_relied_on);
     for (struct host *host = hosts; host < hosts + HOST_COUNT; host++) {
         if (host->process != NULL) oracle_note_misled(host->process);
     }
@@ -340,8 +340,8 @@ static void inject_fault(enum fault fault)
     case FAULT_SWAP:
         swap_volume();
         break;
-    case FAULT_DAMAGE:
-        damage_volume();
+    case FAULT_CORRUPTION:
+        corruption_volume();
         break;
     case FAULT_STRAY:
         add_stray_object();
@@ -524,7 +524,7 @@ static void expect_repair(void)
     restart_all(10000 * world.interval_ms, 10000 * world.interval_ms);
     expect_recovery("after a restart");
     run_for(world_intervals_ms(0, 30));
-    for (uint64_t count = world_between(1, 4); count > 0; count--) damage_volume();
+    for (uint64_t count = world_between(1, 4); count > 0; count--) corruption_volume();
     expect_recovery("after the target was damaged");
 }
 

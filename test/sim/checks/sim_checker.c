@@ -118,8 +118,8 @@ static bool read_saved(const struct sim_checker *checker, unsigned node, raft_te
         memcpy(alone + (size_t)i * SLOT_BYTES, slots + (size_t)i * SLOT_BYTES, SLOT_BYTES);
         struct raft_state state;
         uint64_t generation;
-        char damage[SLOT_DAMAGE_BYTES];
-        if (raft_state_decode(bytes_of(alone, sizeof alone), &state, &generation, damage) != ERR_OK) continue;
+        char corruption[SLOT_CORRUPTION_BYTES];
+        if (raft_state_decode(bytes_of(alone, sizeof alone), &state, &generation, corruption) != ERR_OK) continue;
         if (generation >= oldest) continue;
         oldest = generation;
         *term = state.term;
@@ -152,7 +152,7 @@ static void check_votes(struct sim_checker *checker, unsigned leader, const stru
         raft_term term;
         member_id vote;
         /* A node that lost a write has less on its disk than it saved. */
-        bool excused = checker->nodes[node].state_damaged || checker->nodes[node].copied;
+        bool excused = checker->nodes[node].state_corrupt || checker->nodes[node].copied;
         if (excused || !read_saved(checker, node, &term, &vote)) {
             votes |= (unsigned)excused << node;
             at += (size_t)snprintf(where + at, sizeof where - at, " none");
@@ -226,7 +226,7 @@ static void check_replaced(struct sim_checker *checker, unsigned node, const str
     if (checked->unaware) return; /* it may have its older entries again */
     /* A recovering member that lost its entries, and possibly its term, may accept entries of a deposed leader for a
        while. */
-    if (raft->recovering && checked->damaged && checked->first_damaged != 0 && index >= checked->first_damaged) return;
+    if (raft->recovering && checked->corrupt && checked->first_corrupt != 0 && index >= checked->first_corrupt) return;
     /* If an entry was only in memory, it is lost with its life. An older entry may be on the disk in its place. */
     if (new_life && index > checked->proven_last) return;
     /* A member that hasn't heard of a later term may hold an entry that was committed in that term, but isn't counted
@@ -262,8 +262,8 @@ static void look_at_log(struct sim_checker *checker, unsigned node, const struct
     checked->chains = reach(checked->chains, &checked->chain_capacity, raft->last_index, sizeof *checked->chains);
     if (!new_life) check_shorter(checker, node, raft);
     raft_index index = raft->last_index, proven_last = checked->proven_last;
-    if (new_life && checked->damaged && proven_last > checked->had_before_damage)
-        checked->had_before_damage = proven_last;
+    if (new_life && checked->corrupt && proven_last > checked->had_before_corruption)
+        checked->had_before_corruption = proven_last;
     for (;; index--) {
         raft_term term;
         uint32_t chain;
@@ -313,8 +313,8 @@ static void check_quorum(struct sim_checker *checker, unsigned by)
         bool has = checked->proven_last >= checker->commit && chain_of(checked, checker->commit) == chain;
         /* The node acknowledged this entry, and the leader counted it. The keeper decides what may happen to the node's
            disk afterwards. */
-        bool taken = checked->damaged && checked->first_damaged != 0 && checker->commit >= checked->first_damaged &&
-                     checker->commit <= checked->had_before_damage;
+        bool taken = checked->corrupt && checked->first_corrupt != 0 && checker->commit >= checked->first_corrupt &&
+                     checker->commit <= checked->had_before_corruption;
         durable |= (unsigned)(has || taken || checked->copied) << node;
         at +=
             (size_t)snprintf(where + at, sizeof where - at, " %s%llu", has ? "" : "not ", number(checked->proven_last));
@@ -369,7 +369,7 @@ bool sim_checker_segment_begun(const struct sim_disk *disk, const char *path)
     uint8_t block[SIM_SECTOR_BYTES];
     struct log_file file;
     struct log_segment_header header;
-    if (!sim_damage_read_cached(disk, path, 0, block) || log_block_is_zero(block)) return false;
+    if (!sim_corruption_read_cached(disk, path, 0, block) || log_block_is_zero(block)) return false;
     if (!log_segment_name_parse(strrchr(path, '/') + 1, &file)) return true;
     return log_segment_header_decode(block, &header) != ERR_OK || header.file.number == file.number;
 }
@@ -399,11 +399,11 @@ static bool read_snapshot_metadata(const struct sim_checker *checker, const stru
                                    struct snapshot_metadata *metadata, char path[static SNAPSHOT_PATH_BYTES])
 {
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
-    char name[SNAPSHOT_NAME_BYTES], damage[SLOT_DAMAGE_BYTES];
+    char name[SNAPSHOT_NAME_BYTES], corruption[SLOT_CORRUPTION_BYTES];
     uint64_t generation;
     snprintf(path, SNAPSHOT_PATH_BYTES, "%s/metadata", checker->snapshot_directory);
     size_t size = sim_disk_read_durable(disk, path, 0, slots, sizeof slots);
-    if (snapshot_metadata_decode(bytes_of(slots, size), metadata, &generation, damage) != ERR_OK) return false;
+    if (snapshot_metadata_decode(bytes_of(slots, size), metadata, &generation, corruption) != ERR_OK) return false;
     snapshot_name(metadata->epoch, name);
     snprintf(path, SNAPSHOT_PATH_BYTES, "%s/%s", checker->snapshot_directory, name);
     return true;
@@ -412,7 +412,7 @@ static bool read_snapshot_metadata(const struct sim_checker *checker, const stru
 /* Checks contract rule 5 for the snapshot that the metadata on the device names. */
 static void check_snapshot(struct sim_checker *checker, unsigned node, raft_index index)
 {
-    if (checker->view.disk == NULL || checker->nodes[node].damaged || index == 0) return;
+    if (checker->view.disk == NULL || checker->nodes[node].corrupt || index == 0) return;
     const struct sim_disk *disk = checker->view.disk(checker->user, node);
     char path[SNAPSHOT_PATH_BYTES];
     struct snapshot_metadata metadata;
@@ -482,22 +482,22 @@ static void check_witness_files(struct sim_checker *checker, unsigned node, cons
     if (checked->syncs != disk->counters.syncs) {
         checked->syncs = disk->counters.syncs;
         uint8_t slots[SLOT_COUNT * SLOT_BYTES];
-        char path[SNAPSHOT_PATH_BYTES], damage[SLOT_DAMAGE_BYTES];
+        char path[SNAPSHOT_PATH_BYTES], corruption[SLOT_CORRUPTION_BYTES];
         struct raft_state state;
         struct snapshot_metadata kept;
         uint64_t generation;
         size_t size = sim_disk_read_durable(disk, checker->state_file, 0, slots, sizeof slots);
-        if (raft_state_decode(bytes_of(slots, size), &state, &generation, damage) == ERR_OK) {
+        if (raft_state_decode(bytes_of(slots, size), &state, &generation, corruption) == ERR_OK) {
             if (state.base.index > checked->base_index) check_base(checker, node, state.base);
             checked->base_index = state.base.index;
         }
         if (read_snapshot_metadata(checker, disk, &kept, path)) {
-            if (kept.snapshot_id != checked->kept_id && !checked->damaged) check_kept(checker, node, &kept, path);
+            if (kept.snapshot_id != checked->kept_id && !checked->corrupt) check_kept(checker, node, &kept, path);
             checked->kept_id = kept.snapshot_id;
             checked->kept_index = kept.index;
         }
     }
-    if (checked->damaged || raft->first_index <= MAX(checked->base_index, checked->kept_index) + 1) return;
+    if (checked->corrupt || raft->first_index <= MAX(checked->base_index, checked->kept_index) + 1) return;
     sim_checker_violated(checker, "node-%u, a witness, dropped entry %llu, but its base is %llu and its snapshot %llu",
                          node + 1, number(raft->first_index - 1), number(checked->base_index),
                          number(checked->kept_index));
@@ -595,12 +595,12 @@ static void check_restart(struct sim_checker *checker, unsigned node, const stru
     struct sim_checked_node *checked = &checker->nodes[node];
     /* A founder that comes late may find a cluster that a majority has founded already. Then it catches up first. */
     bool late = !checked->known && raft->last_index == 0;
-    if (raft->recovering && !late && !checked->was_recovering && !checked->damaged) {
+    if (raft->recovering && !late && !checked->was_recovering && !checked->corrupt) {
         sim_checker_violated(checker, "node-%u is recovering after a crash that can't have damaged anything", node + 1);
     }
     if (checked->known && raft->last_index < checked->last.durable_index) {
         bool excused =
-            checked->damaged && checked->first_damaged != 0 && raft->last_index + 1 >= checked->first_damaged;
+            checked->corrupt && checked->first_corrupt != 0 && raft->last_index + 1 >= checked->first_corrupt;
         if (refuted_by_snapshot(checker, node, raft->last_index)) {
             /* The crash came after the snapshot counted, but before the log was reset. */
         } else if (!excused) {
@@ -611,7 +611,7 @@ static void check_restart(struct sim_checker *checker, unsigned node, const stru
                                  number(raft->last_index + 1), number(checked->last.durable_index));
         }
     }
-    if (checked->has_saved && !checked->state_damaged) {
+    if (checked->has_saved && !checked->state_corrupt) {
         if (raft->term < checked->saved_term) {
             sim_checker_violated(checker, "node-%u was in term %llu, and is in term %llu after its restart", node + 1,
                                  number(checked->saved_term), number(raft->term));
@@ -626,8 +626,8 @@ static void check_restart(struct sim_checker *checker, unsigned node, const stru
     }
     if (checked->unaware) return;
     checked->was_recovering = false;
-    checked->damaged = false;
-    checked->state_damaged = false;
+    checked->corrupt = false;
+    checked->state_corrupt = false;
 }
 
 /* Checks that the read index that ended the recovery was confirmed after the restart. */
@@ -737,7 +737,7 @@ void sim_checker_look(struct sim_checker *checker, unsigned node)
         check_monotone(checker, node, &checked->last, raft);
     }
     bool new_life = checked->new_life;
-    bool has_reason = checked->damaged || checked->copied || checked->self == checked->wiped_self;
+    bool has_reason = checked->corrupt || checked->copied || checked->self == checked->wiped_self;
     if (!new_life && raft->recovering && !checked->last.recovering && !has_reason) {
         sim_checker_violated(checker, "node-%u says that it has forgotten something, and nothing happened to its disk",
                              node + 1);
@@ -811,12 +811,12 @@ void sim_checker_copied(struct sim_checker *checker, unsigned node, bool copied)
     checker->nodes[node].copied = copied;
 }
 
-void sim_checker_damaged(struct sim_checker *checker, unsigned node, raft_index first_lost, bool state)
+void sim_checker_corrupt(struct sim_checker *checker, unsigned node, raft_index first_lost, bool state)
 {
     struct sim_checked_node *checked = &checker->nodes[node];
-    if (first_lost != 0 && (checked->first_damaged == 0 || !checked->damaged || first_lost < checked->first_damaged)) {
-        checked->first_damaged = first_lost;
+    if (first_lost != 0 && (checked->first_corrupt == 0 || !checked->corrupt || first_lost < checked->first_corrupt)) {
+        checked->first_corrupt = first_lost;
     }
-    checked->damaged = true;
-    checked->state_damaged |= state;
+    checked->corrupt = true;
+    checked->state_corrupt |= state;
 }

@@ -22,7 +22,7 @@
  *     If there were only crashes, it is certain;
  *   - a node that has recovered has everything that was committed before it came back.
  *
- * A node whose disk was damaged is exempt from the last rule but one, as far as sim_checker_damaged says. If entries
+ * A node whose disk was damaged is exempt from the last rule but one, as far as sim_checker_corrupt says. If entries
  * that it had made durable are gone, it must know that (`recovering`).
  *
  * A quorum is computed from the members in the leader's log, not from the numbers of the nodes. A leader changes the
@@ -54,11 +54,12 @@ struct sim_checked_node {
     /* The member that this node was before its disk was wiped. It becomes that member again if an operator added the member,
        and it had no name yet. */
     member_id wiped_self;
-    bool damaged, state_damaged;
-    raft_index first_damaged;
-    raft_index had_before_damage; /* how far its log was durable before the damage, and may have been acknowledged */
-    bool copied;                  /* another process acknowledges in its name, or has done so */
-    bool unaware;                 /* its disk is an old one, and no other member has told it yet */
+    bool corrupt, state_corrupt;
+    raft_index first_corrupt;
+    raft_index
+        had_before_corruption; /* how far its log was durable before the damage, and may have been acknowledged */
+    bool copied;               /* another process acknowledges in its name, or has done so */
+    bool unaware;              /* its disk is an old one, and no other member has told it yet */
     bool owes; /* it was recovering: it must have the entries committed up to owed_index before it is certain */
     raft_index owed_index;
     struct raft_status last; /* from this life or the previous one */
@@ -152,7 +153,7 @@ void sim_checker_look(struct sim_checker *checker, unsigned node);
 /* Tells the checker that the node's disk was damaged. From its next start on, the node may lack entries from
    `first_lost` on (0: none), and also its term and vote if `state` is set. The exemption ends when the node has started
    without recovering. */
-void sim_checker_damaged(struct sim_checker *checker, unsigned node, raft_index first_lost, bool state);
+void sim_checker_corrupt(struct sim_checker *checker, unsigned node, raft_index first_lost, bool state);
 
 /* Makes the node another member from now on, with an empty disk. */
 void sim_checker_new_node(struct sim_checker *checker, unsigned node);

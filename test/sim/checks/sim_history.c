@@ -29,7 +29,7 @@ struct sim_operation *sim_history_answer(struct sim_history *history, uint32_t n
     struct sim_operation *operation = &history->operations[number];
     operation->outcome = outcome;
     operation->answered = ++history->moments;
-    operation->answered_time = now;
+    operation->responded_time = now;
     return operation;
 }
 
@@ -56,7 +56,7 @@ static void say_operation(struct sim_verdict *verdict, const struct sim_operatio
         if (operation->revision != 0) say(verdict, ", but revision %lld", (long long)operation->revision);
         return;
     }
-    say(verdict, ": at %.6f s", (double)operation->answered_time / 1e9);
+    say(verdict, ": at %.6f s", (double)operation->responded_time / 1e9);
     if (operation->outcome == SIM_NOTHING_DONE) {
         say(verdict, " nothing was done");
     } else if (operation->kind == SIM_GET && operation->value == 0) {
@@ -159,8 +159,8 @@ static void check_revisions(const struct sim_history *history, struct sim_verdic
 struct moment {
     const struct sim_operation *operation;
     uint64_t at;
-    struct moment *answer; /* for a sending: its answer, or NULL */
-    bool is_answer;
+    struct moment *response; /* for a sending: its answer, or NULL */
+    bool is_response;
     uint8_t alike;       /* enum alike */
     uint32_t alike_rank; /* position among the operations of the same `alike` */
     struct moment *previous, *next;
@@ -328,7 +328,7 @@ static int by_moment(const void *a, const void *b)
 static uint32_t list_moments(const struct sim_operation *const *operations, uint32_t count, struct moment *moments,
                              struct moment *head)
 {
-    uint32_t moment_count = 0, answers = 0, ranks[ALIKE_COUNT] = {0};
+    uint32_t moment_count = 0, responses = 0, ranks[ALIKE_COUNT] = {0};
     for (uint32_t i = 0; i < count; i++) {
         const struct sim_operation *operation = operations[i];
         bool open = operation->outcome == SIM_UNKNOWN && operation->revision == 0;
@@ -343,8 +343,8 @@ static uint32_t list_moments(const struct sim_operation *const *operations, uint
         if (open) continue;
         /* If an unanswered operation is known to have happened, it did so before the end. */
         uint64_t at = operation->outcome == SIM_UNKNOWN ? UINT64_MAX : operation->answered;
-        moments[moment_count++] = (struct moment){.operation = operation, .at = at, .is_answer = true};
-        answers++;
+        moments[moment_count++] = (struct moment){.operation = operation, .at = at, .is_response = true};
+        responses++;
     }
     qsort(moments, moment_count, sizeof *moments, by_moment);
     struct moment *last = head;
@@ -352,14 +352,14 @@ static uint32_t list_moments(const struct sim_operation *const *operations, uint
         last->next = &moments[i];
         moments[i].previous = last;
         last = &moments[i];
-        for (uint32_t j = i + 1; !moments[i].is_answer && j < moment_count; j++) {
+        for (uint32_t j = i + 1; !moments[i].is_response && j < moment_count; j++) {
             if (moments[j].operation == moments[i].operation) {
-                moments[i].answer = &moments[j];
+                moments[i].response = &moments[j];
                 break;
             }
         }
     }
-    return answers;
+    return responses;
 }
 
 enum search_result { SEARCH_FOUND, SEARCH_NONE, SEARCH_TOO_LONG };
@@ -379,13 +379,13 @@ static enum search_result search(const struct sim_operation *const *operations, 
     qsort(order, order_count, sizeof *order, by_revision);
     struct hash_set seen = {0};
     struct moment head = {0};
-    uint32_t answers_left = list_moments(operations, count, moments, &head);
+    uint32_t responses_left = list_moments(operations, count, moments, &head);
     struct register_state state = {.revision = 1};
     uint64_t set = 0;
     struct moment *at = head.next;
     enum search_result result = SEARCH_FOUND;
-    while (answers_left > 0) {
-        if (!at->is_answer) {
+    while (responses_left > 0) {
+        if (!at->is_response) {
             const struct sim_operation *operation = at->operation;
             struct register_state after = state;
             uint64_t after_set = set ^ random_mix(operation->sent);
@@ -403,9 +403,9 @@ static enum search_result search(const struct sim_operation *const *operations, 
                 known += has_place;
                 used[at->alike] += at->alike != ALIKE_NONE;
                 take_out(at);
-                if (at->answer != NULL) {
-                    take_out(at->answer);
-                    answers_left--;
+                if (at->response != NULL) {
+                    take_out(at->response);
+                    responses_left--;
                 }
                 at = head.next;
             } else {
@@ -426,9 +426,9 @@ static enum search_result search(const struct sim_operation *const *operations, 
                 set = step->before_set;
                 known = step->before_known;
                 used[at->alike] -= at->alike != ALIKE_NONE;
-                if (at->answer != NULL) {
-                    put_back(at->answer);
-                    answers_left++;
+                if (at->response != NULL) {
+                    put_back(at->response);
+                    responses_left++;
                 }
                 put_back(at);
                 chosen = at->operation->kind != SIM_GET;

@@ -44,7 +44,7 @@ struct sim_operation {
     store_revision mod_revision, create_revision; /* get: as in the answer; 0 if it didn't say */
     int64_t version;                              /* the same */
     uint64_t sent, answered; /* positions among all requests and answers, from 1; answered 0: no answer */
-    time_ns sent_time, answered_time;
+    time_ns sent_time, responded_time;
 };
 
 struct sim_history {

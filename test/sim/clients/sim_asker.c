@@ -21,14 +21,14 @@ struct sim_asker {
 };
 
 /* Sets the answer's `problem`, with the beginning of the received data. */
-__attribute__((format(printf, 3, 4))) static void complain(struct sim_asker *asker, struct sim_answer *answer,
+__attribute__((format(printf, 3, 4))) static void complain(struct sim_asker *asker, struct sim_response *response,
                                                            const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(asker->problem, sizeof asker->problem, format, arguments);
     va_end(arguments);
-    answer->problem = asker->problem;
+    response->problem = asker->problem;
 }
 
 static int shown(struct bytes text)
@@ -78,33 +78,33 @@ static struct bytes value_in(struct bytes body)
     return end != NULL ? bytes_of(at, (size_t)(end - at)) : bytes_of(NULL, 0);
 }
 
-static void read_rest(struct sim_asker *asker, struct bytes body, struct sim_answer *answer)
+static void read_rest(struct sim_asker *asker, struct bytes body, struct sim_response *response)
 {
     bool good;
     if (asker->kind == SIM_GET) {
-        answer->value = value_in(body);
-        good = answer->existed = answer->value.data != NULL;
+        response->value = value_in(body);
+        good = response->existed = response->value.data != NULL;
     } else {
-        answer->existed = asker->kind == SIM_DELETE && contains(body, "\"deleted\":true");
-        good = sim_asker_read_number(body, "\"revision\":", &answer->revision);
-        if (asker->kind == SIM_DELETE && !answer->existed) good = good && contains(body, "\"deleted\":false");
+        response->existed = asker->kind == SIM_DELETE && contains(body, "\"deleted\":true");
+        good = sim_asker_read_number(body, "\"revision\":", &response->revision);
+        if (asker->kind == SIM_DELETE && !response->existed) good = good && contains(body, "\"deleted\":false");
     }
-    if (!good) complain(asker, answer, "an answer can't be read: %.*s", shown(body), (const char *)body.data);
+    if (!good) complain(asker, response, "an answer can't be read: %.*s", shown(body), (const char *)body.data);
 }
 
-static void rest_answered(void *user, const struct sim_rest_answer *rest)
+static void rest_answered(void *user, const struct sim_rest_response *rest)
 {
     struct sim_asker *asker = user;
-    struct sim_answer answer = {.status = rest->status, .error = rest->error, .endpoint = rest->endpoint};
+    struct sim_response response = {.status = rest->status, .error = rest->error, .endpoint = rest->endpoint};
     if (asker->kind == SIM_GET && rest->error == ERR_NOT_FOUND) {
-        answer.outcome = SIM_DONE;
-    } else if (!sim_asker_outcome(rest->error, &answer.outcome)) {
-        complain(asker, &answer, "a client got status %d: %.*s", rest->status, shown(rest->body),
+        response.outcome = SIM_DONE;
+    } else if (!sim_asker_outcome(rest->error, &response.outcome)) {
+        complain(asker, &response, "a client got status %d: %.*s", rest->status, shown(rest->body),
                  (const char *)rest->body.data);
-    } else if (answer.outcome == SIM_DONE) {
-        read_rest(asker, rest->body, &answer);
+    } else if (response.outcome == SIM_DONE) {
+        read_rest(asker, rest->body, &response);
     }
-    asker->answered(asker->user, &answer);
+    asker->answered(asker->user, &response);
 }
 
 /* Quotes are the only characters in simulated keys and values that must be escaped. */
@@ -141,41 +141,41 @@ static void ask_rest(struct sim_asker *asker, const struct sim_question *questio
 
 /* ---- the etcd interface ---- */
 
-static void read_range(const Etcdserverpb__RangeResponse *range, struct sim_answer *answer)
+static void read_range(const Etcdserverpb__RangeResponse *range, struct sim_response *response)
 {
-    answer->existed = range->n_kvs > 0;
-    if (!answer->existed) return;
+    response->existed = range->n_kvs > 0;
+    if (!response->existed) return;
     const Mvccpb__KeyValue *found = range->kvs[0];
-    answer->value = proto_bytes(found->value);
-    answer->mod_revision = found->mod_revision;
-    answer->create_revision = found->create_revision;
-    answer->version = found->version;
+    response->value = proto_bytes(found->value);
+    response->mod_revision = found->mod_revision;
+    response->create_revision = found->create_revision;
+    response->version = found->version;
 }
 
 /* Returns the revision in the answer's header, or 0 if the answer is malformed. */
-static store_revision read_etcd(struct sim_asker *asker, const ProtobufCMessage *message, struct sim_answer *answer)
+static store_revision read_etcd(struct sim_asker *asker, const ProtobufCMessage *message, struct sim_response *response)
 {
     const Etcdserverpb__ResponseHeader *header;
     if (asker->kind == SIM_GET) {
         const Etcdserverpb__RangeResponse *range = (const Etcdserverpb__RangeResponse *)message;
-        read_range(range, answer);
+        read_range(range, response);
         header = range->header;
     } else if (asker->kind == SIM_DELETE) {
         const Etcdserverpb__DeleteRangeResponse *deleted = (const Etcdserverpb__DeleteRangeResponse *)message;
-        answer->existed = deleted->deleted > 0;
+        response->existed = deleted->deleted > 0;
         header = deleted->header;
     } else if (!asker->conditional) {
         header = ((const Etcdserverpb__PutResponse *)message)->header;
     } else {
         const Etcdserverpb__TxnResponse *txn = (const Etcdserverpb__TxnResponse *)message;
-        answer->condition_failed = !txn->succeeded;
+        response->condition_failed = !txn->succeeded;
         if (txn->n_responses != 1) return 0;
-        const Etcdserverpb__ResponseOp *response = txn->responses[0];
-        if (response->response_case != (txn->succeeded ? ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT
-                                                       : ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)) {
+        const Etcdserverpb__ResponseOp *op = txn->responses[0];
+        if (op->response_case != (txn->succeeded ? ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT
+                                                 : ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)) {
             return 0;
         }
-        if (!txn->succeeded) read_range(response->response_range, answer);
+        if (!txn->succeeded) read_range(op->response_range, response);
         header = txn->header;
     }
     return header != NULL ? header->revision : 0;
@@ -184,15 +184,16 @@ static store_revision read_etcd(struct sim_asker *asker, const ProtobufCMessage 
 static void etcd_answered(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
 {
     struct sim_asker *asker = user;
-    struct sim_answer answer = {.status = (int)outcome->status, .error = outcome->error, .endpoint = outcome->endpoint};
-    if (!sim_asker_outcome(outcome->error, &answer.outcome)) {
-        complain(asker, &answer, "a client got gRPC status %d: %.*s", (int)outcome->status, shown(outcome->text),
+    struct sim_response response = {
+        .status = (int)outcome->status, .error = outcome->error, .endpoint = outcome->endpoint};
+    if (!sim_asker_outcome(outcome->error, &response.outcome)) {
+        complain(asker, &response, "a client got gRPC status %d: %.*s", (int)outcome->status, shown(outcome->text),
                  (const char *)outcome->text.data);
-    } else if (answer.outcome == SIM_DONE) {
-        if (message != NULL) answer.revision = read_etcd(asker, message, &answer);
-        if (answer.revision <= 0) complain(asker, &answer, "an answer of the etcd interface can't be read");
+    } else if (response.outcome == SIM_DONE) {
+        if (message != NULL) response.revision = read_etcd(asker, message, &response);
+        if (response.revision <= 0) complain(asker, &response, "an answer of the etcd interface can't be read");
     }
-    asker->answered(asker->user, &answer);
+    asker->answered(asker->user, &response);
 }
 
 static void ask_etcd_for(struct sim_asker *asker, const struct sim_question *question, enum client_method method,

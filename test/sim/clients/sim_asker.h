@@ -21,7 +21,7 @@ struct sim_question {
     time_ns timeout;
 };
 
-struct sim_answer {
+struct sim_response {
     enum sim_operation_outcome outcome;
     bool condition_failed;                                  /* of a conditional put: the rest is the answer to a get */
     bool existed;                                           /* get, delete: the key existed */
@@ -35,7 +35,7 @@ struct sim_answer {
 };
 
 /* The callback may send the next request, but must not free the asker. */
-typedef void sim_answered(void *user, const struct sim_answer *answer);
+typedef void sim_answered(void *user, const struct sim_response *response);
 
 struct sim_asker;
 

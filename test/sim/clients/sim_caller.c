@@ -13,12 +13,12 @@ static void sim_caller_call_message(void *user, struct bytes message)
 static void sim_caller_call_closed(void *user, const struct client_outcome *outcome)
 {
     struct sim_call *call = user;
-    const ProtobufCMessage *answer = NULL;
+    const ProtobufCMessage *response = NULL;
     if (outcome->error == ERR_OK) {
         arena_reset(&call->arena);
-        answer = client_unpack(client_method_row(call->method)->answer, buffer_bytes(&call->message), &call->arena);
+        response = client_unpack(client_method_row(call->method)->response, buffer_bytes(&call->message), &call->arena);
     }
-    call->done(call->user, answer, outcome);
+    call->done(call->user, response, outcome);
 }
 
 static const struct client_handler call_handler = {.message = sim_caller_call_message,
@@ -62,7 +62,7 @@ static void plan_due(struct sim_event *event)
 
 static void sim_caller_timer(void *user)
 {
-    (void)user; /* turn_end does the work */
+    (void)user; /* iteration_end does the work */
 }
 
 static void sim_caller_turn_end(void *user)
@@ -71,7 +71,7 @@ static void sim_caller_turn_end(void *user)
     loop_set_timer(&caller->loop.loop, client_turn(caller->client));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_caller_timer, .turn_end = sim_caller_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_caller_timer, .iteration_end = sim_caller_turn_end};
 
 void sim_caller_init(struct sim_caller *caller, struct sim_world *world, struct sim_net *network, unsigned process,
                      const struct client_endpoint *endpoints, uint32_t endpoint_count,

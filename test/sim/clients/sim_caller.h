@@ -14,7 +14,7 @@
 
 /* `answer` has the method's answer type, and is valid until the callback returns. `answer` is NULL if the call failed,
    or if the answer can't be decoded (then the outcome is ERR_OK). The callback may start the next call. */
-typedef void sim_call_done(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome);
+typedef void sim_call_done(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome);
 
 /* All zeros before the first call. */
 struct sim_call {

@@ -73,19 +73,19 @@ static void renewal_message(void *user, struct bytes message)
     struct sim_holders *all = holder->all;
     if (holder->lease == 0 || holder->silent) return;
     arena_reset(&holder->arena);
-    const Etcdserverpb__LeaseKeepAliveResponse *answer = (const Etcdserverpb__LeaseKeepAliveResponse *)client_unpack(
-        client_method_row(ETCD_LEASE_KEEP_ALIVE)->answer, message, &holder->arena);
-    if (answer == NULL || holder->first_renewal == holder->next_renewal || (uint64_t)answer->id != holder->lease ||
-        (answer->ttl != 0 && answer->ttl != holder->ttl_s)) {
+    const Etcdserverpb__LeaseKeepAliveResponse *response = (const Etcdserverpb__LeaseKeepAliveResponse *)client_unpack(
+        client_method_row(ETCD_LEASE_KEEP_ALIVE)->response, message, &holder->arena);
+    if (response == NULL || holder->first_renewal == holder->next_renewal || (uint64_t)response->id != holder->lease ||
+        (response->ttl != 0 && response->ttl != holder->ttl_s)) {
         sim_checker_violated(all->checker, "the answer to a renewal of lease %016llx isn't one",
                              (unsigned long long)holder->lease);
         return;
     }
     time_ns asked_at = holder->renewals[holder->first_renewal++ % SIM_RENEWALS_MAX];
-    sim_world_fold(all->world, (uint64_t)answer->ttl);
+    sim_world_fold(all->world, (uint64_t)response->ttl);
     sim_world_note(all->world, holder->caller.process, "renewed lease %016llx, asked at %.6f s: TTL %lld",
-                   (unsigned long long)holder->lease, (double)asked_at / 1e9, (long long)answer->ttl);
-    if (answer->ttl != 0) {
+                   (unsigned long long)holder->lease, (double)asked_at / 1e9, (long long)response->ttl);
+    if (response->ttl != 0) {
         all->renewed++;
         protect(holder, asked_at);
     } else {
@@ -151,12 +151,12 @@ static void ask(struct sim_holder *holder, enum client_method method, const Prot
 /* Returns the outcome that the answer stands for. `expected` is an error that is allowed. Reports a violation if no
    server should refuse in this way. */
 static enum sim_operation_outcome outcome_of(struct sim_holder *holder, const char *what, enum error expected,
-                                             const ProtobufCMessage *answer, const struct client_outcome *outcome)
+                                             const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     enum sim_operation_outcome result;
     holder->asking = false;
     bool good = sim_asker_outcome(outcome->error, &result) || outcome->error == expected;
-    if (!good || (result == SIM_DONE && answer == NULL)) {
+    if (!good || (result == SIM_DONE && response == NULL)) {
         sim_checker_violated(holder->all->checker, "a client got gRPC status %d to %s: %.*s", (int)outcome->status,
                              what, (int)(outcome->text.size < 200 ? outcome->text.size : 200),
                              (const char *)outcome->text.data);
@@ -235,14 +235,14 @@ static void end_lease(struct sim_holder *holder)
 static void lease_answered(void *user, const ProtobufCMessage *message, const struct client_outcome *outcome)
 {
     struct sim_holder *holder = user;
-    const Etcdserverpb__LeaseGrantResponse *answer = (const Etcdserverpb__LeaseGrantResponse *)message;
-    if (outcome_of(holder, "a lease", ERR_OK, message, outcome) != SIM_DONE || answer == NULL) return;
+    const Etcdserverpb__LeaseGrantResponse *response = (const Etcdserverpb__LeaseGrantResponse *)message;
+    if (outcome_of(holder, "a lease", ERR_OK, message, outcome) != SIM_DONE || response == NULL) return;
     holder->all->granted++;
-    holder->lease = (uint64_t)answer->id;
-    holder->ttl_s = answer->ttl;
+    holder->lease = (uint64_t)response->id;
+    holder->ttl_s = response->ttl;
     holder->protected_until = 0;
     protect(holder, holder->asked_at);
-    uint64_t life_max = TTLS_HELD_MAX * (uint64_t)answer->ttl * TIME_NS_PER_S;
+    uint64_t life_max = TTLS_HELD_MAX * (uint64_t)response->ttl * TIME_NS_PER_S;
     holder->ends_at = holder->all->world->now + (time_ns)random_below(&holder->caller.random, life_max);
 }
 

@@ -87,10 +87,10 @@ bool sim_members_are_settled(const struct sim_members *members)
 
 /* ---- changes ---- */
 
-static void answered(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome)
+static void answered(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_members *members = user;
-    (void)answer;
+    (void)response;
     members->asking = false;
     sim_world_note(members->cluster->world, members->caller.process, "a change of the members: %s%.*s",
                    error_code(outcome->error), (int)outcome->text.size, (const char *)outcome->text.data);

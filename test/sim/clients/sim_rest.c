@@ -16,10 +16,10 @@ static void drop_connection(struct sim_rest *rest)
 
 static void finish(struct sim_rest *rest, enum error error, int status, struct bytes body)
 {
-    const struct sim_rest_answer answer = {error, status, body, &rest->endpoints.list[rest->endpoints.current]};
+    const struct sim_rest_response response = {error, status, body, &rest->endpoints.list[rest->endpoints.current]};
     sim_rest_done *done = rest->done;
     rest->done = NULL;
-    done(rest->user, &answer);
+    done(rest->user, &response);
 }
 
 static void send_request(struct sim_rest *rest)
@@ -50,15 +50,15 @@ static size_t number_at(const uint8_t *at)
 
 /* Returns the size of the answer's body, and sets *head to that of the rest. Returns SIZE_MAX if the answer isn't
    complete. A body in chunks keeps their lines. */
-static size_t body_bytes(struct bytes answer, size_t *head)
+static size_t body_bytes(struct bytes response, size_t *head)
 {
     static const char name[] = "\r\nContent-Length: ", last_chunk[] = "0\r\n\r\n";
-    const uint8_t *end = memmem(answer.data, answer.size, "\r\n\r\n", 4);
+    const uint8_t *end = memmem(response.data, response.size, "\r\n\r\n", 4);
     if (end == NULL) return SIZE_MAX;
-    CHECK(memcmp(answer.data, "HTTP/1.1 ", 9) == 0);
-    *head = (size_t)(end - answer.data) + 4;
-    size_t size = answer.size - *head;
-    const uint8_t *length = memmem(answer.data, *head, name, strlen(name));
+    CHECK(memcmp(response.data, "HTTP/1.1 ", 9) == 0);
+    *head = (size_t)(end - response.data) + 4;
+    size_t size = response.size - *head;
+    const uint8_t *length = memmem(response.data, *head, name, strlen(name));
     if (length != NULL) return size >= number_at(length + strlen(name)) ? size : SIZE_MAX;
     size_t last = strlen(last_chunk);
     return size >= last && memcmp(end + 4 + size - last, last_chunk, last) == 0 ? size : SIZE_MAX;
@@ -70,20 +70,20 @@ static void sim_rest_received(void *user, struct bytes bytes)
     size_t head, size;
     buffer_append(&rest->received, bytes.data, bytes.size);
     if (!rest->sent || (size = body_bytes(buffer_bytes(&rest->received), &head)) == SIZE_MAX) return;
-    struct buffer answer = rest->received, message = {0};
-    struct bytes body = bytes_of(answer.data + head, size);
-    int status = (int)number_at(answer.data + strlen("HTTP/1.1 "));
+    struct buffer response = rest->received, message = {0};
+    struct bytes body = bytes_of(response.data + head, size);
+    int status = (int)number_at(response.data + strlen("HTTP/1.1 "));
     enum error error = status == 200 ? ERR_OK : client_rest_error(body, &message);
     rest->received = (struct buffer){0};
     rest->sent = false;
-    if (memmem(answer.data, head, "\r\nConnection: close", 19) != NULL) drop_connection(rest);
+    if (memmem(response.data, head, "\r\nConnection: close", 19) != NULL) drop_connection(rest);
     /* A member that doesn't know the users yet ignores the password, and says that it is missing. */
     if (error_may_retry(error) || (error == ERR_ANONYMOUS && rest->authorization.size > 0)) {
         try_next(rest);
     } else {
         finish(rest, error, status, body);
     }
-    buffer_free(&answer);
+    buffer_free(&response);
     buffer_free(&message);
 }
 

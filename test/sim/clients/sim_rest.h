@@ -12,7 +12,7 @@
 #include "client/endpoints.h"
 #include "port/loop.h"
 
-struct sim_rest_answer {
+struct sim_rest_response {
     enum error error; /* ERR_NETWORK: nothing was done. ERR_TIMEOUT: the outcome is unknown */
     int status;       /* 0 if there is no answer */
     struct bytes body;
@@ -20,7 +20,7 @@ struct sim_rest_answer {
 };
 
 /* The callback may send the next request. */
-typedef void sim_rest_done(void *user, const struct sim_rest_answer *answer);
+typedef void sim_rest_done(void *user, const struct sim_rest_response *response);
 
 struct sim_rest {
     struct net *net;

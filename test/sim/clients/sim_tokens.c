@@ -1,6 +1,6 @@
 #include "test/sim/clients/sim_tokens.h"
 
-#include "base/mark.h"
+#include "base/probe.h"
 #include "codec/base64.h"
 #include "test/sim/ports/sim_keys.h"
 
@@ -60,7 +60,7 @@ static void choose_node(struct sim_tokens *tokens)
 
 /* ---- making it ---- */
 
-static void sim_tokens_responded(void *user, const struct sim_rest_answer *response)
+static void sim_tokens_responded(void *user, const struct sim_rest_response *response)
 {
     struct sim_tokens *tokens = user;
     sim_world_note(tokens->cluster->world, tokens->loop.process, "request for a join token: %d %.*s", response->status,
@@ -119,7 +119,7 @@ static void sim_tokens_poll(struct sim_event *event)
 
     node->awaits_token = false;
     if (!node->stay_down) {
-        MARK(OPERATOR_FOLLOWED_ADVICE);
+        PROBE(OPERATOR_FOLLOWED_ADVICE);
         sim_cluster_give_token(cluster, tokens->node, &tokens->key);
         sim_cluster_start(cluster, tokens->node);
     }
@@ -130,7 +130,7 @@ static void sim_tokens_poll(struct sim_event *event)
 
 static void sim_tokens_timer(void *user)
 {
-    (void)user; /* turn_end does the work */
+    (void)user; /* iteration_end does the work */
 }
 
 static void sim_tokens_turn_end(void *user)
@@ -139,7 +139,7 @@ static void sim_tokens_turn_end(void *user)
     loop_set_timer(&tokens->loop.loop, sim_rest_turn(&tokens->rest));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_tokens_timer, .turn_end = sim_tokens_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_tokens_timer, .iteration_end = sim_tokens_turn_end};
 
 void sim_tokens_init(struct sim_tokens *tokens, struct sim_keeper *keeper, unsigned process,
                      const struct client_endpoint *endpoints, uint32_t endpoint_count)

@@ -25,9 +25,9 @@ enum step {
     STEP_COUNT,
 };
 
-static void set_rights(struct sim_users *users, enum sim_rights rights)
+static void set_permissions(struct sim_users *users, enum sim_permissions permissions)
 {
-    users->rights = rights;
+    users->permissions = permissions;
     users->changes++;
 }
 
@@ -70,9 +70,9 @@ static void new_password(struct sim_users *users)
     client_set_user(users->visitor.client, "visitor", password);
 }
 
-static store_revision revision_of(const ProtobufCMessage *answer)
+static store_revision revision_of(const ProtobufCMessage *response)
 {
-    return ((const Etcdserverpb__AuthRoleDeleteResponse *)answer)->header->revision;
+    return ((const Etcdserverpb__AuthRoleDeleteResponse *)response)->header->revision;
 }
 
 /* Gives the visitor some time, with or without the permission. The visitor asks at once, before all members know of the
@@ -84,7 +84,7 @@ static void rest(struct sim_users *users)
     sim_caller_plan(&users->visitor, 0);
 }
 
-static void sim_users_answered(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome)
+static void sim_users_answered(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_users *users = user;
     enum step step = (enum step)users->step;
@@ -95,12 +95,12 @@ static void sim_users_answered(void *user, const ProtobufCMessage *answer, const
     if (reached) {
         users->step++;
         if (step == ENABLE) users->is_enabled = true;
-        if (step == GRANT_ROLE) set_rights(users, SIM_RIGHTS_HELD);
+        if (step == GRANT_ROLE) set_permissions(users, SIM_PERMISSIONS_HELD);
         if (step == GRANT_ROLE) users->granted++;
         if (step == GRANT_ROLE || step == DELETE_ROLE) rest(users);
-        if (step == DELETE_ROLE && outcome->error == ERR_OK && answer != NULL) {
-            users->gone_at = revision_of(answer);
-            set_rights(users, SIM_RIGHTS_GONE);
+        if (step == DELETE_ROLE && outcome->error == ERR_OK && response != NULL) {
+            users->gone_at = revision_of(response);
+            set_permissions(users, SIM_PERMISSIONS_GONE);
         }
         if (step == CHANGE_PASSWORD) new_password(users);
     } else if (step >= ADD_ROLE && step < DELETE_ROLE) {
@@ -194,11 +194,11 @@ static void take_step(struct sim_users *users)
         grant_permission(users, role);
         break;
     case GRANT_ROLE:
-        set_rights(users, SIM_RIGHTS_UNSURE);
+        set_permissions(users, SIM_PERMISSIONS_UNSURE);
         grant_role(users, "visitor", role);
         break;
     case DELETE_ROLE:
-        set_rights(users, SIM_RIGHTS_UNSURE);
+        set_permissions(users, SIM_PERMISSIONS_UNSURE);
         ask(users, ETCD_ROLE_DELETE, &delete.base);
         break;
     case WRITE:
@@ -222,7 +222,7 @@ static void sim_users_root_due(struct sim_caller *caller)
 
 /* ---- the visitor ---- */
 
-static bool is_refusal(const struct client_outcome *outcome)
+static bool is_rejection(const struct client_outcome *outcome)
 {
     return is_text(outcome, "etcdserver: permission denied");
 }
@@ -234,21 +234,21 @@ static void judge(struct sim_users *users, const struct client_outcome *outcome)
         users->allowed++;
         if (users->goes_too_far) {
             sim_checker_violated(users->checker, "a user read a range of which it may read only the beginning");
-        } else if (known && users->rights == SIM_RIGHTS_GONE) {
+        } else if (known && users->permissions == SIM_PERMISSIONS_GONE) {
             sim_checker_violated(users->checker, "a user used a right that was gone before it asked");
         }
-    } else if (is_refusal(outcome)) {
+    } else if (is_rejection(outcome)) {
         users->denied++;
-        if (known && users->rights == SIM_RIGHTS_HELD && !users->goes_too_far) {
+        if (known && users->permissions == SIM_PERMISSIONS_HELD && !users->goes_too_far) {
             sim_checker_violated(users->checker, "a user was denied what it had a right to");
         }
     }
 }
 
-static void sim_users_visited(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome)
+static void sim_users_visited(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_users *users = user;
-    (void)answer;
+    (void)response;
     users->visiting = false;
     sim_world_note(users->visitor.world, users->visitor.process, "the visitor: %s %.*s", error_code(outcome->error),
                    (int)outcome->text.size, (const char *)outcome->text.data);
@@ -257,7 +257,7 @@ static void sim_users_visited(void *user, const ProtobufCMessage *answer, const 
         return;
     }
     /* A denied permission would mean that the token was accepted. */
-    if (outcome->error == ERR_OK || is_refusal(outcome)) {
+    if (outcome->error == ERR_OK || is_rejection(outcome)) {
         sim_checker_violated(users->checker, "a token was taken that was made for an old password");
     }
     if (!is_text(outcome, "etcdserver: invalid auth token")) return; /* no node has checked the token yet */
@@ -281,13 +281,14 @@ static void sim_users_watch_message(void *user, struct bytes message)
 {
     struct sim_users *users = user;
     arena_reset(&users->arena);
-    const Etcdserverpb__WatchResponse *answer = (const Etcdserverpb__WatchResponse *)client_unpack(
-        client_method_row(ETCD_WATCH)->answer, message, &users->arena);
-    for (size_t i = 0; answer != NULL && i < answer->n_events; i++) {
-        if (users->rights != SIM_RIGHTS_GONE || answer->events[i]->kv->mod_revision <= users->gone_at) continue;
+    const Etcdserverpb__WatchResponse *response = (const Etcdserverpb__WatchResponse *)client_unpack(
+        client_method_row(ETCD_WATCH)->response, message, &users->arena);
+    for (size_t i = 0; response != NULL && i < response->n_events; i++) {
+        if (users->permissions != SIM_PERMISSIONS_GONE || response->events[i]->kv->mod_revision <= users->gone_at)
+            continue;
         sim_checker_violated(users->checker,
                              "a user was told of revision %lld, and its right to watch was gone at %lld",
-                             (long long)answer->events[i]->kv->mod_revision, (long long)users->gone_at);
+                             (long long)response->events[i]->kv->mod_revision, (long long)users->gone_at);
     }
 }
 
@@ -333,7 +334,7 @@ static void visit(struct sim_users *users)
     } else {
         put(users, &users->visitor, SIM_USERS_PREFIX "visitor", sim_users_visited);
     }
-    if (users->rights == SIM_RIGHTS_HELD && !users->has_old_token && random_chance(random, 100)) watch(users);
+    if (users->permissions == SIM_PERMISSIONS_HELD && !users->has_old_token && random_chance(random, 100)) watch(users);
 }
 
 static void sim_users_visitor_due(struct sim_caller *caller)

@@ -23,7 +23,7 @@
 #define SIM_USERS_PREFIX "users/"
 #define SIM_USERS_ROOT_PASSWORD "root's"
 
-enum sim_rights { SIM_RIGHTS_UNSURE, SIM_RIGHTS_HELD, SIM_RIGHTS_GONE };
+enum sim_permissions { SIM_PERMISSIONS_UNSURE, SIM_PERMISSIONS_HELD, SIM_PERMISSIONS_GONE };
 
 struct sim_users {
     struct sim_caller root, visitor;
@@ -35,9 +35,9 @@ struct sim_users {
     bool asking;
     unsigned password; /* number in the visitor's current password */
 
-    enum sim_rights rights; /* the visitor's permissions, as far as the administrator knows */
-    uint64_t changes;       /* number of changes of `rights` */
-    store_revision gone_at; /* the store's revision when the permission was removed */
+    enum sim_permissions permissions; /* the visitor's permissions, as far as the administrator knows */
+    uint64_t changes;                 /* number of changes of `rights` */
+    store_revision gone_at;           /* the store's revision when the permission was removed */
 
     bool visiting;      /* the visitor waits for an answer */
     uint64_t began_at;  /* value of `changes` when the visitor asked */

@@ -92,13 +92,13 @@ static void told_of_event(struct sim_watcher *watcher, const Mvccpb__Event *even
     watcher->at++;
 }
 
-static void told_of_events(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *answer)
+static void told_of_events(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
 {
-    store_revision last = answer->events[answer->n_events - 1]->kv->mod_revision;
-    for (size_t i = 0; i < answer->n_events; i++) told_of_event(watcher, answer->events[i]);
-    if (answer->fragment && watcher->fragments) return;
+    store_revision last = response->events[response->n_events - 1]->kv->mod_revision;
+    for (size_t i = 0; i < response->n_events; i++) told_of_event(watcher, response->events[i]);
+    if (response->fragment && watcher->fragments) return;
     const struct sim_change *change = next_wanted(watcher);
-    if (answer->fragment || answer->header->revision < last || (change != NULL && change->now.revision == last)) {
+    if (response->fragment || response->header->revision < last || (change != NULL && change->now.revision == last)) {
         sim_checker_violated(watcher->all->checker, "client-%u watches, and was told of a part of revision %lld",
                              number_of(watcher), (long long)last);
     }
@@ -131,19 +131,19 @@ static void stop_watching(struct sim_watcher *watcher)
     watcher->created = false;
 }
 
-static void told_of_end(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *answer)
+static void told_of_end(struct sim_watcher *watcher, const Etcdserverpb__WatchResponse *response)
 {
-    store_revision compacted = answer->compact_revision;
-    if (client_wants_token(client_cancel_reason(answer->cancel_reason))) {
+    store_revision compacted = response->compact_revision;
+    if (client_wants_token(client_cancel_reason(response->cancel_reason))) {
         /* The stream was opened before there were users. */
         client_renew_token(watcher->caller.client);
         stop_watching(watcher);
         return;
     }
     if (compacted <= watcher->next || compacted > watcher->all->changes->compacted) {
-        sim_checker_violated(watcher->all->checker,
-                             "client-%u watches from revision %lld on, and was cancelled (compacted: %lld): %s",
-                             number_of(watcher), (long long)watcher->next, (long long)compacted, answer->cancel_reason);
+        sim_checker_violated(
+            watcher->all->checker, "client-%u watches from revision %lld on, and was cancelled (compacted: %lld): %s",
+            number_of(watcher), (long long)watcher->next, (long long)compacted, response->cancel_reason);
     }
     watcher->all->cancelled++;
     watcher->created = watcher->asked = false;
@@ -155,28 +155,28 @@ static void sim_watchers_stream_message(void *user, struct bytes message)
     struct sim_watcher *watcher = user;
     struct sim_world *world = watcher->all->world;
     arena_reset(&watcher->arena);
-    const Etcdserverpb__WatchResponse *answer = (const Etcdserverpb__WatchResponse *)client_unpack(
-        client_method_row(ETCD_WATCH)->answer, message, &watcher->arena);
-    if (answer == NULL || answer->header == NULL || (!watcher->created && !answer->created)) {
+    const Etcdserverpb__WatchResponse *response = (const Etcdserverpb__WatchResponse *)client_unpack(
+        client_method_row(ETCD_WATCH)->response, message, &watcher->arena);
+    if (response == NULL || response->header == NULL || (!watcher->created && !response->created)) {
         sim_checker_violated(watcher->all->checker, "client-%u watches, and was told what makes no sense",
                              number_of(watcher));
         return;
     }
-    store_revision revision = answer->header->revision;
+    store_revision revision = response->header->revision;
     if (revision > watcher->seen) watcher->seen = revision;
     sim_world_note(world, watcher->caller.process, "watch: %zu events, revision %lld%s%s%s, compacted %lld",
-                   answer->n_events, (long long)revision, answer->created ? ", created" : "",
-                   answer->canceled ? ", canceled" : "", answer->fragment ? ", a fragment" : "",
-                   (long long)answer->compact_revision);
-    if (answer->created) {
+                   response->n_events, (long long)revision, response->created ? ", created" : "",
+                   response->canceled ? ", canceled" : "", response->fragment ? ", a fragment" : "",
+                   (long long)response->compact_revision);
+    if (response->created) {
         watcher->created = true;
         if (watcher->next == 0) goes_on_from(watcher, revision + 1);
     }
-    if (answer->canceled) {
-        told_of_end(watcher, answer);
-    } else if (answer->n_events > 0) {
-        told_of_events(watcher, answer);
-    } else if (!answer->created) {
+    if (response->canceled) {
+        told_of_end(watcher, response);
+    } else if (response->n_events > 0) {
+        told_of_events(watcher, response);
+    } else if (!response->created) {
         told_of_progress(watcher, revision);
     }
 }
@@ -292,13 +292,13 @@ static void listed(void *user, store_revision revision)
     watcher->lists = watcher->listing = false;
 }
 
-static void compaction_answered(void *user, const ProtobufCMessage *answer, const struct client_outcome *outcome)
+static void compaction_answered(void *user, const ProtobufCMessage *response, const struct client_outcome *outcome)
 {
     struct sim_watcher *watcher = user;
     enum sim_operation_outcome result;
     watcher->asking = false;
     sim_world_note(watcher->all->world, watcher->caller.process, "compaction: %s", error_code(outcome->error));
-    if (sim_asker_outcome(outcome->error, &result) && (result != SIM_DONE || answer != NULL)) return;
+    if (sim_asker_outcome(outcome->error, &result) && (result != SIM_DONE || response != NULL)) return;
     if (outcome->error == ERR_COMPACTED) return;
     sim_checker_violated(watcher->all->checker, "client-%u got gRPC status %d to a compaction: %.*s",
                          number_of(watcher), (int)outcome->status,

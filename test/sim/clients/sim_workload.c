@@ -139,25 +139,25 @@ static store_revision *last_write_of(struct sim_workload *workload, uint32_t key
 
 /* Copies the server's answer about a key to the history. */
 static void get_answered(struct sim_workload *workload, struct sim_operation *operation,
-                         const struct sim_answer *answer)
+                         const struct sim_response *response)
 {
     workload->gets_done++;
     operation->value = 0;
-    operation->revision = answer->revision;
-    operation->mod_revision = answer->mod_revision;
-    operation->create_revision = answer->create_revision;
-    operation->version = answer->version;
-    if (answer->existed && !sim_workload_read_value(answer->value, &operation->value)) {
+    operation->revision = response->revision;
+    operation->mod_revision = response->mod_revision;
+    operation->create_revision = response->create_revision;
+    operation->version = response->version;
+    if (response->existed && !sim_workload_read_value(response->value, &operation->value)) {
         violated(workload, "key %u has a value that nobody wrote: %.*s", operation->key,
-                 (int)(answer->value.size < 200 ? answer->value.size : 200), (const char *)answer->value.data);
+                 (int)(response->value.size < 200 ? response->value.size : 200), (const char *)response->value.data);
     }
-    if (answer->revision != 0) *last_write_of(workload, operation->key) = answer->mod_revision;
+    if (response->revision != 0) *last_write_of(workload, operation->key) = response->mod_revision;
 }
 
-static void done(struct sim_workload *workload, struct sim_operation *operation, const struct sim_answer *answer)
+static void done(struct sim_workload *workload, struct sim_operation *operation, const struct sim_response *response)
 {
-    if (answer->condition_failed) {
-        if (answer->mod_revision == operation->expected) {
+    if (response->condition_failed) {
+        if (response->mod_revision == operation->expected) {
             violated(workload, "the condition of a put of key %u held, last write %lld, and it wasn't done",
                      operation->key, (long long)operation->expected);
         }
@@ -166,43 +166,43 @@ static void done(struct sim_workload *workload, struct sim_operation *operation,
         workload->conditions_failed++;
     }
     if (operation->kind == SIM_GET) {
-        get_answered(workload, operation, answer);
+        get_answered(workload, operation, response);
         return;
     }
-    operation->revision = answer->revision;
-    operation->existed = answer->existed;
+    operation->revision = response->revision;
+    operation->existed = response->existed;
     if (operation->kind == SIM_PUT) {
         workload->puts_done++;
     } else {
         workload->deletes_done++;
     }
-    *last_write_of(workload, operation->key) = operation->kind == SIM_PUT ? answer->revision : 0;
+    *last_write_of(workload, operation->key) = operation->kind == SIM_PUT ? response->revision : 0;
 }
 
-static void sim_workload_answered(void *user, const struct sim_answer *answer)
+static void sim_workload_answered(void *user, const struct sim_response *response)
 {
     struct sim_client *client = user;
     struct sim_workload *workload = client->workload;
     struct sim_world *world = workload->world;
     client->busy = false;
     struct sim_operation *operation = &workload->history.operations[client->operation];
-    enum sim_operation_outcome outcome = answer->outcome;
-    if (answer->problem != NULL) violated(workload, "%s", answer->problem);
-    sim_world_fold(world, (uint64_t)outcome << 32 | (uint64_t)answer->status);
+    enum sim_operation_outcome outcome = response->outcome;
+    if (response->problem != NULL) violated(workload, "%s", response->problem);
+    sim_world_fold(world, (uint64_t)outcome << 32 | (uint64_t)response->status);
     if (outcome != SIM_UNKNOWN) {
         operation = sim_history_answer(&workload->history, client->operation, outcome, world->now);
     } else {
         workload->unknown++;
     }
     if (outcome == SIM_NOTHING_DONE) workload->nothing_done++;
-    if (outcome == SIM_DONE) done(workload, operation, answer);
+    if (outcome == SIM_DONE) done(workload, operation, response);
     static const char *const kinds[] = {"put", "get", "delete"};
     static const char *const outcomes[] = {"unknown", "done", "nothing done"};
     sim_world_note(world, SIM_NODES_MAX + client->number, "%s key %u value %llu: %s, revision %lld%s%s (%s, %d, %s)",
                    kinds[operation->kind], operation->key, (unsigned long long)operation->value, outcomes[outcome],
                    (long long)operation->revision, operation->existed ? " existed" : "",
-                   answer->condition_failed ? " instead of a put" : "", answer->endpoint->host, answer->status,
-                   error_code(answer->error));
+                   response->condition_failed ? " instead of a put" : "", response->endpoint->host, response->status,
+                   error_code(response->error));
     if (workload->phase == SIM_WORKLOAD_RUNNING) {
         schedule_next(client);
     } else if (workload->phase == SIM_WORKLOAD_READING) {
@@ -315,7 +315,7 @@ static void sim_workload_next_event(struct sim_event *event)
 
 static void sim_workload_timer(void *user)
 {
-    (void)user; /* turn_end does the work */
+    (void)user; /* iteration_end does the work */
 }
 
 static void sim_workload_turn_end(void *user)
@@ -324,7 +324,7 @@ static void sim_workload_turn_end(void *user)
     loop_set_timer(&client->loop.loop, sim_asker_turn(client->asker));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_workload_timer, .turn_end = sim_workload_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_workload_timer, .iteration_end = sim_workload_turn_end};
 
 void sim_workload_init(struct sim_workload *workload, struct sim_world *world, struct sim_net *network,
                        const struct sim_workload_options *options, const struct client_endpoint *endpoints,

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "base/mark.h"
 #include "base/mem.h"
+#include "base/probe.h"
 #include "base/version.h"
 #include "replog/cluster/membership.h"
 #include "replog/peers/peer_connections.h"
@@ -53,7 +53,7 @@ static bool has_informed_voter(const struct sim_attacker *attacker, unsigned vic
 {
     for (unsigned i = 0; i < attacker->cluster->node_count; i++) {
         struct replog_status other;
-        if (i == victim || (attacker->intercepted[victim] >> i & 1) || attacker->cluster->nodes[i].damaged) continue;
+        if (i == victim || (attacker->intercepted[victim] >> i & 1) || attacker->cluster->nodes[i].corrupt) continue;
         if (!sim_cluster_status(attacker->cluster, i, &other) || !configuration_is_voter(known, other.self)) continue;
         const struct configured_member *own = configuration_find(other.members, other.self);
         bool has_same_key = own != NULL && public_key_is(&own->key, &configuration_find(known, other.self)->key);
@@ -391,7 +391,7 @@ static void exploit_proofs(struct sim_attack *attack, const struct peer_authenti
     }
     struct replog_status victim;
     if (sim_cluster_status(attacker->cluster, attack->victim, &victim) && victim.members->policy == ADMISSION_ADDRESSES)
-        MARK(ATTACKER_MET_STALE_MEMBER);
+        PROBE(ATTACKER_MET_STALE_MEMBER);
     struct peer_authenticate response = honest_authenticate(attack);
     attack->was_at_address = true;
     if (chance(attacker, 300)) {
@@ -418,7 +418,7 @@ static void sim_attacker_connected(void *user)
         return;
     }
     if (attack->relays) {
-        MARK(ATTACKER_RELAYED);
+        PROBE(ATTACKER_RELAYED);
         if (chance(attack->attacker, 300))
             attack->relayed.proofs[PROOF_OF_MEMBER_KEY] = prove_own_key(attack, PROOF_OF_MEMBER_KEY);
         send_authenticate(attack, &attack->relayed);
@@ -502,7 +502,7 @@ static void sim_attacker_accepted(void *user, struct net_stream *stream, const c
     struct sim_attacker *attacker = user;
     unsigned victim = 0;
     while (strcmp(attacker->cluster->network->hosts[victim].name, peer) != 0) victim++;
-    MARK(ATTACKER_WAS_DIALED);
+    PROBE(ATTACKER_WAS_DIALED);
 
     struct sim_attack *attack = attack_new(attacker, victim);
     attack->stream = stream;

@@ -29,10 +29,10 @@ struct place {
 
 enum file_kind { FILE_OTHER, FILE_LOG, FILE_SLOTS, FILE_SNAPSHOT };
 
-const char *sim_damage_text(enum sim_damage kind)
+const char *sim_corruption_text(enum sim_corruption kind)
 {
 #define TEXT(name, text) text,
-    static const char *const texts[] = {SIM_DAMAGES(TEXT)};
+    static const char *const texts[] = {SIM_CORRUPTIONS(TEXT)};
 #undef TEXT
     return texts[kind];
 }
@@ -68,11 +68,11 @@ static bool device_state(const struct sim_disk *disk, struct raft_state *out)
 {
     uint8_t file[SLOT_COUNT * SLOT_BYTES];
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
-        if (!sim_damage_read(disk, STATE_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return false;
+        if (!sim_corruption_read(disk, STATE_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return false;
     }
-    return raft_state_decode(bytes_of(file, sizeof file), out, &generation, damage) == ERR_OK;
+    return raft_state_decode(bytes_of(file, sizeof file), out, &generation, corruption) == ERR_OK;
 }
 
 /* Returns the generation of a slot, or 0 if the slot is damaged. */
@@ -83,12 +83,12 @@ static uint64_t slot_generation(const struct sim_disk *disk, const char *path, u
                                         {SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION}};
     uint8_t bytes[SLOT_BYTES];
     for (uint64_t i = 0; i < SLOT_SECTORS; i++) {
-        if (!sim_damage_read(disk, path, slot * SLOT_SECTORS + i, bytes + i * SIM_SECTOR_BYTES)) return 0;
+        if (!sim_corruption_read(disk, path, slot * SLOT_SECTORS + i, bytes + i * SIM_SECTOR_BYTES)) return 0;
     }
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         struct slot_content content;
-        char damage[SLOT_DAMAGE_BYTES];
-        if (slot_choose(kinds[i][0], kinds[i][1], bytes_of(bytes, sizeof bytes), &content, damage) == ERR_OK) {
+        char corruption[SLOT_CORRUPTION_BYTES];
+        if (slot_choose(kinds[i][0], kinds[i][1], bytes_of(bytes, sizeof bytes), &content, corruption) == ERR_OK) {
             return content.generation;
         }
     }
@@ -109,13 +109,13 @@ static void look_for_later(void *user, const char *path)
     struct later_search *search = user;
     struct log_file file;
     if (search->found || !log_segment_name_parse(name_of(path), &file) || file.number < search->file.number) return;
-    uint64_t sectors = sim_damage_used_sectors(search->disk, path);
+    uint64_t sectors = sim_corruption_used_sectors(search->disk, path);
     uint64_t first =
         file.number == search->file.number ? search->sector + 1 : LOG_SEGMENT_HEADER_BYTES / LOG_BLOCK_BYTES;
     for (uint64_t sector = first; sector < sectors && !search->found; sector++) {
         uint8_t block[LOG_BLOCK_BYTES];
         struct log_block_header header;
-        sim_damage_read(search->disk, path, sector, block);
+        sim_corruption_read(search->disk, path, sector, block);
         if (block[0] == 0 && log_block_is_zero(block)) continue;
         enum log_block_state state = log_block_read(search->log_id, file, (uint32_t)sector, block, &header);
         search->found = state == LOG_BLOCK_GOOD && header.number == 0;
@@ -219,16 +219,16 @@ static raft_index snapshot_index(const struct sim_disk *disk)
     uint8_t file[SLOT_COUNT * SLOT_BYTES];
     struct snapshot_metadata metadata;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES], path[SIM_KEEPER_PATH_BYTES], name[SNAPSHOT_NAME_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES], path[SIM_KEEPER_PATH_BYTES], name[SNAPSHOT_NAME_BYTES];
     for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
-        if (!sim_damage_read(disk, SNAPSHOT_METADATA_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return 0;
+        if (!sim_corruption_read(disk, SNAPSHOT_METADATA_FILE, sector, file + sector * SIM_SECTOR_BYTES)) return 0;
     }
     if (memcmp(file, file + SLOT_BYTES, SLOT_BYTES) != 0) return 0; /* a save is under way */
     struct bytes bytes = bytes_of(file, sizeof file);
-    if (snapshot_metadata_decode(bytes, &metadata, &generation, damage) != ERR_OK) return 0;
+    if (snapshot_metadata_decode(bytes, &metadata, &generation, corruption) != ERR_OK) return 0;
     snapshot_name(metadata.epoch, name);
     snprintf(path, sizeof path, "%s%s", SNAPSHOT_DIRECTORY, name);
-    return sim_disk_file_is_durable(disk, path) && sim_damage_sectors(disk, path) > 0 ? metadata.index : 0;
+    return sim_disk_file_is_durable(disk, path) && sim_corruption_sectors(disk, path) > 0 ? metadata.index : 0;
 }
 
 /* Returns the last entry that a start doesn't read: the snapshot's last one, or a witness's base. */
@@ -246,11 +246,11 @@ static bool is_given_up(const struct sim_disk *disk, struct log_file file)
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
     struct log_metadata metadata;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     for (uint64_t sector = 0; sector < SLOT_COUNT * SLOT_SECTORS; sector++) {
-        if (!sim_damage_read(disk, LOG_METADATA_FILE, sector, slots + sector * SIM_SECTOR_BYTES)) return true;
+        if (!sim_corruption_read(disk, LOG_METADATA_FILE, sector, slots + sector * SIM_SECTOR_BYTES)) return true;
     }
-    return log_metadata_decode(bytes_of(slots, sizeof slots), &metadata, &generation, damage) != ERR_OK ||
+    return log_metadata_decode(bytes_of(slots, sizeof slots), &metadata, &generation, corruption) != ERR_OK ||
            file.number < metadata.first_segment;
 }
 
@@ -269,7 +269,7 @@ static void look_for_successor(void *user, const char *path)
     struct log_file file;
     if (search->found || !log_segment_name_parse(name_of(path), &file) || file.number <= search->number) return;
     search->found = true;
-    if (!sim_damage_read(search->disk, path, 0, block)) return;
+    if (!sim_corruption_read(search->disk, path, 0, block)) return;
     if (log_segment_header_decode(block, &header) != ERR_OK || header.file.number != file.number) return;
     if (!header.uncertain) search->first_index = header.first_index;
 }
@@ -329,7 +329,7 @@ static bool other_slot_does(struct sim_disk *disk, const struct place *place)
     if (kind_of(place->path) != FILE_SLOTS) return true;
     unsigned slot = (unsigned)(place->sector / SLOT_SECTORS);
     for (uint64_t i = 0; i < SLOT_SECTORS; i++) {
-        if (sim_damage_is_unreadable(disk, place->path, (1 - slot) * SLOT_SECTORS + i)) return false;
+        if (sim_corruption_is_unreadable(disk, place->path, (1 - slot) * SLOT_SECTORS + i)) return false;
     }
     uint64_t other = slot_generation(disk, place->path, 1 - slot);
     return other != 0 && other >= slot_generation(disk, place->path, slot);
@@ -345,8 +345,8 @@ static void now_suspect(struct sim_keeper *keeper, unsigned number)
     struct sim_cluster *cluster = keeper->cluster;
     keeper->nodes[number].suspect = true;
     keeper->nodes[number].starts = cluster->nodes[number].starts;
-    cluster->nodes[number].damaged = true;
-    sim_checker_damaged(&cluster->checker, number, 1, true);
+    cluster->nodes[number].corrupt = true;
+    sim_checker_corrupt(&cluster->checker, number, 1, true);
     if (!sim_event_scheduled(&keeper->look)) {
         sim_world_schedule(cluster->world, &keeper->look, cluster->world->now + LOOK_EVERY);
     }
@@ -391,7 +391,7 @@ static bool any_place_in(struct sim_keeper *keeper, unsigned node, enum file_kin
     /* In half of the cases, the newest file: names sort by number. */
     unsigned choice = random_chance(random, 500) ? list.count - 1 : (unsigned)random_below(random, list.count);
     strcpy(out->path, list.paths[choice]);
-    uint64_t used = sim_damage_used_sectors(disk, out->path), all = sim_damage_sectors(disk, out->path);
+    uint64_t used = sim_corruption_used_sectors(disk, out->path), all = sim_corruption_sectors(disk, out->path);
     if (all == 0) return false;
     if (used == 0 || random_chance(random, 50)) {
         out->sector = random_below(random, all);
@@ -441,37 +441,38 @@ static void put(struct sim_keeper *keeper, unsigned node, const struct place *pl
 {
     struct sim_cluster *cluster = keeper->cluster;
     if (!account(keeper, node, place)) return;
-    sim_damage_write(disk_of(keeper, node), place->path, place->sector, content, random_chance(&keeper->random, 500));
+    sim_corruption_write(disk_of(keeper, node), place->path, place->sector, content,
+                         random_chance(&keeper->random, 500));
     sim_world_note(cluster->world, node, "disk: damage at %s, offset %llu", place->path,
                    (unsigned long long)place->sector * SIM_SECTOR_BYTES);
 }
 
 /* Damages one place, or a run of sectors from there. */
-static bool damage_at_rest(struct sim_keeper *keeper, unsigned node, enum sim_damage kind)
+static bool corruption_at_rest(struct sim_keeper *keeper, unsigned node, enum sim_corruption kind)
 {
     struct random *random = &keeper->random;
     struct sim_disk *disk = disk_of(keeper, node);
     struct place place, source;
     uint8_t content[SIM_SECTOR_BYTES];
     if (!any_place(keeper, node, &place)) return false;
-    if (kind == SIM_DAMAGE_MISPLACED && !any_place(keeper, node, &source)) return false;
+    if (kind == SIM_CORRUPTION_MISPLACED && !any_place(keeper, node, &source)) return false;
     unsigned run = random_chance(random, 700) ? 1 : (unsigned)random_between(random, 2, 16);
     bool done = false;
-    for (unsigned i = 0; i < run && sim_damage_read(disk, place.path, place.sector, content); i++, place.sector++) {
-        if (kind == SIM_DAMAGE_FLIP) {
+    for (unsigned i = 0; i < run && sim_corruption_read(disk, place.path, place.sector, content); i++, place.sector++) {
+        if (kind == SIM_CORRUPTION_FLIP) {
             flip(random, content);
-        } else if (kind == SIM_DAMAGE_ZERO) {
+        } else if (kind == SIM_CORRUPTION_ZERO) {
             memset(content, 0, sizeof content);
-        } else if (kind == SIM_DAMAGE_MISPLACED) {
-            if (!sim_damage_read(disk, source.path, source.sector++, content)) break;
+        } else if (kind == SIM_CORRUPTION_MISPLACED) {
+            if (!sim_corruption_read(disk, source.path, source.sector++, content)) break;
         } else {
             memset(content, 0xff, sizeof content); /* an unreadable sector doesn't look unwritten */
         }
         if (!may_read_so(disk, &place, content)) continue;
         if (!is_harmless(keeper, node, &place) && !may_be_suspect(keeper, node)) continue;
-        if (kind == SIM_DAMAGE_UNREADABLE) {
+        if (kind == SIM_CORRUPTION_UNREADABLE) {
             account(keeper, node, &place);
-            sim_damage_make_unreadable(disk, place.path, place.sector);
+            sim_corruption_make_unreadable(disk, place.path, place.sector);
             sim_world_note(keeper->cluster->world, node, "disk: can't read %s, offset %llu", place.path,
                            (unsigned long long)place.sector * SIM_SECTOR_BYTES);
         } else {
@@ -482,13 +483,13 @@ static bool damage_at_rest(struct sim_keeper *keeper, unsigned node, enum sim_da
     return done;
 }
 
-static bool damage_state(struct sim_keeper *keeper, unsigned node)
+static bool corruption_state(struct sim_keeper *keeper, unsigned node)
 {
     uint8_t content[SIM_SECTOR_BYTES];
     struct place place = {.path = STATE_FILE};
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
         place.sector = slot * SLOT_SECTORS;
-        if (!sim_damage_read(disk_of(keeper, node), place.path, place.sector, content)) return false;
+        if (!sim_corruption_read(disk_of(keeper, node), place.path, place.sector, content)) return false;
         /* Changes a byte that the slot's checksum covers, and never restores the old content. */
         content[random_below(&keeper->random, SLOT_HEADER_BYTES)] ^= 0xa5;
         put(keeper, node, &place, content);
@@ -496,30 +497,30 @@ static bool damage_state(struct sim_keeper *keeper, unsigned node)
     return true;
 }
 
-bool sim_keeper_damage(struct sim_keeper *keeper, unsigned node, enum sim_damage kind)
+bool sim_keeper_corruption(struct sim_keeper *keeper, unsigned node, enum sim_corruption kind)
 {
-    bool done = false, at_rest = kind < SIM_DAMAGE_LOST;
+    bool done = false, at_rest = kind < SIM_CORRUPTION_LOST;
     if (is_settled(keeper, node) && (at_rest || may_be_suspect(keeper, node))) {
-        if (kind == SIM_DAMAGE_LOST) {
+        if (kind == SIM_CORRUPTION_LOST) {
             done = keeper->nodes[node].lose_armed = true;
-        } else if (kind == SIM_DAMAGE_MISREAD) {
+        } else if (kind == SIM_CORRUPTION_MISREAD) {
             done = keeper->nodes[node].misread_armed = true;
-        } else if (kind == SIM_DAMAGE_LOOK) {
+        } else if (kind == SIM_CORRUPTION_LOOK) {
             struct sim_disk *disk = disk_of(keeper, node);
             disk->fail_look_at = disk->counters.looks + random_between(&keeper->random, 1, LOOKS_AHEAD_MAX);
             keeper->cluster->nodes[node].may_fail = true;
             now_suspect(keeper, node);
             keeper->nodes[node].votes_lost = done = true;
-        } else if (kind == SIM_DAMAGE_STATE) {
-            done = damage_state(keeper, node);
+        } else if (kind == SIM_CORRUPTION_STATE) {
+            done = corruption_state(keeper, node);
         } else {
-            for (unsigned i = 0; i < TRIES_MAX && !done; i++) done = damage_at_rest(keeper, node, kind);
+            for (unsigned i = 0; i < TRIES_MAX && !done; i++) done = corruption_at_rest(keeper, node, kind);
         }
     }
     if (done) {
         keeper->counts[kind]++;
     } else {
-        keeper->refused++;
+        keeper->rejected++;
     }
     return done;
 }
@@ -537,11 +538,11 @@ static void syncing(void *user, unsigned node, const char *path)
     if (!keeper->nodes[node].lose_armed || (kind != FILE_SLOTS && kind != FILE_SNAPSHOT)) return;
     if (!may_be_suspect(keeper, node) || strlen(path) >= sizeof place.path) return;
     strcpy(place.path, path);
-    uint64_t sectors = sim_damage_sectors(disk, path);
+    uint64_t sectors = sim_corruption_sectors(disk, path);
     uint64_t first = random_below(random, sectors == 0 ? 1 : sectors), chosen = UINT64_MAX;
     for (uint64_t i = 0; i < sectors && chosen == UINT64_MAX; i++) {
         uint64_t sector = (first + i) % sectors;
-        if (sim_damage_is_unsynced(disk, path, sector)) chosen = sector;
+        if (sim_corruption_is_unsynced(disk, path, sector)) chosen = sector;
     }
     if (chosen == UINT64_MAX) return;
     place.sector = chosen;
@@ -554,8 +555,8 @@ static void syncing(void *user, unsigned node, const char *path)
     keeper->nodes[node].lose_armed = false;
     if (strcmp(path, STATE_FILE) == 0) keeper->nodes[node].votes_lost = true;
     uint8_t content[SIM_SECTOR_BYTES];
-    sim_damage_read_cached(disk, path, chosen, content);
-    sim_damage_lose(disk, path, chosen);
+    sim_corruption_read_cached(disk, path, chosen, content);
+    sim_corruption_lose(disk, path, chosen);
     sim_world_note(keeper->cluster->world, node, "disk: the write of %s, offset %llu, gets lost", path,
                    (unsigned long long)chosen * SIM_SECTOR_BYTES);
     if (random_chance(random, 500) && any_place(keeper, node, &elsewhere) && may_read_so(disk, &elsewhere, content)) {
@@ -576,7 +577,7 @@ static void reading(void *user, unsigned node, const char *path, uint64_t offset
     strcpy(place.path, path);
     uint64_t within = random_below(&keeper->random, size / SIM_SECTOR_BYTES);
     place.sector = offset / SIM_SECTOR_BYTES + within;
-    if (!sim_damage_read(disk, source.path, source.sector, content) || !may_read_so(disk, &place, content)) return;
+    if (!sim_corruption_read(disk, source.path, source.sector, content) || !may_read_so(disk, &place, content)) return;
     now_suspect(keeper, node);
     keeper->nodes[node].misread_armed = false;
     if (strcmp(path, STATE_FILE) == 0) keeper->nodes[node].votes_lost = true;
@@ -607,7 +608,7 @@ void sim_keeper_new_node(struct sim_keeper *keeper, unsigned number)
     node->joins = true;
     begin_anew(keeper, number);
     keeper->nodes[number] = (struct sim_keeper_node){.had_nothing = true};
-    node->absent = node->stay_down = node->damaged = node->beyond_repair = false;
+    node->absent = node->stay_down = node->corrupt = node->beyond_repair = false;
     node->has_token = node->locked_out = false;
 }
 
@@ -649,7 +650,7 @@ static bool all_others_are_well(const struct sim_keeper *keeper, unsigned number
 bool sim_keeper_wipe(struct sim_keeper *keeper, unsigned number, time_ns down_for)
 {
     if (!is_settled(keeper, number) || !may_be_suspect(keeper, number) || !all_others_are_well(keeper, number)) {
-        keeper->refused++;
+        keeper->rejected++;
         return false;
     }
     wipe(keeper, number, down_for);
@@ -701,7 +702,7 @@ static bool may_forget(struct sim_keeper *keeper, unsigned number)
 {
     if (is_settled(keeper, number) && may_be_suspect(keeper, number) && all_others_are_well(keeper, number))
         return true;
-    keeper->refused++;
+    keeper->rejected++;
     return false;
 }
 
@@ -795,7 +796,7 @@ static void now_well(struct sim_keeper *keeper, unsigned number)
     if (!kept->suspect) return;
     kept->life_forgotten = kept->suspect = kept->votes_lost = false;
     sim_checker_copied(&keeper->cluster->checker, number, false);
-    keeper->cluster->nodes[number].damaged = false;
+    keeper->cluster->nodes[number].corrupt = false;
     keeper->repaired++;
     sim_world_note(keeper->cluster->world, number, "is well again");
 }
@@ -896,8 +897,8 @@ unsigned sim_keeper_spare(const struct sim_keeper *keeper)
 static bool has_nothing(const struct sim_disk *disk)
 {
     struct raft_state state;
-    if (sim_damage_sectors(disk, STATE_FILE) == 0) return true;
-    return device_state(disk, &state) && state.cluster_id == 0 && state.founding_nonce != 0;
+    if (sim_corruption_sectors(disk, STATE_FILE) == 0) return true;
+    return device_state(disk, &state) && state.cluster_id == 0 && state.bootstrap_nonce != 0;
 }
 
 static void now_ruined(struct sim_keeper *keeper)
@@ -927,12 +928,12 @@ static void ruin_file(void *user, const char *path)
     struct sim_disk *disk = disk_of(ruin->keeper, ruin->node);
     enum file_kind kind = kind_of(path);
     if (kind == FILE_OTHER || (kind == FILE_SLOTS && !ruin->slots_too)) return;
-    uint64_t used = sim_damage_used_sectors(disk, path);
+    uint64_t used = sim_corruption_used_sectors(disk, path);
     for (uint64_t sector = 0; sector < used; sector++) {
         uint8_t content[SIM_SECTOR_BYTES];
-        if (!random_chance(random, ruin->per_mille) || !sim_damage_read(disk, path, sector, content)) continue;
+        if (!random_chance(random, ruin->per_mille) || !sim_corruption_read(disk, path, sector, content)) continue;
         flip_bit(random, content);
-        sim_damage_write(disk, path, sector, content, random_chance(random, 500));
+        sim_corruption_write(disk, path, sector, content, random_chance(random, 500));
     }
 }
 

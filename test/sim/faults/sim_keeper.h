@@ -14,7 +14,7 @@
  *      the keeper makes a sector of the log look unwritten only if a batch that begins after it is durable. Flipped
  *      bits may hit any sector.
  *   3. Votes. The raft state has two slots. The keeper never leaves the older one as the only good slot if the member
- *      has relied on the newer save. Both slots may be damaged (SIM_DAMAGE_STATE): then the member must know that its
+ *      has relied on the newer save. Both slots may be damaged (SIM_CORRUPTION_STATE): then the member must know that its
  *      vote is lost.
  *
  * A device error while a node lists or reads its files counts as damage, because the node treats what it can't read as
@@ -51,7 +51,7 @@
 
 #include "test/sim/faults/sim_copier.h"
 
-#define SIM_DAMAGES(X)                                                                                                 \
+#define SIM_CORRUPTIONS(X)                                                                                             \
     X(FLIP, "bits flipped")                                                                                            \
     X(ZERO, "sectors zeroed")                                                                                          \
     X(MISPLACED, "other sectors written over these")                                                                   \
@@ -61,9 +61,9 @@
     X(LOOK, "a look failed")                                                                                           \
     X(STATE, "term and vote damaged")
 
-#define SIM_DAMAGE_ENUM(name, text) SIM_DAMAGE_##name,
-enum sim_damage { SIM_DAMAGES(SIM_DAMAGE_ENUM) SIM_DAMAGE_COUNT };
-#undef SIM_DAMAGE_ENUM
+#define SIM_CORRUPTION_ENUM(name, text) SIM_CORRUPTION_##name,
+enum sim_corruption { SIM_CORRUPTIONS(SIM_CORRUPTION_ENUM) SIM_CORRUPTION_COUNT };
+#undef SIM_CORRUPTION_ENUM
 
 #define SIM_KEEPER_PATH_BYTES 128
 
@@ -102,9 +102,9 @@ struct sim_keeper {
     enum sim_keeper_rule rule;
     bool ruined; /* the cluster may halt, but must not give wrong answers */
     bool ended;  /* no more damage comes */
-    uint64_t counts[SIM_DAMAGE_COUNT];
+    uint64_t counts[SIM_CORRUPTION_COUNT];
     uint64_t harmless; /* the part of `counts` that must not make a member recovering */
-    uint64_t refused, repaired, wipes;
+    uint64_t rejected, repaired, wipes;
 };
 
 /* Watches the cluster through hooks on its disks. The cluster must be initialized before, and must outlive the
@@ -114,7 +114,7 @@ void sim_keeper_free(struct sim_keeper *keeper);
 
 /* Damages something on the node's disk: at once, or soon for LOST and MISREAD. Returns false if no damage is allowed
    there at the moment. Must not be called from within an event of the node's process. */
-bool sim_keeper_damage(struct sim_keeper *keeper, unsigned node, enum sim_damage kind);
+bool sim_keeper_corruption(struct sim_keeper *keeper, unsigned node, enum sim_corruption kind);
 /* Replaces the node's disk by an empty one, by the safe procedure: one at a time, while all others are certain. Returns
    false if this isn't possible at the moment. */
 bool sim_keeper_wipe(struct sim_keeper *keeper, unsigned node, time_ns down_for);
@@ -150,7 +150,7 @@ unsigned sim_keeper_segments(const struct sim_keeper *keeper, unsigned node);
 /* Returns the node's last message that names a damaged file or a lost entry. If the node had nothing that could be
    damaged, returns its last message that names the missing members. Returns "" if there is none. */
 const char *sim_keeper_complaint(const struct sim_keeper *keeper, unsigned node);
-const char *sim_damage_text(enum sim_damage kind);
+const char *sim_corruption_text(enum sim_corruption kind);
 
 /* Stops all damage, also damage that is armed. The keeper continues to watch until all members are well. If more
    members are suspect than allowed, the run counts as one in which every copy was damaged. */

@@ -206,9 +206,9 @@ static void turn_event(struct sim_event *event)
 /* ---- disks ---- */
 
 /* Restarts the node in half of the cases, so that it finds the damage soon. */
-static void damage(struct sim_nemesis *nemesis, unsigned node, enum sim_damage kind)
+static void corruption(struct sim_nemesis *nemesis, unsigned node, enum sim_corruption kind)
 {
-    if (!sim_keeper_damage(&nemesis->keeper, node, kind) || random_chance(&nemesis->random, 500)) return;
+    if (!sim_keeper_corruption(&nemesis->keeper, node, kind) || random_chance(&nemesis->random, 500)) return;
     bool power_loss = random_chance(&nemesis->random, 500);
     if (random_chance(&nemesis->random, 400) && sim_faults_have(nemesis->allowed, SIM_FAULT_AMBUSH))
         sim_ambush_lay_for_recovering(&nemesis->ambush);
@@ -339,28 +339,28 @@ static void inject(struct sim_nemesis *nemesis, enum sim_fault fault)
         break;
     case SIM_FAULT_READ_ERROR:
         sim_cluster_crash(cluster, number, false, up_to(nemesis, DOWN_NS_MAX));
-        sim_keeper_damage(&nemesis->keeper, number, SIM_DAMAGE_LOOK);
+        sim_keeper_corruption(&nemesis->keeper, number, SIM_CORRUPTION_LOOK);
         break;
     case SIM_FAULT_BIT_FLIP:
-        damage(nemesis, number, SIM_DAMAGE_FLIP);
+        corruption(nemesis, number, SIM_CORRUPTION_FLIP);
         break;
     case SIM_FAULT_ZEROED:
-        damage(nemesis, number, SIM_DAMAGE_ZERO);
+        corruption(nemesis, number, SIM_CORRUPTION_ZERO);
         break;
     case SIM_FAULT_MISPLACED:
-        damage(nemesis, number, SIM_DAMAGE_MISPLACED);
+        corruption(nemesis, number, SIM_CORRUPTION_MISPLACED);
         break;
     case SIM_FAULT_UNREADABLE:
-        damage(nemesis, number, SIM_DAMAGE_UNREADABLE);
+        corruption(nemesis, number, SIM_CORRUPTION_UNREADABLE);
         break;
     case SIM_FAULT_LOST_WRITE:
-        damage(nemesis, number, SIM_DAMAGE_LOST);
+        corruption(nemesis, number, SIM_CORRUPTION_LOST);
         break;
     case SIM_FAULT_MISREAD:
-        damage(nemesis, number, SIM_DAMAGE_MISREAD);
+        corruption(nemesis, number, SIM_CORRUPTION_MISREAD);
         break;
     case SIM_FAULT_STATE_LOST:
-        damage(nemesis, number, SIM_DAMAGE_STATE);
+        corruption(nemesis, number, SIM_CORRUPTION_STATE);
         break;
     case SIM_FAULT_WIPE:
         sim_keeper_wipe(&nemesis->keeper, number, up_to(nemesis, DOWN_NS_MAX));

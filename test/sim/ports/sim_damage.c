@@ -8,16 +8,16 @@ static struct sim_inode *inode_at(const struct sim_disk *disk, const char *path)
     return sim_disk_find(disk, path);
 }
 
-uint64_t sim_damage_sectors(const struct sim_disk *disk, const char *path)
+uint64_t sim_corruption_sectors(const struct sim_disk *disk, const char *path)
 {
     const struct sim_inode *inode = inode_at(disk, path);
     return inode == NULL ? 0 : (inode->size + SIM_SECTOR_BYTES - 1) / SIM_SECTOR_BYTES;
 }
 
-uint64_t sim_damage_used_sectors(const struct sim_disk *disk, const char *path)
+uint64_t sim_corruption_used_sectors(const struct sim_disk *disk, const char *path)
 {
     const struct sim_inode *inode = inode_at(disk, path);
-    uint64_t count = sim_damage_sectors(disk, path);
+    uint64_t count = sim_corruption_sectors(disk, path);
     while (count > 0) {
         uint8_t content[SIM_SECTOR_BYTES];
         uint64_t page = (count - 1) / SIM_PAGE_SECTORS;
@@ -32,23 +32,23 @@ uint64_t sim_damage_used_sectors(const struct sim_disk *disk, const char *path)
     return count;
 }
 
-bool sim_damage_read(const struct sim_disk *disk, const char *path, uint64_t sector, uint8_t *out)
+bool sim_corruption_read(const struct sim_disk *disk, const char *path, uint64_t sector, uint8_t *out)
 {
-    if (sector >= sim_damage_sectors(disk, path)) return false;
+    if (sector >= sim_corruption_sectors(disk, path)) return false;
     sim_inode_device_read(inode_at(disk, path), sector, out);
     return true;
 }
 
-bool sim_damage_read_cached(const struct sim_disk *disk, const char *path, uint64_t sector, uint8_t *out)
+bool sim_corruption_read_cached(const struct sim_disk *disk, const char *path, uint64_t sector, uint8_t *out)
 {
-    if (sector >= sim_damage_sectors(disk, path)) return false;
+    if (sector >= sim_corruption_sectors(disk, path)) return false;
     sim_inode_read(inode_at(disk, path), false, sector * SIM_SECTOR_BYTES, out, SIM_SECTOR_BYTES);
     return true;
 }
 
-void sim_damage_write(struct sim_disk *disk, const char *path, uint64_t sector, const uint8_t *content, bool cached)
+void sim_corruption_write(struct sim_disk *disk, const char *path, uint64_t sector, const uint8_t *content, bool cached)
 {
-    CHECK(sector < sim_damage_sectors(disk, path));
+    CHECK(sector < sim_corruption_sectors(disk, path));
     uint8_t bytes[SIM_SECTOR_BYTES];
     struct sim_inode *inode = inode_at(disk, path);
     memcpy(bytes, content, sizeof bytes);
@@ -58,25 +58,25 @@ void sim_damage_write(struct sim_disk *disk, const char *path, uint64_t sector, 
     sim_inode_device_write(disk, inode, sector, bytes, cached);
 }
 
-void sim_damage_make_unreadable(struct sim_disk *disk, const char *path, uint64_t sector)
+void sim_corruption_make_unreadable(struct sim_disk *disk, const char *path, uint64_t sector)
 {
-    CHECK(sector < sim_damage_sectors(disk, path));
+    CHECK(sector < sim_corruption_sectors(disk, path));
     sim_inode_set_unreadable(inode_at(disk, path), sector);
 }
 
-bool sim_damage_is_unreadable(const struct sim_disk *disk, const char *path, uint64_t sector)
+bool sim_corruption_is_unreadable(const struct sim_disk *disk, const char *path, uint64_t sector)
 {
     const struct sim_inode *inode = inode_at(disk, path);
     return inode != NULL && sim_inode_is_unreadable(inode, sector * SIM_SECTOR_BYTES, SIM_SECTOR_BYTES);
 }
 
-bool sim_damage_is_unsynced(const struct sim_disk *disk, const char *path, uint64_t sector)
+bool sim_corruption_is_unsynced(const struct sim_disk *disk, const char *path, uint64_t sector)
 {
     const struct sim_inode *inode = inode_at(disk, path);
     return inode != NULL && sim_inode_is_dirty(inode, sector);
 }
 
-void sim_damage_lose(struct sim_disk *disk, const char *path, uint64_t sector)
+void sim_corruption_lose(struct sim_disk *disk, const char *path, uint64_t sector)
 {
     sim_inode_lose(inode_at(disk, path), sector);
 }

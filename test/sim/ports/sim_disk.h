@@ -62,7 +62,7 @@ struct sim_disk_hooks {
     void (*failing)(void *user, unsigned node, const char *operation, const char *path, bool looks);
     /* Gets the bytes that a read returns, and may change them. */
     void (*reading)(void *user, unsigned node, const char *path, uint64_t offset, uint8_t *data, size_t size);
-    /* A sync of the file begins. The hook may call sim_damage_lose. */
+    /* A sync of the file begins. The hook may call sim_corruption_lose. */
     void (*syncing)(void *user, unsigned node, const char *path);
 };
 

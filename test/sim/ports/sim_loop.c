@@ -56,7 +56,7 @@ static void touched(void *user)
     struct sim_loop *loop = user;
     if (loop->handler == NULL || loop->stopped || sim_event_scheduled(&loop->turn)) return;
     if (loop->process >= SIM_NODES_MAX) { /* a client has nothing to collect */
-        loop->handler->turn_end(loop->user);
+        loop->handler->iteration_end(loop->user);
         return;
     }
     time_ns delay = 0;
@@ -114,7 +114,7 @@ static void turn_event(struct sim_event *event)
 {
     struct sim_loop *loop = CONTAINER_OF(event, struct sim_loop, turn);
     CHECK(loop->handler != NULL);
-    loop->handler->turn_end(loop->user);
+    loop->handler->iteration_end(loop->user);
     if (loop->turn_ended != NULL) loop->turn_ended(loop->turn_ended_user, loop->process);
 }
 

@@ -59,7 +59,7 @@ struct sim_connection {
     time_ns give_up_at;
     uint16_t port;
     bool accepted;
-    bool refused;
+    bool rejected;
     bool orphan;    /* the machine of one end lost power, and the other end doesn't know */
     bool half_open; /* nothing passes any more */
     bool buried;
@@ -345,10 +345,10 @@ static void drained_event(struct sim_event *event)
 
 /* ---- connecting ---- */
 
-static void refuse(struct sim_connection *connection, time_ns at)
+static void reject(struct sim_connection *connection, time_ns at)
 {
-    connection->refused = true;
-    connection->network->counters.refused++;
+    connection->rejected = true;
+    connection->network->counters.rejected++;
     sim_world_schedule(connection->network->world, &connection->established, at);
 }
 
@@ -370,7 +370,7 @@ static void syn_event(struct sim_event *event)
     }
     if (!passes(network, client->host, server->host) || !passes(network, server->host, client->host)) {
         if (world->now >= connection->give_up_at) {
-            refuse(connection, world->now);
+            reject(connection, world->now);
         } else {
             sim_world_schedule(world, &connection->syn, world->now + SYN_AGAIN);
         }
@@ -382,7 +382,7 @@ static void syn_event(struct sim_event *event)
         if (listener->port == connection->port && !listener->zombie) break;
     }
     if (listener == NULL) {
-        refuse(connection, back);
+        reject(connection, back);
         return;
     }
     connection->accepted = true;
@@ -402,7 +402,7 @@ static void established_event(struct sim_event *event)
     struct net_stream *client = &connection->ends[0];
     reap(network);
     if (client->gone || client->zombie) return;
-    if (connection->refused) {
+    if (connection->rejected) {
         tell_closed(client, NET_CONNECT_FAILED);
         connection_bury(connection);
         return;
@@ -467,7 +467,7 @@ static struct net_stream *operation_connect(struct net *net, const char *name, u
     connection->give_up_at =
         now + (time_ns)random_between(&network->random, (uint64_t)CONNECT_NS_MAX / 4, (uint64_t)CONNECT_NS_MAX);
     if (unknown) {
-        refuse(connection, now + there);
+        reject(connection, now + there);
     } else {
         sim_world_schedule(network->world, &connection->syn, now + there);
     }

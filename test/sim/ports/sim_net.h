@@ -62,7 +62,7 @@ struct sim_link {
 };
 
 struct sim_net_counters {
-    uint64_t connections, refused, resets, chunks, bytes, half_open;
+    uint64_t connections, rejected, resets, chunks, bytes, half_open;
     struct sim_box_counters box;
 };
 

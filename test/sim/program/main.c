@@ -288,7 +288,7 @@ static int report(struct simulation *simulation)
     if (!options->quiet) sim_report_text(&simulation->totals, options->marks, &text);
     for (size_t i = 0; i < told; i++) sim_report_failure(&simulation->failures[i], options->mutant, &text);
     if (unreached) {
-        sim_totals_missed(&simulation->totals, MARK_COUNT, &missed);
+        sim_totals_missed(&simulation->totals, PROBE_COUNT, &missed);
         buffer_append_format(&text, "no seed reached %.*s\n", (int)missed.size, (const char *)missed.data);
         buffer_free(&missed);
     }

@@ -69,9 +69,9 @@ static void run_job(const struct sim_job *job, struct sim_trace *trace, struct s
     struct sim_run_report *report = &result->report;
     memset(result, 0, sizeof *result);
     options.trace = trace;
-    mark_reset();
+    probe_reset();
     sim_run(&options, &result->logged, report);
-    for (unsigned i = 0; i < MARK_COUNT; i++) result->marks[i] = mark_count((enum mark)i);
+    for (unsigned i = 0; i < PROBE_COUNT; i++) result->marks[i] = probe_count((enum probe)i);
     if (!job->twice || report->outcome != SIM_RUN_CLEAN) return;
     struct sim_run_report again;
     options.trace = NULL;

@@ -8,7 +8,7 @@
 #ifndef CORACLE_SIM_PROGRAM_SIM_JOBS_H
 #define CORACLE_SIM_PROGRAM_SIM_JOBS_H
 
-#include "base/mark.h"
+#include "base/probe.h"
 #include "test/sim/sim_run.h"
 
 /* The beginning of a result's text if the two runs of a seed differ. */
@@ -23,7 +23,7 @@ struct sim_job {
 struct sim_result {
     struct sim_run_report report;
     struct sim_marks logged; /* how often nodes logged each event */
-    uint64_t marks[MARK_COUNT];
+    uint64_t marks[PROBE_COUNT];
 };
 
 struct sim_jobs_handler {

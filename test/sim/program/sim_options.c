@@ -217,7 +217,7 @@ enum options_outcome sim_options_read(int argument_count, char **arguments, stru
                              unknown);
     }
     if (mutant != NULL) read_mutant(mutant, out, problems);
-    if ((out->marks || out->require_marks) && !mark_is_built()) {
+    if ((out->marks || out->require_marks) && !probe_is_built()) {
         buffer_append_format(problems, "--%s: this binary has no marks; ./dev sim builds one that has\n",
                              out->marks ? "marks" : "require-marks");
     }

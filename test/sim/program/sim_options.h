@@ -4,8 +4,8 @@
 #ifndef CORACLE_SIM_PROGRAM_SIM_OPTIONS_H
 #define CORACLE_SIM_PROGRAM_SIM_OPTIONS_H
 
-#include "base/mark.h"
 #include "base/options.h"
+#include "base/probe.h"
 #include "test/sim/mutant.h"
 #include "test/sim/sim_run.h"
 

@@ -28,7 +28,7 @@ void sim_totals_add(struct sim_totals *totals, const struct sim_result *result)
     for (unsigned i = 0; i < result->logged.count; i++) {
         sim_marks_add(&totals->logged, result->logged.marks[i].event, result->logged.marks[i].count);
     }
-    for (unsigned i = 0; i < MARK_COUNT; i++) {
+    for (unsigned i = 0; i < PROBE_COUNT; i++) {
         totals->marks[i] += result->marks[i];
         totals->mark_seeds[i] += result->marks[i] > 0;
     }
@@ -38,16 +38,16 @@ void sim_totals_add(struct sim_totals *totals, const struct sim_result *result)
 unsigned sim_totals_marks_missed(const struct sim_totals *totals)
 {
     unsigned missed = 0;
-    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) missed += totals->marks[i] == 0;
+    for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) missed += totals->marks[i] == 0;
     return missed;
 }
 
 void sim_totals_missed(const struct sim_totals *totals, unsigned limit, struct buffer *out)
 {
     unsigned missed = sim_totals_marks_missed(totals), named = 0;
-    for (unsigned i = 0; i < MARK_COUNT && named < missed && named < limit; i++) {
+    for (unsigned i = 0; i < PROBE_COUNT && named < missed && named < limit; i++) {
         if (totals->marks[i] != 0) continue;
-        buffer_append_format(out, "%s%s", named > 0 ? ", " : "", mark_name((enum mark)i));
+        buffer_append_format(out, "%s%s", named > 0 ? ", " : "", probe_name((enum probe)i));
         named++;
     }
     if (named < missed) buffer_append_format(out, " and %u more", missed - named);
@@ -92,9 +92,9 @@ unsigned sim_report_progress(const struct sim_totals *totals, uint64_t seeds_of,
         buffer_append_format(out, " %s %" PRIu64, sim_fault_name((enum sim_fault)i), totals->sum.faults[i]);
     }
     buffer_append_byte(out, '\n');
-    if (!mark_is_built()) return lines;
+    if (!probe_is_built()) return lines;
     unsigned missed = sim_totals_marks_missed(totals);
-    buffer_append_format(out, "  %u of %u states reached", MARK_COUNT - missed, MARK_COUNT);
+    buffer_append_format(out, "  %u of %u states reached", PROBE_COUNT - missed, PROBE_COUNT);
     if (missed > 0) buffer_append_string(out, "; not yet: ");
     sim_totals_missed(totals, 4, out);
     buffer_append_byte(out, '\n');
@@ -111,9 +111,9 @@ static int compare_logged(const void *a, const void *b)
 static void append_marks(const struct sim_totals *totals, struct buffer *out)
 {
     buffer_append_string(out, "\nmarks: times, seeds, what was reached\n");
-    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) {
+    for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
         buffer_append_format(out, "  %10" PRIu64 " %7" PRIu64 "  %-32s %s\n", totals->marks[i], totals->mark_seeds[i],
-                             mark_name((enum mark)i), mark_text((enum mark)i));
+                             probe_name((enum probe)i), probe_text((enum probe)i));
     }
     struct sim_marks logged = totals->logged;
     qsort(logged.marks, logged.count, sizeof *logged.marks, compare_logged);
@@ -153,9 +153,9 @@ void sim_report_text(const struct sim_totals *totals, bool with_marks, struct bu
         buffer_append_format(out, "  %10" PRIu64 "  %-16s %s\n", sum->faults[i], sim_fault_name((enum sim_fault)i),
                              sim_fault_text((enum sim_fault)i));
     }
-    if (mark_is_built()) {
+    if (probe_is_built()) {
         unsigned missed = sim_totals_marks_missed(totals);
-        buffer_append_format(out, "  states: %u of %u reached", MARK_COUNT - missed, MARK_COUNT);
+        buffer_append_format(out, "  states: %u of %u reached", PROBE_COUNT - missed, PROBE_COUNT);
         if (missed > 0) buffer_append_string(out, "; not ");
         sim_totals_missed(totals, 8, out);
         buffer_append_byte(out, '\n');
@@ -223,7 +223,7 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
     const struct {
         const char *name;
         uint64_t value;
-    } figures[] = {
+    } stats[] = {
         {"events", sum->events},
         {"checks", sum->checks},
         {"writes", sum->writes},
@@ -241,16 +241,16 @@ void sim_report_json(const struct sim_totals *totals, const struct sim_failure *
         {"disk_operations", sum->disks.operations},
         {"syncs", sum->disks.syncs},
     };
-    for (size_t i = 0; i < ARRAY_COUNT(figures); i++) {
-        json_append_format(out, ",\n  %s: %" PRIu64, figures[i].name, figures[i].value);
+    for (size_t i = 0; i < ARRAY_COUNT(stats); i++) {
+        json_append_format(out, ",\n  %s: %" PRIu64, stats[i].name, stats[i].value);
     }
     buffer_append_string(out, ",\n  \"faults\": {");
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
         json_append_format(out, ",\n    %s: %" PRIu64, sim_fault_name((enum sim_fault)i), sum->faults[i]);
     }
     buffer_append_string(out, "\n  },\n  \"marks\": {");
-    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) {
-        json_append_format(out, ",\n    %s: %" PRIu64, mark_name((enum mark)i), totals->marks[i]);
+    for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
+        json_append_format(out, ",\n    %s: %" PRIu64, probe_name((enum probe)i), totals->marks[i]);
     }
     buffer_append_string(out, "\n  },\n  \"failures\": [");
     for (size_t i = 0; i < failure_count; i++) {

@@ -14,11 +14,11 @@ struct sim_totals {
     uint64_t seeds;
     struct sim_run_report sum; /* of all seeds, also the failed ones */
     struct sim_marks logged;
-    uint64_t marks[MARK_COUNT];      /* how often each was reached */
-    uint64_t mark_seeds[MARK_COUNT]; /* in how many seeds */
-    uint64_t hash;                   /* of all trace hashes, in any order */
-    double seconds;                  /* of real time */
-    double cpu_seconds;              /* of all workers that have ended */
+    uint64_t marks[PROBE_COUNT];      /* how often each was reached */
+    uint64_t mark_seeds[PROBE_COUNT]; /* in how many seeds */
+    uint64_t hash;                    /* of all trace hashes, in any order */
+    double seconds;                   /* of real time */
+    double cpu_seconds;               /* of all workers that have ended */
 };
 
 void sim_totals_add(struct sim_totals *totals, const struct sim_result *result);

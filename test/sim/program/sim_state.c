@@ -12,12 +12,12 @@ struct figure {
     uint64_t *value;
 };
 
-#define FIGURES_MAX 32
+#define STATS_MAX 32
 
-static size_t figures_of(struct sim_totals *totals, struct figure *out)
+static size_t stats_of(struct sim_totals *totals, struct figure *out)
 {
     struct sim_run_report *sum = &totals->sum;
-    const struct figure figures[] = {
+    const struct figure stats[] = {
         {"seeds", &totals->seeds},
         {"hash", &totals->hash},
         {"simulated_ns", (uint64_t *)&sum->simulated},
@@ -45,24 +45,24 @@ static size_t figures_of(struct sim_totals *totals, struct figure *out)
         {"directory_changes_lost", &sum->disks.directory_changes_lost},
         {"sizes_lost", &sum->disks.sizes_lost},
     };
-    _Static_assert(ARRAY_COUNT(figures) <= FIGURES_MAX, "there is room for all");
-    memcpy(out, figures, sizeof figures);
-    return ARRAY_COUNT(figures);
+    _Static_assert(ARRAY_COUNT(stats) <= STATS_MAX, "there is room for all");
+    memcpy(out, stats, sizeof stats);
+    return ARRAY_COUNT(stats);
 }
 
 /* Sets one figure, fault or mark. A name that this build doesn't have is ignored. */
 static void set_figure(struct sim_totals *totals, const char *name, uint64_t value, uint64_t more)
 {
-    struct figure figures[FIGURES_MAX];
-    size_t count = figures_of(totals, figures);
+    struct figure stats[STATS_MAX];
+    size_t count = stats_of(totals, stats);
     for (size_t i = 0; i < count; i++) {
-        if (strcmp(name, figures[i].name) == 0) *figures[i].value = value;
+        if (strcmp(name, stats[i].name) == 0) *stats[i].value = value;
     }
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
         if (strcmp(name, sim_fault_name((enum sim_fault)i)) == 0) totals->sum.faults[i] = value;
     }
-    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) {
-        if (strcmp(name, mark_name((enum mark)i)) != 0) continue;
+    for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
+        if (strcmp(name, probe_name((enum probe)i)) != 0) continue;
         totals->marks[i] = value;
         totals->mark_seeds[i] = more;
     }
@@ -125,19 +125,20 @@ bool sim_state_write(const char *file, const char *options, uint64_t finished, c
 {
     char temporary[4096];
     struct sim_totals copy = *totals;
-    struct figure figures[FIGURES_MAX];
-    size_t count = figures_of(&copy, figures);
+    struct figure stats[STATS_MAX];
+    size_t count = stats_of(&copy, stats);
     snprintf(temporary, sizeof temporary, "%s.new", file);
     FILE *out = fopen(temporary, "w");
     if (out == NULL) return false;
     fprintf(out, HEAD "%d\noptions %s\ncommit %s\nfinished %" PRIu64 "\nseconds %.1f\ncpu_seconds %.1f\n",
             SIM_STATE_VERSION, options, sim_report_commit(), finished, totals->seconds, totals->cpu_seconds);
-    for (size_t i = 0; i < count; i++) fprintf(out, "%s %" PRIu64 "\n", figures[i].name, *figures[i].value);
+    for (size_t i = 0; i < count; i++) fprintf(out, "%s %" PRIu64 "\n", stats[i].name, *stats[i].value);
     for (unsigned i = 0; i < SIM_FAULT_COUNT; i++) {
         fprintf(out, "%s %" PRIu64 "\n", sim_fault_name((enum sim_fault)i), totals->sum.faults[i]);
     }
-    for (unsigned i = 0; mark_is_built() && i < MARK_COUNT; i++) {
-        fprintf(out, "%s %" PRIu64 " %" PRIu64 "\n", mark_name((enum mark)i), totals->marks[i], totals->mark_seeds[i]);
+    for (unsigned i = 0; probe_is_built() && i < PROBE_COUNT; i++) {
+        fprintf(out, "%s %" PRIu64 " %" PRIu64 "\n", probe_name((enum probe)i), totals->marks[i],
+                totals->mark_seeds[i]);
     }
     bool good = fflush(out) == 0;
     good = fclose(out) == 0 && good;

@@ -108,7 +108,7 @@ void sim_script_crash_at(struct sim_script *script, unsigned node, uint64_t numb
 
 static void sim_script_timer(void *user)
 {
-    (void)user; /* turn_end does the work */
+    (void)user; /* iteration_end does the work */
 }
 
 static void sim_script_turn_end(void *user)
@@ -117,7 +117,7 @@ static void sim_script_turn_end(void *user)
     if (script->asker != NULL) loop_set_timer(&script->loop.loop, sim_asker_turn(script->asker));
 }
 
-static const struct loop_handler loop_handler = {.timer = sim_script_timer, .turn_end = sim_script_turn_end};
+static const struct loop_handler loop_handler = {.timer = sim_script_timer, .iteration_end = sim_script_turn_end};
 
 void sim_script_ask(struct sim_script *script, unsigned node, bool only)
 {
@@ -134,22 +134,23 @@ void sim_script_ask(struct sim_script *script, unsigned node, bool only)
     script->asker = sim_asker_new(script->net, &script->loop.loop, endpoints, count, 0, false);
 }
 
-static void sim_script_answered(void *user, const struct sim_answer *answer)
+static void sim_script_answered(void *user, const struct sim_response *response)
 {
     struct sim_script *script = user;
     struct sim_operation *operation = &script->history.operations[script->operation];
     script->waiting = false;
-    if (answer->problem != NULL) sim_script_wrong(script, "%s", answer->problem);
-    if (answer->outcome == SIM_UNKNOWN) return;
-    sim_history_answer(&script->history, script->operation, answer->outcome, script->world.now);
-    if (answer->outcome != SIM_DONE) return;
-    script->status = answer->status;
-    operation->revision = answer->revision;
-    operation->existed = operation->kind == SIM_DELETE && answer->existed;
-    if (operation->kind != SIM_GET || !answer->existed) return;
-    if (sim_workload_read_value(answer->value, &operation->value)) return;
+    if (response->problem != NULL) sim_script_wrong(script, "%s", response->problem);
+    if (response->outcome == SIM_UNKNOWN) return;
+    sim_history_answer(&script->history, script->operation, response->outcome, script->world.now);
+    if (response->outcome != SIM_DONE) return;
+    script->status = response->status;
+    operation->revision = response->revision;
+    operation->existed = operation->kind == SIM_DELETE && response->existed;
+    if (operation->kind != SIM_GET || !response->existed) return;
+    if (sim_workload_read_value(response->value, &operation->value)) return;
     sim_script_wrong(script, "key %u has a value that nobody wrote: %.*s", operation->key,
-                     (int)(answer->value.size < 100 ? answer->value.size : 100), (const char *)answer->value.data);
+                     (int)(response->value.size < 100 ? response->value.size : 100),
+                     (const char *)response->value.data);
 }
 
 static void run_to_answer(struct sim_script *script)
@@ -192,19 +193,19 @@ bool sim_script_delete(struct sim_script *script, uint32_t key)
     return operate(script, SIM_DELETE, key, 0);
 }
 
-static void sim_script_post_answered(void *user, const struct sim_rest_answer *answer)
+static void sim_script_post_answered(void *user, const struct sim_rest_response *response)
 {
     struct sim_script *script = user;
     script->waiting = false;
-    script->status = answer->status;
-    buffer_append(&script->answer, answer->body.data, answer->body.size);
-    buffer_append_byte(&script->answer, 0);
+    script->status = response->status;
+    buffer_append(&script->response, response->body.data, response->body.size);
+    buffer_append_byte(&script->response, 0);
 }
 
 void sim_script_post(struct sim_script *script, const char *path, const char *body)
 {
     script->waiting = true;
-    buffer_clear(&script->answer);
+    buffer_clear(&script->response);
     sim_asker_post(script->asker, path, body, POST_WITHIN, sim_script_post_answered, script);
     sim_script_turn_end(script);
 }
@@ -246,7 +247,7 @@ void sim_script_end(struct sim_script *script)
     sim_net_free(&script->network);
     sim_world_free(&script->world);
     sim_history_free(&script->history);
-    buffer_free(&script->answer);
+    buffer_free(&script->response);
     for (unsigned i = 0; i < SIM_NODES_MAX; i++) buffer_free(&script->said[i]);
 }
 

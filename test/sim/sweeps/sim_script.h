@@ -25,8 +25,8 @@ struct sim_script {
     struct sim_asker *asker;
     bool waiting;
     uint32_t operation;
-    int status;           /* of the last answer; 0 if there was none */
-    struct buffer answer; /* the last answer to sim_script_post, as text that ends with a 0 */
+    int status;             /* of the last answer; 0 if there was none */
+    struct buffer response; /* the last answer to sim_script_post, as text that ends with a 0 */
 
     struct buffer said[SIM_NODES_MAX]; /* warnings and errors of each node, one per line */
     char cut_text[SIM_NODES_MAX][512]; /* its message when it cut the torn end of its log, or "" */

@@ -41,7 +41,7 @@ static void failing(void *user, unsigned node, const char *operation, const char
     snprintf(failure->operation, sizeof failure->operation, "%s", operation);
     snprintf(failure->path, sizeof failure->path, "%s", path);
     /* Data that can't be read counts as damaged. */
-    if (looks) sim_checker_damaged(&failure->script->cluster.checker, node, 1, true);
+    if (looks) sim_checker_corrupt(&failure->script->cluster.checker, node, 1, true);
 }
 
 static const struct sim_disk_hooks disk_hooks = {.failing = failing};

@@ -94,9 +94,9 @@ static void tell_checker(struct sim_script *script, unsigned node, const struct 
     struct sim_checker *checker = &script->cluster.checker;
     if (begins(file->path, log_files)) {
         raft_index first = first_lost(file, offset);
-        if (first != 0 || looks_written(file, offset)) sim_checker_damaged(checker, node, first, false);
+        if (first != 0 || looks_written(file, offset)) sim_checker_corrupt(checker, node, first, false);
     } else if (begins(file->path, snapshot_files) && strstr(file->path, "metadata") == NULL) {
-        sim_checker_damaged(checker, node, 1, false);
+        sim_checker_corrupt(checker, node, 1, false);
     }
 }
 
@@ -356,7 +356,7 @@ static void run_both(void *state, struct sim_sweep_case *one)
     flip(&script, flips->target, file, offset, bit);
     flip(&script, flips->target, file, offset + SLOT_BYTES, bit);
     bool of_state = strcmp(file->path, state_file) == 0, of_snapshot = begins(file->path, snapshot_files);
-    sim_checker_damaged(&script.cluster.checker, flips->target, of_snapshot ? 1 : 0, of_state);
+    sim_checker_corrupt(&script.cluster.checker, flips->target, of_snapshot ? 1 : 0, of_state);
     sim_sweep_recovers(&script, one);
     if (script.said[flips->target].size == 0) sim_script_wrong(&script, "the node didn't notice");
     sim_sweep_done(&script, one);

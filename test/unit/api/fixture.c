@@ -62,7 +62,7 @@ static void open_log(struct fixture *fixture)
     replog_boot(fixture->replog, &(struct raft_boot){.term = 2});
     step(fixture, (struct replog_event){.type = REPLOG_TICK});
     fixture_turn(fixture);
-    CHECK(replog_moment(fixture->replog)->leader == self);
+    CHECK(replog_time(fixture->replog)->leader == self);
 }
 
 struct kv_result fixture_apply(struct fixture *fixture, struct entry *entry)
@@ -191,7 +191,7 @@ void fixture_close(struct fixture *fixture)
 }
 
 /* Answers what the call waits for, and returns what it waits for next. */
-static enum api_wait answer(struct fixture *fixture, enum api_wait wait)
+static enum api_wait response(struct fixture *fixture, enum api_wait wait)
 {
     struct kv_result result = {.error = fixture->error};
     if (wait == API_SNAPSHOT && fixture->error == ERR_OK) {
@@ -205,14 +205,14 @@ static enum api_wait answer(struct fixture *fixture, enum api_wait wait)
     return api_finish(&fixture->call, &result, &fixture->out);
 }
 
-static void take_newline(struct buffer *answer)
+static void take_newline(struct buffer *response)
 {
-    buffer_append_byte(answer, 0);
-    const char *text = (const char *)answer->data;
-    answer->size--;
+    buffer_append_byte(response, 0);
+    const char *text = (const char *)response->data;
+    response->size--;
     if (strstr(text, "\r\nContent-Type: application/json\r\n") == NULL) return;
     if (strcmp(strstr(text, "\r\n\r\n"), "\r\n\r\n") == 0) return; /* the answer to a HEAD */
-    CHECK(answer->data[--answer->size] == '\n');
+    CHECK(response->data[--response->size] == '\n');
 }
 
 const char *fixture_send(struct fixture *fixture, struct bytes request_bytes)
@@ -229,7 +229,8 @@ const char *fixture_send(struct fixture *fixture, struct bytes request_bytes)
         CHECK(fixture->out.size > 0 && fixture->call.awaited_request.command == NULL);
     } else {
         CHECK(fixture->out.size == 0);
-        for (enum api_wait wait = fixture->wait; wait != API_DONE && wait != API_STREAM;) wait = answer(fixture, wait);
+        for (enum api_wait wait = fixture->wait; wait != API_DONE && wait != API_STREAM;)
+            wait = response(fixture, wait);
     }
     if (is_rest) take_newline(&fixture->out);
     buffer_append_byte(&fixture->out, 0);
@@ -267,9 +268,9 @@ const char *fixture_ask(struct fixture *fixture, const char *line, const char *b
     if (body != NULL) buffer_append_format(&request, "Content-Length: %zu\r\n", strlen(body));
     buffer_append_string(&request, "\r\n");
     if (body != NULL) buffer_append_string(&request, body);
-    const char *answer = fixture_send(fixture, buffer_bytes(&request));
+    const char *response = fixture_send(fixture, buffer_bytes(&request));
     buffer_free(&request);
-    return answer;
+    return response;
 }
 
 const char *fixture_body(const struct fixture *fixture)

@@ -53,8 +53,8 @@ static int setup(void **state)
     add_member(0, 0x11, "node-1");
     add_member(1, 0x22, "node-2");
     add_member(2, 0x33, "node-3");
-    fixture.host.member.peers[0] = (struct peer_figures){.id = 0x22, .reachable = true, .round_trip = 250999};
-    fixture.host.member.peers[1] = (struct peer_figures){.id = 0x33};
+    fixture.host.member.peers[0] = (struct peer_stats){.id = 0x22, .reachable = true, .round_trip = 250999};
+    fixture.host.member.peers[1] = (struct peer_stats){.id = 0x33};
     fixture.host.member.peer_count = 2;
     return 0;
 }

@@ -183,21 +183,21 @@ static void assert_failed(const struct fake_carrier *call, const char *text)
 /* Returns the revision that the answer carries. */
 static store_revision assert_locked(struct fake_carrier *call, const char *key)
 {
-    const V3lockpb__LockResponse *answer = (const V3lockpb__LockResponse *)fake_carrier_take(call);
-    assert_non_null(answer);
+    const V3lockpb__LockResponse *response = (const V3lockpb__LockResponse *)fake_carrier_take(call);
+    assert_non_null(response);
     assert_true(call->finished);
     assert_int_equal(call->status, GRPC_OK);
-    assert_int_equal(answer->key.len, strlen(key));
-    assert_memory_equal(answer->key.data, key, strlen(key));
-    return answer->header->revision;
+    assert_int_equal(response->key.len, strlen(key));
+    assert_memory_equal(response->key.data, key, strlen(key));
+    return response->header->revision;
 }
 
 static store_revision assert_elected(struct fake_carrier *call, const char *key, uint64_t lease)
 {
-    const V3electionpb__CampaignResponse *answer = (const V3electionpb__CampaignResponse *)fake_carrier_take(call);
-    assert_non_null(answer);
+    const V3electionpb__CampaignResponse *response = (const V3electionpb__CampaignResponse *)fake_carrier_take(call);
+    assert_non_null(response);
     assert_true(call->finished);
-    const V3electionpb__LeaderKey *leader = answer->leader;
+    const V3electionpb__LeaderKey *leader = response->leader;
     assert_int_equal(leader->name.len, strlen("throne"));
     assert_int_equal(leader->key.len, strlen(key));
     assert_memory_equal(leader->key.data, key, strlen(key));
@@ -207,10 +207,10 @@ static store_revision assert_elected(struct fake_carrier *call, const char *key,
 
 static void assert_observed(const char *value)
 {
-    const V3electionpb__LeaderResponse *answer = (const V3electionpb__LeaderResponse *)fake_carrier_take(observer);
-    assert_non_null(answer);
-    assert_int_equal(answer->kv->value.len, strlen(value));
-    assert_memory_equal(answer->kv->value.data, value, strlen(value));
+    const V3electionpb__LeaderResponse *response = (const V3electionpb__LeaderResponse *)fake_carrier_take(observer);
+    assert_non_null(response);
+    assert_int_equal(response->kv->value.len, strlen(value));
+    assert_memory_equal(response->kv->value.data, value, strlen(value));
 }
 
 static uint64_t keys(void)

@@ -23,19 +23,19 @@ enum { OP_RANGE = 1, OP_PUT = 2, OP_DELETE = 3, OP_TXN = 4 };
 
 static struct fixture fixture;
 static struct etcd_call call;
-static struct buffer answer;
+static struct buffer response;
 
 static void begin(void)
 {
     fixture_open(&fixture);
     call = (struct etcd_call){.method = NULL};
-    answer = (struct buffer){.data = NULL};
+    response = (struct buffer){.data = NULL};
 }
 
 static void end(void)
 {
     etcd_call_free(&call);
-    buffer_free(&answer);
+    buffer_free(&response);
     fixture_close(&fixture);
 }
 
@@ -53,8 +53,8 @@ static enum api_wait send(const char *path, struct buffer *message)
 {
     const struct etcd_method *method = etcd_method_of(bytes_of_string(path));
     assert_non_null(method);
-    buffer_clear(&answer);
-    enum api_wait wait = etcd_begin(&fixture.api, &call, method, buffer_bytes(message), &answer);
+    buffer_clear(&response);
+    enum api_wait wait = etcd_begin(&fixture.api, &call, method, buffer_bytes(message), &response);
     assert_int_equal(call.awaited_request.command != NULL, wait == API_PROPOSE);
     if (call.awaited_request.command != NULL) {
         assert_understood(call.awaited_request.command);
@@ -65,7 +65,7 @@ static enum api_wait send(const char *path, struct buffer *message)
     return wait;
 }
 
-static void assert_refused(const char *path, struct buffer *message, enum etcd_error error)
+static void assert_rejected(const char *path, struct buffer *message, enum etcd_error error)
 {
     assert_int_equal(send(path, message), API_DONE);
     assert_string_equal(call.text, etcd_error_text(error));
@@ -114,22 +114,22 @@ static void test_keys_too_long_for_the_log(void **state)
     append_filled(&part, 3, KEY_BYTES_MORE);
     append_message(&message, COMPARE, &part);
     append_put(&message, SUCCESS, "a");
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     static const uint32_t kinds[] = {OP_RANGE, OP_PUT, OP_DELETE};
     for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
         append_filled(&part, 1, KEY_BYTES_MORE);
         append_op(&message, FAILURE, kinds[i], &part);
         append_put(&message, SUCCESS, "a");
-        assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+        assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
         append_filled(&part, 1, STORE_KEY_BYTES_MAX);
         append_op(&message, FAILURE, kinds[i], &part);
         append_put(&message, SUCCESS, "a");
         assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_PROPOSE);
     }
     append_filled(&message, 1, KEY_BYTES_MORE);
-    assert_refused("/etcdserverpb.KV/Put", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Put", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     append_filled(&message, 1, KEY_BYTES_MORE);
-    assert_refused("/etcdserverpb.KV/DeleteRange", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/DeleteRange", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     buffer_free(&part);
     end();
 }
@@ -147,7 +147,7 @@ static void test_answers_too_large(void **state)
         uint32_t kind;
         uint32_t number; /* number of a further field, which is set to 1 */
         const char *key, *end;
-        bool refused;
+        bool rejected;
     } cases[] = {
         {OP_RANGE, 0, "a", "z", true},   {OP_RANGE, 0, "c", "z", false}, {OP_RANGE, 8, "a", "z", false}, /* keys only */
         {OP_RANGE, 9, "a", "z", false},                                  /* count only */
@@ -165,11 +165,11 @@ static void test_answers_too_large(void **state)
             buffer_free(&part);
             enum api_wait wait = send("/etcdserverpb.KV/Txn", &message);
             if (wait == API_READ) {
-                assert_int_equal(etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &answer), API_DONE);
+                assert_int_equal(etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &response), API_DONE);
             }
-            bool refused = cases[i].refused && (kind != 1 || cases[i].kind == OP_DELETE);
-            assert_int_equal(call.status, refused ? GRPC_RESOURCE_EXHAUSTED : GRPC_OK);
-            if (refused) assert_int_not_equal(wait, API_PROPOSE);
+            bool rejected = cases[i].rejected && (kind != 1 || cases[i].kind == OP_DELETE);
+            assert_int_equal(call.status, rejected ? GRPC_RESOURCE_EXHAUSTED : GRPC_OK);
+            if (rejected) assert_int_not_equal(wait, API_PROPOSE);
         }
     }
     struct buffer message = {.data = NULL};
@@ -189,19 +189,19 @@ static void test_requests_too_large(void **state)
     struct buffer message = {.data = NULL}, part = {.data = NULL};
     protobuf_append_bytes(&message, 1, bytes_of_string("a"));
     append_filled(&message, 2, API_VALUE_BYTES_MAX_DEFAULT);
-    assert_refused("/etcdserverpb.KV/Put", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Put", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     protobuf_append_bytes(&message, 1, bytes_of_string("a"));
     append_filled(&message, 2, API_VALUE_BYTES_MAX_DEFAULT - 64);
     assert_int_equal(send("/etcdserverpb.KV/Put", &message), API_PROPOSE);
 
     protobuf_append_bytes(&message, 1, bytes_of_string("a"));
     append_filled(&message, 2, API_VALUE_BYTES_MAX_DEFAULT);
-    assert_refused("/etcdserverpb.KV/DeleteRange", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/DeleteRange", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
 
     protobuf_append_bytes(&part, 1, bytes_of_string("a"));
     append_filled(&part, 2, API_VALUE_BYTES_MAX_DEFAULT);
     append_op(&message, SUCCESS, OP_PUT, &part);
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     /* A request that only reads doesn't go into the log, and has no such limit. */
     append_filled(&part, 1, 8);
     append_filled(&part, 2, API_VALUE_BYTES_MAX_DEFAULT);
@@ -233,9 +233,9 @@ static void test_a_conditional_write_takes_the_largest_value(void **state)
     begin();
     struct buffer message = {.data = NULL};
     append_conditional_write(&message, API_VALUE_BYTES_MAX_DEFAULT + 1, 1);
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     append_conditional_write(&message, API_VALUE_BYTES_MAX_DEFAULT, 1024);
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     append_conditional_write(&message, API_VALUE_BYTES_MAX_DEFAULT, 640);
     assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_PROPOSE);
     end();
@@ -263,7 +263,7 @@ static void test_many_small_operations(void **state)
     }
     append_put(&message, SUCCESS, "a");
     assert_true(message.size < API_VALUE_BYTES_MAX_DEFAULT);
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_REQUEST_TOO_LARGE);
     buffer_free(&middle);
     buffer_free(&copy);
     buffer_free(&inner);
@@ -304,11 +304,11 @@ static void test_what_a_transaction_must_not_hold(void **state)
     assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_PROPOSE);
     protobuf_append_bytes(&part, 3, bytes_of_string("a"));
     append_message(&more, COMPARE, &part);
-    assert_refused("/etcdserverpb.KV/Txn", &more, ETCD_ERROR_TOO_MANY_OPS);
+    assert_rejected("/etcdserverpb.KV/Txn", &more, ETCD_ERROR_TOO_MANY_OPS);
 
     append_put(&message, SUCCESS, "a");
     append_put(&message, SUCCESS, "a");
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_DUPLICATE_KEY);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_DUPLICATE_KEY);
     append_put(&message, SUCCESS, "a");
     append_put(&message, FAILURE, "a");
     assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_PROPOSE);
@@ -317,12 +317,12 @@ static void test_what_a_transaction_must_not_hold(void **state)
     protobuf_append_bytes(&part, 1, bytes_of_string("a"));
     protobuf_append_bytes(&part, 2, bytes_of_string("c"));
     append_op(&message, SUCCESS, OP_DELETE, &part);
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_DUPLICATE_KEY);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_DUPLICATE_KEY);
 
     protobuf_append_bytes_present(&message, SUCCESS, bytes_of(NULL, 0));
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_KEY_NOT_FOUND);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_KEY_NOT_FOUND);
     append_put(&message, SUCCESS, "");
-    assert_refused("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_EMPTY_KEY);
+    assert_rejected("/etcdserverpb.KV/Txn", &message, ETCD_ERROR_EMPTY_KEY);
     buffer_free(&part);
     buffer_free(&inner);
     end();
@@ -373,16 +373,16 @@ static void test_transactions_at_a_revision_that_is_still_to_come(void **state)
         assert_int_equal(send("/etcdserverpb.KV/Txn", &message), API_READ);
         if (comes) fixture_put(&fixture, bytes_of_string("a"), bytes_of_string("1"));
         struct kv_result result = {.error = ERR_OK};
-        assert_int_equal(etcd_finish(&call, &result, &answer), API_DONE);
+        assert_int_equal(etcd_finish(&call, &result, &response), API_DONE);
         assert_string_equal(call.text, comes ? "" : etcd_error_text(ETCD_ERROR_FUTURE_REVISION));
-        assert_int_equal(answer.size > 0, comes);
+        assert_int_equal(response.size > 0, comes);
     }
     end();
 }
 
 static enum api_wait go_on(void)
 {
-    return etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &answer);
+    return etcd_finish(&call, &(struct kv_result){.error = ERR_OK}, &response);
 }
 
 /* A request that looks at many keys isn't carried out in the turn in which it arrived or became ready, because hundreds
@@ -405,10 +405,10 @@ static void test_long_ones_take_turns(void **state)
         buffer_free(&part);
         assert_int_equal(send("/etcdserverpb.KV/Txn", &message), serializable ? API_YIELD : API_READ);
         if (!serializable) assert_int_equal(go_on(), API_YIELD);
-        assert_int_equal(answer.size, 0);
+        assert_int_equal(response.size, 0);
         assert_int_equal(go_on(), API_DONE);
         assert_int_equal(call.status, GRPC_OK);
-        assert_true(answer.size > ETCD_AT_ONCE_KEYS_MAX);
+        assert_true(response.size > ETCD_AT_ONCE_KEYS_MAX);
     }
     for (int txn = 0; txn <= 1; txn++) {
         struct buffer message = {.data = NULL}, delete = {.data = NULL};
@@ -456,12 +456,12 @@ static void test_a_physical_compaction_waits_for_the_memory(void **state)
         int turns = 0;
         for (; go_on() == API_YIELD; turns++) {
             assert_true(kv_is_compacting(fixture.kv));
-            assert_int_equal(answer.size, 0);
+            assert_int_equal(response.size, 0);
             fixture_turn(&fixture);
         }
         assert_int_equal(turns > 1, physical);
         assert_int_equal(call.status, GRPC_OK);
-        assert_true(answer.size > 0);
+        assert_true(response.size > 0);
     }
     end();
 }
@@ -514,13 +514,13 @@ static void test_every_method_begins(void **state)
 {
     (void)state;
     begin();
-    static const char *const answered_at_once[] = {
+    static const char *const responded_at_once[] = {
         "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Cluster/MemberList", "/etcdserverpb.Maintenance/Defragment",
         "/grpc.health.v1.Health/Check"};
-    for (size_t i = 0; i < ARRAY_COUNT(answered_at_once); i++) {
+    for (size_t i = 0; i < ARRAY_COUNT(responded_at_once); i++) {
         struct buffer message = {.data = NULL};
-        assert_int_equal(send(answered_at_once[i], &message), API_DONE);
-        if (call.status != GRPC_OK) fail_msg("%s: %s", answered_at_once[i], call.text);
+        assert_int_equal(send(responded_at_once[i], &message), API_DONE);
+        if (call.status != GRPC_OK) fail_msg("%s: %s", responded_at_once[i], call.text);
     }
     struct buffer message = {.data = NULL};
     assert_int_equal(send("/etcdserverpb.Auth/UserList", &message), API_READ);

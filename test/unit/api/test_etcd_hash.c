@@ -55,9 +55,9 @@ static uint32_t hash_at(const char *path, store_revision revision, bool among_ch
     }
     assert_int_equal(carrier.status, GRPC_OK);
     assert_false(fixture_has_view(&fixture)); /* even though the client hasn't read the answer */
-    const ProtobufCMessage *answer = fake_carrier_take(&carrier);
-    uint32_t hash = path[strlen(path) - 1] == 'V' ? ((const Etcdserverpb__HashKVResponse *)answer)->hash
-                                                  : ((const Etcdserverpb__HashResponse *)answer)->hash;
+    const ProtobufCMessage *response = fake_carrier_take(&carrier);
+    uint32_t hash = path[strlen(path) - 1] == 'V' ? ((const Etcdserverpb__HashKVResponse *)response)->hash
+                                                  : ((const Etcdserverpb__HashResponse *)response)->hash;
     fake_carrier_close(&carrier);
     return hash;
 }

@@ -42,8 +42,8 @@ static void ask(const char *service)
 /* Returns the status that was sent, or 0 if there was none. */
 static int told(void)
 {
-    const ProtobufCMessage *answer = fake_carrier_take(&carrier);
-    return answer == NULL ? 0 : (int)((const Grpc__Health__V1__HealthCheckResponse *)answer)->status;
+    const ProtobufCMessage *response = fake_carrier_take(&carrier);
+    return response == NULL ? 0 : (int)((const Grpc__Health__V1__HealthCheckResponse *)response)->status;
 }
 
 static void test_each_change_is_told_once(void **state)

@@ -369,7 +369,7 @@ static void test_many_events(void **state)
             watch_turn_begin(kv_watch_hub(fixture.kv));
             uint64_t begun = work_done();
             etcd_watch_pump(&fixture.api);
-            assert_true(work_done() - begun < 3 * WORK_SLICE_MAX);
+            assert_true(work_done() - begun < 3 * WORK_STEP_MAX);
             /* One client disconnects in the middle. */
             if (++pumps == 5) etcd_stream_finish(first.stream, GRPC_CANCELLED, "");
         }
@@ -416,7 +416,7 @@ static void test_too_large_events(void **state)
 
 /* After a change of users, an old JSON Web Token can't start a watch. A watch that it started before continues as long
    as the user has the permission. */
-static void test_rights_of_a_token(void **state)
+static void test_permissions_of_a_token(void **state)
 {
     (void)state;
     first.stream->caller = fixture_switch_users_on(&fixture);
@@ -520,7 +520,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_ended_amid_a_turn, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_many_events, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_too_large_events, open_calls, close_calls),
-        cmocka_unit_test_setup_teardown(test_rights_of_a_token, open_calls, close_calls),
+        cmocka_unit_test_setup_teardown(test_permissions_of_a_token, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_a_new_role, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_authentication_is_switched_on, open_calls, close_calls),
         cmocka_unit_test_setup_teardown(test_too_many, open_calls, close_calls),

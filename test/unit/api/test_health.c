@@ -27,9 +27,9 @@ static int teardown(void **state)
 
 static void assert_answer(const char *line, enum api_wait wait, int status, const char *body)
 {
-    const char *answer = fixture_ask(&fixture, line, NULL);
+    const char *response = fixture_ask(&fixture, line, NULL);
     if (fixture_status(&fixture) != status || strcmp(fixture_body(&fixture), body) != 0) {
-        fail_msg("%s\ngave %s\nnot %d %s", line, answer, status, body);
+        fail_msg("%s\ngave %s\nnot %d %s", line, response, status, body);
     }
     assert_int_equal(fixture.wait, wait);
 }

@@ -39,12 +39,12 @@ static void renew(uint64_t lease)
 
 static void assert_next(uint64_t lease, int64_t ttl, store_revision revision)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *answer =
+    const Etcdserverpb__LeaseKeepAliveResponse *response =
         (const Etcdserverpb__LeaseKeepAliveResponse *)fake_carrier_take(&carrier);
-    assert_non_null(answer);
-    assert_int_equal(answer->id, lease);
-    assert_int_equal(answer->ttl, ttl);
-    assert_int_equal(answer->header->revision, revision);
+    assert_non_null(response);
+    assert_int_equal(response->id, lease);
+    assert_int_equal(response->ttl, ttl);
+    assert_int_equal(response->header->revision, revision);
 }
 
 static void test_answers_in_order(void **state)

@@ -51,7 +51,7 @@ static const char *text_of(const json_t *object, const char *name)
     return text != NULL ? text : "";
 }
 
-static void assert_refused(const char *line, const char *body, enum error error, const char *message)
+static void assert_rejected(const char *line, const char *body, enum error error, const char *message)
 {
     json_t *object = ask(line, body, error_http_status(error));
     const json_t *problem = json_object_get(object, "error");
@@ -150,10 +150,10 @@ static void test_promoting(void **state)
     assert_null(json_object_get(member_of(object, id), "joining"));
     json_decref(object);
     snprintf(line, sizeof line, "POST " MEMBERS "/%s/promote", id);
-    assert_refused(line, NULL, ERR_LEARNER_BEHIND, "hasn't caught up");
-    assert_refused("POST " MEMBERS "/node-1/promote", NULL, ERR_NOT_A_LEARNER, "votes already");
-    assert_refused("POST " MEMBERS, "{\"peer_urls\":[\"10.0.0.5:1\"],\"learner\":true}", ERR_TOO_MANY_LEARNERS,
-                   "max-learners");
+    assert_rejected(line, NULL, ERR_LEARNER_BEHIND, "hasn't caught up");
+    assert_rejected("POST " MEMBERS "/node-1/promote", NULL, ERR_NOT_A_LEARNER, "votes already");
+    assert_rejected("POST " MEMBERS, "{\"peer_urls\":[\"10.0.0.5:1\"],\"learner\":true}", ERR_TOO_MANY_LEARNERS,
+                    "max-learners");
 }
 
 static void test_who_keeps_an_upgrade_from_being_finished(void **state)
@@ -162,11 +162,11 @@ static void test_who_keeps_an_upgrade_from_being_finished(void **state)
     char id[17];
     add("{\"peer_urls\":[\"10.0.0.4:1\"],\"learner\":true}", id);
     fixture.host.version = "0.3.1";
-    assert_refused("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, " is away: all members must be reachable");
+    assert_rejected("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, " is away: all members must be reachable");
     fixture.host.member.peers[0] =
-        (struct peer_figures){.id = strtoull(id, NULL, 16), .reachable = true, .version = "0.2.4"};
+        (struct peer_stats){.id = strtoull(id, NULL, 16), .reachable = true, .version = "0.2.4"};
     fixture.host.member.peer_count = 1;
-    assert_refused("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, " runs 0.2.4: all members must be reachable");
+    assert_rejected("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, " runs 0.2.4: all members must be reachable");
 }
 
 static void test_an_upgrade_is_finished(void **state)
@@ -174,10 +174,10 @@ static void test_an_upgrade_is_finished(void **state)
     (void)state;
     fixture.host.version = "0.3.1";
     /* The leader itself runs an older release. */
-    assert_refused("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, "older release");
-    assert_refused("POST /v1/cluster/upgrade", "{\"release\":\"0.4\"}", ERR_OLD_MEMBERS, "older release");
-    assert_refused("POST /v1/cluster/upgrade", "{\"release\":\"new\"}", ERR_BAD_REQUEST, "a release like");
-    assert_refused("POST /v1/cluster/upgrade", "{\"version\":\"0.4\"}", ERR_BAD_REQUEST, "release");
+    assert_rejected("POST /v1/cluster/upgrade", NULL, ERR_OLD_MEMBERS, "older release");
+    assert_rejected("POST /v1/cluster/upgrade", "{\"release\":\"0.4\"}", ERR_OLD_MEMBERS, "older release");
+    assert_rejected("POST /v1/cluster/upgrade", "{\"release\":\"new\"}", ERR_BAD_REQUEST, "a release like");
+    assert_rejected("POST /v1/cluster/upgrade", "{\"version\":\"0.4\"}", ERR_BAD_REQUEST, "release");
     fixture.host.version = "0.0.9";
     json_t *object = ask("POST /v1/cluster/upgrade", NULL, 200);
     assert_string_equal(text_of(object, "cluster_release"), "0.0");
@@ -220,7 +220,7 @@ static void test_requests_that_make_no_sense(void **state)
         {"GET " MEMBERS "/node-1/promote", NULL, ERR_BAD_METHOD, ""},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
-        assert_refused(cases[i].line, cases[i].body, cases[i].error, cases[i].message);
+        assert_rejected(cases[i].line, cases[i].body, cases[i].error, cases[i].message);
     assert_int_equal(replog_members(fixture.replog)->index, 0); /* no refused request has changed the members */
 }
 
@@ -270,7 +270,7 @@ static void test_etcd_lists(void **state)
     }
 }
 
-static void assert_etcd_refuses(const char *method, const char *body, int status, const char *message)
+static void assert_etcd_rejects(const char *method, const char *body, int status, const char *message)
 {
     char line[64];
     snprintf(line, sizeof line, "POST /v3/cluster/member/%s", method);
@@ -286,13 +286,13 @@ static void test_etcd_errors(void **state)
 {
     (void)state;
     static const char bad_urls[] = "etcdserver: given member URLs are invalid";
-    assert_etcd_refuses("add", "{}", 3, bad_urls);
-    assert_etcd_refuses("add", "{\"peerURLs\":[\"10.0.0.4:2380\"]}", 3, bad_urls);
-    assert_etcd_refuses("add", "{\"peerURLs\":[\"http://10.0.0.4\"]}", 3, bad_urls);
-    assert_etcd_refuses("update", "{\"ID\":\"1\",\"peerURLs\":[\"x\"]}", 3, bad_urls);
-    assert_etcd_refuses("add", "{\"peerURLs\":[\"http://10.0.0.1:6666\"]}", 9, "etcdserver: Peer URLs already exists");
-    assert_etcd_refuses("update", "{\"ID\":\"1\",\"peerURLs\":[\"http://a:1\"]}", 5, "etcdserver: member not found");
-    assert_etcd_refuses("promote", "{\"ID\":\"1\"}", 5, "etcdserver: member not found");
+    assert_etcd_rejects("add", "{}", 3, bad_urls);
+    assert_etcd_rejects("add", "{\"peerURLs\":[\"10.0.0.4:2380\"]}", 3, bad_urls);
+    assert_etcd_rejects("add", "{\"peerURLs\":[\"http://10.0.0.4\"]}", 3, bad_urls);
+    assert_etcd_rejects("update", "{\"ID\":\"1\",\"peerURLs\":[\"x\"]}", 3, bad_urls);
+    assert_etcd_rejects("add", "{\"peerURLs\":[\"http://10.0.0.1:6666\"]}", 9, "etcdserver: Peer URLs already exists");
+    assert_etcd_rejects("update", "{\"ID\":\"1\",\"peerURLs\":[\"http://a:1\"]}", 5, "etcdserver: member not found");
+    assert_etcd_rejects("promote", "{\"ID\":\"1\"}", 5, "etcdserver: member not found");
     static const struct {
         enum error error;
         int status;
@@ -308,12 +308,12 @@ static void test_etcd_errors(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         fixture.error = cases[i].error;
-        assert_etcd_refuses("promote", "{\"ID\":\"1\"}", cases[i].status, cases[i].message);
+        assert_etcd_rejects("promote", "{\"ID\":\"1\"}", cases[i].status, cases[i].message);
     }
 }
 
 /* etcd's learners answer only a status request and serializable ranges. */
-static void test_learners_refuse_most(void **state)
+static void test_learners_reject_most(void **state)
 {
     (void)state;
     static const struct {
@@ -355,7 +355,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_etcd_adds_updates_and_removes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_etcd_lists, setup, teardown),
         cmocka_unit_test_setup_teardown(test_etcd_errors, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_learners_refuse_most, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_learners_reject_most, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -55,8 +55,8 @@ static bool is_name_byte(char c)
 static void test_format(void **state)
 {
     (void)state;
-    fixture.host.member.peers[0] = (struct peer_figures){.id = 0x22, .reachable = true};
-    fixture.host.member.peers[1] = (struct peer_figures){.id = 0x33};
+    fixture.host.member.peers[0] = (struct peer_stats){.id = 0x22, .reachable = true};
+    fixture.host.member.peers[1] = (struct peer_stats){.id = 0x33};
     fixture.host.member.peer_count = 2;
     const char *text = metrics();
     char name[128] = "", type[32] = "";
@@ -201,7 +201,7 @@ static void test_values(void **state)
     fixture.host.open_files_max = 21;
     fixture.host.wall_clock_start = 1700000000123000000;
     fixture.host.member.peers[0] =
-        (struct peer_figures){.id = 0xdef, .bytes_sent = 22, .bytes_received = 23, .seconds_away = 33};
+        (struct peer_stats){.id = 0xdef, .bytes_sent = 22, .bytes_received = 23, .seconds_away = 33};
     fixture.host.member.peer_count = 1;
     fixture.host.member.slow_applies = 34;
     fixture.host.member.late_heartbeats = 35;
@@ -387,7 +387,7 @@ static void test_histograms(void **state)
     duration_histogram_add(&fixture.host.member.log_sync, 3 * TIME_NS_PER_MS);
     duration_histogram_add(&fixture.host.member.log_sync, 4 * TIME_NS_PER_MS);
     duration_histogram_add(&fixture.host.member.log_sync, 20 * TIME_NS_PER_S);
-    fixture.host.member.peers[0] = (struct peer_figures){.id = 0x22, .reachable = true};
+    fixture.host.member.peers[0] = (struct peer_stats){.id = 0x22, .reachable = true};
     duration_histogram_add(&fixture.host.member.peers[0].round_trips, TIME_NS_PER_MS);
     fixture.host.member.peer_count = 1;
     const char *text = metrics();

@@ -84,10 +84,10 @@ static struct buffer answer_of(struct range_request request)
     request.key = request.range_end = bytes_of("\0", 1);
     struct range_result found;
     assert_int_equal(range_collect(fixture_store(&fixture), &request, &found), ERR_OK);
-    struct txn_answer answer = txn_answer_of_range(&request, &found);
+    struct txn_response response = txn_response_of_range(&request, &found);
     struct etcd_header header = etcd_header_now(&fixture.api);
     struct buffer out = {0};
-    etcd_append_answer(&out, &header, &answer);
+    etcd_append_answer(&out, &header, &response);
     range_result_free(&found);
     return out;
 }
@@ -297,7 +297,7 @@ static void test_a_revision_that_is_still_to_come(void **state)
     end();
 }
 
-static void test_what_is_refused(void **state)
+static void test_what_is_rejected(void **state)
 {
     (void)state;
     begin();
@@ -356,7 +356,7 @@ int main(void)
         cmocka_unit_test(test_a_lost_role),
         cmocka_unit_test(test_range_stream),
         cmocka_unit_test(test_a_revision_that_is_still_to_come),
-        cmocka_unit_test(test_what_is_refused),
+        cmocka_unit_test(test_what_is_rejected),
         cmocka_unit_test(test_slow_clients_and_those_that_go),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,22 +31,22 @@ static int teardown(void **state)
 
 static void assert_answer(const char *line, const char *body, int status, const char *expected_body)
 {
-    const char *answer = fixture_ask(&fixture, line, body);
+    const char *response = fixture_ask(&fixture, line, body);
     if (fixture_status(&fixture) != status || strcmp(fixture_body(&fixture), expected_body) != 0) {
-        fail_msg("%s %s\ngave %s\nnot %d %s", line, body != NULL ? body : "", answer, status, expected_body);
+        fail_msg("%s %s\ngave %s\nnot %d %s", line, body != NULL ? body : "", response, status, expected_body);
     }
 }
 
 /* Checks the error's code, and a part of its message. */
 static void assert_error(const char *line, const char *body, int status, const char *code, const char *part)
 {
-    const char *answer = fixture_ask(&fixture, line, body);
+    const char *response = fixture_ask(&fixture, line, body);
     struct buffer begin = {0};
     buffer_append_format(&begin, "{\"error\":{\"code\":\"%s\",\"message\":\"", code);
     const char *got = fixture_body(&fixture);
     bool right = fixture_status(&fixture) == status && strncmp(got, (const char *)begin.data, begin.size) == 0 &&
                  strstr(got + begin.size, part) != NULL;
-    if (!right) fail_msg("%s %s\ngave %s\nnot %d %s: %s", line, body != NULL ? body : "", answer, status, code, part);
+    if (!right) fail_msg("%s %s\ngave %s\nnot %d %s: %s", line, body != NULL ? body : "", response, status, code, part);
     json_t *object = json_loads(got, 0, NULL);
     assert_non_null(object);
     json_decref(object);
@@ -295,11 +295,11 @@ static void test_every_error(void **state)
     for (int error = ERR_OK + 1; error < ERROR_COUNT; error++) {
         for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
             fixture.error = (enum error)error;
-            const char *answer = fixture_ask(&fixture, lines[i], i == 2 ? "{\"k\":\"a\",\"v\":\"1\"}" : NULL);
+            const char *response = fixture_ask(&fixture, lines[i], i == 2 ? "{\"k\":\"a\",\"v\":\"1\"}" : NULL);
             int status = error_http_status(fixture.error);
             assert_int_equal(fixture_status(&fixture), status);
-            assert_int_equal(strstr(answer, "\r\nRetry-After: 1\r\n") != NULL, status == 503 || status == 429);
-            assert_int_equal(strstr(answer, "\r\nConnection: close\r\n") != NULL,
+            assert_int_equal(strstr(response, "\r\nRetry-After: 1\r\n") != NULL, status == 503 || status == 429);
+            assert_int_equal(strstr(response, "\r\nConnection: close\r\n") != NULL,
                              error_scope_of(fixture.error) == SCOPE_CONNECTION);
             json_t *object = json_loads(fixture_body(&fixture), 0, NULL);
             json_t *inner = json_object_get(object, "error");
@@ -330,7 +330,7 @@ static void test_not_ready_and_shutting_down(void **state)
 }
 
 /* The host may answer without proposing the command, which must not leak. */
-static void test_refused_before_proposing(void **state)
+static void test_rejected_before_proposing(void **state)
 {
     (void)state;
     struct http1_request request = {.method = HTTP1_DELETE, .path = bytes_of_string("/v1/data/a"), .keep_alive = true};
@@ -445,7 +445,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
         cmocka_unit_test_setup_teardown(test_every_error, setup, teardown),
         cmocka_unit_test_setup_teardown(test_not_ready_and_shutting_down, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_refused_before_proposing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_rejected_before_proposing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_any_bytes, setup, teardown),
     };
     return cmocka_run_group_tests_name("rest", tests, NULL, NULL);

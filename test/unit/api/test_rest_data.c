@@ -36,13 +36,13 @@ static void assert_answer(const char *line, const char *body, int status, const 
     int line_bytes = (int)(headers != NULL ? (size_t)(headers - line) : strlen(line));
     buffer_append_format(&request, "%.*s HTTP/1.1\r\nHost: h%s\r\nContent-Length: %zu\r\n\r\n%s", line_bytes, line,
                          headers != NULL ? headers : "", strlen(body), body);
-    const char *answer = fixture_send(&fixture, buffer_bytes(&request));
+    const char *response = fixture_send(&fixture, buffer_bytes(&request));
     buffer_free(&request);
     const char *got = fixture_body(&fixture);
     bool is_error = status >= 400;
     bool right = is_error ? strstr(got, expected_body) != NULL : strcmp(got, expected_body) == 0;
     if (fixture_status(&fixture) != status || !right) {
-        fail_msg("%s %s\ngave %s\nnot %d %s", line, body, answer, status, expected_body);
+        fail_msg("%s %s\ngave %s\nnot %d %s", line, body, response, status, expected_body);
     }
 }
 
@@ -209,7 +209,7 @@ static void test_every_error_of_a_write(void **state)
 }
 
 /* A refused put leaves no lease behind. After a timeout the lease stays, since the key may exist. */
-static void test_leases_of_refused_puts(void **state)
+static void test_leases_of_rejected_puts(void **state)
 {
     (void)state;
     fixture.failing = COMMAND_TXN;
@@ -472,7 +472,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_keys_that_expire, setup, teardown),
         cmocka_unit_test_setup_teardown(test_leases_go_with_their_keys, setup, teardown),
         cmocka_unit_test_setup_teardown(test_every_error_of_a_write, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_leases_of_refused_puts, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_leases_of_rejected_puts, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pages_of_one_revision, setup, teardown),
         cmocka_unit_test_setup_teardown(test_walking_through_pages, setup, teardown),
         cmocka_unit_test_setup_teardown(test_one_level_of_a_tree, setup, teardown),

@@ -111,7 +111,7 @@ static void assert_came(const char *expected)
     buffer_clear(&body);
 }
 
-static void assert_refused(const char *query, const char *last_event_id, int status)
+static void assert_rejected(const char *query, const char *last_event_id, int status)
 {
     assert_int_equal(ask(query, last_event_id), API_DONE);
     buffer_append_byte(&fixture.out, 0);
@@ -184,7 +184,7 @@ static void test_compacted(void **state)
     assert_came(": watching\n\nevent: put\ndata: {\"k\":\"a\",\"v\":\"new\",\"revision\":13}\nid: 13\n\n");
     assert_int_equal(ask("", "9"), API_STREAM);
     /* A client that asks for a specific revision gets an error at once. */
-    assert_refused("from_revision=8", "", 410);
+    assert_rejected("from_revision=8", "", 410);
 }
 
 /* The changes of one revision are too large to be sent. */
@@ -248,20 +248,20 @@ static void test_no_id_while_behind(void **state)
     assert_came(":\n\n");
 }
 
-static void test_refused(void **state)
+static void test_rejected(void **state)
 {
     (void)state;
-    assert_refused("key=a&prefix=b", "", 400);
-    assert_refused("key=%2", "", 400);
-    assert_refused("key=", "", 400);
-    assert_refused("key", "", 400);
-    assert_refused("from_revision=-1", "", 400);
-    assert_refused("from_revision=", "", 400);
-    assert_refused("from_revision=99999999999999999999", "", 400);
-    assert_refused("from_revision=9223372036854775807", "", 400);
-    assert_refused("", "1x", 400);
+    assert_rejected("key=a&prefix=b", "", 400);
+    assert_rejected("key=%2", "", 400);
+    assert_rejected("key=", "", 400);
+    assert_rejected("key", "", 400);
+    assert_rejected("from_revision=-1", "", 400);
+    assert_rejected("from_revision=", "", 400);
+    assert_rejected("from_revision=99999999999999999999", "", 400);
+    assert_rejected("from_revision=9223372036854775807", "", 400);
+    assert_rejected("", "1x", 400);
     fixture.host.shutting_down = true;
-    assert_refused("", "", 503);
+    assert_rejected("", "", 503);
 }
 
 /* With any other status, a browser wouldn't reconnect. */
@@ -278,7 +278,7 @@ static void test_a_browser_comes_back(void **state)
     fixture_send(&fixture, buffer_bytes(&request));
     assert_int_equal(fixture_status(&fixture), 200);
     buffer_free(&request);
-    assert_refused("", "", 503);
+    assert_rejected("", "", 503);
     fixture.api.kv = fixture.kv;
 }
 
@@ -315,7 +315,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_quiet_while_others_write, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_no_id_while_behind, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_browser_comes_back, open_fixture, close_fixture),
-        cmocka_unit_test_setup_teardown(test_refused, open_fixture, close_fixture),
+        cmocka_unit_test_setup_teardown(test_rejected, open_fixture, close_fixture),
         cmocka_unit_test_setup_teardown(test_a_new_role, open_fixture, close_fixture),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -57,9 +57,9 @@ static void test_unknown_paths(void **state)
         "GET /favicon.ico",
     };
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
-        const char *answer = fixture_ask(&fixture, lines[i], "");
-        if (fixture_status(&fixture) != 404 || strstr(answer, "\"no_route\"") == NULL)
-            fail_msg("%s: %s", lines[i], answer);
+        const char *response = fixture_ask(&fixture, lines[i], "");
+        if (fixture_status(&fixture) != 404 || strstr(response, "\"no_route\"") == NULL)
+            fail_msg("%s: %s", lines[i], response);
     }
     fixture_ask(&fixture, "POST /nowhere", "{}");
     assert_int_equal(fixture_status(&fixture), 404);
@@ -100,11 +100,11 @@ static void test_parameters(void **state)
         {"GET /v1/data?prefix=a&prefix=b", NULL},
     };
     for (size_t i = 0; i < ARRAY_COUNT(slips); i++) {
-        const char *answer = fixture_ask(&fixture, slips[i].line, "{\"k\":\"a\",\"v\":\"1\"}");
+        const char *response = fixture_ask(&fixture, slips[i].line, "{\"k\":\"a\",\"v\":\"1\"}");
         char hint[64];
         snprintf(hint, sizeof hint, "did you mean \\\"%s\\\"?", slips[i].meant != NULL ? slips[i].meant : "");
-        if (fixture_status(&fixture) != 400 || (slips[i].meant != NULL && strstr(answer, hint) == NULL)) {
-            fail_msg("%s: %s", slips[i].line, answer);
+        if (fixture_status(&fixture) != 400 || (slips[i].meant != NULL && strstr(response, hint) == NULL)) {
+            fail_msg("%s: %s", slips[i].line, response);
         }
         assert_int_equal(fixture.proposed, 0);
     }
@@ -114,8 +114,8 @@ static void test_parameters(void **state)
         "GET /v1/data/a?revision=1",  "GET /v1/data?prefix=tll=5", "POST /v3/kv/range?what=ever",
     };
     for (size_t i = 0; i < ARRAY_COUNT(good); i++) {
-        const char *answer = fixture_ask(&fixture, good[i], "{\"key\":\"YQ==\"}");
-        if (fixture_status(&fixture) == 400) fail_msg("%s: %s", good[i], answer);
+        const char *response = fixture_ask(&fixture, good[i], "{\"key\":\"YQ==\"}");
+        if (fixture_status(&fixture) == 400) fail_msg("%s: %s", good[i], response);
     }
 }
 
@@ -146,12 +146,12 @@ static void test_bad_methods(void **state)
             buffer_append_byte(&line, 0);
             buffer_append_format(&header, "\r\nAllow: %s\r\n", paths[i].allow);
             buffer_append_byte(&header, 0);
-            const char *answer = fixture_ask(&fixture, (const char *)line.data, "");
+            const char *response = fixture_ask(&fixture, (const char *)line.data, "");
             bool allowed = strstr(paths[i].allow, methods[j]) != NULL;
             assert_int_equal(fixture_status(&fixture) != 405, allowed);
-            assert_int_equal(strstr(answer, (const char *)header.data) == NULL, allowed);
+            assert_int_equal(strstr(response, (const char *)header.data) == NULL, allowed);
             if (!allowed && j != 1) {
-                assert_non_null(strstr(answer, "\"method_not_allowed\""));
+                assert_non_null(strstr(response, "\"method_not_allowed\""));
                 assert_non_null(strstr(fixture_body(&fixture), paths[i].allow));
             }
             buffer_free(&line);
@@ -162,7 +162,7 @@ static void test_bad_methods(void **state)
 
 struct cross_origin_sample {
     const char *headers;
-    bool refused;
+    bool rejected;
 };
 
 static const struct cross_origin_sample cross_origin_samples[] = {
@@ -219,14 +219,14 @@ static void test_pages_of_other_origins(void **state)
             buffer_append_format(&request, "%s HTTP/1.1\r\nHost: db:7777\r\nContent-Type: text/plain\r\n%s",
                                  requests[i].line, sample->headers);
             buffer_append_format(&request, "Content-Length: %zu\r\n\r\n%s", strlen(requests[i].body), requests[i].body);
-            const char *answer = fixture_send(&fixture, buffer_bytes(&request));
-            bool refused = fixture_status(&fixture) == 403;
-            if (refused != (requests[i].writes && sample->refused))
-                fail_msg("%s, %s: %s", requests[i].line, sample->headers, answer);
-            if (refused) {
+            const char *response = fixture_send(&fixture, buffer_bytes(&request));
+            bool rejected = fixture_status(&fixture) == 403;
+            if (rejected != (requests[i].writes && sample->rejected))
+                fail_msg("%s, %s: %s", requests[i].line, sample->headers, response);
+            if (rejected) {
                 assert_int_equal(fixture.wait, API_DONE);
                 assert_int_equal(fixture.proposed, 0);
-                assert_non_null(strstr(answer, "pages of other origins may not change anything"));
+                assert_non_null(strstr(response, "pages of other origins may not change anything"));
             }
             buffer_free(&request);
         }
@@ -303,7 +303,7 @@ static void test_version(void **state)
         "{\"etcdserver\":\"3.7.3\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\",\"coracle\":\"1.2.3\"}");
 }
 
-static void test_refuse(void **state)
+static void test_reject(void **state)
 {
     (void)state;
     static const enum error errors[] = {ERR_BAD_REQUEST,      ERR_HEADERS_TOO_LARGE, ERR_TOO_LARGE,  ERR_URI_TOO_LONG,
@@ -311,7 +311,7 @@ static void test_refuse(void **state)
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
         struct buffer out = {0};
         struct api_call call = {.keep_alive = true};
-        api_refuse(&call, errors[i], &out);
+        api_reject(&call, errors[i], &out);
         buffer_append_byte(&out, '\0');
         const char *text = (const char *)out.data, *body = strstr(text, "\r\n\r\n");
         assert_int_equal(atoi(text + strlen("HTTP/1.1 ")), error_http_status(errors[i]));
@@ -363,7 +363,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_head, setup, teardown),
         cmocka_unit_test_setup_teardown(test_before_the_members_met, setup, teardown),
         cmocka_unit_test_setup_teardown(test_version, setup, teardown),
-        cmocka_unit_test(test_refuse),
+        cmocka_unit_test(test_reject),
         cmocka_unit_test_setup_teardown(test_key_memory, setup, teardown),
         cmocka_unit_test(test_body_limit_has_room),
     };

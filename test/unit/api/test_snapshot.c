@@ -198,7 +198,7 @@ static void test_what_goes_wrong(void **state)
     fake_carrier_answer(&carrier, &(struct kv_result){.error = ERR_OK});
     deliver();
     host.reading = false;
-    host.read(host.user, ERR_DAMAGED, bytes_of(NULL, 0), 0);
+    host.read(host.user, ERR_CORRUPT_FILE, bytes_of(NULL, 0), 0);
     assert_int_equal(carrier.status, GRPC_DATA_LOSS);
     end();
     assert_true(host.closed);

@@ -147,12 +147,12 @@ static void a_database_says_what_it_has(void **state)
     assert_int_equal(system("mkdir -p bad.etcd/member/snap bad.etcd/member/wal"), 0);
     write_database("bad.etcd/member/snap/db", true);
     write_log_of_put("bad.etcd/member/wal/0000000000000000-0000000000000000.wal");
-    assert_int_equal(read_data("bad.etcd", &summary, text), ERR_DAMAGED);
+    assert_int_equal(read_data("bad.etcd", &summary, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, "bad.etcd/member/snap/db: it doesn't say which entries"));
 }
 
 /* The log names a snapshot from the leader, but the member was stopped before it had installed the snapshot. */
-static void a_database_behind_its_snapshot_is_refused(void **state)
+static void a_database_behind_its_snapshot_is_rejected(void **state)
 {
     (void)state;
     struct snapshot_summary summary;
@@ -160,12 +160,12 @@ static void a_database_behind_its_snapshot_is_refused(void **state)
     assert_int_equal(system("mkdir -p behind.etcd/member/snap behind.etcd/member/wal"), 0);
     write_database("behind.etcd/member/snap/db", false);
     write_log("behind.etcd/member/wal/0.wal", 5, bytes_of("\x08\x46", 2));
-    assert_int_equal(read_data("behind.etcd", &summary, text), ERR_DAMAGED);
+    assert_int_equal(read_data("behind.etcd", &summary, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, "all entries up to 70"));
 }
 
 /* The log of etcd 3.4 contains the password itself. */
-static void a_password_without_a_hash_is_refused(void **state)
+static void a_password_without_a_hash_is_rejected(void **state)
 {
     (void)state;
     struct snapshot_summary summary;
@@ -221,8 +221,8 @@ int main(void)
         cmocka_unit_test(only_requests_of_the_v2_interface_are_skipped),
         cmocka_unit_test(a_lost_log_is_noticed),
         cmocka_unit_test(a_database_says_what_it_has),
-        cmocka_unit_test(a_password_without_a_hash_is_refused),
-        cmocka_unit_test(a_database_behind_its_snapshot_is_refused),
+        cmocka_unit_test(a_password_without_a_hash_is_rejected),
+        cmocka_unit_test(a_database_behind_its_snapshot_is_rejected),
     };
     return cmocka_run_group_tests(tests, begin, end);
 }

@@ -49,7 +49,7 @@ static void a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer(vo
     assert_int_equal(seconds, after_midnight - 3600);
 }
 
-static void times_that_do_not_exist_are_refused(void **state)
+static void times_that_do_not_exist_are_rejected(void **state)
 {
     (void)state;
     assert_int_equal(read_time("25:00"), -1);
@@ -137,7 +137,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(times_are_local_unless_they_name_a_zone),
         cmocka_unit_test(a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer),
-        cmocka_unit_test(times_that_do_not_exist_are_refused),
+        cmocka_unit_test(times_that_do_not_exist_are_rejected),
         cmocka_unit_test(a_time_that_exists_twice_is_rejected_with_both),
         cmocka_unit_test(what_is_printed_reads_back_in_any_zone),
         cmocka_unit_test(a_zone_that_is_unknown_or_misleading_rejects_local_times),

@@ -130,7 +130,7 @@ static void files_of_all_sizes_come_back(void **state)
         struct file_sink sink = {{write_to_file}, local};
         assert_int_equal(target_read_to_sink(target, "one", size, &sink.sink, text), ERR_OK);
         assert_int_equal(target_create_from_fd(target, "two", fileno(local), text), ERR_OK);
-        if (size > 0) assert_int_equal(target_read(target, "two", size - 1, &out, text), ERR_DAMAGED);
+        if (size > 0) assert_int_equal(target_read(target, "two", size - 1, &out, text), ERR_CORRUPT_FILE);
         assert_int_equal(target_read(target, "two", size, &out, text), ERR_OK);
         assert_true(bytes_equal(buffer_bytes(&out), bytes_of(content, size)));
         char expected[32];
@@ -213,7 +213,7 @@ static void each_read_of_a_batch_has_its_own_result(void **state)
     target = open_with(KEY);
     target_read_all(target, reads, ARRAY_COUNT(reads));
     for (size_t i = 0; i < ARRAY_COUNT(reads); i++) {
-        assert_int_equal(reads[i].error, i == 0 ? ERR_NO_FILE : i <= 2 ? ERR_DAMAGED : ERR_OK);
+        assert_int_equal(reads[i].error, i == 0 ? ERR_NO_FILE : i <= 2 ? ERR_CORRUPT_FILE : ERR_OK);
         assert_true(bytes_equal(buffer_bytes(&reads[i].content), bytes_of(content, i > 2 ? 1000 * i : 0)));
         buffer_free(&reads[i].content);
     }
@@ -259,7 +259,7 @@ static void one_of_several_writers_wins(void **state)
     mem_free(listing.files);
 }
 
-static void every_change_of_an_encrypted_file_is_damage(void **state)
+static void every_change_of_an_encrypted_file_is_corruption(void **state)
 {
     (void)state;
     static uint8_t stored[3 * SEALED_BYTES], swapped[sizeof stored];
@@ -272,21 +272,21 @@ static void every_change_of_an_encrypted_file_is_damage(void **state)
         bool is_near_an_edge = at < HEADER_BYTES || (at - HEADER_BYTES + 20) % SEALED_BYTES < 42;
         if (!is_near_an_edge) continue;
         write_file("a/b/file", bytes_of(stored, at));
-        assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+        assert_int_equal(try_read(KEY, "file"), ERR_CORRUPT_FILE);
         stored[at] ^= 1;
         write_file("a/b/file", bytes_of(stored, size));
-        assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+        assert_int_equal(try_read(KEY, "file"), ERR_CORRUPT_FILE);
         stored[at] ^= 1;
     }
     write_file("a/b/file", bytes_of(stored, size + 1));
-    assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+    assert_int_equal(try_read(KEY, "file"), ERR_CORRUPT_FILE);
     memcpy(swapped, stored, size);
     memcpy(swapped + HEADER_BYTES, stored + HEADER_BYTES + SEALED_BYTES, SEALED_BYTES);
     memcpy(swapped + HEADER_BYTES + SEALED_BYTES, stored + HEADER_BYTES, SEALED_BYTES);
     write_file("a/b/file", bytes_of(swapped, size));
-    assert_int_equal(try_read(KEY, "file"), ERR_DAMAGED);
+    assert_int_equal(try_read(KEY, "file"), ERR_CORRUPT_FILE);
     write_file("a/b/renamed", bytes_of(stored, size));
-    assert_int_equal(try_read(KEY, "renamed"), ERR_DAMAGED);
+    assert_int_equal(try_read(KEY, "renamed"), ERR_CORRUPT_FILE);
     write_file("a/b/file", bytes_of(stored, size));
     assert_int_equal(try_read(KEY, "file"), ERR_OK);
 }
@@ -307,7 +307,7 @@ static void the_encrypted_format_stays(void **state)
     target_close(target);
 }
 
-static void a_wrong_key_is_no_damage(void **state)
+static void a_wrong_key_is_no_corruption(void **state)
 {
     (void)state;
     struct target *plain = open_with(NULL), *encrypted = open_with(KEY);
@@ -321,12 +321,12 @@ static void a_wrong_key_is_no_damage(void **state)
     assert_non_null(strstr(text, "is encrypted; name the archive's key"));
     assert_int_equal(try_read(OTHER_KEY, "secret"), ERR_CONFIG);
     assert_non_null(strstr(text, "another key"));
-    assert_int_equal(try_read(KEY, "plain"), ERR_DAMAGED); /* now that the key fits another file */
+    assert_int_equal(try_read(KEY, "plain"), ERR_CORRUPT_FILE); /* now that the key fits another file */
     target_close(plain);
     target_close(encrypted);
 }
 
-static void bad_places_and_keys_are_refused(void **state)
+static void bad_places_and_keys_are_rejected(void **state)
 {
     (void)state;
     struct target *target;
@@ -351,12 +351,12 @@ int main(void)
         TEST(files_of_all_sizes_come_back),
         TEST(listings_are_sorted_and_leftovers_go),
         TEST(one_of_several_writers_wins),
-        TEST(every_change_of_an_encrypted_file_is_damage),
+        TEST(every_change_of_an_encrypted_file_is_corruption),
         TEST(the_encrypted_format_stays),
-        TEST(a_wrong_key_is_no_damage),
+        TEST(a_wrong_key_is_no_corruption),
         TEST(a_pin_outlasts_a_swap_of_the_directory),
         TEST(each_read_of_a_batch_has_its_own_result),
-        TEST(bad_places_and_keys_are_refused),
+        TEST(bad_places_and_keys_are_rejected),
 
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -49,7 +49,7 @@ static void times_out_of_range_are_clamped(void **state)
     assert_string_equal(calendar_format(INT64_MAX, text), "9999-12-31T23:59:59Z");
 }
 
-static void anything_else_is_refused(void **state)
+static void anything_else_is_rejected(void **state)
 {
     (void)state;
     static const char *const texts[] = {"",
@@ -83,7 +83,7 @@ int main(void)
         cmocka_unit_test(dates_agree_with_the_c_library),
         cmocka_unit_test(zones_fractions_and_durations_are_read),
         cmocka_unit_test(times_out_of_range_are_clamped),
-        cmocka_unit_test(anything_else_is_refused),
+        cmocka_unit_test(anything_else_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

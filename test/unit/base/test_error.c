@@ -52,7 +52,7 @@ static void statuses_that_are_promised_to_clients(void **state)
     assert_int_equal(error_http_status(ERR_NO_LEADER), 503);
     assert_int_equal(error_http_status(ERR_TIMEOUT), 504);
     assert_string_equal(error_code(ERR_NOT_FOUND), "not_found");
-    assert_int_equal(error_scope_of(ERR_DAMAGED), SCOPE_NODE);
+    assert_int_equal(error_scope_of(ERR_CORRUPT_FILE), SCOPE_NODE);
     assert_int_equal(error_scope_of(ERR_BAD_FRAME), SCOPE_CONNECTION);
 }
 

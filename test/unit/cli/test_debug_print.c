@@ -130,7 +130,7 @@ static void entries_say_what_they_command(void **state)
     fixture_free(&fixture);
 }
 
-static void a_damaged_log_segment(void **state)
+static void a_corrupt_log_segment(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -257,7 +257,7 @@ static void state_files_as_json(void **state)
     struct debug_print_options options = {.kind = DEBUG_PRINT_STATE, .json = true};
     const struct raft_state raft_state = {.cluster_id = 1,
                                           .member = 2,
-                                          .founding_nonce = 3,
+                                          .bootstrap_nonce = 3,
                                           .log_id = 4,
                                           .term = 5,
                                           .vote = 6,
@@ -374,7 +374,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_log_segment_as_text_and_json),
         cmocka_unit_test(entries_say_what_they_command),
-        cmocka_unit_test(a_damaged_log_segment),
+        cmocka_unit_test(a_corrupt_log_segment),
         cmocka_unit_test(a_spare_segment_and_an_owing_one),
         cmocka_unit_test(a_snapshot_as_text),
         cmocka_unit_test(state_files_as_json),

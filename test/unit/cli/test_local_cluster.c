@@ -259,7 +259,7 @@ static void a_view_is_read(void **state)
     buffer_free(&json);
 }
 
-static void what_is_no_view_is_refused(void **state)
+static void what_is_no_view_is_rejected(void **state)
 {
     (void)state;
     static const char *const texts[] = {"", "{}", "[]", "{\"members\":5}", "{\"members\":[", "null"};
@@ -292,7 +292,7 @@ int main(void)
         cmocka_unit_test(a_pid_is_believed_only_of_a_node),
         cmocka_unit_test(one_that_ignores_the_signal_is_killed),
         cmocka_unit_test(a_view_is_read),
-        cmocka_unit_test(what_is_no_view_is_refused),
+        cmocka_unit_test(what_is_no_view_is_rejected),
     };
     return cmocka_run_group_tests_name("local_cluster", tests, enter_directory, leave_directory);
 }

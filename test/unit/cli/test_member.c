@@ -22,11 +22,11 @@
 #include "cli/cli.h"
 #include "http/grpc.h"
 
-#define ANSWERS_MAX 8
+#define RESPONSES_MAX 8
 
 /* ---- the node ---- */
 
-struct answer {
+struct response {
     int status;
     const char *body;
 };
@@ -34,8 +34,8 @@ struct answer {
 static struct {
     int listener;
     char endpoint[64];
-    const struct answer *answers;
-    char asked[ANSWERS_MAX][512]; /* "POST /path {body}" */
+    const struct response *responses;
+    char asked[RESPONSES_MAX][512]; /* "POST /path {body}" */
     uint32_t asked_count;
     pthread_t thread;
 } node;
@@ -47,11 +47,11 @@ static void cut_token(char *asked)
     if (token != NULL) snprintf(token, 2, "}");
 }
 
-static void answer(void *user, struct http2_stream *stream, const struct http1_request *request)
+static void response(void *user, struct http2_stream *stream, const struct http1_request *request)
 {
     static const char *const methods[] = {
         [HTTP1_GET] = "GET", [HTTP1_POST] = "POST", [HTTP1_PUT] = "PUT", [HTTP1_DELETE] = "DELETE"};
-    const struct answer *given = &node.answers[node.asked_count];
+    const struct response *given = &node.responses[node.asked_count];
     struct bytes path = request->path, query = request->query, body = request->body;
     (void)user;
     char *asked = node.asked[node.asked_count++];
@@ -59,7 +59,7 @@ static void answer(void *user, struct http2_stream *stream, const struct http1_r
              (const char *)path.data, query.size > 0 ? "?" : "", (int)query.size, (const char *)query.data,
              body.size > 0 ? " " : "", (int)body.size, (const char *)body.data);
     cut_token(asked);
-    const struct http_answer head = {
+    const struct http_response head = {
         .status = given->status, .content_type = "application/json", .body_bytes = strlen(given->body)};
     http2_respond(stream, &head, bytes_of_string(given->body));
 }
@@ -72,9 +72,9 @@ static void answer_closed(void *user, struct http2_stream *stream, uint32_t erro
 /* Serves one connection after the other until all answers are given. */
 static void *serve(void *unused)
 {
-    static const struct grpc_handler handler = {.http_request = answer, .closed = answer_closed};
+    static const struct grpc_handler handler = {.http_request = response, .closed = answer_closed};
     struct http2_limits limits = http2_limits_default();
-    while (node.answers[node.asked_count].status != 0) {
+    while (node.responses[node.asked_count].status != 0) {
         int connection = accept(node.listener, NULL, NULL);
         struct http2 *grpc = grpc_new(&limits, &handler, NULL, 0);
         uint8_t text[4096];
@@ -126,14 +126,14 @@ static const char *command = "member";
 
 /* Runs "coracle member WORD …" while the node gives these answers, which end with an answer of status 0. Returns the exit
    code. */
-static int run(const char *line, const struct answer *answers)
+static int run(const char *line, const struct response *responses)
 {
     char text[256], *words[16];
     int count = 0;
     snprintf(text, sizeof text, "%s", line);
     for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) words[count++] = word;
     words[count++] = node.endpoint;
-    node.answers = answers;
+    node.responses = responses;
     node.asked_count = 0;
     assert_int_equal(pthread_create(&node.thread, NULL, serve, NULL), 0);
 
@@ -186,10 +186,11 @@ static void each_command_is_one_request(void **state)
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         bool adds = strncmp(cases[i].line, "add", 3) == 0; /* the command asks for the members first */
-        static const struct answer now = {200, MEMBERS(MEMBER("1", "node-1", ",\"reachable\":true"))},
-                                   done = {200, MEMBERS()};
+        static const struct response now = {200, MEMBERS(MEMBER("1", "node-1", ",\"reachable\":true"))},
+                                     done = {200, MEMBERS()};
         assert_int_equal(
-            run(cases[i].line, (struct answer[]){adds ? now : done, adds ? done : (struct answer){0}, {0}}), CLI_OK);
+            run(cases[i].line, (struct response[]){adds ? now : done, adds ? done : (struct response){0}, {0}}),
+            CLI_OK);
         assert_string_equal(node.asked[adds], cases[i].asked);
         assert_memory_equal(printed[0], cases[i].printed, strlen(cases[i].printed) + !adds); /* a token follows */
         assert_string_equal(printed[1], "");
@@ -200,8 +201,8 @@ static void each_command_is_one_request(void **state)
 static void no_member_is_added_without_a_key_id_for_its_token(void **state)
 {
     (void)state;
-    static const struct answer answers[] = {{200, MEMBERS("{\"node_id\":\"a\",\"key_id\":\"00\"}")}, {0}};
-    assert_int_equal(run("add 10.0.0.4:6666", answers), CLI_FAILED);
+    static const struct response responses[] = {{200, MEMBERS("{\"node_id\":\"a\",\"key_id\":\"00\"}")}, {0}};
+    assert_int_equal(run("add 10.0.0.4:6666", responses), CLI_FAILED);
     assert_string_equal(printed[0], "");
     assert_non_null(strstr(printed[1], "can't make a join token"));
 }
@@ -209,8 +210,9 @@ static void no_member_is_added_without_a_key_id_for_its_token(void **state)
 static void an_upgrade_is_finished_by_one_request(void **state)
 {
     (void)state;
-    static const struct answer good[] = {{200, "{\"cluster_release\":\"0.3\",\"members\":[]}"}, {0}};
-    static const struct answer bad[] = {{409, "{\"error\":{\"code\":\"old_members\",\"message\":\"x is old\"}}"}, {0}};
+    static const struct response good[] = {{200, "{\"cluster_release\":\"0.3\",\"members\":[]}"}, {0}};
+    static const struct response bad[] = {{409, "{\"error\":{\"code\":\"old_members\",\"message\":\"x is old\"}}"},
+                                          {0}};
     command = "upgrade";
     assert_int_equal(run("finish", good), CLI_OK);
     assert_non_null(strstr(node.asked[0], "POST /v1/cluster/upgrade {\"release\":\"0."));
@@ -223,7 +225,7 @@ static void an_upgrade_is_finished_by_one_request(void **state)
 static void the_list_says_what_each_does(void **state)
 {
     (void)state;
-    static const struct answer answers[] = {
+    static const struct response responses[] = {
         {200,
          MEMBERS(MEMBER("1", "node-1", ",\"is_leader\":true,\"reachable\":true") "," MEMBER(
              "2", "node-2",
@@ -235,7 +237,7 @@ static void the_list_says_what_each_does(void **state)
                                                                                                                "tru"
                                                                                                                "e"))},
         {0}};
-    assert_int_equal(run("list", answers), CLI_OK);
+    assert_int_equal(run("list", responses), CLI_OK);
     assert_string_equal(node.asked[0], "GET /v1/cluster/members");
     assert_string_equal(printed[0], "ID                NAME    STATE        REACHABLE  PEER ADDRESS   CLIENT ADDRESS\n"
                                     "0000000000000001  node-1  leader       yes        10.0.0.1:6666  10.0.0.1:7777\n"
@@ -245,14 +247,14 @@ static void the_list_says_what_each_does(void **state)
                                     "0000000000000005  -       not started  no         10.0.0.5:6666  10.0.0.5:7777\n");
 }
 
-static void refusals_are_passed_on(void **state)
+static void rejections_are_passed_on(void **state)
 {
     (void)state;
-    static const struct answer unknown[] = {
+    static const struct response unknown[] = {
         {404, "{\"error\":{\"code\":\"member_not_found\",\"message\":\"there is no member \\\"x\\\"\"}}"}, {0}};
     assert_int_equal(run("remove x", unknown), CLI_NOT_FOUND);
     assert_non_null(strstr(printed[1], "there is no member \"x\" (member_not_found, 127.0.0.1:"));
-    static const struct answer last[] = {
+    static const struct response last[] = {
         {409, "{\"error\":{\"code\":\"last_voter\",\"message\":\"the cluster would end\"}}"}, {0}};
     assert_int_equal(run("remove node-1 --json", last), CLI_FAILED);
     assert_non_null(strstr(printed[0], "\"code\": \"last_voter\""));
@@ -264,7 +266,7 @@ static void wrong_arguments_ask_for_nothing(void **state)
     static const char *const lines[] = {"add",     "remove",  "remove a b", "update a",
                                         "promote", "replace", "list a",     "add a:1 --forced"};
     for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
-        assert_int_equal(run(lines[i], (struct answer[]){{0}}), CLI_USAGE);
+        assert_int_equal(run(lines[i], (struct response[]){{0}}), CLI_USAGE);
         assert_string_equal(printed[0], "");
         assert_string_not_equal(printed[1], "");
     }
@@ -278,14 +280,14 @@ static void wrong_arguments_ask_for_nothing(void **state)
 static void a_replacement_is_followed_to_its_end(void **state)
 {
     (void)state;
-    static const struct answer answers[] = {{200, MEMBERS(OLD)},
-                                            {200, MEMBERS(OLD "," SUCCESSOR("", ",\"joining\":true"))},
-                                            {200, MEMBERS(OLD "," SUCCESSOR("", ",\"joining\":true"))},
-                                            {200, MEMBERS(OLD "," SUCCESSOR("node-3", ",\"joining\":true"))},
-                                            {200, MEMBERS(OLD "," SUCCESSOR("node-3", ""))},
-                                            {200, MEMBERS(MEMBER("4", "node-3", ""))},
-                                            {0}};
-    assert_int_equal(run("replace node-3 --with=10.0.0.4:6666", answers), CLI_OK);
+    static const struct response responses[] = {{200, MEMBERS(OLD)},
+                                                {200, MEMBERS(OLD "," SUCCESSOR("", ",\"joining\":true"))},
+                                                {200, MEMBERS(OLD "," SUCCESSOR("", ",\"joining\":true"))},
+                                                {200, MEMBERS(OLD "," SUCCESSOR("node-3", ",\"joining\":true"))},
+                                                {200, MEMBERS(OLD "," SUCCESSOR("node-3", ""))},
+                                                {200, MEMBERS(MEMBER("4", "node-3", ""))},
+                                                {0}};
+    assert_int_equal(run("replace node-3 --with=10.0.0.4:6666", responses), CLI_OK);
     assert_string_equal(
         node.asked[1],
         "POST /v1/cluster/members {\"peer_urls\":[\"10.0.0.4:6666\"],\"replaces\":\"0000000000000003\"}");
@@ -300,21 +302,21 @@ static void a_replacement_is_followed_to_its_end(void **state)
 static void a_replacement_that_has_begun_is_not_begun_again(void **state)
 {
     (void)state;
-    static const struct answer answers[] = {{200, MEMBERS(OLD "," SUCCESSOR("node-3", ",\"joining\":true"))},
-                                            {200, MEMBERS(MEMBER("4", "node-3", ""))},
-                                            {0}};
-    assert_int_equal(run("replace node-3", answers), CLI_OK);
+    static const struct response responses[] = {{200, MEMBERS(OLD "," SUCCESSOR("node-3", ",\"joining\":true"))},
+                                                {200, MEMBERS(MEMBER("4", "node-3", ""))},
+                                                {0}};
+    assert_int_equal(run("replace node-3", responses), CLI_OK);
     assert_string_equal(node.asked[1], "GET /v1/cluster/members");
     assert_string_equal(printed[1], "done: the old member has left\n");
-    assert_int_equal(run("replace node-9", (struct answer[]){{200, MEMBERS(OLD)}, {0}}), CLI_NOT_FOUND);
+    assert_int_equal(run("replace node-9", (struct response[]){{200, MEMBERS(OLD)}, {0}}), CLI_NOT_FOUND);
     assert_non_null(strstr(printed[1], "there is no member \"node-9\""));
 }
 
 static void a_replacement_can_go_on_by_itself(void **state)
 {
     (void)state;
-    static const struct answer answers[] = {{200, MEMBERS(OLD)}, {200, MEMBERS(OLD "," SUCCESSOR("", ""))}, {0}};
-    assert_int_equal(run("replace node-3 --detach", answers), CLI_OK);
+    static const struct response responses[] = {{200, MEMBERS(OLD)}, {200, MEMBERS(OLD "," SUCCESSOR("", ""))}, {0}};
+    assert_int_equal(run("replace node-3 --detach", responses), CLI_OK);
     assert_string_equal(node.asked[1], "POST /v1/cluster/members {\"replaces\":\"0000000000000003\"}");
 }
 
@@ -325,7 +327,7 @@ int main(void)
         cmocka_unit_test(no_member_is_added_without_a_key_id_for_its_token),
         cmocka_unit_test(an_upgrade_is_finished_by_one_request),
         cmocka_unit_test(the_list_says_what_each_does),
-        cmocka_unit_test(refusals_are_passed_on),
+        cmocka_unit_test(rejections_are_passed_on),
         cmocka_unit_test(wrong_arguments_ask_for_nothing),
         cmocka_unit_test(a_replacement_is_followed_to_its_end),
         cmocka_unit_test(a_replacement_that_has_begun_is_not_begun_again),

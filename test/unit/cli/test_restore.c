@@ -260,12 +260,12 @@ static void what_is_no_file_is_left_alone(void **state)
     assert_int_equal(mkdir("directory", 0700), 0);
     assert_int_equal(symlink("pipe", "to-pipe"), 0);
     assert_int_equal(symlink("nowhere/b", "to-nowhere"), 0);
-    static const char *const refused[] = {"pipe", "directory", "to-pipe", "to-nowhere"};
-    for (size_t i = 0; i < ARRAY_COUNT(refused); i++) {
+    static const char *const rejected[] = {"pipe", "directory", "to-pipe", "to-nowhere"};
+    for (size_t i = 0; i < ARRAY_COUNT(rejected); i++) {
         char line[64];
-        snprintf(line, sizeof line, "%s --snapshot-path=n4/member/snapshot", refused[i]);
+        snprintf(line, sizeof line, "%s --snapshot-path=n4/member/snapshot", rejected[i]);
         assert_int_equal(run(backup_command, line), CLI_FAILED);
-        assert_int_equal(lstat(refused[i], &status), 0);
+        assert_int_equal(lstat(rejected[i], &status), 0);
         assert_false(S_ISREG(status.st_mode));
     }
     assert_int_equal(lstat("pipe", &status), 0);
@@ -300,7 +300,7 @@ static void an_interrupted_command_leaves_no_file(void **state)
     assert_int_equal(rmdir("interrupted"), 0); /* works only if the directory is empty */
 }
 
-static void a_damaged_snapshot_is_no_backup(void **state)
+static void a_corrupt_snapshot_is_no_backup(void **state)
 {
     (void)state;
     struct buffer file = make_snapshot(0);
@@ -368,11 +368,11 @@ static struct raft_state read_state(const char *path)
 {
     struct raft_state out;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     struct buffer file = read_file(path);
     assert_int_equal(file.size, SLOT_COUNT * SLOT_BYTES);
     assert_memory_equal(file.data, file.data + SLOT_BYTES, SLOT_BYTES);
-    assert_int_equal(raft_state_decode(buffer_bytes(&file), &out, &generation, damage), ERR_OK);
+    assert_int_equal(raft_state_decode(buffer_bytes(&file), &out, &generation, corruption), ERR_OK);
     buffer_free(&file);
     return out;
 }
@@ -421,16 +421,16 @@ static void all_members_of_one_file_are_one_cluster(void **state)
     struct snapshot_metadata metadata;
     struct log_metadata log;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     struct buffer slots = read_file("rx/member/snapshot/metadata");
-    assert_int_equal(snapshot_metadata_decode(buffer_bytes(&slots), &metadata, &generation, damage), ERR_OK);
+    assert_int_equal(snapshot_metadata_decode(buffer_bytes(&slots), &metadata, &generation, corruption), ERR_OK);
     assert_int_equal(metadata.epoch, 1);
     assert_int_equal(metadata.index, 40);
     assert_int_equal(metadata.size_bytes, first.size);
     assert_true(metadata.snapshot_id == summary.header.snapshot_id);
     buffer_free(&slots);
     slots = read_file("rx/member/log/metadata");
-    assert_int_equal(log_metadata_decode(buffer_bytes(&slots), &log, &generation, damage), ERR_OK);
+    assert_int_equal(log_metadata_decode(buffer_bytes(&slots), &log, &generation, corruption), ERR_OK);
     assert_true(log.log_id == x.log_id);
     assert_int_equal(log.last_segment, 0);
     buffer_free(&slots);
@@ -604,7 +604,7 @@ int main(void)
         cmocka_unit_test(backup_says_when_there_is_nothing),
         cmocka_unit_test(what_is_no_file_is_left_alone),
         cmocka_unit_test(an_interrupted_command_leaves_no_file),
-        cmocka_unit_test(a_damaged_snapshot_is_no_backup),
+        cmocka_unit_test(a_corrupt_snapshot_is_no_backup),
         cmocka_unit_test(a_saved_copy_is_as_good_as_a_backup),
         cmocka_unit_test(all_members_of_one_file_are_one_cluster),
         cmocka_unit_test(other_members_or_another_file_are_another_cluster),

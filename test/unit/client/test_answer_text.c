@@ -34,22 +34,22 @@ static void keys_are_printed(void **state)
     struct buffer out = {0};
     Etcdserverpb__ResponseHeader head = header();
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT, *kvs[] = {&kv};
-    Etcdserverpb__RangeResponse answer = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+    Etcdserverpb__RangeResponse response = ETCDSERVERPB__RANGE_RESPONSE__INIT;
     kv.key = proto_binary(bytes_of("a\xff", 2));
     kv.value = proto_binary(bytes_of_string("two \"words\"\n"));
     kv.create_revision = 3;
     kv.mod_revision = 4;
     kv.version = 2;
     kv.lease = 291;
-    answer.header = &head;
-    answer.n_kvs = 1;
-    answer.kvs = kvs;
-    answer.count = 1;
-    answer_text_json(&answer.base, false, &out);
+    response.header = &head;
+    response.n_kvs = 1;
+    response.kvs = kvs;
+    response.count = 1;
+    response_text_json(&response.base, false, &out);
     expect(&out, "{\"header\":{\"cluster_id\":63,\"member_id\":18446744073709551615,\"revision\":9,\"raft_term\":2},"
                  "\"kvs\":[{\"key\":\"Yf8=\",\"create_revision\":3,\"mod_revision\":4,\"version\":2,"
                  "\"value\":\"dHdvICJ3b3JkcyIK\",\"lease\":291}],\"count\":1}");
-    answer_text_fields(&answer.base, NULL, true, &out);
+    response_text_fields(&response.base, NULL, true, &out);
     expect(&out,
            "\"ClusterID\" : 3f\n\"MemberID\" : ffffffffffffffff\n\"Revision\" : 9\n\"RaftTerm\" : 2\n"
            "\"Key\" : \"a\\xff\"\n\"CreateRevision\" : 3\n\"ModRevision\" : 4\n\"Version\" : 2\n"
@@ -66,12 +66,12 @@ static void answers_about_leases_have_no_header(void **state)
     lease.header = &head;
     lease.id = 7;
     lease.ttl = -1;
-    answer_text_json(&lease.base, false, &out);
+    response_text_json(&lease.base, false, &out);
     expect(&out, "{\"cluster_id\":63,\"member_id\":18446744073709551615,\"revision\":9,\"raft_term\":2,"
                  "\"id\":7,\"ttl\":-1,\"granted-ttl\":0,\"keys\":null}");
     lease.n_keys = 1;
     lease.keys = &key;
-    answer_text_json(&lease.base, false, &out);
+    response_text_json(&lease.base, false, &out);
     expect(&out, "{\"cluster_id\":63,\"member_id\":18446744073709551615,\"revision\":9,\"raft_term\":2,"
                  "\"id\":7,\"ttl\":-1,\"granted-ttl\":0,\"keys\":[\"YQ==\"]}");
 }
@@ -92,11 +92,11 @@ static void members_have_an_empty_line_after_them(void **state)
     list.header = &head;
     list.n_members = 1;
     list.members = members;
-    answer_text_fields(&list.base, NULL, false, &out);
+    response_text_fields(&list.base, NULL, false, &out);
     expect(&out,
            "\"ClusterID\" : 63\n\"MemberID\" : 18446744073709551615\n\"RaftTerm\" : 2\n\"ID\" : 255\n"
            "\"Name\" : \"one\"\n\"PeerURL\" : \"http://a:1\"\n\"PeerURL\" : \"http://a:1\"\n\"IsLearner\" : false\n\n");
-    answer_text_json(&list.base, true, &out);
+    response_text_json(&list.base, true, &out);
     expect(&out, "{\"header\":{\"cluster_id\":\"3f\",\"member_id\":\"ffffffffffffffff\",\"raft_term\":2},"
                  "\"members\":[{\"ID\":\"ff\",\"name\":\"one\",\"peerURLs\":[\"http://a:1\",\"http://a:1\"]}]}");
 }
@@ -106,14 +106,14 @@ static void every_answer_can_be_empty(void **state)
 {
     (void)state;
     for (unsigned method = 0; method < ETCD_METHOD_COUNT; method++) {
-        const ProtobufCMessageDescriptor *type = client_method_row((enum client_method)method)->answer;
+        const ProtobufCMessageDescriptor *type = client_method_row((enum client_method)method)->response;
         struct arena arena = {0};
         struct buffer out = {0};
-        const ProtobufCMessage *answer = client_unpack(type, bytes_of("", 0), &arena);
-        assert_non_null(answer);
-        answer_text_json(answer, true, &out);
+        const ProtobufCMessage *response = client_unpack(type, bytes_of("", 0), &arena);
+        assert_non_null(response);
+        response_text_json(response, true, &out);
         assert_int_equal(out.data[out.size - 1], '}');
-        answer_text_fields(answer, "a:1", true, &out);
+        response_text_fields(response, "a:1", true, &out);
         buffer_free(&out);
         arena_free(&arena);
     }
@@ -123,7 +123,7 @@ static void quotes_are_those_of_go(void **state)
 {
     (void)state;
     struct buffer out = {0};
-    answer_text_quote(bytes_of("\0\a\t\r\n\x1b\"\\\x7f\xc3 \xc3\xbc", 13), &out);
+    response_text_quote(bytes_of("\0\a\t\r\n\x1b\"\\\x7f\xc3 \xc3\xbc", 13), &out);
     expect(&out, "\"\\x00\\a\\t\\r\\n\\x1b\\\"\\\\\\x7f\\xc3 \xc3\xbc\"");
 }
 

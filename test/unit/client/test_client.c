@@ -36,7 +36,7 @@ struct server {
     bool hangs; /* no bytes pass, and neither side is told */
 };
 
-struct refusal {
+struct rejection {
     enum grpc_status status;
     const char *text;
 };
@@ -44,8 +44,8 @@ struct refusal {
 struct world {
     struct script_net script;                  /* must be first, because streams point to it */
     struct server servers[SCRIPT_STREAMS_MAX]; /* indexed by the number of their stream */
-    struct refusal refusals['z'];              /* indexed by the endpoint's name */
-    struct refusal login_refusal;              /* for requests for a token */
+    struct rejection rejections['z'];          /* indexed by the endpoint's name */
+    struct rejection login_rejection;          /* for requests for a token */
     unsigned token_count;
     struct client *client;
     struct client_call *calls[CALLS_MAX]; /* indexed by their letter, from 'A' on */
@@ -90,16 +90,16 @@ static void serve_login(const struct server *server, struct http2_stream *call, 
     buffer_append_format(&world->script.trace, "  %s: %s with %s logs in\n", server->stream->host, request->name,
                          request->password);
     arena_free(&arena);
-    if (world->login_refusal.status != GRPC_OK) {
-        grpc_finish(call, world->login_refusal.status, bytes_of_string(world->login_refusal.text));
+    if (world->login_rejection.status != GRPC_OK) {
+        grpc_finish(call, world->login_rejection.status, bytes_of_string(world->login_rejection.text));
         return;
     }
     char token[16];
     snprintf(token, sizeof token, "T%u", ++world->token_count);
-    Etcdserverpb__AuthenticateResponse answer = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
-    answer.token = token;
+    Etcdserverpb__AuthenticateResponse response = ETCDSERVERPB__AUTHENTICATE_RESPONSE__INIT;
+    response.token = token;
     struct buffer packed = {0};
-    client_pack(&answer.base, &packed);
+    client_pack(&response.base, &packed);
     grpc_send(call, buffer_bytes(&packed));
     buffer_free(&packed);
 }
@@ -121,9 +121,9 @@ static void served_message(void *user, struct http2_stream *call, struct bytes m
         buffer_append_format(trace, ", %lld ms", (long long)(served->timeout / TIME_NS_PER_MS));
     }
     buffer_append_byte(trace, '\n');
-    const struct refusal *refusal = &server->world->refusals[(int)server->stream->host[0]];
-    if (refusal->status != GRPC_OK) {
-        grpc_finish(call, refusal->status, bytes_of_string(refusal->text));
+    const struct rejection *rejection = &server->world->rejections[(int)server->stream->host[0]];
+    if (rejection->status != GRPC_OK) {
+        grpc_finish(call, rejection->status, bytes_of_string(rejection->text));
     } else if (strcmp(served->path, "/wait") != 0) {
         grpc_send(call, message);
     }
@@ -163,11 +163,11 @@ static void served_http(void *user, struct http2_stream *stream, const struct ht
                          (int)body.size, (const char *)body.data, (int)authorization.size,
                          (const char *)authorization.data);
     if (bytes_equal(path, bytes_of_string("/wait"))) return;
-    const struct refusal *refusal = &server->world->refusals[(int)host[0]];
-    struct bytes text = bytes_of_string(refusal->text != NULL ? refusal->text : host);
-    const struct http_answer answer = {
-        .status = refusal->text != NULL ? 503 : 200, .content_type = "text/plain", .body_bytes = text.size};
-    http2_respond(stream, &answer, text);
+    const struct rejection *rejection = &server->world->rejections[(int)host[0]];
+    struct bytes text = bytes_of_string(rejection->text != NULL ? rejection->text : host);
+    const struct http_response response = {
+        .status = rejection->text != NULL ? 503 : 200, .content_type = "text/plain", .body_bytes = text.size};
+    http2_respond(stream, &response, text);
 }
 
 static const struct grpc_handler server_handler = {
@@ -443,7 +443,7 @@ static void the_next_endpoint_is_tried_until_the_time_is_up(void **state)
     expect(world, "");
     pass(world, 1);
     expect(world, "abort 4\nconnect 5 a:1\n");
-    ended(world, "a", NET_REFUSED);
+    ended(world, "a", NET_CONNECTION_REFUSED);
     pass(world, 5 * TIME_NS_PER_S);
     expect(
         world,
@@ -470,7 +470,7 @@ static void a_dead_endpoint_is_left_however_short_the_calls_are(void **state)
     world_free(world);
 }
 
-static void refused_certificates_end_calls_unless_they_were_accepted_before(void **state)
+static void rejected_certificates_end_calls_unless_they_were_accepted_before(void **state)
 {
     (void)state;
     struct world *world = world_new(2);
@@ -525,13 +525,13 @@ static void a_request_may_ask_each_endpoint_only_once(void **state)
                   "written, and DNS | b:1: the name has no address; check how it is written, and DNS\n");
     /* Another endpoint may be able to answer. */
     pass(world, CLIENT_RETRY_PAUSE);
-    world->refusals['a'] = (struct refusal){GRPC_UNAVAILABLE, not_ready};
+    world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, not_ready};
     plain_request(world, 'B', "POST", "/v1/b", true);
     accepted(world, "a");
     accepted(world, "b");
     expect(world, "connect 2 a:1\nwrite\n  a: POST /v1/b {}\nconnect 3 b:1\nabort 2\nwrite\n  b: POST /v1/b {}\n"
                   "B: \"b\"\nB: ok from b\n");
-    world->refusals['b'] = world->refusals['a'];
+    world->rejections['b'] = world->rejections['a'];
     plain_request(world, 'C', "GET", "/v1/c", true);
     accepted(world, "a");
     expect(world, "write\n  b: GET /v1/c \nconnect 4 a:1\nabort 3\nwrite\n  a: GET /v1/c \n"
@@ -544,7 +544,7 @@ static void a_request_may_ask_each_endpoint_only_once(void **state)
     ended(world, "b", NET_RESET);
     expect(world, "connect 5 b:1\nwrite\n  b: GET /wait \nwrite\n  b: POST /wait {}\n"
                   "D: timeout from b, the connection ended\nconnect 6 a:1\n");
-    ended(world, "a", NET_REFUSED);
+    ended(world, "a", NET_CONNECTION_REFUSED);
     expect(world, "E: timeout from b, the connection ended\n");
     world_free(world);
 }
@@ -592,7 +592,7 @@ static void an_outcome_stays_unknown(void **state)
 {
     (void)state;
     struct world *world = world_new(2);
-    world->refusals['b'] = (struct refusal){GRPC_UNAVAILABLE, "etcdserver: no leader"};
+    world->rejections['b'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     read_call(world, 'A', "/wait");
     settle(world);
     accepted(world, "a");
@@ -612,7 +612,7 @@ static void who_knows_no_leader_is_left(void **state)
     write_call(world, 'A', "/wait");
     settle(world);
     accepted(world, "a");
-    world->refusals['a'] = (struct refusal){GRPC_UNAVAILABLE, "etcdserver: no leader"};
+    world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     write_call(world, 'B', "/echo");
     write_call(world, 'C', "/echo");
     settle(world);
@@ -632,7 +632,7 @@ static void who_has_a_full_disk_is_left(void **state)
 {
     (void)state;
     struct world *world = world_new(2);
-    world->refusals['a'] = (struct refusal){GRPC_UNAVAILABLE, "etcdserver: mvcc: database space exceeded"};
+    world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: mvcc: database space exceeded"};
     write_call(world, 'A', "/echo");
     settle(world);
     accepted(world, "a");
@@ -669,10 +669,10 @@ static void calls_wait_for_a_token(void **state)
 static void a_token_that_isnt_taken_is_replaced_a_few_times(void **state)
 {
     (void)state;
-    static const char *const refusals[][2] = {{"etcdserver: invalid auth token", "bad_token"},
-                                              {"etcdserver: revision of auth store is old", "old_token"},
-                                              {"etcdserver: user name is empty", "no_user"}};
-    for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
+    static const char *const rejections[][2] = {{"etcdserver: invalid auth token", "bad_token"},
+                                                {"etcdserver: revision of auth store is old", "old_token"},
+                                                {"etcdserver: user name is empty", "no_user"}};
+    for (size_t i = 0; i < sizeof rejections / sizeof rejections[0]; i++) {
         struct world *world = world_new(1);
         client_set_user(world->client, "root", "secret");
         write_call(world, 'A', "/echo");
@@ -680,7 +680,7 @@ static void a_token_that_isnt_taken_is_replaced_a_few_times(void **state)
         accepted(world, "a");
         buffer_clear(&world->script.trace);
         /* Both calls were sent with the same token, so the client asks for a new one only once. */
-        world->refusals['a'] = (struct refusal){GRPC_UNAUTHENTICATED, refusals[i][0]};
+        world->rejections['a'] = (struct rejection){GRPC_UNAUTHENTICATED, rejections[i][0]};
         write_call(world, 'B', "/echo");
         write_call(world, 'C', "/echo");
         settle(world);
@@ -690,8 +690,8 @@ static void a_token_that_isnt_taken_is_replaced_a_few_times(void **state)
             buffer_append_format(&expected, "write\n" ECHO_WITH("a", "B", "T%u") ECHO_WITH("a", "C", "T%u"), token,
                                  token);
         }
-        buffer_append_format(&expected, "B: %s from a, %s\nC: %s from a, %s\n", refusals[i][1], refusals[i][0],
-                             refusals[i][1], refusals[i][0]);
+        buffer_append_format(&expected, "B: %s from a, %s\nC: %s from a, %s\n", rejections[i][1], rejections[i][0],
+                             rejections[i][1], rejections[i][0]);
         buffer_append_byte(&expected, 0);
         expect(world, (const char *)expected.data);
         buffer_free(&expected);
@@ -705,8 +705,8 @@ static void a_wrong_password_ends_what_waits(void **state)
     (void)state;
     struct world *world = world_new(1);
     client_set_user(world->client, "root", "guess");
-    world->login_refusal =
-        (struct refusal){GRPC_INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"};
+    world->login_rejection =
+        (struct rejection){GRPC_INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"};
     write_call(world, 'A', "/echo");
     open_call(world, 'B', "/wait", TIME_NS_NEVER, false);
     settle(world);
@@ -746,8 +746,8 @@ static struct world *begin_password_rotation(struct rotation *rotation)
     accepted(world, "a");
     buffer_clear(&world->script.trace);
 
-    world->login_refusal =
-        (struct refusal){GRPC_INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"};
+    world->login_rejection =
+        (struct rejection){GRPC_INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"};
     client_renew_token(world->client);
     open_call(world, 'B', "/echo", TIME_NS_NEVER, false);
     settle(world);
@@ -761,7 +761,7 @@ static void a_call_waits_for_the_new_password(void **state)
     struct rotation rotation;
     struct world *world = begin_password_rotation(&rotation);
     rotation.password = "new";
-    world->login_refusal = (struct refusal){0};
+    world->login_rejection = (struct rejection){0};
     pass(world, TIME_NS_PER_S);
     expect(world, "write\n  a: root with new logs in\nwrite\n  a: /echo B, T2\n" ANSWER("a", "B"));
     world_free(world);
@@ -799,7 +799,7 @@ static void a_certificate_that_stays_rejected_ends_calls_after_the_grace_period(
         assert_null(memmem(world->script.trace.data, world->script.trace.size, "B: ", 3));
         pass(world, CLIENT_CREDENTIALS_GRACE / 2);
         ended(world, "a", NET_UNTRUSTED);
-        ended(world, "b", NET_REFUSED);
+        ended(world, "b", NET_CONNECTION_REFUSED);
         ended(world, "c", NET_UNTRUSTED);
     }
     assert_non_null(memmem(world->script.trace.data, world->script.trace.size, "B: network", 10));
@@ -813,7 +813,7 @@ static void without_authentication_no_token_is_needed(void **state)
     (void)state;
     struct world *world = world_new(1);
     client_set_user(world->client, "root", "secret");
-    world->login_refusal = (struct refusal){GRPC_FAILED_PRECONDITION, "etcdserver: authentication is not enabled"};
+    world->login_rejection = (struct rejection){GRPC_FAILED_PRECONDITION, "etcdserver: authentication is not enabled"};
     write_call(world, 'A', "/echo");
     settle(world);
     accepted(world, "a");
@@ -829,7 +829,7 @@ static struct world *login_without_a_leader(void)
     client_set_user(world->client, "root", "secret");
     write_call(world, 'A', "/echo");
     settle(world);
-    world->login_refusal = (struct refusal){GRPC_UNAVAILABLE, "etcdserver: no leader"};
+    world->login_rejection = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     accepted(world, "a");
     return world;
 }
@@ -838,7 +838,7 @@ static void another_endpoint_may_give_the_token(void **state)
 {
     (void)state;
     struct world *world = login_without_a_leader();
-    world->login_refusal = (struct refusal){0};
+    world->login_rejection = (struct rejection){0};
     expect(world, "connect 0 a:1\nwrite\n  a: root with secret logs in\nconnect 1 b:1\nabort 0\n");
     accepted(world, "b");
     expect(world, "write\n  b: root with secret logs in\nwrite\n" ECHO_WITH("b", "A", "T1") ANSWER("b", "A"));
@@ -850,7 +850,7 @@ static void a_login_without_a_leader_is_the_reason(void **state)
 {
     (void)state;
     struct world *world = login_without_a_leader();
-    ended(world, "b", NET_REFUSED);
+    ended(world, "b", NET_CONNECTION_REFUSED);
     expect(world, "connect 0 a:1\nwrite\n  a: root with secret logs in\nconnect 1 b:1\nabort 0\n");
     pass(world, 5 * TIME_NS_PER_S);
     expect(world, "A: no_leader from a, etcdserver: no leader\nconnect 2 a:1\n");
@@ -862,7 +862,7 @@ static void a_token_of_the_owners_isnt_replaced(void **state)
     (void)state;
     struct world *world = world_new(1);
     client_set_token(world->client, "given");
-    world->refusals['a'] = (struct refusal){GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token"};
+    world->rejections['a'] = (struct rejection){GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token"};
     write_call(world, 'A', "/echo");
     settle(world);
     accepted(world, "a");
@@ -877,7 +877,7 @@ static void an_outcome_names_who_said_it(void **state)
 {
     (void)state;
     struct world *world = world_new(2);
-    world->refusals['a'] = (struct refusal){GRPC_UNAVAILABLE, "etcdserver: no leader"};
+    world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     write_call(world, 'A', "/echo");
     settle(world);
     accepted(world, "a");
@@ -891,7 +891,7 @@ static void the_only_one_is_asked_again_and_what_it_said_is_the_outcome(void **s
 {
     (void)state;
     struct world *world = world_new(1);
-    world->refusals['a'] = (struct refusal){GRPC_UNAVAILABLE, "etcdserver: no leader"};
+    world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     write_call(world, 'A', "/echo");
     settle(world);
     accepted(world, "a");
@@ -904,7 +904,7 @@ static void the_only_one_is_asked_again_and_what_it_said_is_the_outcome(void **s
 
     /* The client doesn't repeat a request that may have been carried out, or one that can't succeed. */
     static const struct {
-        struct refusal refusal;
+        struct rejection rejection;
         const char *outcome;
     } finals[] = {
         {{GRPC_UNAVAILABLE, "etcdserver: leader changed"}, "leader_changed"},
@@ -916,8 +916,8 @@ static void the_only_one_is_asked_again_and_what_it_said_is_the_outcome(void **s
     for (size_t i = 0; i < ARRAY_COUNT(finals); i++) {
         char trace[256];
         snprintf(trace, sizeof trace, "write\n" ECHO("a", "A") "A: %s from a, %s\n", finals[i].outcome,
-                 finals[i].refusal.text);
-        world->refusals['a'] = finals[i].refusal;
+                 finals[i].rejection.text);
+        world->rejections['a'] = finals[i].rejection;
         write_call(world, 'A', "/echo");
         settle(world);
         expect(world, trace);
@@ -1003,7 +1003,7 @@ static void a_stream_is_sent_again_until_its_first_answer(void **state)
     struct client_call *call = open_call(world, 'A', "/open", TIME_NS_NEVER, true);
     client_send(call, bytes_of("second", 6));
     settle(world);
-    world->refusals['a'] = (struct refusal){GRPC_UNAVAILABLE, "etcdserver: no leader"};
+    world->rejections['a'] = (struct rejection){GRPC_UNAVAILABLE, "etcdserver: no leader"};
     accepted(world, "a");
     /* The second write tells the server that the rest of the stream won't come. */
     expect(world, "connect 0 a:1\nwrite\n  a: /open A, hasleader\nconnect 1 b:1\nwrite\nabort 0\n");
@@ -1080,7 +1080,7 @@ int main(void)
         cmocka_unit_test(a_request_says_whether_it_is_encrypted),
         cmocka_unit_test(the_next_endpoint_is_tried_until_the_time_is_up),
         cmocka_unit_test(a_dead_endpoint_is_left_however_short_the_calls_are),
-        cmocka_unit_test(refused_certificates_end_calls_unless_they_were_accepted_before),
+        cmocka_unit_test(rejected_certificates_end_calls_unless_they_were_accepted_before),
         cmocka_unit_test(plain_requests_say_themselves_who_makes_them),
         cmocka_unit_test(a_request_may_ask_each_endpoint_only_once),
         cmocka_unit_test(a_read_is_sent_before_the_greeting),

@@ -28,7 +28,7 @@ static void each_endpoints_trouble_is_named(void **state)
     assert_null(strstr((const char *)text.data, "b:2"));
     assert_int_equal(client_trouble_of_bytes(bytes_of_string("HTTP/1.1 400 Bad Request\r\n")), CLIENT_STRANGER);
     assert_int_equal(client_trouble_of_bytes(bytes_of("\x15\x03\x01\0\2\2\x46", 7)), CLIENT_WANTS_TLS);
-    assert_int_equal(client_trouble_of_end(NET_REFUSED), CLIENT_REFUSED);
+    assert_int_equal(client_trouble_of_end(NET_CONNECTION_REFUSED), CLIENT_REJECTED);
     assert_int_equal(client_trouble_of_end(NET_CONNECT_FAILED), CLIENT_UNREACHABLE);
     assert_int_equal(client_trouble_of_end(NET_RESET), CLIENT_HUNG_UP);
     const struct net net = {.error_text = "the certificate is for d"};

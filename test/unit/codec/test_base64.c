@@ -40,7 +40,7 @@ static void test_vectors(void **state)
     assert_encodes("\xfb\xff\xbf", 3, "+/+/");
 }
 
-static void test_refused(void **state)
+static void test_rejected(void **state)
 {
     (void)state;
     static const char *const bad_length[] = {"A", "AA", "AAA", "AAAAA", "Zg=", "="};
@@ -166,7 +166,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_vectors),
-        cmocka_unit_test(test_refused),
+        cmocka_unit_test(test_rejected),
         cmocka_unit_test(test_every_byte_everywhere),
         cmocka_unit_test(test_round_trips),
         cmocka_unit_test(test_writes_no_more),

@@ -55,7 +55,7 @@ static void test_unpack(void **state)
     arena_free(&arena);
 }
 
-static void test_refused(void **state)
+static void test_rejected(void **state)
 {
     (void)state;
     const ProtobufCMessageDescriptor *put = &etcdserverpb__put_request__descriptor;
@@ -196,7 +196,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_unpack),
-        cmocka_unit_test(test_refused),
+        cmocka_unit_test(test_rejected),
         cmocka_unit_test(test_depth),
         cmocka_unit_test(test_memory),
     };

@@ -80,7 +80,7 @@ static void test_any_order(void **state)
     buffer_free(&out);
 }
 
-static void assert_refused(const ProtobufCMessageDescriptor *type, const char *json, const char *expected)
+static void assert_rejected(const ProtobufCMessageDescriptor *type, const char *json, const char *expected)
 {
     struct buffer out = {0}, problem = {0};
     buffer_append_string(&out, "before");
@@ -97,24 +97,24 @@ static void assert_refused(const ProtobufCMessageDescriptor *type, const char *j
 static void test_sentences(void **state)
 {
     (void)state;
-    assert_refused(PUT, "[]", "an object is expected");
-    assert_refused(PUT, "{} x", "line 1, column 4: end of file expected");
-    assert_refused(PUT, "{\"key\":\"aw==\",\n\"key\":1}", "line 2, column 5: duplicate object key near '\"key\"'");
-    assert_refused(PUT, "{\"prev_kv\":true,\"prevKv\":true}", "the field prev_kv comes twice");
-    assert_refused(PUT, "{\"key\":12345678901234567890}", "the field key is not a string with base64");
-    assert_refused(PUT, "{\"lease\":1.0000000000000000001}", "the field lease is not an integer of its size");
-    assert_refused(PUT, "{\"lease\":1e-400}", "the field lease is not an integer of its size");
-    assert_refused(PUT, "{\"key\":5}", "the field key is not a string with base64");
-    assert_refused(PUT, "{\"key\":\"?\"}", "the field key is not valid base64");
-    assert_refused(PUT, "{\"lease\":\"x\"}", "the field lease is not an integer of its size");
-    assert_refused(PUT, "{\"prevKv\":0}", "the field prev_kv is neither true nor false");
-    assert_refused(PUT, "{\"x\":[1}", "line 1, column 8: ']' expected");
-    assert_refused(TXN, "{\"success\":{}}", "the field success is not an array");
-    assert_refused(TXN, "{\"success\":[null]}", "the field success is not an object");
-    assert_refused(TXN, "{\"compare\":[{\"version\":1,\"lease\":2}]}",
-                   "the field lease excludes another one that is there");
-    assert_refused(&etcdserverpb__range_request__descriptor, "{\"sort_order\":[]}",
-                   "the field sort_order is neither a name nor a number of its enum");
+    assert_rejected(PUT, "[]", "an object is expected");
+    assert_rejected(PUT, "{} x", "line 1, column 4: end of file expected");
+    assert_rejected(PUT, "{\"key\":\"aw==\",\n\"key\":1}", "line 2, column 5: duplicate object key near '\"key\"'");
+    assert_rejected(PUT, "{\"prev_kv\":true,\"prevKv\":true}", "the field prev_kv comes twice");
+    assert_rejected(PUT, "{\"key\":12345678901234567890}", "the field key is not a string with base64");
+    assert_rejected(PUT, "{\"lease\":1.0000000000000000001}", "the field lease is not an integer of its size");
+    assert_rejected(PUT, "{\"lease\":1e-400}", "the field lease is not an integer of its size");
+    assert_rejected(PUT, "{\"key\":5}", "the field key is not a string with base64");
+    assert_rejected(PUT, "{\"key\":\"?\"}", "the field key is not valid base64");
+    assert_rejected(PUT, "{\"lease\":\"x\"}", "the field lease is not an integer of its size");
+    assert_rejected(PUT, "{\"prevKv\":0}", "the field prev_kv is neither true nor false");
+    assert_rejected(PUT, "{\"x\":[1}", "line 1, column 8: ']' expected");
+    assert_rejected(TXN, "{\"success\":{}}", "the field success is not an array");
+    assert_rejected(TXN, "{\"success\":[null]}", "the field success is not an object");
+    assert_rejected(TXN, "{\"compare\":[{\"version\":1,\"lease\":2}]}",
+                    "the field lease excludes another one that is there");
+    assert_rejected(&etcdserverpb__range_request__descriptor, "{\"sort_order\":[]}",
+                    "the field sort_order is neither a name nor a number of its enum");
 
     struct buffer out = {0}, problem = {0};
     assert_false(transcode_to_json(TXN, bytes_of("\x12\x05\x0a", 3), &out, &problem));

@@ -122,8 +122,8 @@ static void test_one_of_the_first_pages_suffices(void **state)
     }
     file.data[40] ^= 1;
     file.data[BOLT_PAGE_BYTES + 40] ^= 1;
-    assert_int_equal(bolt_open(&bolt, buffer_bytes(&file)), ERR_DAMAGED);
-    assert_non_null(strstr(bolt.damage, "first two pages"));
+    assert_int_equal(bolt_open(&bolt, buffer_bytes(&file)), ERR_CORRUPT_FILE);
+    assert_non_null(strstr(bolt.corruption, "first two pages"));
     buffer_free(&file);
 }
 
@@ -138,8 +138,8 @@ static void test_no_root(void **state)
         put_u64(meta + 32, 0);
         put_u64(meta + 72, bolt_checksum(meta));
     }
-    assert_int_equal(bolt_open(&bolt, buffer_bytes(&file)), ERR_DAMAGED);
-    assert_non_null(strstr(bolt.damage, "there is no root page"));
+    assert_int_equal(bolt_open(&bolt, buffer_bytes(&file)), ERR_CORRUPT_FILE);
+    assert_non_null(strstr(bolt.corruption, "there is no root page"));
     buffer_free(&file);
 }
 
@@ -149,8 +149,8 @@ static void test_cut_files(void **state)
     struct buffer file = file_of(samples, 2);
     struct bolt bolt;
     for (size_t size = 0; size < file.size; size += 100) {
-        assert_int_equal(bolt_open(&bolt, bytes_of(file.data, size)), ERR_DAMAGED);
-        assert_non_null(bolt.damage);
+        assert_int_equal(bolt_open(&bolt, bytes_of(file.data, size)), ERR_CORRUPT_FILE);
+        assert_non_null(bolt.corruption);
     }
     buffer_free(&file);
 }
@@ -171,7 +171,7 @@ static uint64_t walk(struct bolt *bolt, const struct bolt_bucket *bucket, uint32
     return count;
 }
 
-static void test_damage(void **state)
+static void test_corruption(void **state)
 {
     (void)state;
     struct random random;
@@ -200,7 +200,7 @@ int main(void)
         cmocka_unit_test(test_one_of_the_first_pages_suffices),
         cmocka_unit_test(test_no_root),
         cmocka_unit_test(test_cut_files),
-        cmocka_unit_test(test_damage),
+        cmocka_unit_test(test_corruption),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -353,42 +353,42 @@ static bool take_anything(void *user, const struct snapshot_header *header, cons
     return true;
 }
 
-static void expect_refusal(struct bytes db, const char *why)
+static void expect_rejection(struct bytes db, const char *why)
 {
     char text[ERROR_TEXT_BYTES];
-    assert_int_equal(etcd_db_read(db, take_anything, NULL, text), ERR_DAMAGED);
+    assert_int_equal(etcd_db_read(db, take_anything, NULL, text), ERR_CORRUPT_FILE);
     if (strstr(text, why) == NULL) fail_msg("\"%s\" doesn't say \"%s\"", text, why);
 }
 
-static void test_what_is_refused(void **state)
+static void test_what_is_rejected(void **state)
 {
     (void)state;
     static const struct change gap[] = {{2, 0, false, KEY("a", "\x02", "\x02", "\x01")},
                                         {4, 0, false, KEY("b", "\x04", "\x04", "\x01")}};
     struct buffer db = db_of(gap, 2, 0);
-    expect_refusal(buffer_bytes(&db), "contradict each other");
+    expect_rejection(buffer_bytes(&db), "contradict each other");
     buffer_free(&db);
 
     /* Each of these gaps alone would be accepted. */
     static const struct change many_gaps[] = {{3, 1000000, false, KEY("a", "\x03", "\x03", "\x01")},
                                               {3, 2000000, false, KEY("b", "\x03", "\x03", "\x01")}};
     db = db_of(many_gaps, 2, 3);
-    expect_refusal(buffer_bytes(&db), "Compact a later one");
+    expect_rejection(buffer_bytes(&db), "Compact a later one");
     buffer_free(&db);
 
     static const struct change senseless[] = {{2, 0, false, MESSAGE("\xff\xff")}};
     db = db_of(senseless, 1, 0);
-    expect_refusal(buffer_bytes(&db), "version 0 of the keys is invalid");
+    expect_rejection(buffer_bytes(&db), "version 0 of the keys is invalid");
 
     /* A backup ends with a SHA-256. This one doesn't match. */
     for (unsigned i = 0; i < 32; i++) buffer_append_byte(&db, (uint8_t)i);
-    expect_refusal(buffer_bytes(&db), "expected sha256 0001");
-    expect_refusal(bytes_of(db.data, db.size - 1), "31 bytes follow the last page");
+    expect_rejection(buffer_bytes(&db), "expected sha256 0001");
+    expect_rejection(bytes_of(db.data, db.size - 1), "31 bytes follow the last page");
     buffer_free(&db);
-    expect_refusal(TEXT("something else that somebody wrote"), "the database of an etcd");
+    expect_rejection(TEXT("something else that somebody wrote"), "the database of an etcd");
 }
 
-static void test_damaged_snapshots(void **state)
+static void test_corrupt_snapshots(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -404,10 +404,10 @@ static void test_damaged_snapshots(void **state)
         struct buffer db = {.data = NULL};
         char text[ERROR_TEXT_BYTES];
         snapshot.data[at] ^= 0x10;
-        assert_int_equal(convert(buffer_bytes(&snapshot), &db, text), ERR_DAMAGED);
+        assert_int_equal(convert(buffer_bytes(&snapshot), &db, text), ERR_CORRUPT_FILE);
         assert_non_null(strstr(text, ": offset "));
         snapshot.data[at] ^= 0x10;
-        assert_int_equal(convert(bytes_of(snapshot.data, at), &db, text), ERR_DAMAGED);
+        assert_int_equal(convert(bytes_of(snapshot.data, at), &db, text), ERR_CORRUPT_FILE);
         buffer_free(&db);
     }
     buffer_free(&snapshot);
@@ -435,7 +435,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_there_and_back),         cmocka_unit_test(test_a_lease_that_is_gone),
         cmocka_unit_test(test_what_a_compaction_left), cmocka_unit_test(test_many_dropped_deletions),
-        cmocka_unit_test(test_what_is_refused),        cmocka_unit_test(test_damaged_snapshots),
+        cmocka_unit_test(test_what_is_rejected),       cmocka_unit_test(test_corrupt_snapshots),
     };
     return cmocka_run_group_tests(tests, begin, end);
 }

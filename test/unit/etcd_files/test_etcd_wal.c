@@ -82,7 +82,7 @@ static void test_two_files(void **state)
 
     wal = (struct etcd_wal){.count = 0};
     assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&second), text), ERR_OK); /* older files may have been deleted */
-    assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&first), text), ERR_DAMAGED);
+    assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&first), text), ERR_CORRUPT_FILE);
     assert_string_equal(text, "offset 0: this file doesn't follow the one before it");
     etcd_wal_free(&wal);
     buffer_free(&first);
@@ -110,7 +110,7 @@ static void test_torn_ends(void **state)
         assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&torn), text), ERR_OK);
         assert_int_equal(wal.count, 1);
         assert_true(wal.torn);
-        assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_DAMAGED);
+        assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_CORRUPT_FILE);
         etcd_wal_free(&wal);
         buffer_free(&torn);
     }
@@ -152,7 +152,7 @@ static void test_snapshots(void **state)
     buffer_free(&file);
 }
 
-static void test_damage(void **state)
+static void test_corruption(void **state)
 {
     (void)state;
     char text[ERROR_TEXT_BYTES];
@@ -168,14 +168,14 @@ static void test_damage(void **state)
         file.data[at] ^= 0x20;
         struct etcd_wal wal = {.count = 0};
         enum error error = etcd_wal_read(&wal, buffer_bytes(&file), text);
-        assert_int_equal(error, ERR_DAMAGED); /* also for the last entry, which was acknowledged */
+        assert_int_equal(error, ERR_CORRUPT_FILE); /* also for the last entry, which was acknowledged */
         assert_string_equal(strchr(text, ':'), ": this record is corrupt");
         etcd_wal_free(&wal);
         file.data[at] ^= 0x20;
     }
     struct etcd_wal wal = {.count = 0};
     append_entry(&file, 1, 5, "five without four");
-    assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_DAMAGED);
+    assert_int_equal(etcd_wal_read(&wal, buffer_bytes(&file), text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, "entries are missing"));
     etcd_wal_free(&wal);
     buffer_free(&file);
@@ -187,7 +187,7 @@ int main(void)
         cmocka_unit_test(test_two_files),
         cmocka_unit_test(test_torn_ends),
         cmocka_unit_test(test_snapshots),
-        cmocka_unit_test(test_damage),
+        cmocka_unit_test(test_corruption),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -44,7 +44,7 @@ static void configure(struct harness *harness, struct harness_member *member)
     const struct harness_options *options = &harness->options;
     member->config = (struct replog_config){
         .raft = {.self = member->id,
-                 .members = &member->founders,
+                 .members = &member->initial_members,
                  .election_timeout = HARNESS_ELECTION_TIMEOUT,
                  .heartbeat_interval = HARNESS_HEARTBEAT,
                  .append_bytes_max = options->append_bytes_max,
@@ -65,12 +65,12 @@ static void configure(struct harness *harness, struct harness_member *member)
     member->config.raft.witness = member->id == options->witness;
     member->kv_config = (struct kv_config){.content_scrub = options->content_scrub};
     member->logger = (struct harness_logger){.base = {.write = harness_log}, .harness = harness, .id = member->id};
-    member->founders.count = options->founders == 0 ? options->count : options->founders;
-    for (uint32_t i = 0; i < member->founders.count; i++) {
-        struct configured_member *named = &member->founders.items[i];
+    member->initial_members.count = options->initial_members == 0 ? options->count : options->initial_members;
+    for (uint32_t i = 0; i < member->initial_members.count; i++) {
+        struct configured_member *named = &member->initial_members.items[i];
         named->id = i + 1;
         named->witness = named->id == options->witness;
-        if (i + options->learners >= member->founders.count) named->role = MEMBER_LEARNER;
+        if (i + options->learners >= member->initial_members.count) named->role = MEMBER_LEARNER;
         snprintf(named->node_id, sizeof named->node_id, "node-%u", i + 1);
         char host[16];
         snprintf(host, sizeof host, "host-%u", i + 1);
@@ -105,7 +105,7 @@ void harness_free(struct harness *harness)
         replog_free(member->replog);
         kv_free(member->kv);
         replog_effects_free(&member->effects);
-        kv_results_free(&member->answers);
+        kv_results_free(&member->responses);
         log_disk_drop_write(&member->write);
         harness_drop_making(member);
         harness_drop_receive(member);
@@ -161,9 +161,9 @@ static void carry_out(struct harness *harness, struct harness_member *member)
     for (uint32_t i = 0; i < effects->raft.snapshot_peer_count; i++) {
         harness_send_snapshot(harness, member, effects->raft.snapshot_peers[i]);
     }
-    kv_take_results(member->kv, &member->answers);
-    for (uint32_t i = 0; i < member->answers.count; i++) {
-        struct kv_result *result = &member->answers.items[i];
+    kv_take_results(member->kv, &member->responses);
+    for (uint32_t i = 0; i < member->responses.count; i++) {
+        struct kv_result *result = &member->responses.items[i];
         harness_take_result(harness, member, result);
         if (!harness->options.any_commands) continue;
         harness->requests[result->request].outcome = result->outcome;
@@ -203,7 +203,7 @@ void harness_flush(struct harness *harness, member_id id)
     struct raft_status old = member->status.raft;
     note_status(member);
     harness_print_changes(harness, member, &old);
-    if (old.recovering && !member->status.raft.recovering) member->damaged = false;
+    if (old.recovering && !member->status.raft.recovering) member->corrupt = false;
     harness_check_member(harness, member);
     carry_out(harness, member);
 }
@@ -257,7 +257,7 @@ static void recover(struct harness *harness, struct harness_member *member)
         bytes = 0;
     }
     replog_recover_commit(member->replog, disk->commit, bytes);
-    if (!member->damaged && !disk->recovering) return;
+    if (!member->corrupt && !disk->recovering) return;
     struct raft_uncertainty uncertainty = {0};
     if (!disk->recovering) uncertainty = member->uncertainty;
     replog_set_recovering(member->replog, &uncertainty);

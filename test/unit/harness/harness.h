@@ -37,9 +37,9 @@
 /* Fields that are 0 get default values. */
 struct harness_options {
     uint32_t count;
-    uint32_t founders; /* count of initial members, which have the lowest IDs; 0: all */
-    uint32_t learners; /* how many of the initial members are learners; they have the highest IDs */
-    member_id witness; /* the initial member that is a witness; 0: none */
+    uint32_t initial_members; /* count of initial members, which have the lowest IDs; 0: all */
+    uint32_t learners;        /* how many of the initial members are learners; they have the highest IDs */
+    member_id witness;        /* the initial member that is a witness; 0: none */
     uint64_t seed;
     uint32_t requests_max;
     time_ns request_timeout, forward_timeout;
@@ -84,10 +84,10 @@ struct harness_member {
     struct kv *kv;
     struct replog *replog; /* the log that drives `kv`; NULL if the member is down */
     struct replog_config config;
-    struct configuration founders;
+    struct configuration initial_members;
     struct kv_config kv_config;
     struct replog_effects effects;
-    struct kv_results answers;
+    struct kv_results responses;
     struct replog_status status; /* this field and the next two are from the last flush */
     struct kv_status kv_status;
     store_revision revision;
@@ -101,7 +101,7 @@ struct harness_member {
     uint64_t incarnation;
     time_ns ahead; /* of the other members' clocks: harness_hurry */
     /* The log's state that a restart reports to the member. */
-    bool damaged;
+    bool corrupt;
     struct raft_uncertainty uncertainty;
     bool disk_hangs; /* harness_stabilize completes no writes of this member */
     bool touched;    /* the member was stepped since its last flush */
@@ -252,7 +252,7 @@ bool harness_complete_install(struct harness *harness, member_id id);
 
 /* Loses the entries from `index` on. If `extent_known` is true, the member will know the last index that its log
    had. */
-void harness_disk_damage(struct harness *harness, member_id id, raft_index index, bool extent_known);
+void harness_disk_corruption(struct harness *harness, member_id id, raft_index index, bool extent_known);
 void harness_disk_wipe(struct harness *harness, member_id id);
 
 /* Changes the state of a running member: its store gets `revisions` revisions more than the others have. */

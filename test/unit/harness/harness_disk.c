@@ -69,12 +69,12 @@ bool harness_answer_log_read(struct harness *harness, member_id id, bool gone)
 
 /* ---- damage ---- */
 
-void harness_disk_damage(struct harness *harness, member_id id, raft_index index, bool extent_known)
+void harness_disk_corruption(struct harness *harness, member_id id, raft_index index, bool extent_known)
 {
     struct harness_member *member = harness_member(harness, id);
     struct log_disk *disk = &member->disk;
     CHECK(member->replog == NULL && index > disk->snapshot_index);
-    member->damaged = true;
+    member->corrupt = true;
     member->uncertainty = (struct raft_uncertainty){.extent_known = extent_known};
     if (extent_known) {
         member->uncertainty.known_last_index = disk->last_index;
@@ -82,7 +82,7 @@ void harness_disk_damage(struct harness *harness, member_id id, raft_index index
     }
     log_disk_truncate(disk, index);
     if (disk->commit >= index) disk->commit = index - 1;
-    sim_checker_damaged(&harness->checker, (unsigned)id - 1, index, false);
+    sim_checker_corrupt(&harness->checker, (unsigned)id - 1, index, false);
 }
 
 void harness_disk_wipe(struct harness *harness, member_id id)
@@ -91,6 +91,6 @@ void harness_disk_wipe(struct harness *harness, member_id id)
     CHECK(member->replog == NULL);
     log_disk_free(&member->disk);
     member->disk = (struct log_disk){.recovering = true, .no_vote_before_term = 1};
-    member->damaged = false;
-    sim_checker_damaged(&harness->checker, (unsigned)id - 1, 1, true);
+    member->corrupt = false;
+    sim_checker_corrupt(&harness->checker, (unsigned)id - 1, 1, true);
 }

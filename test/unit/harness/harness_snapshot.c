@@ -23,7 +23,7 @@ enum error harness_load(struct replog *replog, struct bytes file)
         }
         if (error == ERR_NOT_READY) error = ERR_OK;
     }
-    if (error == ERR_OK && !snapshot_reader_complete(reader)) error = ERR_DAMAGED;
+    if (error == ERR_OK && !snapshot_reader_complete(reader)) error = ERR_CORRUPT_FILE;
     snapshot_reader_free(reader);
     return error;
 }

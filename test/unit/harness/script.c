@@ -18,7 +18,7 @@ struct script {
     struct buffer *breaches;
 };
 
-__attribute__((format(printf, 1, 2))) static _Noreturn void refuse(const char *format, ...)
+__attribute__((format(printf, 1, 2))) static _Noreturn void reject(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -67,7 +67,7 @@ static struct harness_member *member_at(struct script *script, uint32_t position
 {
     uint64_t id = number(script, position);
     if (id < 1 || id > script->harness->options.count) {
-        refuse("%s: no member '%s'", word(script, 0), word(script, position));
+        reject("%s: no member '%s'", word(script, 0), word(script, position));
     }
     return &script->harness->members[id];
 }
@@ -93,7 +93,7 @@ static void do_cluster(struct script *script)
     end_cluster(script);
     struct harness_options options = {
         .count = (uint32_t)number(script, 1),
-        .founders = (uint32_t)option_number(script, "founders"),
+        .initial_members = (uint32_t)option_number(script, "founders"),
         .learners = (uint32_t)option_number(script, "learners"),
         .witness = option_number(script, "witness"),
         .seed = option_number(script, "seed"),
@@ -253,7 +253,7 @@ static void do_receive(struct script *script)
     for (enum peer_message_type type = PEER_PREVOTE; type < PEER_MESSAGE_TYPE_END; type++) {
         if (strcmp(peer_message_type_name(type), word(script, 2)) == 0) message.type = type;
     }
-    if (message.type == 0) refuse("no message type '%s'", word(script, 2));
+    if (message.type == 0) reject("no message type '%s'", word(script, 2));
     add_entries(&message, option(script, "log"), chain_of(script->harness, message.index, message.log_term));
     harness_receive(script->harness, &message);
     peer_message_release(&message);
@@ -263,7 +263,7 @@ static void do_cut(struct script *script, bool cut)
 {
     const char *links = word(script, 1);
     const char *dash = strchr(links, '-');
-    if (dash == NULL) refuse("cut or mend: '%s' is no link", links);
+    if (dash == NULL) reject("cut or mend: '%s' is no link", links);
     bool one_way = dash[1] == '>';
     uint64_t a = strtoull(links, NULL, 10), b = strtoull(dash + (one_way ? 2 : 1), NULL, 10);
     script->harness->members[a].cuts[b] = cut;
@@ -374,7 +374,7 @@ static bool do_life(struct script *script)
     } else if (is(script, "disk")) {
         do_disk(script);
     } else if (is(script, "damage")) {
-        harness_disk_damage(harness, id_at(script, 1), number(script, 2), !flag(script, "unknown"));
+        harness_disk_corruption(harness, id_at(script, 1), number(script, 2), !flag(script, "unknown"));
     } else if (is(script, "wipe")) {
         harness_disk_wipe(harness, id_at(script, 1));
     } else if (is(script, "tamper")) {
@@ -516,10 +516,10 @@ static void run_command(struct script *script, char *line)
         }
     }
     if (script->word_count == 0) return;
-    if (script->harness == NULL && !is(script, "cluster")) refuse("'%s' before 'cluster'", script->words[0]);
+    if (script->harness == NULL && !is(script, "cluster")) reject("'%s' before 'cluster'", script->words[0]);
     if (script->harness != NULL) script->harness->quiet = quiet;
     if (!do_life(script) && !do_network(script) && !do_time(script) && !do_request(script) && !do_disk_work(script)) {
-        refuse("no command '%s'", script->words[0]);
+        reject("no command '%s'", script->words[0]);
     }
     if (flushed) harness_flush_all(script->harness);
     script->harness->quiet = false;
@@ -587,7 +587,7 @@ void script_run(char *text, struct buffer *out, struct buffer *breaches)
         append_line(&commands, line);
         command_count++;
     }
-    if (command_count > 0) refuse("the last commands have no line '----' after them");
+    if (command_count > 0) reject("the last commands have no line '----' after them");
     end_cluster(&script);
     buffer_free(&script.trace);
     buffer_free(&commands);

@@ -109,9 +109,9 @@ static void on_http_request(void *user, struct http2_stream *stream, const struc
     if (bytes_equal(request->path, bytes_of_string("/wait"))) return;
     struct buffer body = {0};
     buffer_append_format(&body, "body=%zu", request->body.size);
-    struct http_answer answer = {
+    struct http_response response = {
         .status = 200, .content_type = "text/plain", .body_bytes = body.size, .closes = true, .allow = "GET"};
-    http2_respond(stream, &answer, request->method == HTTP1_HEAD ? bytes_of(NULL, 0) : buffer_bytes(&body));
+    http2_respond(stream, &response, request->method == HTTP1_HEAD ? bytes_of(NULL, 0) : buffer_bytes(&body));
     buffer_free(&body);
 }
 

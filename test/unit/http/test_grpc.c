@@ -226,7 +226,7 @@ static void test_cancelled(void **state)
 
 /* ---- refused requests ---- */
 
-static void expect_refused(const char *headers, const char *answer)
+static void expect_rejected(const char *headers, const char *response)
 {
     struct grpc_rig rig;
     rig_begin(&rig, NULL);
@@ -234,7 +234,7 @@ static void expect_refused(const char *headers, const char *answer)
     frame_append_call(&rig.in, 1, "/t/Echo", headers);
     rig_turn(&rig);
     struct buffer expected = {0};
-    buffer_append_format(&expected, "HEADERS 1 END_STREAM %s\nRST_STREAM 1 0\n", answer);
+    buffer_append_format(&expected, "HEADERS 1 END_STREAM %s\nRST_STREAM 1 0\n", response);
     buffer_append_byte(&expected, 0);
     rig_expect_sent(&rig, (const char *)expected.data);
     rig_expect_events(&rig, "");
@@ -243,27 +243,27 @@ static void expect_refused(const char *headers, const char *answer)
     rig_end(&rig);
 }
 
-static void test_refused_headers(void **state)
+static void test_rejected_headers(void **state)
 {
     (void)state;
-    expect_refused(
+    expect_rejected(
         "grpc-timeout: 1",
         ":status=400 content-type=application/grpc grpc-status=13 grpc-message=malformed grpc-timeout: \"1\"");
-    expect_refused(
+    expect_rejected(
         "grpc-timeout: 123456789S",
         ":status=400 content-type=application/grpc grpc-status=13 grpc-message=malformed grpc-timeout: \"123456789S\"");
-    expect_refused(
+    expect_rejected(
         "grpc-timeout: 5x",
         ":status=400 content-type=application/grpc grpc-status=13 grpc-message=malformed grpc-timeout: \"5x\"");
-    expect_refused(
+    expect_rejected(
         "grpc-timeout: -5S",
         ":status=400 content-type=application/grpc grpc-status=13 grpc-message=malformed grpc-timeout: \"-5S\"");
-    expect_refused("grpc-encoding: gzip",
-                   OK_HEADERS " grpc-status=12 grpc-message=grpc: Decompressor is not installed for "
-                              "grpc-encoding \"gzip\"");
+    expect_rejected("grpc-encoding: gzip",
+                    OK_HEADERS " grpc-status=12 grpc-message=grpc: Decompressor is not installed for "
+                               "grpc-encoding \"gzip\"");
 }
 
-static void test_refused_methods_and_types(void **state)
+static void test_rejected_methods_and_types(void **state)
 {
     (void)state;
     struct grpc_rig rig;
@@ -793,8 +793,8 @@ int main(void)
         cmocka_unit_test(test_error_at_once),
         cmocka_unit_test(test_every_piece),
         cmocka_unit_test(test_cancelled),
-        cmocka_unit_test(test_refused_headers),
-        cmocka_unit_test(test_refused_methods_and_types),
+        cmocka_unit_test(test_rejected_headers),
+        cmocka_unit_test(test_rejected_methods_and_types),
         cmocka_unit_test(test_bad_frames),
         cmocka_unit_test(test_many_large_messages_at_once),
         cmocka_unit_test(test_the_first_message_of_a_connection),

@@ -99,7 +99,7 @@ struct script {
         input, sizeof(input) - 1, expected, error                                                                      \
     }
 #define TAKEN(input, expected) SCRIPT(input, expected, ERR_NOT_READY)
-#define REFUSED(input, error) SCRIPT(input, "", error)
+#define REJECTED(input, error) SCRIPT(input, "", error)
 
 static void run_scripts(const struct script *scripts, size_t count)
 {
@@ -139,47 +139,47 @@ static void test_request_lines(void **state)
         TAKEN(EMPTY_LINES_MAX "GET / HTTP/1.1\r\n" H "\r\n" EMPTY_LINES_MAX "GET /b HTTP/1.1\r\n" H "\r\n",
               "GET / Host=h\nGET /b Host=h\n"),
         TAKEN(EMPTY_LINES_MAX, ""),
-        REFUSED(EMPTY_LINES_MAX "\r\n", ERR_BAD_REQUEST),
+        REJECTED(EMPTY_LINES_MAX "\r\n", ERR_BAD_REQUEST),
         SCRIPT("GET / HTTP/1.1\r\n" H "\r\n" EMPTY_LINES_MAX "\r\nGET /b HTTP/1.1\r\n" H "\r\n", "GET / Host=h\n",
                ERR_BAD_REQUEST),
-        REFUSED("\nGET / HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED(" GET / HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET  / HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /  HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1 \r\n", ERR_BAD_REQUEST),
-        REFUSED("GET\t/ HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /a b HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /a\tb HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /a\0b HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /a\rb HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /a\x7f HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET /a#b HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("G@T / HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("G\0T / HTTP/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\n" H "\n", ERR_BAD_REQUEST),
-        REFUSED("GET / http/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/11\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.10\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.x\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/.1.\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTQ/1.1\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/0.9\r\n", ERR_BAD_HTTP_VERSION),
-        REFUSED("GET / HTTP/1.9\r\n", ERR_BAD_HTTP_VERSION),
-        REFUSED("GET / HTTP/2.0\r\n", ERR_BAD_HTTP_VERSION),
-        REFUSED("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", ERR_BAD_HTTP_VERSION),
-        REFUSED("GET a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET * HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET http:///a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET http:/a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET http://u@h/a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET ?a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET ftp://h/a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("CONNECT h:80 HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("\x16\x03\x01", ERR_BAD_REQUEST), /* TLS */
-        REFUSED("\x80", ERR_BAD_REQUEST),
-        REFUSED("\0", ERR_BAD_REQUEST),
+        REJECTED("\nGET / HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED(" GET / HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET  / HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /  HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1 \r\n", ERR_BAD_REQUEST),
+        REJECTED("GET\t/ HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /a b HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /a\tb HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /a\0b HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /a\rb HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /a\x7f HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET /a#b HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("G@T / HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("G\0T / HTTP/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\n" H "\n", ERR_BAD_REQUEST),
+        REJECTED("GET / http/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/11\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.10\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.x\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/.1.\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTQ/1.1\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/0.9\r\n", ERR_BAD_HTTP_VERSION),
+        REJECTED("GET / HTTP/1.9\r\n", ERR_BAD_HTTP_VERSION),
+        REJECTED("GET / HTTP/2.0\r\n", ERR_BAD_HTTP_VERSION),
+        REJECTED("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", ERR_BAD_HTTP_VERSION),
+        REJECTED("GET a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET * HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET http:///a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET http:/a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET http://u@h/a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET ?a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET ftp://h/a HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("CONNECT h:80 HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("\x16\x03\x01", ERR_BAD_REQUEST), /* TLS */
+        REJECTED("\x80", ERR_BAD_REQUEST),
+        REJECTED("\0", ERR_BAD_REQUEST),
     };
     RUN(scripts);
 }
@@ -200,29 +200,29 @@ static void test_headers(void **state)
         TAKEN("GET / HTTP/1.1\r\n" H "Connection: closed, keep-alive,\r\n\r\n",
               "GET / Host=h Connection=closed, keep-alive,\n"),
         TAKEN("GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n", "GET / Connection=keep-alive close\n"),
-        REFUSED("GET / HTTP/1.1\r\n\r\n", ERR_BAD_REQUEST), /* no Host */
-        REFUSED("GET / HTTP/1.1\r\n" H H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.0\r\n" H H "\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\nHost: a, b\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\nHost: a b\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\nHost: a/b\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\nHost: u@a\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\nHost : h\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n Host: h\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\r\n c\r\n", ERR_BAD_REQUEST), /* folded */
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\r\n\tc: d\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H ": b\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A b: c\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A(: c\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "\xc3\xa4: c\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\rc\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\r\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\nC: d\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\0c\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\x01\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "A: b\x7f\r\n", ERR_BAD_REQUEST),
-        REFUSED("GET / HTTP/1.1\r\n" H "\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n\r\n", ERR_BAD_REQUEST), /* no Host */
+        REJECTED("GET / HTTP/1.1\r\n" H H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.0\r\n" H H "\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\nHost: a, b\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\nHost: a b\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\nHost: a/b\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\nHost: u@a\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\nHost : h\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n Host: h\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\r\n c\r\n", ERR_BAD_REQUEST), /* folded */
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\r\n\tc: d\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H ": b\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A b: c\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A(: c\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "\xc3\xa4: c\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\rc\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\r\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\nC: d\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\0c\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\x01\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "A: b\x7f\r\n", ERR_BAD_REQUEST),
+        REJECTED("GET / HTTP/1.1\r\n" H "\n", ERR_BAD_REQUEST),
     };
     RUN(scripts);
 }
@@ -239,21 +239,22 @@ static void test_content_length(void **state)
         TAKEN("POST / HTTP/1.1\r\n" H "Content-Length: 4\r\n\r\nabc", ""), /* the length is larger than the body */
         SCRIPT("POST / HTTP/1.1\r\n" H "Content-Length: 2\r\n\r\n!!\x02 rest",
                "POST / Host=h Content-Length=2 body=!!\n", ERR_BAD_REQUEST), /* the body is larger than the length */
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\nContent-Length: 3\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\nContent-Length: 4\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 3, 3\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: +3\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: -3\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 0x3\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 3 3\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 3.0\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length:\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: \xd9\xa3\r\n\r\n", ERR_BAD_REQUEST), /* an Arabic three */
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 1001\r\n\r\n", ERR_TOO_LARGE),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 18446744073709551615\r\n\r\n", ERR_TOO_LARGE),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 18446744073709551619\r\n\r\n", ERR_TOO_LARGE), /* 3 mod 2^64 */
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 99999999999999999999999999999\r\n\r\n", ERR_TOO_LARGE),
-        REFUSED("GET / HTTP/1.1\r\n" H "Content-Length: 1001\r\n\r\n", ERR_TOO_LARGE),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\nContent-Length: 3\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 3\r\nContent-Length: 4\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 3, 3\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: +3\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: -3\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 0x3\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 3 3\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 3.0\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length:\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: \xd9\xa3\r\n\r\n", ERR_BAD_REQUEST), /* an Arabic three */
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 1001\r\n\r\n", ERR_TOO_LARGE),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 18446744073709551615\r\n\r\n", ERR_TOO_LARGE),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 18446744073709551619\r\n\r\n",
+                 ERR_TOO_LARGE), /* 3 mod 2^64 */
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 99999999999999999999999999999\r\n\r\n", ERR_TOO_LARGE),
+        REJECTED("GET / HTTP/1.1\r\n" H "Content-Length: 1001\r\n\r\n", ERR_TOO_LARGE),
         /* Without a length, the body is empty, and the following bytes are the next request (RFC 9112 §6.3). */
         TAKEN("POST / HTTP/1.1\r\n" H "\r\n", "POST / Host=h\n"),
         TAKEN("PUT / HTTP/1.1\r\n" H "\r\n", "PUT / Host=h\n"),
@@ -285,30 +286,30 @@ static void test_chunked(void **state)
         TAKEN(CHUNKED "1\r\nx\r\n0\r\n\r\nGET /b HTTP/1.1\r\n" H "\r\n", CHUNKED_AS " body=x\nGET /b Host=h\n"),
         TAKEN(CHUNKED "5\r\nabc", ""),
         TAKEN(CHUNKED "1\r\nx\r\n0\r\n", ""),
-        REFUSED(CHUNKED "\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "g\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "0x1\r\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "-1\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "+1\r\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED " 1\r\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1 \r\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1\r\nxy\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1\r\nx\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1\r\nx\rx", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "2\r\nx\r\n0\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;a\0\r\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;a\rb\r\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1,a\r\nx\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "00000000000000001\r\nx\r\n", ERR_BAD_REQUEST), /* 17 digits */
-        REFUSED(CHUNKED "10000000000000001\r\nx\r\n", ERR_BAD_REQUEST), /* 1 mod 2^64 */
-        REFUSED(CHUNKED "ffffffffffffffff\r\nx\r\n", ERR_TOO_LARGE),
-        REFUSED(CHUNKED "3e9\r\n", ERR_TOO_LARGE), /* 1001 */
-        REFUSED(CHUNKED "1\r\nx\r\n3e8\r\n", ERR_TOO_LARGE),
-        REFUSED(CHUNKED "0\r\nbad trailer\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "0\r\n folded: x\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "0\r\na: \x01\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "0\r\n\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "g\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "0x1\r\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "-1\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "+1\r\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED " 1\r\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1 \r\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1\r\nxy\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1\r\nx\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1\r\nx\rx", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "2\r\nx\r\n0\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;a\0\r\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;a\rb\r\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1,a\r\nx\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "00000000000000001\r\nx\r\n", ERR_BAD_REQUEST), /* 17 digits */
+        REJECTED(CHUNKED "10000000000000001\r\nx\r\n", ERR_BAD_REQUEST), /* 1 mod 2^64 */
+        REJECTED(CHUNKED "ffffffffffffffff\r\nx\r\n", ERR_TOO_LARGE),
+        REJECTED(CHUNKED "3e9\r\n", ERR_TOO_LARGE), /* 1001 */
+        REJECTED(CHUNKED "1\r\nx\r\n3e8\r\n", ERR_TOO_LARGE),
+        REJECTED(CHUNKED "0\r\nbad trailer\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "0\r\n folded: x\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "0\r\na: \x01\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "0\r\n\n", ERR_BAD_REQUEST),
     };
     RUN(scripts);
 }
@@ -318,41 +319,41 @@ static void test_smuggling(void **state)
 {
     (void)state;
     static const struct script scripts[] = {
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
-                ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n",
-                ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n",
-                ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: identity\r\nTransfer-Encoding: chunked\r\n\r\n",
-                ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: gzip, chunked\r\n\r\n", ERR_UNSUPPORTED),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked, identity\r\n\r\n", ERR_UNSUPPORTED),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: identity\r\n\r\n", ERR_UNSUPPORTED),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: xchunked\r\n\r\n", ERR_UNSUPPORTED),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked;q=1\r\n\r\n", ERR_UNSUPPORTED),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding:\r\n\r\n", ERR_UNSUPPORTED),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: \x0b"
-                "chunked\r\n\r\n",
-                ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding : chunked\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Transfer-Encoding\r\n: chunked\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "X: y\rTransfer-Encoding: chunked\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "X: y\nContent-Length: 5\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 5\r\nContent-Length : 6\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED("POST / HTTP/1.1\r\n" H "Content-Length: 5\r\n Content-Length: 6\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+                 ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n0\r\n\r\n",
+                 ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n",
+                 ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: identity\r\nTransfer-Encoding: chunked\r\n\r\n",
+                 ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: gzip, chunked\r\n\r\n", ERR_UNSUPPORTED),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked, identity\r\n\r\n", ERR_UNSUPPORTED),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: identity\r\n\r\n", ERR_UNSUPPORTED),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: xchunked\r\n\r\n", ERR_UNSUPPORTED),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: chunked;q=1\r\n\r\n", ERR_UNSUPPORTED),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding:\r\n\r\n", ERR_UNSUPPORTED),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding: \x0b"
+                 "chunked\r\n\r\n",
+                 ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding : chunked\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Transfer-Encoding\r\n: chunked\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "X: y\rTransfer-Encoding: chunked\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "X: y\nContent-Length: 5\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 5\r\nContent-Length : 6\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED("POST / HTTP/1.1\r\n" H "Content-Length: 5\r\n Content-Length: 6\r\n\r\n", ERR_BAD_REQUEST),
         /* llhttp rejects these, or ends them at another byte. */
-        REFUSED("CONNECT / HTTP/1.1\r\n" H "Content-Length: 1\r\n\r\nx", ERR_BAD_REQUEST),
-        REFUSED("GET http://a\\b/ HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "0\r\nContent-Length: 5\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "0\r\nTransfer-Encoding: gzip\r\n\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;a=\"\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;a=\"b\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;a=\"b\\\"\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;a=\"b\"c\"\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;a b\r\n", ERR_BAD_REQUEST),
-        REFUSED(CHUNKED "1;\r\n", ERR_BAD_REQUEST),
+        REJECTED("CONNECT / HTTP/1.1\r\n" H "Content-Length: 1\r\n\r\nx", ERR_BAD_REQUEST),
+        REJECTED("GET http://a\\b/ HTTP/1.1\r\n" H "\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "0\r\nContent-Length: 5\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "0\r\nTransfer-Encoding: gzip\r\n\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;a=\"\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;a=\"b\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;a=\"b\\\"\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;a=\"b\"c\"\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;a b\r\n", ERR_BAD_REQUEST),
+        REJECTED(CHUNKED "1;\r\n", ERR_BAD_REQUEST),
         /* A name that only looks similar is another header, so the body is empty. */
         TAKEN("POST / HTTP/1.1\r\n" H "Content_Length: 5\r\n\r\n", "POST / Host=h Content_Length=5\n"),
         /* The body of a GET isn't parsed as the next request. */
@@ -748,7 +749,7 @@ static void test_random_streams(void **state)
     (void)state;
     struct random random;
     random_seed(&random, 6);
-    size_t refused = 0, taken = 0;
+    size_t rejected = 0, taken = 0;
     for (int round = 0; round < 3000; round++) {
         struct buffer stream = {0};
         for (uint64_t count = 1 + random_below(&random, 3); count > 0; count--) {
@@ -788,12 +789,12 @@ static void test_random_streams(void **state)
             assert_true(bytes_equal(buffer_bytes(&whole), buffer_bytes(&pieces)));
             buffer_free(&pieces);
         }
-        refused += expected != ERR_NOT_READY;
+        rejected += expected != ERR_NOT_READY;
         taken += whole.size > 0;
         buffer_free(&whole);
         buffer_free(&stream);
     }
-    assert_in_range(refused, 300, 1500);
+    assert_in_range(rejected, 300, 1500);
     assert_in_range(taken, 1500, 3000);
 }
 

@@ -7,11 +7,11 @@
 
 #include <cmocka.h>
 
-static void assert_response(struct http_answer answer, const char *body, const char *expected)
+static void assert_response(struct http_response response, const char *body, const char *expected)
 {
     struct buffer out = {0};
-    answer.content_type = "text/x";
-    http1_response_head(&out, &answer);
+    response.content_type = "text/x";
+    http1_response_head(&out, &response);
     buffer_append_string(&out, body);
     if (!bytes_equal(buffer_bytes(&out), bytes_of_string(expected))) {
         fail_msg("%.*s is not %s", (int)out.size, (const char *)out.data, expected);
@@ -22,16 +22,16 @@ static void assert_response(struct http_answer answer, const char *body, const c
 static void test_write(void **state)
 {
     (void)state;
-    assert_response((struct http_answer){.status = 200, .body_bytes = 5}, "hello",
+    assert_response((struct http_response){.status = 200, .body_bytes = 5}, "hello",
                     "HTTP/1.1 200 OK\r\nContent-Type: text/x\r\nContent-Length: 5\r\n\r\nhello");
-    assert_response((struct http_answer){.status = 404}, "",
+    assert_response((struct http_response){.status = 404}, "",
                     "HTTP/1.1 404 Not Found\r\nContent-Type: text/x\r\nContent-Length: 0\r\n\r\n");
-    assert_response((struct http_answer){.status = 503, .body_bytes = 1, .retry_after_s = 1, .closes = true}, "x",
+    assert_response((struct http_response){.status = 503, .body_bytes = 1, .retry_after_s = 1, .closes = true}, "x",
                     "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/x\r\nContent-Length: 1\r\n"
                     "Retry-After: 1\r\nConnection: close\r\n\r\nx");
     /* For HEAD, Content-Length is the length of the body that isn't sent. */
     assert_response(
-        (struct http_answer){
+        (struct http_response){
             .status = 200, .body_bytes = 5, .allow = "GET, HEAD", .etag = 7, .no_store = true, .no_sniff = true},
         "",
         "HTTP/1.1 200 OK\r\nContent-Type: text/x\r\nContent-Length: 5\r\nAllow: GET, HEAD\r\nETag: \"7\"\r\n"

@@ -211,7 +211,7 @@ static void test_many_settings_in_a_frame(void **state)
     uint64_t before = work_done();
     for (uint32_t i = 0; i < SETTINGS; i++) frame_append_setting(&rig.in, 4, i);
     rig_turn(&rig);
-    assert_in_range(work_done() - before, 50 * STREAMS * WORK_LOOK, 100 * STREAMS * WORK_LOOK);
+    assert_in_range(work_done() - before, 50 * STREAMS * WORK_KEY_VISIT, 100 * STREAMS * WORK_KEY_VISIT);
     assert_sent_away(&rig, "too_many_frames");
     rig_end(&rig);
 }
@@ -307,7 +307,7 @@ static void test_unknown_frames(void **state)
 /* Feeds `in` with the budget of one step, which must end before the last byte, and then feeds the rest. */
 static void assert_flood_is_interrupted(struct grpc_rig *rig)
 {
-    size_t taken = http2_feed(rig->grpc, buffer_bytes(&rig->in), work_done() + WORK_SLICE_MAX, rig->now);
+    size_t taken = http2_feed(rig->grpc, buffer_bytes(&rig->in), work_done() + WORK_STEP_MAX, rig->now);
     assert_in_range(taken, 1, rig->in.size / 2);
     buffer_consume(&rig->in, taken);
     rig_turn(rig);
@@ -398,13 +398,13 @@ static void test_repeated_fields_count_as_work(void **state)
     struct grpc_rig rig;
     begin(&rig);
     append_repeated_field(&rig, "x", "", 14);
-    http2_feed(rig.grpc, buffer_bytes(&rig.in), work_done() + WORK_SLICE_MAX, rig.now);
+    http2_feed(rig.grpc, buffer_bytes(&rig.in), work_done() + WORK_STEP_MAX, rig.now);
     assert_in_range(http2_stream_count(rig.grpc), 1, 20);
     rig_end(&rig);
 
     begin(&rig);
     append_repeated_field(&rig, "content-type", "application/grpcx", 1);
-    http2_feed(rig.grpc, buffer_bytes(&rig.in), work_done() + WORK_SLICE_MAX, rig.now);
+    http2_feed(rig.grpc, buffer_bytes(&rig.in), work_done() + WORK_STEP_MAX, rig.now);
     assert_in_range(http2_stream_count(rig.grpc), 1, 20);
     rig_end(&rig);
 }

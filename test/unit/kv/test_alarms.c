@@ -88,11 +88,11 @@ static void test_corrupt(void **state)
     struct harness *harness = three();
     assert_int_equal(outcome_of(harness, command_put(key("a"), key("1"), 0)), ERR_OK);
     assert_int_equal(count_of(harness, command_alarm(0, ALARM_CORRUPT, true)), 1);
-    assert_int_equal(outcome_of(harness, command_put(key("a"), key("2"), 0)), ERR_CORRUPT);
-    assert_int_equal(outcome_of(harness, command_delete(key("a"))), ERR_CORRUPT);
-    assert_int_equal(outcome_of(harness, delete_in_txn()), ERR_CORRUPT);
-    assert_int_equal(outcome_of(harness, command_compact(2)), ERR_CORRUPT);
-    assert_int_equal(outcome_of(harness, command_lease_revoke(7)), ERR_CORRUPT);
+    assert_int_equal(outcome_of(harness, command_put(key("a"), key("2"), 0)), ERR_DIVERGED);
+    assert_int_equal(outcome_of(harness, command_delete(key("a"))), ERR_DIVERGED);
+    assert_int_equal(outcome_of(harness, delete_in_txn()), ERR_DIVERGED);
+    assert_int_equal(outcome_of(harness, command_compact(2)), ERR_DIVERGED);
+    assert_int_equal(outcome_of(harness, command_lease_revoke(7)), ERR_DIVERGED);
     assert_int_equal(count_of(harness, command_alarm(0, ALARM_CORRUPT, false)), 1);
     assert_int_equal(outcome_of(harness, command_delete(key("a"))), ERR_OK);
     requests_end(harness);
@@ -197,13 +197,13 @@ static void test_senseless_payloads(void **state)
     struct alarms alarms = {.count = 0};
     uint8_t payload[32] = {0};
     assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 0)), ERR_OK);
-    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 15)), ERR_DAMAGED);
-    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 16)), ERR_DAMAGED); /* there is no such type */
+    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 15)), ERR_CORRUPT_FILE);
+    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 16)), ERR_CORRUPT_FILE); /* there is no such type */
     payload[8] = payload[24] = ALARM_CORRUPT;
     assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 16)), ERR_OK);
-    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 32)), ERR_DAMAGED); /* the same alarm twice */
+    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 32)), ERR_CORRUPT_FILE); /* the same alarm twice */
     payload[24] = ALARM_NO_SPACE;
-    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 32)), ERR_DAMAGED); /* in the wrong order */
+    assert_int_equal(alarms_decode(&alarms, bytes_of(payload, 32)), ERR_CORRUPT_FILE); /* in the wrong order */
 }
 
 int main(void)

@@ -164,7 +164,7 @@ static void set_payload(uint8_t *payload, uint8_t kind, uint32_t key_bytes, uint
     put_u64(payload + 32, argument);
 }
 
-static void test_damaged(void **state)
+static void test_corrupt(void **state)
 {
     (void)state;
     uint8_t payload[COMMAND_HEADER_BYTES + 4] = {0};
@@ -178,37 +178,37 @@ static void test_damaged(void **state)
     } samples[] = {
         {COMMAND_PUT, 2, 0, 4, ERR_OK},
         {COMMAND_PUT, 4, 9, 4, ERR_OK},
-        {COMMAND_PUT, 5, 0, 4, ERR_DAMAGED},
-        {COMMAND_PUT, 0, 0, 4, ERR_DAMAGED},
-        {COMMAND_PUT, UINT32_MAX, 0, 4, ERR_DAMAGED},
+        {COMMAND_PUT, 5, 0, 4, ERR_CORRUPT_FILE},
+        {COMMAND_PUT, 0, 0, 4, ERR_CORRUPT_FILE},
+        {COMMAND_PUT, UINT32_MAX, 0, 4, ERR_CORRUPT_FILE},
         {COMMAND_DELETE, 4, 0, 4, ERR_OK},
         {COMMAND_DELETE, 3, 0, 4, ERR_OK}, /* the end of a range */
-        {COMMAND_DELETE, 4, 1, 4, ERR_DAMAGED},
-        {COMMAND_DELETE, 0, 0, 0, ERR_DAMAGED},
+        {COMMAND_DELETE, 4, 1, 4, ERR_CORRUPT_FILE},
+        {COMMAND_DELETE, 0, 0, 0, ERR_CORRUPT_FILE},
         {COMMAND_COMPACT, 0, 5, 0, ERR_OK},
-        {COMMAND_COMPACT, 0, 0, 0, ERR_DAMAGED},
-        {COMMAND_COMPACT, 0, 1ull << 63, 0, ERR_DAMAGED},
-        {COMMAND_COMPACT, 1, 5, 1, ERR_DAMAGED},
-        {COMMAND_COMPACT, 0, 5, 1, ERR_DAMAGED},
+        {COMMAND_COMPACT, 0, 0, 0, ERR_CORRUPT_FILE},
+        {COMMAND_COMPACT, 0, 1ull << 63, 0, ERR_CORRUPT_FILE},
+        {COMMAND_COMPACT, 1, 5, 1, ERR_CORRUPT_FILE},
+        {COMMAND_COMPACT, 0, 5, 1, ERR_CORRUPT_FILE},
         {COMMAND_HISTORY_BUDGET, 0, 1ull << 63, 0, ERR_OK},
-        {COMMAND_HISTORY_BUDGET, 0, 0, 0, ERR_DAMAGED},
-        {COMMAND_HISTORY_BUDGET, 0, 5, 1, ERR_DAMAGED},
-        {0, 2, 0, 4, ERR_DAMAGED},
-        {COMMAND_TXN, 2, 0, 4, ERR_DAMAGED},
-        {COMMAND_TXN, 0, 1, 4, ERR_DAMAGED},
-        {COMMAND_TXN, 0, 0, 4, ERR_DAMAGED},         /* two thirds of a transaction's header */
-        {COMMAND_LEASE_GRANT, 0, 7, 4, ERR_DAMAGED}, /* half a TTL */
-        {COMMAND_LEASE_GRANT, 0, 0, 4, ERR_DAMAGED},
+        {COMMAND_HISTORY_BUDGET, 0, 0, 0, ERR_CORRUPT_FILE},
+        {COMMAND_HISTORY_BUDGET, 0, 5, 1, ERR_CORRUPT_FILE},
+        {0, 2, 0, 4, ERR_CORRUPT_FILE},
+        {COMMAND_TXN, 2, 0, 4, ERR_CORRUPT_FILE},
+        {COMMAND_TXN, 0, 1, 4, ERR_CORRUPT_FILE},
+        {COMMAND_TXN, 0, 0, 4, ERR_CORRUPT_FILE},         /* two thirds of a transaction's header */
+        {COMMAND_LEASE_GRANT, 0, 7, 4, ERR_CORRUPT_FILE}, /* half a TTL */
+        {COMMAND_LEASE_GRANT, 0, 0, 4, ERR_CORRUPT_FILE},
         {COMMAND_LEASE_REVOKE, 0, 7, 0, ERR_OK},
-        {COMMAND_LEASE_REVOKE, 0, 0, 0, ERR_DAMAGED},
-        {COMMAND_LEASE_REVOKE, 0, 7, 1, ERR_DAMAGED},
+        {COMMAND_LEASE_REVOKE, 0, 0, 0, ERR_CORRUPT_FILE},
+        {COMMAND_LEASE_REVOKE, 0, 7, 1, ERR_CORRUPT_FILE},
         {COMMAND_LEASE_CHECKPOINT, 0, 0, 0, ERR_OK},
-        {COMMAND_LEASE_CHECKPOINT, 0, 0, 4, ERR_DAMAGED},
-        {COMMAND_LEASE_CHECKPOINT, 0, 1, 0, ERR_DAMAGED},
+        {COMMAND_LEASE_CHECKPOINT, 0, 0, 4, ERR_CORRUPT_FILE},
+        {COMMAND_LEASE_CHECKPOINT, 0, 1, 0, ERR_CORRUPT_FILE},
         {COMMAND_CLOCK, 0, 1798207337, 0, ERR_OK},
-        {COMMAND_CLOCK, 0, 0, 0, ERR_DAMAGED},
-        {COMMAND_CLOCK, 0, 1ull << 62, 0, ERR_DAMAGED},
-        {COMMAND_CLOCK, 0, 5, 1, ERR_DAMAGED},
+        {COMMAND_CLOCK, 0, 0, 0, ERR_CORRUPT_FILE},
+        {COMMAND_CLOCK, 0, 1ull << 62, 0, ERR_CORRUPT_FILE},
+        {COMMAND_CLOCK, 0, 5, 1, ERR_CORRUPT_FILE},
         {7, 2, 0, 4, ERR_BAD_VERSION},
         {63, 2, 0, 4, ERR_BAD_VERSION},
         {67, 2, 0, 4, ERR_BAD_VERSION},
@@ -222,20 +222,20 @@ static void test_damaged(void **state)
     for (int flag = 1; flag < 256; flag *= 2) {
         set_payload(payload, COMMAND_PUT, 2, 0);
         payload[25] = (uint8_t)flag;
-        assert_int_equal(decode_payload(payload, sizeof payload), flag <= 4 ? ERR_OK : ERR_DAMAGED);
+        assert_int_equal(decode_payload(payload, sizeof payload), flag <= 4 ? ERR_OK : ERR_CORRUPT_FILE);
         set_payload(payload, COMMAND_DELETE, 2, 0);
         payload[25] = (uint8_t)flag;
-        assert_int_equal(decode_payload(payload, sizeof payload), flag == 1 ? ERR_OK : ERR_DAMAGED);
+        assert_int_equal(decode_payload(payload, sizeof payload), flag == 1 ? ERR_OK : ERR_CORRUPT_FILE);
     }
     for (int at = 26; at < 28; at++) { /* reserved bytes */
         set_payload(payload, COMMAND_PUT, 2, 0);
         payload[at] = 1;
-        assert_int_equal(decode_payload(payload, sizeof payload), ERR_DAMAGED);
+        assert_int_equal(decode_payload(payload, sizeof payload), ERR_CORRUPT_FILE);
     }
     set_payload(payload, COMMAND_PUT, 1, 0);
     for (size_t size = 0; size < COMMAND_HEADER_BYTES; size++)
-        assert_int_equal(decode_payload(payload, size), ERR_DAMAGED);
-    assert_int_equal(decode_payload(payload, COMMAND_HEADER_BYTES), ERR_DAMAGED);
+        assert_int_equal(decode_payload(payload, size), ERR_CORRUPT_FILE);
+    assert_int_equal(decode_payload(payload, COMMAND_HEADER_BYTES), ERR_CORRUPT_FILE);
     assert_int_equal(decode_payload(payload, COMMAND_HEADER_BYTES + 1), ERR_OK);
 }
 
@@ -247,7 +247,7 @@ static void test_key_too_long(void **state)
     set_payload(payload, COMMAND_PUT, STORE_KEY_BYTES_MAX, 0);
     assert_int_equal(decode_payload(payload, size), ERR_OK);
     set_payload(payload, COMMAND_PUT, STORE_KEY_BYTES_MAX + 1, 0);
-    assert_int_equal(decode_payload(payload, size), ERR_DAMAGED);
+    assert_int_equal(decode_payload(payload, size), ERR_CORRUPT_FILE);
     mem_free(payload);
 }
 
@@ -279,7 +279,7 @@ int main(void)
         cmocka_unit_test(test_put_room),
         cmocka_unit_test(first_keys_are_told_at_a_glance),
         cmocka_unit_test(test_largest),
-        cmocka_unit_test(test_damaged),
+        cmocka_unit_test(test_corrupt),
         cmocka_unit_test(test_key_too_long),
         cmocka_unit_test(test_random_bytes),
     };

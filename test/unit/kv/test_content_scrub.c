@@ -57,7 +57,7 @@ static bool diverged(const struct harness *harness, member_id id)
 
 static raft_index applied(const struct harness *harness, member_id id)
 {
-    return replog_moment(harness->members[id].replog)->applied;
+    return replog_time(harness->members[id].replog)->applied;
 }
 
 /* Puts key 0 again and again through the other members, until the damaged member is barred. Returns the number of
@@ -91,7 +91,7 @@ static void assert_others_serve(struct harness *harness, member_id odd)
     }
     uint64_t read = harness_read(harness, odd, 2);
     harness_run(harness, HARNESS_HEARTBEAT);
-    assert_int_equal(harness_request(harness, read)->error, ERR_CORRUPT);
+    assert_int_equal(harness_request(harness, read)->error, ERR_DIVERGED);
 }
 
 enum flip { FLIP_KEY, FLIP_VALUE, FLIP_VERSION, FLIP_CREATED, FLIP_LEASE, FLIP_COUNT };
@@ -238,7 +238,7 @@ static void test_a_restart_from_a_snapshot_goes_on(void **state)
     struct replog *loaded = replog_new(&harness->members[other].config, &kv_machine, kv, &logger_none);
     assert_int_equal(harness_load(loaded, buffer_bytes(&harness->members[other].disk.snapshot)), ERR_OK);
     assert_int_equal(replog_load_finish(loaded), ERR_OK);
-    assert_int_equal(replog_moment(loaded)->applied, index);
+    assert_int_equal(replog_time(loaded)->applied, index);
     assert_true(bytes_equal(buffer_bytes(&kv->scrub.next_key), buffer_bytes(&kept)));
     assert_memory_equal(&kv->scrub.limits, &limits, sizeof limits);
     replog_free(loaded);
@@ -342,7 +342,7 @@ static void test_encode_decode(void **state)
     for (size_t size = 0; size < 16; size++) {
         uint8_t *exact = mem_alloc(size + 1);
         memcpy(exact, out.data, size);
-        assert_int_equal(content_scrub_decode(&loaded, bytes_of(exact, size)), ERR_DAMAGED);
+        assert_int_equal(content_scrub_decode(&loaded, bytes_of(exact, size)), ERR_CORRUPT_FILE);
         mem_free(exact);
     }
     static const uint32_t versions[] = {0, 2, UINT32_MAX};
@@ -355,14 +355,14 @@ static void test_encode_decode(void **state)
     for (size_t at = 8; at <= 12; at += 4) {
         uint32_t value = get_u32(out.data + at);
         put_u32(out.data + at, 0);
-        assert_int_equal(content_scrub_decode(&loaded, buffer_bytes(&out)), ERR_DAMAGED);
+        assert_int_equal(content_scrub_decode(&loaded, buffer_bytes(&out)), ERR_CORRUPT_FILE);
         put_u32(out.data + at, value);
     }
     assert_int_equal(content_scrub_decode(&loaded, buffer_bytes(&out)), ERR_OK);
     buffer_clear(&out);
     content_scrub_encode(&scrub, &out);
     while (out.size < 16 + STORE_KEY_BYTES_MAX + 1) buffer_append_byte(&out, 'k');
-    assert_int_equal(content_scrub_decode(&loaded, buffer_bytes(&out)), ERR_DAMAGED);
+    assert_int_equal(content_scrub_decode(&loaded, buffer_bytes(&out)), ERR_CORRUPT_FILE);
     assert_int_equal(loaded.next_key.size, 3); /* unchanged */
     content_scrub_free(&scrub);
     content_scrub_free(&loaded);
@@ -384,7 +384,7 @@ static void test_a_snapshot_from_before(void **state)
         harness_copy_snapshot(file, KV_CHUNK_CONTENT_SCRUB, NULL, cursors, &copy);
         struct kv *kv = harness_kv(&harness->members[leader]);
         struct replog *loaded = replog_new(&harness->members[leader].config, &kv_machine, kv, &logger_none);
-        assert_int_equal(harness_load(loaded, buffer_bytes(&copy)), cursors == 2 ? ERR_DAMAGED : ERR_OK);
+        assert_int_equal(harness_load(loaded, buffer_bytes(&copy)), cursors == 2 ? ERR_CORRUPT_FILE : ERR_OK);
         if (cursors < 2) {
             assert_int_equal(replog_load_finish(loaded), ERR_OK);
             assert_int_equal(kv->scrub.limits.interval, cursors == 0 ? 0 : INTERVAL);

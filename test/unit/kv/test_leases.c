@@ -131,19 +131,19 @@ static void test_renewal(void **state)
     for (int i = 0; i < 20; i++) {
         harness_run(harness, 1 * S);
         /* Renews through each member in turn. */
-        const struct harness_request *answer =
+        const struct harness_request *response =
             lease_ask(harness, harness_renew(harness, 1 + (member_id)i % 3, 1), ERR_OK);
-        assert_int_equal(answer->ttl_s, 3);
-        assert_int_equal(answer->granted_ttl_s, 3);
-        assert_int_equal(answer->revision, harness->revision);
+        assert_int_equal(response->ttl_s, 3);
+        assert_int_equal(response->granted_ttl_s, 3);
+        assert_int_equal(response->revision, harness->revision);
     }
     assert_int_equal(lease_last_index(harness, leader), before); /* renewals write nothing to the log */
     assert_true(lease_is_there(harness, 1));
     harness_run(harness, 3010 * MS);
     assert_false(lease_is_there(harness, 1));
     for (member_id id = 1; id <= 3; id++) {
-        const struct harness_request *answer = lease_ask(harness, harness_renew(harness, id, 1), ERR_LEASE_NOT_FOUND);
-        assert_int_equal(answer->ttl_s, 0);
+        const struct harness_request *response = lease_ask(harness, harness_renew(harness, id, 1), ERR_LEASE_NOT_FOUND);
+        assert_int_equal(response->ttl_s, 0);
     }
     requests_end(harness);
 }
@@ -156,9 +156,9 @@ static void test_time(void **state)
     lease_grant(harness, leader, 1, 9);
     for (int passed = 0; passed < 9; passed++) {
         for (member_id id = 1; id <= 3; id++) {
-            const struct harness_request *answer = lease_ask(harness, harness_time(harness, id, 1), ERR_OK);
-            assert_int_equal(answer->ttl_s, 9 - passed);
-            assert_int_equal(answer->granted_ttl_s, 9);
+            const struct harness_request *response = lease_ask(harness, harness_time(harness, id, 1), ERR_OK);
+            assert_int_equal(response->ttl_s, 9 - passed);
+            assert_int_equal(response->granted_ttl_s, 9);
         }
         harness_run(harness, 1 * MS);
         assert_int_equal(lease_ask(harness, harness_time(harness, leader, 1), ERR_OK)->ttl_s, 8 - passed); /* rounded */
@@ -387,7 +387,7 @@ static void test_next_leader_answers(void **state)
     }
 }
 
-static void test_refused_by_a_follower(void **state)
+static void test_rejected_by_a_follower(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -400,8 +400,8 @@ static void test_refused_by_a_follower(void **state)
     harness_add(harness, &held);
     requests_deliver_first(harness, PEER_MACHINE_REQUEST, follower, leader);
     harness_flush(harness, leader);
-    uint32_t refusal = harness_find(harness, PEER_MACHINE_REPLY, leader, follower);
-    assert_true(refusal < harness->network_count && harness->network[refusal].rejected);
+    uint32_t rejection = harness_find(harness, PEER_MACHINE_REPLY, leader, follower);
+    assert_true(rejection < harness->network_count && harness->network[rejection].rejected);
     harness_run(harness, 2 * HARNESS_HEARTBEAT);
     requests_assert_done(harness, renewal, ERR_OK);
     requests_end(harness);
@@ -409,7 +409,7 @@ static void test_refused_by_a_follower(void **state)
 
 /* The member that was asked says that it isn't the leader, and no other leader is known. The request is repeated a
    little later. */
-static void test_refused_for_a_moment(void **state)
+static void test_rejected_for_a_moment(void **state)
 {
     (void)state;
     struct harness *harness = lease_harness(3);
@@ -418,14 +418,14 @@ static void test_refused_for_a_moment(void **state)
     uint64_t renewal = harness_renew(harness, follower, 1);
     harness_flush(harness, follower);
     harness_drop_all(harness, PEER_MACHINE_REQUEST, follower, leader);
-    struct peer_message refusal = {.type = PEER_MACHINE_REPLY,
-                                   .from = leader,
-                                   .to = follower,
-                                   .context = 1,
-                                   .incarnation = harness->members[follower].incarnation,
-                                   .rejected = true,
-                                   .reason = ERR_NO_LEADER};
-    harness_receive(harness, &refusal);
+    struct peer_message rejection = {.type = PEER_MACHINE_REPLY,
+                                     .from = leader,
+                                     .to = follower,
+                                     .context = 1,
+                                     .incarnation = harness->members[follower].incarnation,
+                                     .rejected = true,
+                                     .reason = ERR_NO_LEADER};
+    harness_receive(harness, &rejection);
     harness_stabilize(harness);
     assert_false(requests_done(harness, renewal));
     harness_run(harness, HARNESS_HEARTBEAT + 10 * MS);
@@ -434,9 +434,9 @@ static void test_refused_for_a_moment(void **state)
     uint64_t second = harness_renew(harness, follower, 1);
     harness_flush(harness, follower);
     harness_drop_all(harness, PEER_MACHINE_REQUEST, follower, leader);
-    refusal.context = 2;
-    refusal.reason = ERR_NO_SPACE;
-    harness_receive(harness, &refusal);
+    rejection.context = 2;
+    rejection.reason = ERR_NO_SPACE;
+    harness_receive(harness, &rejection);
     lease_ask(harness, second, ERR_NO_SPACE);
     requests_end(harness);
 }
@@ -556,8 +556,8 @@ int main(void)
         cmocka_unit_test(test_lost_on_the_way),
         cmocka_unit_test(test_late_and_repeated_answers),
         cmocka_unit_test(test_next_leader_answers),
-        cmocka_unit_test(test_refused_by_a_follower),
-        cmocka_unit_test(test_refused_for_a_moment),
+        cmocka_unit_test(test_rejected_by_a_follower),
+        cmocka_unit_test(test_rejected_for_a_moment),
         cmocka_unit_test(test_new_ids_tell_nothing_of_the_seed),
         cmocka_unit_test(test_random),
     };

@@ -87,13 +87,13 @@ static void test_put_with_previous(void **state)
         const char *key = i == 0 ? "a" : "b";
         const struct harness_request *request =
             put(harness, id, (struct put_request){.key = TEXT(key), .value = TEXT("old"), .want_previous = true});
-        assert_int_equal(request->outcome->answer.kind, TXN_PUT);
-        assert_int_equal(request->outcome->answer.record_count, 0);
+        assert_int_equal(request->outcome->response.kind, TXN_PUT);
+        assert_int_equal(request->outcome->response.record_count, 0);
         assert_int_equal(request->count, 0);
         request = put(harness, id, (struct put_request){.key = TEXT(key), .value = TEXT("new"), .want_previous = true});
-        assert_int_equal(request->outcome->answer.record_count, 1);
-        assert_record(request->outcome->answer.records[0], key, "old");
-        assert_int_equal(request->outcome->answer.revision, request->revision);
+        assert_int_equal(request->outcome->response.record_count, 1);
+        assert_record(request->outcome->response.records[0], key, "old");
+        assert_int_equal(request->outcome->response.revision, request->revision);
         assert_int_equal(request->count, 1);
         /* No outcome was requested. */
         request = put(harness, id, (struct put_request){.key = TEXT(key), .value = TEXT("newer")});
@@ -130,11 +130,11 @@ static void test_put_that_keeps(void **state)
     assert_record(record, "a", "two");
 
     store_revision before = record->mod_revision;
-    struct put_request refused = {.key = TEXT("none"), .keep_value = true, .want_previous = true};
-    request = command(harness, follower, command_put_request(&refused), ERR_KEY_MISSING);
+    struct put_request rejected = {.key = TEXT("none"), .keep_value = true, .want_previous = true};
+    request = command(harness, follower, command_put_request(&rejected), ERR_KEY_MISSING);
     assert_int_equal(request->count, 0);
-    refused = (struct put_request){.key = TEXT("a"), .lease = 6, .want_previous = true};
-    request = command(harness, follower, command_put_request(&refused), ERR_LEASE_NOT_FOUND);
+    rejected = (struct put_request){.key = TEXT("a"), .lease = 6, .want_previous = true};
+    request = command(harness, follower, command_put_request(&rejected), ERR_LEASE_NOT_FOUND);
     assert_int_equal(request->count, 0);
     assert_int_equal(store_current_revision(store_of(harness, leader)), before);
     end(harness);
@@ -152,14 +152,14 @@ static void test_delete_of_a_range(void **state)
     struct delete_request delete = {.key = TEXT("b"), .range_end = TEXT("d"), .want_previous = true};
     const struct harness_request *request = command(harness, follower, command_delete_request(&delete), ERR_OK);
     assert_int_equal(request->count, 2);
-    assert_int_equal(request->outcome->answer.count, 2);
-    assert_int_equal(request->outcome->answer.record_count, 2);
-    assert_record(request->outcome->answer.records[0], "b", "b");
-    assert_record(request->outcome->answer.records[1], "c", "c");
-    assert_int_equal(request->outcome->answer.revision, 6);
+    assert_int_equal(request->outcome->response.count, 2);
+    assert_int_equal(request->outcome->response.record_count, 2);
+    assert_record(request->outcome->response.records[0], "b", "b");
+    assert_record(request->outcome->response.records[1], "c", "c");
+    assert_int_equal(request->outcome->response.revision, 6);
     request = command(harness, follower, command_delete_request(&delete), ERR_OK);
     assert_int_equal(request->count, 0);
-    assert_int_equal(request->outcome->answer.record_count, 0);
+    assert_int_equal(request->outcome->response.record_count, 0);
     assert_int_equal(request->revision, 6);
     delete = (struct delete_request){.key = ZERO, .range_end = ZERO};
     request = command(harness, leader, command_delete_request(&delete), ERR_OK);
@@ -196,31 +196,31 @@ static void test_transaction(void **state)
     put(harness, leader, (struct put_request){.key = TEXT("a"), .value = TEXT("one")});
     put(harness, leader, (struct put_request){.key = TEXT("marker"), .value = TEXT("m")});
     const struct harness_request *request = command(harness, follower, update("a", 2, "two"), ERR_OK);
-    const struct txn_answer *answer = &request->outcome->answer;
-    assert_true(answer->succeeded);
-    assert_int_equal(answer->revision, 4);
+    const struct txn_response *response = &request->outcome->response;
+    assert_true(response->succeeded);
+    assert_int_equal(response->revision, 4);
     assert_int_equal(request->revision, 4);
-    assert_int_equal(answer->answer_count, 3);
-    assert_record(answer->answers[0].records[0], "a", "one");
-    assert_int_equal(answer->answers[1].kind, TXN_NESTED);
-    assert_record(answer->answers[2].records[0], "marker", "m");
+    assert_int_equal(response->response_count, 3);
+    assert_record(response->responses[0].records[0], "a", "one");
+    assert_int_equal(response->responses[1].kind, TXN_NESTED);
+    assert_record(response->responses[2].records[0], "marker", "m");
 
     const struct harness_request *late = command(harness, leader, update("a", 2, "three"), ERR_OK);
-    answer = &late->outcome->answer;
-    assert_false(answer->succeeded);
-    assert_int_equal(answer->revision, 4);
-    assert_int_equal(answer->answer_count, 1);
-    assert_record(answer->answers[0].records[0], "a", "two");
+    response = &late->outcome->response;
+    assert_false(response->succeeded);
+    assert_int_equal(response->revision, 4);
+    assert_int_equal(response->response_count, 1);
+    assert_record(response->responses[0].records[0], "a", "two");
 
     /* An answer stays valid when its keys change. */
     for (int i = 0; i < 20; i++) put(harness, leader, (struct put_request){.key = TEXT("a"), .value = TEXT("later")});
     command(harness, leader, command_compact(store_current_revision(store_of(harness, leader))), ERR_OK);
     harness_run(harness, 10 * HARNESS_HEARTBEAT);
-    assert_record(late->outcome->answer.answers[0].records[0], "a", "two");
+    assert_record(late->outcome->response.responses[0].records[0], "a", "two");
     end(harness);
 }
 
-static void test_refused_transaction(void **state)
+static void test_rejected_transaction(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(5);
@@ -286,9 +286,9 @@ static void test_answer_that_nobody_took(void **state)
     harness_complete_write(harness, follower, true);
     harness_flush(harness, follower);
     requests_deliver_first(harness, PEER_APPEND_REPLY, follower, leader);
-    kv_take_results(harness->members[leader].kv, &harness->members[leader].answers);
-    assert_int_equal(harness->members[leader].answers.count, 1);
-    assert_non_null(harness->members[leader].answers.items[0].outcome);
+    kv_take_results(harness->members[leader].kv, &harness->members[leader].responses);
+    assert_int_equal(harness->members[leader].responses.count, 1);
+    assert_non_null(harness->members[leader].responses.items[0].outcome);
     harness_crash(harness, leader, true);
     harness_run(harness, 3000 * MS);
     harness_start(harness, leader);
@@ -546,7 +546,7 @@ int main(void)
         cmocka_unit_test(test_put_that_keeps),
         cmocka_unit_test(test_delete_of_a_range),
         cmocka_unit_test(test_transaction),
-        cmocka_unit_test(test_refused_transaction),
+        cmocka_unit_test(test_rejected_transaction),
         cmocka_unit_test(test_applied_after_its_timeout),
         cmocka_unit_test(test_answer_that_nobody_took),
         cmocka_unit_test(test_leases),

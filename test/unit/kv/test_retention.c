@@ -110,7 +110,7 @@ static void test_by_number(void **state)
 }
 
 /* A leader with too many unapplied entries refuses the compaction, and proposes it again as soon as it can. */
-static void test_a_refused_compaction_is_repeated(void **state)
+static void test_a_rejected_compaction_is_repeated(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 1, .seed = 48, .value_bytes = 3000, .unapplied_bytes_max = 1000};
@@ -240,7 +240,7 @@ int main(void)
         cmocka_unit_test(test_by_age),
         cmocka_unit_test(test_a_start_makes_nothing_older),
         cmocka_unit_test(test_by_number),
-        cmocka_unit_test(test_a_refused_compaction_is_repeated),
+        cmocka_unit_test(test_a_rejected_compaction_is_repeated),
         cmocka_unit_test(test_by_itself),
         cmocka_unit_test(test_the_smallest_offer_is_the_budget),
         cmocka_unit_test(test_the_budget_cuts_in),

@@ -81,9 +81,9 @@ static void marks_are_limited_and_checked_when_loaded(void **state)
     assert_int_equal(second_of(&times, 6), REVISION_TIMES_UNKNOWN);
     assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.marks)), ERR_OK);
     assert_true(bytes_equal(buffer_bytes(&loaded.marks), buffer_bytes(&times.marks)));
-    assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.marks)), ERR_DAMAGED); /* goes back */
+    assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.marks)), ERR_CORRUPT_FILE); /* goes back */
     revision_times_cut(&loaded, 0);
-    assert_int_equal(revision_times_decode(&loaded, bytes_of(times.marks.data, 17)), ERR_DAMAGED);
+    assert_int_equal(revision_times_decode(&loaded, bytes_of(times.marks.data, 17)), ERR_CORRUPT_FILE);
     buffer_free(&times.marks);
     buffer_free(&loaded.marks);
 }
@@ -209,11 +209,12 @@ static void segments_are_limited(void **state)
     struct buffer more = {0};
     buffer_append_u64(&more, (uint64_t)-CLOCK_STEPPED);
     buffer_append_u64(&more, HOUR);
-    assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)), ERR_DAMAGED);
+    assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)), ERR_CORRUPT_FILE);
     revision_times_compact(&times, current);
     assert_int_equal(times.segment_count, 1);
     assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)), ERR_OK);
-    assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)), ERR_DAMAGED); /* a segment without marks */
+    assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)),
+                     ERR_CORRUPT_FILE); /* a segment without marks */
     buffer_free(&more);
     buffer_free(&times.marks);
 }
@@ -222,14 +223,14 @@ static void segments_are_limited(void **state)
 
 static time_ns wall_clock_of(struct harness *harness, member_id id, int64_t error_s)
 {
-    return replog_moment(harness->members[id].replog)->now + (NOON + error_s) * TIME_NS_PER_S;
+    return replog_time(harness->members[id].replog)->now + (NOON + error_s) * TIME_NS_PER_S;
 }
 
 /* Sets the leader's clock, waits, and puts `count` keys at once. Returns the number of entries that this took. */
 static raft_index put(struct harness *harness, int64_t error_s, uint32_t count)
 {
     member_id leader = harness_leader(harness);
-    const struct replog_moment *moment = replog_moment(harness->members[leader].replog);
+    const struct replog_time *moment = replog_time(harness->members[leader].replog);
     raft_index before = moment->applied;
     kv_set_clock(harness->members[leader].kv, wall_clock_of(harness, leader, error_s), moment->now);
     harness_run(harness, 2 * TIME_NS_PER_S);

@@ -35,14 +35,14 @@ static enum error decode(struct bytes bytes, struct arena *arena, struct txn *ou
     return txn_format_decode(bytes_of(copy, bytes.size), arena, out);
 }
 
-static bool is_refused(struct bytes bytes)
+static bool is_rejected(struct bytes bytes)
 {
     struct arena arena = {.chunks = NULL};
     struct txn txn;
     enum error error = decode(bytes, &arena, &txn);
-    assert_true(error == ERR_OK || error == ERR_DAMAGED);
+    assert_true(error == ERR_OK || error == ERR_CORRUPT_FILE);
     arena_free(&arena);
-    return error == ERR_DAMAGED;
+    return error == ERR_CORRUPT_FILE;
 }
 
 /* ---- equality ---- */
@@ -213,7 +213,7 @@ static void the_layout_is_the_one_of_the_header(void **state)
 
 /* ---- damage ---- */
 
-static void every_truncation_is_refused_and_every_byte_more(void **state)
+static void every_truncation_is_rejected_and_every_byte_more(void **state)
 {
     (void)state;
     struct random random;
@@ -224,23 +224,23 @@ static void every_truncation_is_refused_and_every_byte_more(void **state)
         struct txn_maker maker = maker_of(&random, &arena);
         struct txn txn = txn_maker_txn(&maker);
         struct buffer bytes = encoded(&txn);
-        for (size_t size = 0; size < bytes.size; size++) assert_true(is_refused(bytes_of(bytes.data, size)));
-        assert_false(is_refused(buffer_bytes(&bytes)));
+        for (size_t size = 0; size < bytes.size; size++) assert_true(is_rejected(bytes_of(bytes.data, size)));
+        assert_false(is_rejected(buffer_bytes(&bytes)));
         buffer_append_byte(&bytes, 0);
-        assert_true(is_refused(buffer_bytes(&bytes)));
+        assert_true(is_rejected(buffer_bytes(&bytes)));
         buffer_free(&bytes);
     }
     arena_free(&arena);
 }
 
 /* Changed bytes are refused, or encode to the same bytes again. The decoder neither ignores nor invents anything. */
-static void flipped_bytes_are_refused_or_mean_what_they_say(void **state)
+static void flipped_bytes_are_rejected_or_mean_what_they_say(void **state)
 {
     (void)state;
     struct random random;
     struct arena arena = {.chunks = NULL};
     random_seed(&random, 3);
-    unsigned refused = 0, read = 0;
+    unsigned rejected = 0, read = 0;
     for (unsigned i = 0; i < 300; i++) {
         arena_reset(&arena);
         struct txn_maker maker = maker_of(&random, &arena);
@@ -259,13 +259,13 @@ static void flipped_bytes_are_refused_or_mean_what_they_say(void **state)
                 assert_true(bytes_equal(buffer_bytes(&bytes), buffer_bytes(&again)));
                 buffer_free(&again);
             } else {
-                refused++;
+                rejected++;
             }
             if (random_chance(&random, 800)) bytes.data[at] = before;
         }
         buffer_free(&bytes);
     }
-    assert_true(refused > 1000 && read > 1000);
+    assert_true(rejected > 1000 && read > 1000);
     arena_free(&arena);
 }
 
@@ -278,16 +278,16 @@ static struct buffer encoded_op(const struct txn_op *op)
 }
 
 /* Changes one byte of the only operation, which begins with its kind. Returns true if the result is refused. */
-static bool is_refused_with(const struct txn_op *op, size_t at, uint8_t byte)
+static bool is_rejected_with(const struct txn_op *op, size_t at, uint8_t byte)
 {
     struct buffer bytes = encoded_op(op);
     bytes.data[TXN_HEADER_BYTES + at] = byte;
-    bool refused = is_refused(buffer_bytes(&bytes));
+    bool rejected = is_rejected(buffer_bytes(&bytes));
     buffer_free(&bytes);
-    return refused;
+    return rejected;
 }
 
-static void numbers_out_of_range_are_refused(void **state)
+static void numbers_out_of_range_are_rejected(void **state)
 {
     (void)state;
     struct txn_op range = {.kind = TXN_RANGE, .range = {.key = bytes_of_string("k")}};
@@ -295,20 +295,20 @@ static void numbers_out_of_range_are_refused(void **state)
     struct txn_op delete = {.kind = TXN_DELETE, .delete = {.key = bytes_of_string("k")}};
     for (unsigned byte = 0; byte < 256; byte++) {
         uint8_t b = (uint8_t)byte;
-        assert_int_equal(is_refused_with(&range, 0, b), byte != TXN_RANGE);
-        assert_int_equal(is_refused_with(&range, 1, b), byte > 3); /* flags */
-        assert_int_equal(is_refused_with(&range, 2, b), byte > RANGE_DESCENDING);
-        assert_int_equal(is_refused_with(&range, 3, b), byte > RANGE_BY_VALUE);
-        assert_int_equal(is_refused_with(&put, 1, b), byte > 7);
-        assert_int_equal(is_refused_with(&delete, 1, b), byte > 1);
+        assert_int_equal(is_rejected_with(&range, 0, b), byte != TXN_RANGE);
+        assert_int_equal(is_rejected_with(&range, 1, b), byte > 3); /* flags */
+        assert_int_equal(is_rejected_with(&range, 2, b), byte > RANGE_DESCENDING);
+        assert_int_equal(is_rejected_with(&range, 3, b), byte > RANGE_BY_VALUE);
+        assert_int_equal(is_rejected_with(&put, 1, b), byte > 7);
+        assert_int_equal(is_rejected_with(&delete, 1, b), byte > 1);
         struct txn_compare compare = {.key = bytes_of_string("k")};
         struct txn txn = {.compares = &compare, .compare_count = 1};
         struct buffer bytes = encoded(&txn);
         bytes.data[TXN_HEADER_BYTES] = b;
-        assert_int_equal(is_refused(buffer_bytes(&bytes)), byte > COMPARE_NOT_EQUAL);
+        assert_int_equal(is_rejected(buffer_bytes(&bytes)), byte > COMPARE_NOT_EQUAL);
         bytes.data[TXN_HEADER_BYTES] = 0;
         bytes.data[TXN_HEADER_BYTES + 1] = b;
-        assert_int_equal(is_refused(buffer_bytes(&bytes)), byte > COMPARE_LEASE);
+        assert_int_equal(is_rejected(buffer_bytes(&bytes)), byte > COMPARE_LEASE);
         buffer_free(&bytes);
     }
 }
@@ -326,13 +326,13 @@ static void keys_have_a_length(void **state)
                                {.kind = TXN_DELETE, .delete = {.key = key}}};
         for (size_t op = 0; op < ARRAY_COUNT(ops); op++) {
             struct buffer bytes = encoded_op(&ops[op]);
-            assert_int_equal(is_refused(buffer_bytes(&bytes)), bad);
+            assert_int_equal(is_rejected(buffer_bytes(&bytes)), bad);
             buffer_free(&bytes);
         }
         struct txn_compare compare = {.key = key};
         struct txn txn = {.compares = &compare, .compare_count = 1};
         struct buffer bytes = encoded(&txn);
-        assert_int_equal(is_refused(buffer_bytes(&bytes)), bad);
+        assert_int_equal(is_rejected(buffer_bytes(&bytes)), bad);
         buffer_free(&bytes);
     }
 }
@@ -368,7 +368,7 @@ static void nesting_has_a_depth(void **state)
         struct buffer bytes = {.data = NULL};
         for (unsigned i = 1; i < depth; i++) buffer_append(&bytes, "\0\0\1\0\0\0\4", 7);
         buffer_append(&bytes, "\0\0\0\0\0\0", 6);
-        assert_true(is_refused(buffer_bytes(&bytes)));
+        assert_true(is_rejected(buffer_bytes(&bytes)));
         buffer_free(&bytes);
     }
     arena_free(&arena);
@@ -390,7 +390,7 @@ static void counts_claim_no_more_memory_than_the_input_justifies(void **state)
         while (bytes.size < 1536u * 1024) buffer_append(&bytes, "\0\0\0\0\0\0\4", 7);
         struct arena arena = {.chunks = NULL};
         struct txn txn;
-        assert_int_equal(txn_format_decode(buffer_bytes(&bytes), &arena, &txn), ERR_DAMAGED);
+        assert_int_equal(txn_format_decode(buffer_bytes(&bytes), &arena, &txn), ERR_CORRUPT_FILE);
         assert_true(arena.used_bytes < 30 * bytes.size);
         arena_free(&arena);
         buffer_free(&bytes);
@@ -401,7 +401,7 @@ static void counts_claim_no_more_memory_than_the_input_justifies(void **state)
     struct txn txn = {.compares = compares, .compare_count = UINT16_MAX};
     struct buffer bytes = encoded(&txn);
     assert_int_equal(bytes.size, TXN_HEADER_BYTES + UINT16_MAX * (COMPARE_HEADER_BYTES + 1));
-    assert_false(is_refused(buffer_bytes(&bytes)));
+    assert_false(is_rejected(buffer_bytes(&bytes)));
     buffer_free(&bytes);
     mem_free(compares);
 }
@@ -411,9 +411,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_transactions_come_back),
         cmocka_unit_test(the_layout_is_the_one_of_the_header),
-        cmocka_unit_test(every_truncation_is_refused_and_every_byte_more),
-        cmocka_unit_test(flipped_bytes_are_refused_or_mean_what_they_say),
-        cmocka_unit_test(numbers_out_of_range_are_refused),
+        cmocka_unit_test(every_truncation_is_rejected_and_every_byte_more),
+        cmocka_unit_test(flipped_bytes_are_rejected_or_mean_what_they_say),
+        cmocka_unit_test(numbers_out_of_range_are_rejected),
         cmocka_unit_test(keys_have_a_length),
         cmocka_unit_test(nesting_has_a_depth),
         cmocka_unit_test(counts_claim_no_more_memory_than_the_input_justifies),

@@ -68,9 +68,9 @@ static void test_enabling_needs_root(void **state)
     /* The role root exists without being added. */
     assert_int_equal(change(users, USER_GRANT, "root", "root"), ERR_OK);
     assert_int_equal(change(users, USERS_ENABLE, "", ""), ERR_OK);
-    assert_int_equal(change(users, USER_DELETE, "root", ""), ERR_BAD_RIGHTS);
-    assert_int_equal(change(users, USER_REVOKE, "root", "root"), ERR_BAD_RIGHTS);
-    assert_int_equal(change(users, ROLE_DELETE, "root", ""), ERR_BAD_RIGHTS);
+    assert_int_equal(change(users, USER_DELETE, "root", ""), ERR_BAD_PERMISSIONS);
+    assert_int_equal(change(users, USER_REVOKE, "root", "root"), ERR_BAD_PERMISSIONS);
+    assert_int_equal(change(users, ROLE_DELETE, "root", ""), ERR_BAD_PERMISSIONS);
     uint64_t revision = users->revision;
     assert_int_equal(change(users, USERS_DISABLE, "", ""), ERR_OK);
     assert_int_equal(users->revision, revision + 1);
@@ -92,7 +92,7 @@ static void test_changes_say_what_is_wrong(void **state)
     assert_int_equal(change(users, ROLE_ADD, "", ""), ERR_NO_ROLE_NAME);
     assert_int_equal(change(users, ROLE_ADD, "staff", ""), ERR_ROLE_EXISTS);
     assert_int_equal(grant(users, "guests", PERMISSION_READ, text("a"), text("")), ERR_ROLE_NOT_FOUND);
-    assert_int_equal(grant(users, "staff", PERMISSION_READ, text("b"), text("a")), ERR_BAD_RIGHTS);
+    assert_int_equal(grant(users, "staff", PERMISSION_READ, text("b"), text("a")), ERR_BAD_PERMISSIONS);
     assert_int_equal(change(users, ROLE_REVOKE, "staff", ""), ERR_PERMISSION_NOT_GRANTED);
     assert_int_equal(change(users, USER_GRANT, "ann", "staff"), ERR_OK); /* a second time, which changes nothing */
     assert_int_equal(users->revision, revision);
@@ -230,11 +230,11 @@ static void test_encoding(void **state)
     /* Any bytes that are missing or added make the encoding damaged. */
     for (size_t size = 0; size < bytes.size; size++) {
         struct users *none = NULL;
-        assert_int_equal(users_decode(bytes_of(bytes.data, size), &none), ERR_DAMAGED);
+        assert_int_equal(users_decode(bytes_of(bytes.data, size), &none), ERR_CORRUPT_FILE);
     }
     buffer_append_byte(&bytes, 0);
     struct users *none = NULL;
-    assert_int_equal(users_decode(buffer_bytes(&bytes), &none), ERR_DAMAGED);
+    assert_int_equal(users_decode(buffer_bytes(&bytes), &none), ERR_CORRUPT_FILE);
     buffer_free(&bytes);
     buffer_free(&again);
     users_free(copy);
@@ -262,7 +262,7 @@ static enum error apply_change(struct harness *harness, uint64_t user, enum user
     return apply(harness, &(struct command){COMMAND_USERS, .user = user, .users = change});
 }
 
-static void test_rights_count_when_a_command_is_applied(void **state)
+static void test_permissions_count_when_a_command_is_applied(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 3, .seed = 12, .any_commands = true};
@@ -338,7 +338,7 @@ int main(void)
         cmocka_unit_test(test_encoding),
         cmocka_unit_test(test_the_first_secret_stays),
         cmocka_unit_test(test_denials_are_noted_down),
-        cmocka_unit_test(test_rights_count_when_a_command_is_applied),
+        cmocka_unit_test(test_permissions_count_when_a_command_is_applied),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -142,10 +142,10 @@ static pid_t signal_when_it_runs(uint16_t api_port)
     static const char request[] = "GET /livez HTTP/1.1\r\nHost: node\r\n\r\n";
     struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(api_port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    char answer[1];
+    char response[1];
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     bool answered = connect(fd, (struct sockaddr *)&address, sizeof address) == 0 &&
-                    write(fd, request, sizeof request - 1) > 0 && read(fd, answer, 1) == 1;
+                    write(fd, request, sizeof request - 1) > 0 && read(fd, response, 1) == 1;
     kill(node, answered ? SIGTERM : SIGABRT);
     _exit(0);
 }
@@ -166,7 +166,7 @@ static void a_signal_ends_the_run_in_order(void **state)
     assert_int_equal(node.error.failure_count, 0);
 }
 
-static void a_second_node_on_the_same_data_is_refused(void **state)
+static void a_second_node_on_the_same_data_is_rejected(void **state)
 {
     (void)state;
     struct node first;
@@ -210,7 +210,7 @@ static void a_port_in_use_is_named(void **state)
 }
 
 /* Somebody has copied them to a node that is to join the first one. */
-static void data_of_another_node_are_refused(void **state)
+static void data_of_another_node_are_rejected(void **state)
 {
     (void)state;
     struct node node;
@@ -236,9 +236,9 @@ int main(void)
         cmocka_unit_test(the_configuration_reaches_the_server),
         cmocka_unit_test(a_node_starts_and_stops_without_having_run),
         cmocka_unit_test(a_signal_ends_the_run_in_order),
-        cmocka_unit_test(a_second_node_on_the_same_data_is_refused),
+        cmocka_unit_test(a_second_node_on_the_same_data_is_rejected),
         cmocka_unit_test(a_port_in_use_is_named),
-        cmocka_unit_test(data_of_another_node_are_refused),
+        cmocka_unit_test(data_of_another_node_are_rejected),
     };
     return cmocka_run_group_tests_name("context", tests, own_directory_enter, own_directory_leave);
 }

@@ -128,11 +128,11 @@ static void accepted(void *user, struct net_stream *stream, const char *peer)
 
 const struct net_listener_handler listener_handler = {.accepted = accepted};
 
-static void turn_end(void *user)
+static void iteration_end(void *user)
 {
     (void)user;
     test.turns++;
-    if (test.on_turn_end != NULL) test.on_turn_end();
+    if (test.on_iteration_end != NULL) test.on_iteration_end();
     if (test.until != NULL && test.until()) loop_stop(os_loop_port(test.loop));
 }
 
@@ -143,7 +143,7 @@ static void look_again(void *user)
     loop_set_timer(os_loop_port(test.loop), loop_now(os_loop_port(test.loop)) + 2 * TIME_NS_PER_MS);
 }
 
-const struct loop_handler loop_handler = {.timer = look_again, .turn_end = turn_end};
+const struct loop_handler loop_handler = {.timer = look_again, .iteration_end = iteration_end};
 
 static void count_warning(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {

@@ -57,7 +57,7 @@ extern struct test {
     enum { ATTACH, CLOSE_WHEN_ACCEPTED, ABORT_WHEN_ACCEPTED, STOP_WHEN_ACCEPTED } accepting;
 
     bool (*until)(void);
-    void (*on_turn_end)(void);
+    void (*on_iteration_end)(void);
     int turns;
     int received_at_turn; /* the value of `turns` when bytes came last */
 

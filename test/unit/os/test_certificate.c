@@ -359,7 +359,7 @@ static void an_address_given_as_a_name_covers_nothing(void **state)
     certificate_pair_free(&pair);
 }
 
-static void hosts_that_are_none_are_refused(void **state)
+static void hosts_that_are_none_are_rejected(void **state)
 {
     (void)state;
     static const char *const hosts[] = {"",    "https://a", "a:2379",    "a b",        "a..b",   ".a",
@@ -577,10 +577,10 @@ static void one_file_can_hold_several(void **state)
     certificate_pair_free(&authority);
 }
 
-static void assert_refused(struct bytes pem, const char *expected)
+static void assert_rejected(struct bytes pem, const char *expected)
 {
     struct certificate_file file;
-    assert_int_equal(certificate_file_parse(pem, "a.pem", &file, text), ERR_DAMAGED);
+    assert_int_equal(certificate_file_parse(pem, "a.pem", &file, text), ERR_CORRUPT_FILE);
     if (strstr(text, expected) == NULL) fail_msg("\"%s\" isn't in: %s", expected, text);
     assert_non_null(strstr(text, "a.pem"));
     assert_null(file.certificates);
@@ -592,18 +592,18 @@ static void files_that_will_not_do_are_told_apart(void **state)
     struct certificate_pair authority = make_authority("harbour");
     struct buffer pem = {0};
 
-    assert_refused(bytes_of(NULL, 0), "a.pem is empty");
-    assert_refused(bytes_of_string("hello\n"), "has no certificate and no key in PEM form");
-    assert_refused(bytes_of_string("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
-                   "certificate 1 in a.pem is damaged");
-    assert_refused(bytes_of_string("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"),
-                   "the key in a.pem is damaged");
-    assert_refused(bytes_of_string("-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n"),
-                   "the revocation list in a.pem is damaged");
+    assert_rejected(bytes_of(NULL, 0), "a.pem is empty");
+    assert_rejected(bytes_of_string("hello\n"), "has no certificate and no key in PEM form");
+    assert_rejected(bytes_of_string("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
+                    "certificate 1 in a.pem is damaged");
+    assert_rejected(bytes_of_string("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"),
+                    "the key in a.pem is damaged");
+    assert_rejected(bytes_of_string("-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n"),
+                    "the revocation list in a.pem is damaged");
 
     unsigned char *der = NULL;
     int der_size = i2d_X509(authority.certificate->x509, &der);
-    assert_refused(bytes_of(der, (size_t)der_size), "is binary (DER or PKCS #12), not PEM");
+    assert_rejected(bytes_of(der, (size_t)der_size), "is binary (DER or PKCS #12), not PEM");
     OPENSSL_free(der);
 
     X509_REQ *request = X509_to_X509_REQ(authority.certificate->x509, authority.key, EVP_sha256());
@@ -611,20 +611,20 @@ static void files_that_will_not_do_are_told_apart(void **state)
     PEM_write_bio_X509_REQ(out, request);
     X509_REQ_free(request);
     append_pem(&pem, out);
-    assert_refused(buffer_bytes(&pem), "is a request for a certificate; have an authority sign it first");
+    assert_rejected(buffer_bytes(&pem), "is a request for a certificate; have an authority sign it first");
 
     /* Both formats of encrypted keys. */
     buffer_clear(&pem);
     out = BIO_new(BIO_s_mem());
     PEM_write_bio_PKCS8PrivateKey(out, authority.key, EVP_aes_128_cbc(), "sesame", 6, NULL, NULL);
     append_pem(&pem, out);
-    assert_refused(buffer_bytes(&pem), "decrypt it with `openssl pkey -in a.pem");
+    assert_rejected(buffer_bytes(&pem), "decrypt it with `openssl pkey -in a.pem");
     buffer_clear(&pem);
     out = BIO_new(BIO_s_mem());
     PEM_write_bio_PrivateKey_traditional(out, authority.key, EVP_aes_128_cbc(), (const unsigned char *)"sesame", 6,
                                          NULL, NULL);
     append_pem(&pem, out);
-    assert_refused(buffer_bytes(&pem), "decrypt it with `openssl pkey -in a.pem");
+    assert_rejected(buffer_bytes(&pem), "decrypt it with `openssl pkey -in a.pem");
 
     /* A file that was copied only in part. */
     buffer_clear(&pem);
@@ -632,13 +632,13 @@ static void files_that_will_not_do_are_told_apart(void **state)
     PEM_write_bio_X509(out, authority.certificate->x509);
     append_pem(&pem, out);
     for (size_t size = strlen("-----BEGIN CERTIFICATE-----\n"); size < pem.size - strlen("-----\n"); size += 7) {
-        assert_refused(bytes_of(pem.data, size), "a block in it isn't whole");
+        assert_rejected(bytes_of(pem.data, size), "a block in it isn't whole");
     }
     buffer_free(&pem);
     certificate_pair_free(&authority);
 
     uint8_t *large = calloc(1, CERTIFICATE_FILE_BYTES_MAX + 1);
-    assert_refused(bytes_of(large, CERTIFICATE_FILE_BYTES_MAX + 1), "is larger than 1048576 bytes");
+    assert_rejected(bytes_of(large, CERTIFICATE_FILE_BYTES_MAX + 1), "is larger than 1048576 bytes");
     free(large);
 }
 
@@ -678,7 +678,7 @@ int main(void)
         TEST(weak_keys_and_signatures_are_noticed),
         TEST(hosts_are_covered_by_name_or_address),
         TEST(an_address_given_as_a_name_covers_nothing),
-        TEST(hosts_that_are_none_are_refused),
+        TEST(hosts_that_are_none_are_rejected),
         TEST(names_are_unicode_and_have_a_limit),
         TEST(a_common_name_cannot_be_taken_for_another),
         TEST(files_are_read_as_they_were_written),

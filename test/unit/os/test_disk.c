@@ -531,14 +531,14 @@ static pid_t start_holder(const char *path)
         struct os_disk own;
         os_disk_init(&own);
         struct disk_lock *lock;
-        char answer = disk_lock(&own.port, path, &lock) == ERR_OK ? 'y' : 'n';
-        if (write(ends[1], &answer, 1) != 1) _exit(1);
+        char response = disk_lock(&own.port, path, &lock) == ERR_OK ? 'y' : 'n';
+        if (write(ends[1], &response, 1) != 1) _exit(1);
         for (;;) pause();
     }
     close(ends[1]);
-    char answer = 0;
-    assert_int_equal(read(ends[0], &answer, 1), 1);
-    assert_int_equal(answer, 'y');
+    char response = 0;
+    assert_int_equal(read(ends[0], &response, 1), 1);
+    assert_int_equal(response, 'y');
     close(ends[0]);
     return child;
 }

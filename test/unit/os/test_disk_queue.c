@@ -36,7 +36,7 @@ struct test {
     size_t done_count;
     size_t stop_at; /* stop after this number of completions */
     int turns;
-    void (*on_turn_end)(struct test *test);
+    void (*on_iteration_end)(struct test *test);
     struct random random;
     size_t resubmit_left;
     size_t submitted;
@@ -87,14 +87,14 @@ static void submit(int number, bool urgent)
     disk_submit(test.port, &new_job(number, urgent)->job);
 }
 
-static void turn_end(void *user)
+static void iteration_end(void *user)
 {
     struct test *of = user;
     of->turns++;
-    if (of->on_turn_end != NULL) of->on_turn_end(of);
+    if (of->on_iteration_end != NULL) of->on_iteration_end(of);
 }
 
-static const struct loop_handler handler = {.turn_end = turn_end};
+static const struct loop_handler handler = {.iteration_end = iteration_end};
 
 static int begin(void **state)
 {
@@ -192,7 +192,7 @@ static void wait_for_the_writer(struct test *of)
 static void completions_share_a_turn(void **state)
 {
     (void)state;
-    test.on_turn_end = wait_for_the_writer;
+    test.on_iteration_end = wait_for_the_writer;
     os_loop_run(test.loop);
     assert_int_equal(test.done_count, 1001);
     /* One turn for submitting, one for all completions, and perhaps one for the last job. */

@@ -23,7 +23,7 @@ struct story {
     int turns;
     int timers;
     void (*on_timer)(struct story *story);
-    void (*on_turn_end)(struct story *story);
+    void (*on_iteration_end)(struct story *story);
 };
 
 static void tell(struct story *story, const char *word)
@@ -40,15 +40,15 @@ static void timer(void *user)
     if (story->on_timer != NULL) story->on_timer(story);
 }
 
-static void turn_end(void *user)
+static void iteration_end(void *user)
 {
     struct story *story = user;
     story->turns++;
     tell(story, "end");
-    if (story->on_turn_end != NULL) story->on_turn_end(story);
+    if (story->on_iteration_end != NULL) story->on_iteration_end(story);
 }
 
-static const struct loop_handler handler = {.timer = timer, .turn_end = turn_end};
+static const struct loop_handler handler = {.timer = timer, .iteration_end = iteration_end};
 
 static void begin(struct story *story)
 {
@@ -108,17 +108,17 @@ static void stop_ends_the_run_after_the_turn(void **state)
     os_loop_run(story.loop);
     assert_string_equal(story.text, "end");
 
-    /* Stopping in turn_end. The loop may run again afterwards. */
+    /* Stopping in iteration_end. The loop may run again afterwards. */
     story.text[0] = 0;
     story.turns = 0;
-    story.on_turn_end = stop_on_first_turn;
+    story.on_iteration_end = stop_on_first_turn;
     loop_set_timer(story.port, 0);
     os_loop_run(story.loop);
     assert_string_equal(story.text, "end");
 
     /* A timer that was due at the stop fires in the next run. */
     story.text[0] = 0;
-    story.on_turn_end = NULL;
+    story.on_iteration_end = NULL;
     story.on_timer = stop;
     os_loop_run(story.loop);
     assert_string_equal(story.text, "end timer end");
@@ -181,15 +181,15 @@ static void past_deadline_fires_in_the_next_turn(void **state)
     (void)state;
     struct story story;
     begin(&story);
-    /* A timer that turn_end sets fires without another event. A timer that the timer's callback sets doesn't fire in
+    /* A timer that iteration_end sets fires without another event. A timer that the timer's callback sets doesn't fire in
        the same turn. */
-    story.on_turn_end = set_past_deadline_once;
+    story.on_iteration_end = set_past_deadline_once;
     os_loop_run(story.loop);
     assert_string_equal(story.text, "end timer end timer end timer end");
 
     story.text[0] = 0;
     story.timers = 0;
-    story.on_turn_end = NULL;
+    story.on_iteration_end = NULL;
     story.on_timer = set_past_deadline_once;
     loop_set_timer(story.port, INT64_MIN);
     os_loop_run(story.loop);
@@ -319,7 +319,7 @@ static void time_stands_still_within_a_turn_only(void **state)
     time_ns before = loop_now(story.port);
     uv_sleep(1);
     assert_true(loop_now(story.port) > before); /* the loop isn't running */
-    story.on_turn_end = look_twice;
+    story.on_iteration_end = look_twice;
     os_loop_run(story.loop);
     assert_true(seen[0] > before);
     assert_true(seen[1] >= seen[0] + TIME_NS_PER_MS);
@@ -374,10 +374,10 @@ static void deferred_tasks_run_in_order_before_the_turn_ends(void **state)
     struct story story;
     begin(&story);
     story.on_timer = defer_three;
-    story.on_turn_end = defer_one_and_stop_later;
+    story.on_iteration_end = defer_one_and_stop_later;
     loop_set_timer(story.port, 0);
     os_loop_run(story.loop);
-    /* If a task or turn_end defers a task, it runs in the next turn, which needs no other event. */
+    /* If a task or iteration_end defers a task, it runs in the next turn, which needs no other event. */
     assert_string_equal(story.text, "end timer a b end c end late end");
     os_loop_free(story.loop);
 }
@@ -438,7 +438,7 @@ static void signals_arrive_as_events(void **state)
     story.port = os_loop_port(story.loop);
     signalled_story = &story;
     loop_attach(story.port, &handler, &story);
-    story.on_turn_end = raise_signals;
+    story.on_iteration_end = raise_signals;
     os_loop_run(story.loop);
     assert_string_equal(story.text, "end TERM end HUP end INT end");
     os_loop_free(story.loop);

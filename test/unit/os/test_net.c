@@ -370,7 +370,7 @@ static void a_reset_while_writing_reaches_a_paused_stream(void **state)
 
 static int failing_plain = -1;
 
-/* Called in turn_end of the turn that accepted the connection. The system knows of the reset, but the stream hasn't
+/* Called in iteration_end of the turn that accepted the connection. The system knows of the reset, but the stream hasn't
    read it yet. */
 static void write_to_the_reset_stream(void)
 {
@@ -387,7 +387,7 @@ static void a_failed_write_still_delivers_what_came_before(void **state)
 {
     (void)state;
     test.on_accepted = keep_all;
-    test.on_turn_end = write_to_the_reset_stream;
+    test.on_iteration_end = write_to_the_reset_stream;
     failing_plain = connect_plain();
     run_events_until(server_closed);
     assert_int_equal(test.servers[0].reason, NET_RESET);
@@ -409,7 +409,7 @@ static void a_failed_write_after_the_peers_end_is_an_orderly_end(void **state)
 {
     (void)state;
     test.on_accepted = keep_all;
-    test.on_turn_end = write_to_the_ended_stream;
+    test.on_iteration_end = write_to_the_ended_stream;
     failing_plain = connect_plain();
     run_events_until(server_closed);
     assert_int_equal(test.servers[0].reason, NET_CLOSED_BY_PEER);
@@ -431,7 +431,7 @@ static void write_to_the_reset_stream_and_close(void)
 static void closing_a_stream_that_just_failed_reports_nothing(void **state)
 {
     (void)state;
-    test.on_turn_end = write_to_the_reset_stream_and_close;
+    test.on_iteration_end = write_to_the_reset_stream_and_close;
     failing_plain = connect_plain();
     run_until(one_accepted);
     run_until(nothing_is_open);
@@ -442,7 +442,7 @@ static void closing_a_stream_that_just_failed_reports_nothing(void **state)
 static void closing_within_the_last_received_reports_nothing_more(void **state)
 {
     (void)state;
-    test.on_turn_end = write_to_the_reset_stream;
+    test.on_iteration_end = write_to_the_reset_stream;
     failing_plain = connect_plain();
     run_until(one_accepted);
     if (!test.servers[0].closed) {
@@ -577,7 +577,7 @@ static void closing_sends_the_queue_first(void **state)
     mem_free(got);
 }
 
-static void refuse(struct end *end)
+static void reject(struct end *end)
 {
     write_text(end, "413");
     close_end(end);
@@ -586,7 +586,7 @@ static void refuse(struct end *end)
 static void closing_before_reading_loses_nothing(void **state)
 {
     (void)state;
-    test.on_accepted = refuse;
+    test.on_accepted = reject;
     int fd = connect_plain();
     uint8_t upload[50000] = {0};
     assert_int_equal(send(fd, upload, sizeof upload, 0), sizeof upload);
@@ -605,7 +605,7 @@ static void closing_before_reading_loses_nothing(void **state)
 static void a_peer_that_never_ends_is_cut_off(void **state)
 {
     (void)state;
-    test.on_accepted = refuse;
+    test.on_accepted = reject;
     int quiet = connect_plain();
     run_until(one_accepted);
     run_until(nothing_is_open); /* because of the time limit */

@@ -42,8 +42,8 @@ static void failing_to_connect_is_reported_later(void **state)
 {
     (void)state;
     uint16_t unused = unused_port();
-    assert_connect_fails("127.0.0.1", unused, NET_REFUSED);
-    assert_connect_fails("localhost", unused, NET_REFUSED);               /* both addresses fail */
+    assert_connect_fails("127.0.0.1", unused, NET_CONNECTION_REFUSED);
+    assert_connect_fails("localhost", unused, NET_CONNECTION_REFUSED);    /* both addresses fail */
     assert_connect_fails("255.255.255.255", unused, NET_CONNECT_FAILED);  /* connect itself fails */
     assert_connect_fails("no-such-host.invalid", unused, NET_NO_ADDRESS); /* RFC 6761 §6.4: never has an address */
     assert_connect_fails("", unused, NET_NO_ADDRESS);
@@ -267,10 +267,10 @@ static void no_more_is_accepted_after_stop(void **state)
     run_until(server_closed);
     struct end *client = connect_end();
     run_until(client_closed);
-    assert_int_equal(client->reason, NET_REFUSED);
+    assert_int_equal(client->reason, NET_CONNECTION_REFUSED);
 }
 
-static void accepted_streams_may_be_refused_at_once(void **state)
+static void accepted_streams_may_be_rejected_at_once(void **state)
 {
     (void)state;
     test.accepting = CLOSE_WHEN_ACCEPTED;
@@ -363,7 +363,7 @@ static void running_out_of_descriptors_pauses_accepting(void **state)
     close(fds[0]);
 }
 
-static void closed_and_refused_streams_leave_files_for_others(void **state)
+static void closed_and_rejected_streams_leave_files_for_others(void **state)
 {
     (void)state;
     struct rlimit before, small;
@@ -515,7 +515,7 @@ static void writing_in_turn_end_needs_no_further_event(void **state)
     run_until(pair_is_up);
     run_turns(2);
     turns_before = test.turns;
-    test.on_turn_end = write_in_first_turn;
+    test.on_iteration_end = write_in_first_turn;
     run_events_until(client_has_received);
     assert_memory_equal(client->received.data, "from turn_end", 13);
     assert_int_equal(test.turns, turns_before + 2);
@@ -557,9 +557,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(listening_fails_with_a_reason, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(a_port_is_free_again_at_once, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(no_more_is_accepted_after_stop, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(accepted_streams_may_be_refused_at_once, net_test_begin, net_test_finish),
+        cmocka_unit_test_setup_teardown(accepted_streams_may_be_rejected_at_once, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(running_out_of_descriptors_pauses_accepting, net_test_begin, net_test_finish),
-        cmocka_unit_test_setup_teardown(closed_and_refused_streams_leave_files_for_others, net_test_begin,
+        cmocka_unit_test_setup_teardown(closed_and_rejected_streams_leave_files_for_others, net_test_begin,
                                         net_test_finish),
         cmocka_unit_test_setup_teardown(many_connections_are_served, net_test_begin, net_test_finish),
         cmocka_unit_test_setup_teardown(what_is_ready_together_shares_a_turn, net_test_begin, net_test_finish),

@@ -167,7 +167,7 @@ static void check_end(struct end *end)
         resets++;
         break;
     case NET_CONNECT_FAILED:
-    case NET_REFUSED:
+    case NET_CONNECTION_REFUSED:
     case NET_NO_ADDRESS:
     case NET_UNSECURED:
     case NET_UNTRUSTED:
@@ -245,7 +245,7 @@ static void streams_keep_their_promises_whatever_their_users_do(void **state)
     orderly_ends = resets = failures = whole = 0;
     verified_bytes = 0;
     test.on_accepted = take;
-    test.on_turn_end = work;
+    test.on_iteration_end = work;
     run_until(all_is_over);
     /* The random choices must have covered every case, and often enough. */
     assert_true(orderly_ends > connections / 10);

@@ -133,25 +133,25 @@ static void a_known_token_is_good(void **state)
     os_signer_free(signer);
 }
 
-static void expect_refusal(const char *algorithm, const char *private_path, const char *public_path, const char *part)
+static void expect_rejection(const char *algorithm, const char *private_path, const char *public_path, const char *part)
 {
     assert_null(open_signer(algorithm, private_path, public_path));
     if (strstr(why, part) == NULL) fail_msg("\"%s\" isn't in: %s", part, why);
 }
 
-static void keys_that_do_not_fit_are_refused(void **state)
+static void keys_that_do_not_fit_are_rejected(void **state)
 {
     (void)state;
     write_keys(EVP_EC_gen("P-256"));
-    expect_refusal("ES384", private_file, public_file, private_file);
-    expect_refusal("RS256", private_file, public_file, private_file);
-    expect_refusal("none", private_file, public_file, "none");
-    expect_refusal("ES256", NULL, NULL, "key");
-    expect_refusal("ES256", "/nowhere/key", NULL, "/nowhere/key");
+    expect_rejection("ES384", private_file, public_file, private_file);
+    expect_rejection("RS256", private_file, public_file, private_file);
+    expect_rejection("none", private_file, public_file, "none");
+    expect_rejection("ES256", NULL, NULL, "key");
+    expect_rejection("ES256", "/nowhere/key", NULL, "/nowhere/key");
     write_bytes(public_file, "no key", 6);
-    expect_refusal("ES256", NULL, public_file, public_file);
+    expect_rejection("ES256", NULL, public_file, public_file);
     write_bytes(private_file, "", 0);
-    expect_refusal("HS256", private_file, NULL, private_file);
+    expect_rejection("HS256", private_file, NULL, private_file);
 }
 
 int main(void)
@@ -160,7 +160,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(each_algorithm_signs),
         TEST(a_known_token_is_good),
-        TEST(keys_that_do_not_fit_are_refused),
+        TEST(keys_that_do_not_fit_are_rejected),
     };
     return cmocka_run_group_tests(tests, make_directory, remove_directory);
 }

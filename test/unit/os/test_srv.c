@@ -11,7 +11,7 @@
 #include "os/srv.h"
 
 /* A header with one question for the SRV records of "s.x", and `answers`, the number of answers. */
-#define HEADER(answers) "\0\1\201\200\0\1\0" answers "\0\0\0\0\1s\1x\0\0\41\0\1"
+#define HEADER(responses) "\0\1\201\200\0\1\0" responses "\0\0\0\0\1s\1x\0\0\41\0\1"
 /* The name is the question's. Priority 0, weight 5, port 2380. */
 #define SRV(size, target) "\300\14\0\41\0\1\0\0\0\74\0" size "\0\0\0\5\11\114" target
 #define ADDRESS "\300\14\0\1\0\1\0\0\0\74\0\4\177\0\0\1"
@@ -49,7 +49,7 @@ static void the_root_is_no_target(void **state)
     assert_int_equal(count, 0);
 }
 
-static void malformed_answers_are_refused(void **state)
+static void malformed_answers_are_rejected(void **state)
 {
     (void)state;
     assert_false(READ("", 4));
@@ -66,7 +66,7 @@ int main(void)
         cmocka_unit_test(targets_are_read),
         cmocka_unit_test(more_than_fit_are_counted),
         cmocka_unit_test(the_root_is_no_target),
-        cmocka_unit_test(malformed_answers_are_refused),
+        cmocka_unit_test(malformed_answers_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -430,7 +430,7 @@ static void write_revocations(const char *name, const char *path)
     certificate_pair_free(&revoked);
 }
 
-static void revoked_certificates_are_refused(void **state)
+static void revoked_certificates_are_rejected(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server"), client = tls_files_settings("ca", "client");
@@ -457,11 +457,11 @@ static void who_speaks_something_else_is_told(void **state)
     int fd = connect_plain();
     static const char request[] = "GET /v1/data/a HTTP/1.1\r\nHost: a\r\n\r\n";
     assert_int_equal(send(fd, request, sizeof request - 1, 0), sizeof request - 1);
-    uint8_t answer[1000] = {0};
+    uint8_t response[1000] = {0};
     ssize_t last;
-    read_plain(fd, answer, sizeof answer - 1, &last);
+    read_plain(fd, response, sizeof response - 1, &last);
     assert_int_equal(last, 0);
-    assert_non_null(strstr((char *)answer, "write https:// instead of http:"));
+    assert_non_null(strstr((char *)response, "write https:// instead of http:"));
     assert_true(was_logged("the client speaks HTTP without TLS"));
     close(fd);
     end();
@@ -622,16 +622,16 @@ static void changed_files_are_taken_and_connections_stay(void **state)
     copy_file("ending.crt", "now.crt");
     await_line("changed certificates were rejected, the old ones stay in use");
     assert_true(was_logged("doesn't belong to the certificate"));
-    assert_true(os_tls_report(server_tls).has_refused);
-    assert_int_equal(os_tls_report(server_tls).refused_reloads, 1);
+    assert_true(os_tls_report(server_tls).has_rejected);
+    assert_int_equal(os_tls_report(server_tls).rejected_reloads, 1);
     assert_true(talk("localhost"));
     assert_string_equal(net_common_name(client_net, waiting->stream), "server");
 
     copy_file("ending.key", "now.key");
     await_line("certificates were renewed");
     await_line("certificate ends soon");
-    assert_false(os_tls_report(server_tls).has_refused);
-    assert_int_equal(os_tls_report(server_tls).refused_reloads, 1);
+    assert_false(os_tls_report(server_tls).has_rejected);
+    assert_int_equal(os_tls_report(server_tls).rejected_reloads, 1);
     assert_in_range(os_tls_report(server_tls).ends_at, time(NULL) + 19 * DAY_S, time(NULL) + 20 * DAY_S);
     assert_true(talk("localhost"));
     assert_string_equal(net_common_name(client_net, waiting->stream), "ending");
@@ -955,7 +955,7 @@ static void key_updates_are_limited(void **state)
     end();
 }
 
-static void renegotiation_is_refused(void **state)
+static void renegotiation_is_rejected(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server");
@@ -978,7 +978,7 @@ static void renegotiation_is_refused(void **state)
 }
 
 /* The client sends a chain that exceeds the limit: the same certificate, repeated. */
-static void oversized_chains_are_refused(void **state)
+static void oversized_chains_are_rejected(void **state)
 {
     (void)state;
     struct os_tls_settings server = tls_files_settings("ca", "server");
@@ -1052,7 +1052,7 @@ int main(void)
         cmocka_unit_test(certificates_are_optional),
         cmocka_unit_test(another_certificate_is_shown_when_connecting),
         cmocka_unit_test(certificates_cover_hosts),
-        cmocka_unit_test(revoked_certificates_are_refused),
+        cmocka_unit_test(revoked_certificates_are_rejected),
         cmocka_unit_test(who_speaks_something_else_is_told),
         cmocka_unit_test(a_shared_address_accepts_both_but_no_client_falls_back),
         cmocka_unit_test(peers_have_a_name_only_if_it_was_verified),
@@ -1068,8 +1068,8 @@ int main(void)
         cmocka_unit_test(floods_evict_their_own_connections),
         cmocka_unit_test(a_flood_leaves_file_descriptors_to_others),
         cmocka_unit_test(key_updates_are_limited),
-        cmocka_unit_test(renegotiation_is_refused),
-        cmocka_unit_test(oversized_chains_are_refused),
+        cmocka_unit_test(renegotiation_is_rejected),
+        cmocka_unit_test(oversized_chains_are_rejected),
         cmocka_unit_test(a_handshake_is_given_up),
         cmocka_unit_test(silence_ends_a_handshake),
     };

@@ -37,14 +37,14 @@ static void on_failed(void *user, const char *text)
     snprintf(bench->failed_text, sizeof bench->failed_text, "%s", text);
 }
 
-static void on_damaged(void *user)
+static void on_corrupt(void *user)
 {
     struct bench *bench = user;
-    bench->damaged_count++;
+    bench->corrupt_count++;
 }
 
 static const struct log_manager_handler handler = {
-    .written = on_written, .full = on_full, .failed = on_failed, .damaged = on_damaged};
+    .written = on_written, .full = on_full, .failed = on_failed, .corrupt = on_corrupt};
 
 static void open_manager(struct bench *bench)
 {
@@ -142,14 +142,14 @@ void bench_recover_ok(struct bench *bench, enum log_outcome outcome)
     if (bench->result.outcome > outcome) {
         print_message("seed %llu: %s, not %s: known up to %llu: %s\n", (unsigned long long)bench->rig.world.seed,
                       log_outcome_name(bench->result.outcome), log_outcome_name(outcome),
-                      (unsigned long long)bench->result.known_last_index, bench->result.damage);
+                      (unsigned long long)bench->result.known_last_index, bench->result.corruption);
     }
     /* After a crash, the log may be clean where a torn end was expected. No other difference is allowed. */
     assert_true(bench->result.outcome <= outcome);
     if (!same_log(&bench->found, &bench->log) && !same_log(&bench->found, &bench->next)) {
         print_message("found up to %llu, acknowledged %llu, begun %llu: %s\n",
                       (unsigned long long)bench->found.last_index, (unsigned long long)bench->log.last_index,
-                      (unsigned long long)bench->next.last_index, bench->result.damage);
+                      (unsigned long long)bench->next.last_index, bench->result.corruption);
         fail();
     }
     bench->log = bench->found;

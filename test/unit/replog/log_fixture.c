@@ -303,7 +303,7 @@ static struct fixture_found scan_from(struct fixture *fixture, uint32_t first, s
         assert_true(result->known_last_index == result->last_index && result->known_last_term == result->last_term);
         assert_true(result->extent_known);
     } else {
-        assert_true(result->damage[0] != '\0');
+        assert_true(result->corruption[0] != '\0');
     }
     assert_true(result->next_segment_number > result->last_segment_number);
     return found;
@@ -342,9 +342,9 @@ struct fixture_found fixture_scan(struct fixture *fixture, struct fixture_base b
             "%llu (known %llu, %d; batch %llu; %s)",
             (unsigned long long)base.index, log_outcome_name(a->outcome), (unsigned long long)a->last_index,
             (unsigned long long)a->known_last_index, a->extent_known, (unsigned long long)a->next_batch_number,
-            a->damage, found.start, log_outcome_name(b->outcome), (unsigned long long)b->last_index,
+            a->corruption, found.start, log_outcome_name(b->outcome), (unsigned long long)b->last_index,
             (unsigned long long)b->known_last_index, b->extent_known, (unsigned long long)b->next_batch_number,
-            b->damage);
+            b->corruption);
     }
     fixture_found_free(&shorter);
     return found;
@@ -377,7 +377,7 @@ struct log_scan_result fixture_expect(struct fixture *fixture, enum log_outcome 
     struct fixture_found found = fixture_scan(fixture, (struct fixture_base){0}, 0);
     if (found.result.outcome != outcome || !fixture_found_is(&found, log)) {
         fail_msg("%s, %u entries where %s, %u entries were expected (%s)", log_outcome_name(found.result.outcome),
-                 found.log.count, log_outcome_name(outcome), log->count, found.result.damage);
+                 found.log.count, log_outcome_name(outcome), log->count, found.result.corruption);
     }
     fixture_found_free(&found);
     return found.result;

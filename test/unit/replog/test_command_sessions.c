@@ -147,7 +147,7 @@ static void test_random(void **state)
     random_seed(&random, 20250101);
     bool *seen = mem_alloc_zero(SPACE + 1);
     struct sessions sessions = fresh();
-    uint64_t highest = 0, incarnation = 1, admitted = 0, refused = 0;
+    uint64_t highest = 0, incarnation = 1, admitted = 0, rejected = 0;
     for (int i = 0; i < 200000; i++) {
         if (highest > SPACE - 100 && random_chance(&random, 5)) {
             incarnation++;
@@ -164,11 +164,11 @@ static void test_random(void **state)
         assert_int_equal(sessions_contains(&sessions, 9, incarnation, sequence), !expected);
         assert_int_equal(sessions_admit(&sessions, 9, incarnation, sequence), expected);
         admitted += expected;
-        refused += !expected;
+        rejected += !expected;
         seen[sequence] = true;
         if (sequence > highest) highest = sequence;
     }
-    assert_true(admitted > 1000 && refused > 1000);
+    assert_true(admitted > 1000 && rejected > 1000);
     mem_free(seen);
     sessions_free(&sessions);
 }
@@ -270,7 +270,7 @@ static void test_encode_decode(void **state)
     buffer_free(&out);
 }
 
-static void test_damage(void **state)
+static void test_corruption(void **state)
 {
     (void)state;
     struct sessions sessions = fresh();
@@ -283,11 +283,11 @@ static void test_damage(void **state)
     for (size_t size = 0; size < out.size; size += size < 64 || size > out.size - 64 ? 1 : 37) {
         uint8_t *exact = mem_alloc(size + 1);
         memcpy(exact, out.data, size);
-        assert_int_equal(sessions_decode(&loaded, bytes_of(exact, size)), ERR_DAMAGED);
+        assert_int_equal(sessions_decode(&loaded, bytes_of(exact, size)), ERR_CORRUPT_FILE);
         mem_free(exact);
     }
     buffer_append_byte(&out, 0);
-    assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_DAMAGED);
+    assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_CORRUPT_FILE);
     out.size--;
     assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_OK);
 
@@ -300,14 +300,14 @@ static void test_damage(void **state)
     static const uint32_t counts[] = {0, 1, 3, SESSIONS_MAX, SESSIONS_MAX + 1, 0x7fffffff, UINT32_MAX};
     for (size_t i = 0; i < ARRAY_COUNT(counts); i++) {
         put_u32(out.data + 4, counts[i]);
-        assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_DAMAGED);
+        assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_CORRUPT_FILE);
     }
     put_u32(out.data + 4, 2);
 
     put_u64(out.data + HEADER_BYTES, 0); /* no member */
-    assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_DAMAGED);
+    assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_CORRUPT_FILE);
     put_u64(out.data + HEADER_BYTES, 2); /* a member appears twice, so its second session would never be found */
-    assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_DAMAGED);
+    assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_CORRUPT_FILE);
     put_u64(out.data + HEADER_BYTES, 1);
     assert_int_equal(sessions_decode(&loaded, buffer_bytes(&out)), ERR_OK);
     assert_equal_sessions(&sessions, &loaded);
@@ -373,7 +373,7 @@ int main(void)
         cmocka_unit_test(test_who_left_is_forgotten),
         cmocka_unit_test(test_encode_empty),
         cmocka_unit_test(test_encode_decode),
-        cmocka_unit_test(test_damage),
+        cmocka_unit_test(test_corruption),
         cmocka_unit_test(test_full_table_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

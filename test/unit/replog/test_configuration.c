@@ -319,7 +319,7 @@ static bool reads(struct bytes bytes)
     return configuration_read(&reader, &out) && reader_left(&reader) == 0;
 }
 
-static void test_bytes_that_are_cut_short_are_refused(void **state)
+static void test_bytes_that_are_cut_short_are_rejected(void **state)
 {
     (void)state;
     struct configuration members = diverse_members();
@@ -334,7 +334,7 @@ static void test_bytes_that_are_cut_short_are_refused(void **state)
     buffer_free(&bytes);
 }
 
-static void test_members_that_make_no_sense_are_refused(void **state)
+static void test_members_that_make_no_sense_are_rejected(void **state)
 {
     (void)state;
     for (unsigned i = 0; i <= 9; i++) {
@@ -359,7 +359,7 @@ static void test_members_that_make_no_sense_are_refused(void **state)
 }
 
 /* Any bytes are refused, or can be encoded to the same bytes again. */
-static void test_any_bytes_are_refused_or_mean_something(void **state)
+static void test_any_bytes_are_rejected_or_mean_something(void **state)
 {
     (void)state;
     struct random random;
@@ -402,9 +402,9 @@ int main(void)
         cmocka_unit_test(test_every_field_comes_back),
         cmocka_unit_test(test_the_bytes_are_as_documented),
         cmocka_unit_test(test_the_bytes_with_and_without_a_policy),
-        cmocka_unit_test(test_bytes_that_are_cut_short_are_refused),
-        cmocka_unit_test(test_members_that_make_no_sense_are_refused),
-        cmocka_unit_test(test_any_bytes_are_refused_or_mean_something),
+        cmocka_unit_test(test_bytes_that_are_cut_short_are_rejected),
+        cmocka_unit_test(test_members_that_make_no_sense_are_rejected),
+        cmocka_unit_test(test_any_bytes_are_rejected_or_mean_something),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

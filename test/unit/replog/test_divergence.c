@@ -105,8 +105,8 @@ static void test_a_follower_that_differs_stops_serving(void **state)
     harness_stabilize(harness);
     uint64_t good_read = harness_read(harness, leader, 3);
     harness_stabilize(harness);
-    assert_result(harness, write, ERR_CORRUPT);
-    assert_result(harness, read, ERR_CORRUPT);
+    assert_result(harness, write, ERR_DIVERGED);
+    assert_result(harness, read, ERR_DIVERGED);
     assert_result(harness, good_write, ERR_OK);
     assert_result(harness, good_read, ERR_OK);
     end(harness);
@@ -130,8 +130,8 @@ static void test_requests_under_way_end_at_once(void **state)
     put(harness, leader);
     while (!diverged(harness, odd)) harness_run(harness, HARNESS_HEARTBEAT / 2);
     assert_true(harness->now < asked + HARNESS_ELECTION_TIMEOUT);
-    assert_result(harness, write, ERR_CORRUPT);
-    assert_result(harness, read, ERR_CORRUPT);
+    assert_result(harness, write, ERR_DIVERGED);
+    assert_result(harness, read, ERR_DIVERGED);
     end(harness);
 }
 
@@ -223,7 +223,7 @@ static void test_without_a_majority_all_stop(void **state)
     for (member_id id = 1; id <= 3; id++) {
         uint64_t read = harness_read(harness, id, 1);
         harness_stabilize(harness);
-        assert_result(harness, read, ERR_CORRUPT);
+        assert_result(harness, read, ERR_DIVERGED);
     }
     harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(harness_leader(harness), 0);

@@ -171,7 +171,7 @@ static enum error read_of(const void *data, size_t size)
     return error;
 }
 
-static void malformed_records_are_refused(void **state)
+static void malformed_records_are_rejected(void **state)
 {
     (void)state;
     struct entry *entry = sealed("payload", 1, 1, 0);
@@ -213,7 +213,7 @@ int main(void)
         cmocka_unit_test(chain_covers_every_bit),
         cmocka_unit_test(a_difference_reaches_the_end_of_the_log),
         cmocka_unit_test(records_read_back_as_they_were),
-        cmocka_unit_test(malformed_records_are_refused),
+        cmocka_unit_test(malformed_records_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -57,10 +57,10 @@ static void saved(void *user, uint64_t number)
     (void)number;
 }
 
-static void bad_slot(void *user, enum damaged_file file, unsigned slot, const char *text)
+static void bad_slot(void *user, enum corrupt_file file, unsigned slot, const char *text)
 {
     assert_ptr_equal(user, &n);
-    assert_in_range(file, DAMAGED_RAFT_STATE, DAMAGED_SNAPSHOT_METADATA);
+    assert_in_range(file, CORRUPT_RAFT_STATE, CORRUPT_SNAPSHOT_METADATA);
     slots_found[file][slot]++;
     snprintf(found_text, sizeof found_text, "%s", text);
 }
@@ -138,7 +138,7 @@ static void forget_found(void)
 static void start_log(bool fresh, raft_index index, raft_term term, uint32_t chain)
 {
     static const struct log_manager_handler log_handler = {
-        .written = written, .full = full, .failed = failed, .damaged = nothing};
+        .written = written, .full = full, .failed = failed, .corrupt = nothing};
     struct log_manager_config log = {.directory = LOG,
                                      .fill_bytes = 1024 * 1024,
                                      .metadata_file = LOG_METADATA,
@@ -343,7 +343,7 @@ static void test_lost_writes(void **unused)
         if (lost & 2) rig_write(&n.rig, STATE, SLOT_BYTES, older + SLOT_BYTES, SLOT_BYTES);
         one_pass();
         assert_int_equal(found_count(), 1);
-        assert_int_equal(slots_found[DAMAGED_RAFT_STATE][lost == 2], 1);
+        assert_int_equal(slots_found[CORRUPT_RAFT_STATE][lost == 2], 1);
         tear_down();
     }
 }
@@ -385,7 +385,7 @@ static void test_every_place_of_the_log(void **unused)
     }
     assert_true(segments >= 3);
     /* Known damage isn't reported again. */
-    log_manager_mark_damaged(manager, 1, 0, "known");
+    log_manager_mark_corrupt(manager, 1, 0, "known");
     rig_run(&n.rig);
     char *path = log_manager_segment_path(manager, (struct log_file){1, 1});
     rig_flip(&n.rig, path, 5000, 1);
@@ -473,7 +473,7 @@ static void test_what_cannot_be_read(void **unused)
     rig_unreadable(&n.rig, STATE, SLOT_BYTES + 9, 1);
     forget_found();
     one_pass();
-    assert_int_equal(slots_found[DAMAGED_RAFT_STATE][1], 1);
+    assert_int_equal(slots_found[CORRUPT_RAFT_STATE][1], 1);
     rig_unreadable(&n.rig, current_path(&n), 300 * KIB, 1);
     forget_found();
     one_pass();

@@ -107,7 +107,7 @@ static void sent_again(bool to_self)
 
 /* The message arrives twice. The leader has proposed the first copy, and must not refuse the second one because it no
    longer leads. Otherwise the sender would report the write as not done. */
-static void test_second_copy_is_not_refused(void **state)
+static void test_second_copy_is_not_rejected(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -136,7 +136,7 @@ static void test_second_copy_is_not_refused(void **state)
 
 /* The leader refused the first copy, and the write continued as another command. So the leader must refuse the second
    copy as well, even if it could propose it now. */
-static void test_second_copy_of_what_was_refused_is_refused(void **state)
+static void test_second_copy_of_what_was_rejected_is_rejected(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -263,7 +263,7 @@ static void test_lost_with_its_leader(void **state)
     requests_end(harness);
 }
 
-static void test_refused_with_no_other_leader(void **state)
+static void test_rejected_with_no_other_leader(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -341,9 +341,9 @@ static void take_errors(struct harness *harness, member_id id, enum error *error
     struct harness_member *member = &harness->members[id];
     struct replog_event tick = {.type = REPLOG_TICK, .now = harness->now};
     replog_step(member->replog, &tick, &member->effects);
-    kv_take_results(member->kv, &member->answers);
-    for (uint32_t i = 0; i < member->answers.count; i++) {
-        errors[member->answers.items[i].request] = member->answers.items[i].error;
+    kv_take_results(member->kv, &member->responses);
+    for (uint32_t i = 0; i < member->responses.count; i++) {
+        errors[member->responses.items[i].request] = member->responses.items[i].error;
     }
     replog_effects_clear(&member->effects);
 }
@@ -425,7 +425,7 @@ static void test_forwards_that_make_no_sense(void **state)
     requests_end(harness);
 }
 
-static void test_strange_refusals(void **state)
+static void test_strange_rejections(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -481,21 +481,21 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_duplicates_in_flight),
         cmocka_unit_test(test_duplicate_after_it_was_applied),
-        cmocka_unit_test(test_second_copy_is_not_refused),
-        cmocka_unit_test(test_second_copy_of_what_was_refused_is_refused),
+        cmocka_unit_test(test_second_copy_is_not_rejected),
+        cmocka_unit_test(test_second_copy_of_what_was_rejected_is_rejected),
         cmocka_unit_test(test_sent_again_to_the_new_leader),
         cmocka_unit_test(test_sent_again_to_self),
         cmocka_unit_test(test_not_sent_again_over_a_new_connection),
         cmocka_unit_test(test_leader_changed),
         cmocka_unit_test(test_late_message_to_a_leader_that_came_back),
-        cmocka_unit_test(test_refused_with_no_other_leader),
+        cmocka_unit_test(test_rejected_with_no_other_leader),
         cmocka_unit_test(test_lost_with_its_leader),
         cmocka_unit_test(test_waits_for_the_first_leader),
         cmocka_unit_test(test_no_leader_comes),
         cmocka_unit_test(test_deadlines_of_clients),
         cmocka_unit_test(test_what_waits_is_bounded),
         cmocka_unit_test(test_forwards_that_make_no_sense),
-        cmocka_unit_test(test_strange_refusals),
+        cmocka_unit_test(test_strange_rejections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,20 +14,20 @@
 static struct configuration members;
 static bool forced;
 static struct raft_state state;
-static struct founding founding;
+static struct bootstrap bootstrap;
 
 /* This member is node-1, has an empty disk, and hasn't met the others yet. */
 static void begin(void)
 {
     members = (struct configuration){.count = 3};
     forced = false;
-    founding = (struct founding){.count = 0};
+    bootstrap = (struct bootstrap){.count = 0};
     for (uint32_t i = 0; i < 3; i++) {
         char node_id[16];
         snprintf(node_id, sizeof node_id, "node-%u", i + 1);
         configured_member_set_name(&members.items[i], node_id);
     }
-    state = (struct raft_state){.member = name_hash("node-1"), .founding_nonce = 1};
+    state = (struct raft_state){.member = name_hash("node-1"), .bootstrap_nonce = 1};
 }
 
 static void meet(uint32_t number, uint64_t nonce, uint64_t cluster_id)
@@ -38,19 +38,19 @@ static void meet(uint32_t number, uint64_t nonce, uint64_t cluster_id)
         hello.cluster.nonce = nonce;
         hello.cluster.id = cluster_id;
     }
-    founding_met(&founding, &(struct peer_identity){.hello = hello});
+    bootstrap_met(&bootstrap, &(struct peer_identity){.hello = hello});
 }
 
 static uint64_t id_of(uint64_t first, uint64_t second, uint64_t third)
 {
-    struct founder founders[] = {
+    struct initial_member initial_members[] = {
         {name_hash("node-3"), third}, {name_hash("node-1"), first}, {name_hash("node-2"), second}};
-    return founding_cluster_id(founders, 3);
+    return bootstrap_cluster_id(initial_members, 3);
 }
 
 static void assert_decides(uint64_t cluster_id, bool wiped)
 {
-    struct founding_decision decision = founding_decide(&founding, &members, &state, forced);
+    struct bootstrap_decision decision = bootstrap_decide(&bootstrap, &members, &state, forced);
     assert_true(decision.cluster_id == cluster_id);
     assert_int_equal(decision.wiped, wiped);
 }
@@ -58,7 +58,7 @@ static void assert_decides(uint64_t cluster_id, bool wiped)
 static void assert_missing(const char *expected)
 {
     struct buffer missing = {0};
-    founding_missing(&founding, &members, &state, &missing);
+    bootstrap_missing(&bootstrap, &members, &state, &missing);
     buffer_append_byte(&missing, 0);
     assert_string_equal((const char *)missing.data, expected);
     buffer_free(&missing);
@@ -71,7 +71,7 @@ static void test_who_is_away_founds_nothing(void **unused)
     (void)unused;
     begin();
     meet(2, 2, 0);
-    founding_lost(&founding, members.items[1].id);
+    bootstrap_lost(&bootstrap, members.items[1].id);
     meet(3, 33, 0);
     assert_decides(0, false);
     assert_missing("node-2");
@@ -107,9 +107,9 @@ static void test_the_oldest_release_counts(void **unused)
                              third = {.hello.member = members.items[2].id};
         snprintf(second.hello.version, sizeof second.hello.version, "%s", cases[i].second);
         snprintf(third.hello.version, sizeof third.hello.version, "%s", cases[i].third);
-        founding_met(&founding, &second);
-        founding_met(&founding, &third);
-        assert_int_equal(founding_release(&founding, &members, 5), cases[i].release);
+        bootstrap_met(&bootstrap, &second);
+        bootstrap_met(&bootstrap, &third);
+        assert_int_equal(bootstrap_release(&bootstrap, &members, 5), cases[i].release);
     }
 }
 
@@ -128,7 +128,7 @@ static void test_a_wiped_disk(void **unused)
 {
     (void)unused;
     begin();
-    state.founding_nonce = 9; /* this was 1 when the cluster was founded */
+    state.bootstrap_nonce = 9; /* this was 1 when the cluster was founded */
     meet(2, 2, id_of(1, 2, 3));
     assert_decides(0, false); /* node-3 may be in the same state */
     meet(3, 3, id_of(1, 2, 3));
@@ -143,7 +143,7 @@ static void test_nothing_is_known(void **unused)
 {
     (void)unused;
     begin();
-    state.founding_nonce = 0;
+    state.bootstrap_nonce = 0;
     meet(2, 2, 0);
     meet(3, 3, 0);
     assert_decides(0, false);

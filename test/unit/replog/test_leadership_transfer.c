@@ -49,9 +49,9 @@ static void test_nobody_there(void **state)
     harness_stabilize(harness);
     requests_assert_done(harness, put, ERR_OK);
     /* Once the target is known to be unreachable, a transfer to it is refused at once, and delays nothing. */
-    uint64_t refused = harness_move_leader(harness, leader, target);
+    uint64_t rejected = harness_move_leader(harness, leader, target);
     harness_flush_all(harness);
-    requests_assert_done(harness, refused, ERR_NOT_READY);
+    requests_assert_done(harness, rejected, ERR_NOT_READY);
     harness_heal(harness);
     requests_end(harness);
 }
@@ -123,9 +123,9 @@ static void test_a_full_follower_forwards_while_it_can(void **state)
     requests_deliver_first(harness, PEER_APPEND, leader, full);
     harness_flush(harness, full); /* its write waits for free space */
     harness->now += HARNESS_ELECTION_TIMEOUT;
-    uint64_t refused = harness_put(harness, full, 3);
+    uint64_t rejected = harness_put(harness, full, 3);
     harness_flush(harness, full);
-    requests_assert_done(harness, refused, ERR_NO_SPACE);
+    requests_assert_done(harness, rejected, ERR_NO_SPACE);
     harness_run(harness, 5 * HARNESS_ELECTION_TIMEOUT);
     put_on_each(harness, ERR_OK);
     requests_end(harness);
@@ -180,7 +180,7 @@ static void assert_leads_within(struct harness *harness, member_id id, time_ns d
     assert_int_equal(harness_leader(harness), id);
 }
 
-static void test_the_highest_priority_leads_and_no_write_is_refused(void **state)
+static void test_the_highest_priority_leads_and_no_write_is_rejected(void **state)
 {
     (void)state;
     struct ranked ranked = begin_ranked((struct harness_options){.seed = 25}, 100, 50);
@@ -369,7 +369,7 @@ int main(void)
         cmocka_unit_test(test_nobody_there),
         cmocka_unit_test(test_away_from_a_full_disk),
         cmocka_unit_test(test_a_full_follower_forwards_while_it_can),
-        cmocka_unit_test(test_the_highest_priority_leads_and_no_write_is_refused),
+        cmocka_unit_test(test_the_highest_priority_leads_and_no_write_is_rejected),
         cmocka_unit_test(test_at_most_one_move_a_minute),
         cmocka_unit_test(test_no_move_to_a_member_in_trouble),
         cmocka_unit_test(test_no_move_to_a_diverged_member),

@@ -188,7 +188,7 @@ static void test_new_segments_are_missing(void **state)
 static void test_what_is_not_the_work_of_a_copy(void **state)
 {
     (void)state;
-    enum { DAMAGED, TWO_SEGMENTS_LATER, USED_AGAIN, CASES };
+    enum { CORRUPT, TWO_SEGMENTS_LATER, USED_AGAIN, CASES };
     for (unsigned wrong = 0; wrong < CASES; wrong++) {
         begin(5, 3);
         uint8_t later[BATCH];
@@ -199,7 +199,7 @@ static void test_what_is_not_the_work_of_a_copy(void **state)
         copy_file(bench_segment(2));
         copy_file(bench_segment(3));
         copy_the_rest();
-        if (wrong == DAMAGED) {
+        if (wrong == CORRUPT) {
             struct disk_file *file;
             assert_int_equal(disk_open(&copy.disk, segment, DISK_READ | DISK_WRITE, &file), ERR_OK);
             uint8_t byte = 0x55;
@@ -222,7 +222,7 @@ static void test_what_is_not_the_work_of_a_copy(void **state)
         assert_int_equal(start_copy(true), ERR_OK);
         assert_int_equal(bench.result.outcome, LOG_UNCERTAIN);
         static const char *const causes[] = {"the block is damaged", "entries before it are missing", "used again"};
-        assert_non_null(strstr(bench.result.damage, causes[wrong]));
+        assert_non_null(strstr(bench.result.corruption, causes[wrong]));
         assert_int_equal(files_aside(), 0);
         end();
     }
@@ -280,7 +280,7 @@ static void test_a_segment_is_removed_before_it_was_copied(void **state)
         copy_the_rest();
         assert_int_equal(start_copy(true), ERR_OK);
         assert_int_equal(bench.result.outcome, LOG_UNCERTAIN);
-        assert_non_null(strstr(bench.result.damage, "missing"));
+        assert_non_null(strstr(bench.result.corruption, "missing"));
         assert_int_equal(files_aside(), 0);
         end();
     }

@@ -26,7 +26,7 @@ struct member {
     uint32_t segment_of[4096];   /* index in fixture.segments for each entry */
     bool uncertain;
     bool endless;
-    uint32_t damages;
+    uint32_t corruptions;
     /* Every entry that was ever durable. */
     struct fixture_base *history;
     size_t history_count;
@@ -194,7 +194,7 @@ static void drop_segments(struct member *member)
     for (uint32_t s = 0; s < keep; s++) fixture->segments[s].missing = true;
 }
 
-static void damage_something(struct member *member)
+static void corruption_something(struct member *member)
 {
     struct fixture *fixture = fixture_of(member);
     struct random *random = &fixture->random;
@@ -226,7 +226,7 @@ static void damage_something(struct member *member)
         break;
     }
     }
-    member->damages++;
+    member->corruptions++;
 }
 
 static bool reaches(raft_term term_a, raft_index index_a, raft_term term_b, raft_index index_b)
@@ -261,11 +261,11 @@ static void recover(struct member *member, uint64_t seed, int cycle, bool in_fli
                                   truth->count);
     }
     /* Crashes without damage never make a log uncertain. */
-    if (member->damages == 0) wrong = wrong || result->outcome == LOG_UNCERTAIN;
+    if (member->corruptions == 0) wrong = wrong || result->outcome == LOG_UNCERTAIN;
     if (wrong) {
         fail_msg("seed %d, cycle %d: %s, up to %d of %d, known %d, extent %d, base %d (%s)", (int)seed, cycle,
                  log_outcome_name(result->outcome), (int)whole, (int)truth->count, (int)result->known_last_index,
-                 result->extent_known, (int)member->base.index, result->damage);
+                 result->extent_known, (int)member->base.index, result->corruption);
     }
 
     /* The member continues with the recovered log. The snapshot replaces all entries below it. */
@@ -305,7 +305,7 @@ static void recover(struct member *member, uint64_t seed, int cycle, bool in_fli
     fixture_found_free(&found);
 }
 
-static void run(uint64_t seed, int cycles, bool damage)
+static void run(uint64_t seed, int cycles, bool corruption)
 {
     struct member member = {0};
     struct fixture *fixture = fixture_of(&member);
@@ -330,8 +330,8 @@ static void run(uint64_t seed, int cycles, bool damage)
             const struct fixture_segment *segment = &fixture->segments[fixture->segment_count - 1];
             fixture_unwrite(segment, segment->data, 1);
         }
-        if (damage && random_chance(&fixture->random, 300)) damage_something(&member);
-        if (damage && random_chance(&fixture->random, 100)) damage_something(&member);
+        if (corruption && random_chance(&fixture->random, 300)) corruption_something(&member);
+        if (corruption && random_chance(&fixture->random, 100)) corruption_something(&member);
         recover(&member, seed, cycle, in_flight);
     }
     fixture_log_free(&member.truth);
@@ -348,7 +348,7 @@ static void crashes_alone_lose_nothing_and_leave_nothing_uncertain(void **state)
     }
 }
 
-static void damage_is_never_taken_for_absence(void **state)
+static void corruption_is_never_taken_for_absence(void **state)
 {
     (void)state;
     for (uint64_t seed = 1000; seed < 1800; seed += quick_step(5)) {
@@ -368,7 +368,7 @@ int main(int argc, char **argv)
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(crashes_alone_lose_nothing_and_leave_nothing_uncertain),
-        cmocka_unit_test(damage_is_never_taken_for_absence),
+        cmocka_unit_test(corruption_is_never_taken_for_absence),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

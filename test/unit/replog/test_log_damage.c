@@ -40,11 +40,11 @@ static void expect_detected(struct fixture *fixture, const char *where, size_t a
         good = good && at_least(result->known_last_term, result->known_last_index, last_term, last);
     }
     good = good && at_least(result->known_last_term, result->known_last_index, result->last_term, result->last_index);
-    good = good && result->damage[0] != '\0' && (result->damaged_blocks > 0 || result->outcome == LOG_UNCERTAIN);
+    good = good && result->corruption[0] != '\0' && (result->corrupt_blocks > 0 || result->outcome == LOG_UNCERTAIN);
     if (!good) {
         fail_msg("%s %zu: %s, %u of %u entries, known %llu, extent %d (%s)", where, at,
                  log_outcome_name(result->outcome), found.log.count, fixture->log.count,
-                 (unsigned long long)result->known_last_index, result->extent_known, result->damage);
+                 (unsigned long long)result->known_last_index, result->extent_known, result->corruption);
     }
     fixture_found_free(&found);
 }
@@ -125,7 +125,7 @@ static void a_zeroed_or_stale_sector_before_the_end_is_detected(void **state)
     fixture_free(&fixture);
 }
 
-static void damage_in_the_last_batch_is_uncertain_not_torn(void **state)
+static void corruption_in_the_last_batch_is_uncertain_not_torn(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -140,7 +140,7 @@ static void damage_in_the_last_batch_is_uncertain_not_torn(void **state)
         struct log_scan_result result = fixture_expect(&fixture, LOG_UNCERTAIN, fixture_before_last(&fixture));
         assert_true(result.known_last_index == last->last_index && result.known_last_term == last->last_term);
         assert_true(result.extent_known);
-        assert_true(result.damaged_blocks == 1);
+        assert_true(result.corrupt_blocks == 1);
         block[100] ^= 0x10;
     }
     /* One damaged and several missing blocks. A crash doesn't leave this either. */
@@ -164,11 +164,11 @@ static void damage_in_the_last_batch_is_uncertain_not_torn(void **state)
     result = fixture_expect(&fixture, LOG_UNCERTAIN, fixture_before_last(&fixture));
     assert_false(result.extent_known);
     assert_true(result.known_last_index == 3);
-    assert_non_null(strstr(result.damage, "log-0000000000000001.seg at offset 8192"));
+    assert_non_null(strstr(result.corruption, "log-0000000000000001.seg at offset 8192"));
     fixture_free(&fixture);
 }
 
-static void damage_that_a_conflict_replaced_is_harmless(void **state)
+static void corruption_that_a_conflict_replaced_is_harmless(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -180,7 +180,7 @@ static void damage_that_a_conflict_replaced_is_harmless(void **state)
     fixture_write_batch(&fixture, 5, 2, 100);
     fixture_block(&fixture, lost, 0)[40] ^= 2;
     struct log_scan_result result = fixture_expect(&fixture, LOG_CLEAN, &fixture.log);
-    assert_true(result.damaged_blocks == 1 && result.damage[0] != '\0');
+    assert_true(result.corrupt_blocks == 1 && result.corruption[0] != '\0');
     /* The same, but the conflict's batch is lost, too. */
     memset(fixture_block(&fixture, &fixture.batches[2], 0), 0, LOG_BLOCK_BYTES);
     result = fixture_expect(&fixture, LOG_UNCERTAIN, &fixture.batches[0].after);
@@ -260,7 +260,7 @@ static void a_cut_file_is_noticed(void **state)
     fixture_free(&fixture);
 }
 
-static void what_cannot_be_read_is_damage(void **state)
+static void what_cannot_be_read_is_corruption(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -275,12 +275,12 @@ static void what_cannot_be_read_is_damage(void **state)
     log_scan_finish(scan, 1, &result);
     assert_int_equal(result.outcome, LOG_UNCERTAIN);
     assert_false(result.extent_known);
-    assert_non_null(strstr(result.damage, "at offset 4096: the rest of the segment can't be read"));
+    assert_non_null(strstr(result.corruption, "at offset 4096: the rest of the segment can't be read"));
     log_scan_free(scan);
     fixture_free(&fixture);
 }
 
-static void a_segment_of_another_place_or_log_is_damage(void **state)
+static void a_segment_of_another_place_or_log_is_corruption(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -296,7 +296,7 @@ static void a_segment_of_another_place_or_log_is_damage(void **state)
     fixture.segments[2].data = saved.data;
     struct log_scan_result result = fixture_expect(&fixture, LOG_UNCERTAIN, before);
     assert_false(result.extent_known);
-    assert_non_null(strstr(result.damage, "belongs to another segment"));
+    assert_non_null(strstr(result.corruption, "belongs to another segment"));
     fixture.segments[2].data = fixture.segments[1].data;
     fixture.segments[1].data = saved.data;
     fixture_expect(&fixture, LOG_CLEAN, &fixture.log);
@@ -312,7 +312,7 @@ static void a_segment_of_another_place_or_log_is_damage(void **state)
         }
     }
     result = fixture_expect(&fixture, LOG_UNCERTAIN, before);
-    assert_non_null(strstr(result.damage, "belongs to another log"));
+    assert_non_null(strstr(result.corruption, "belongs to another log"));
     fixture_free(&fixture);
 }
 
@@ -344,7 +344,7 @@ static void write_one_more(struct fixture *fixture, uint64_t number, uint32_t pr
     fixture->next_number = saved;
 }
 
-static void a_batch_number_that_comes_again_or_is_skipped_is_damage(void **state)
+static void a_batch_number_that_comes_again_or_is_skipped_is_corruption(void **state)
 {
     (void)state;
     static const int64_t off_by[] = {-2, -1, 1, 2, 1000};
@@ -363,7 +363,7 @@ static void a_batch_number_that_comes_again_or_is_skipped_is_damage(void **state
     }
 }
 
-static void a_batch_that_breaks_the_chain_is_damage(void **state)
+static void a_batch_that_breaks_the_chain_is_corruption(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -374,12 +374,12 @@ static void a_batch_that_breaks_the_chain_is_damage(void **state)
     write_one_more(&fixture, fixture.next_number, fixture_chain(&before, before.count) ^ 1);
     struct log_scan_result result = fixture_expect(&fixture, LOG_UNCERTAIN, &before);
     assert_true(result.known_last_index == before.count + 1 && result.extent_known);
-    assert_non_null(strstr(result.damage, "doesn't continue the chain"));
+    assert_non_null(strstr(result.corruption, "doesn't continue the chain"));
     fixture_log_free(&before);
     fixture_free(&fixture);
 }
 
-static void a_batch_that_changes_committed_entries_is_damage(void **state)
+static void a_batch_that_changes_committed_entries_is_corruption(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -391,13 +391,13 @@ static void a_batch_that_changes_committed_entries_is_damage(void **state)
     struct fixture_log before = fixture_log_copy(&fixture.log, fixture.log.count);
     fixture_write_batch(&fixture, 3, 6, 100);
     struct log_scan_result result = fixture_expect(&fixture, LOG_UNCERTAIN, &before);
-    assert_non_null(strstr(result.damage, "changes committed entries"));
+    assert_non_null(strstr(result.corruption, "changes committed entries"));
     fixture_log_free(&before);
     fixture_free(&fixture);
 }
 
 /* Blocks with valid checksums, but with fields that no writer produces. */
-static void senseless_fields_are_damage(void **state)
+static void senseless_fields_are_corruption(void **state)
 {
     (void)state;
     static const struct {
@@ -444,7 +444,7 @@ static void senseless_fields_are_damage(void **state)
         /* If one of two blocks of a batch is missing, a crash may be the cause. */
         bool torn = changes[i].offset == 10 && changes[i].value == 2;
         if (!good || (found.result.outcome != LOG_UNCERTAIN && !torn)) {
-            fail_msg("change %zu: %s (%s)", i, log_outcome_name(found.result.outcome), found.result.damage);
+            fail_msg("change %zu: %s (%s)", i, log_outcome_name(found.result.outcome), found.result.corruption);
         }
         fixture_found_free(&found);
         fixture_free(&fixture);
@@ -456,18 +456,18 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_flipped_bit_in_any_byte_is_detected),
         cmocka_unit_test(a_zeroed_or_stale_sector_before_the_end_is_detected),
-        cmocka_unit_test(damage_in_the_last_batch_is_uncertain_not_torn),
-        cmocka_unit_test(damage_that_a_conflict_replaced_is_harmless),
+        cmocka_unit_test(corruption_in_the_last_batch_is_uncertain_not_torn),
+        cmocka_unit_test(corruption_that_a_conflict_replaced_is_harmless),
         cmocka_unit_test(missing_files_are_noticed),
         cmocka_unit_test(a_spare_after_a_missing_last_segment_does_not_hide_it),
         cmocka_unit_test(a_cut_file_is_noticed),
-        cmocka_unit_test(what_cannot_be_read_is_damage),
-        cmocka_unit_test(a_segment_of_another_place_or_log_is_damage),
+        cmocka_unit_test(what_cannot_be_read_is_corruption),
+        cmocka_unit_test(a_segment_of_another_place_or_log_is_corruption),
         cmocka_unit_test(another_version_is_told_apart),
-        cmocka_unit_test(a_batch_number_that_comes_again_or_is_skipped_is_damage),
-        cmocka_unit_test(a_batch_that_breaks_the_chain_is_damage),
-        cmocka_unit_test(a_batch_that_changes_committed_entries_is_damage),
-        cmocka_unit_test(senseless_fields_are_damage),
+        cmocka_unit_test(a_batch_number_that_comes_again_or_is_skipped_is_corruption),
+        cmocka_unit_test(a_batch_that_breaks_the_chain_is_corruption),
+        cmocka_unit_test(a_batch_that_changes_committed_entries_is_corruption),
+        cmocka_unit_test(senseless_fields_are_corruption),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     fixture_reuses = true;

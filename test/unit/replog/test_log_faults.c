@@ -176,7 +176,7 @@ static void test_killed_processes(void **state)
 
 static void fail_everywhere(enum error error)
 {
-    unsigned failed_count = 0, full_count = 0, refused_count = 0;
+    unsigned failed_count = 0, full_count = 0, rejected_count = 0;
     for (uint64_t seed = 1; seed <= 2; seed++) {
         bool failed = true;
         for (uint64_t at = 1; failed; at += quick_step(5)) {
@@ -188,7 +188,7 @@ static void fail_everywhere(enum error error)
             failed = bench.rig.disk.counters.failures > 0;
             if (start != ERR_OK) {
                 assert_int_equal(start, error);
-                refused_count++;
+                rejected_count++;
             } else if (failed && error == ERR_NO_SPACE && bench.failed_count == 0) {
                 full_count += bench.full_count >= 1; /* or files for later use were deleted, which made space */
             } else if (failed) {
@@ -218,7 +218,7 @@ static void fail_everywhere(enum error error)
         }
     }
     unsigned step = (unsigned)quick_step(5);
-    assert_true(refused_count > 3 / step);
+    assert_true(rejected_count > 3 / step);
     assert_true(failed_count > 70 / step);
     if (error == ERR_NO_SPACE) assert_true(full_count > 14 / step);
 }

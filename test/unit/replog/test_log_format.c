@@ -78,7 +78,7 @@ static void segment_header_is_laid_out_as_documented(void **state)
     assert_false(out.uncertain || out.extent_known);
 }
 
-static void a_flip_anywhere_damages_a_segment_header(void **state)
+static void a_flip_anywhere_corruptions_a_segment_header(void **state)
 {
     (void)state;
     uint8_t block[LOG_BLOCK_BYTES];
@@ -86,7 +86,7 @@ static void a_flip_anywhere_damages_a_segment_header(void **state)
     struct log_segment_header out;
     for (size_t bit = 0; bit < LOG_BLOCK_BYTES * 8; bit++) {
         block[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        assert_int_equal(log_segment_header_decode(block, &out), ERR_DAMAGED);
+        assert_int_equal(log_segment_header_decode(block, &out), ERR_CORRUPT_FILE);
         assert_false(log_block_is_cut(9, block));
         block[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
@@ -95,7 +95,7 @@ static void a_flip_anywhere_damages_a_segment_header(void **state)
     assert_int_equal(log_segment_header_decode(block, &out), ERR_BAD_VERSION);
     put_u32(block + 12, 0);
     put_u32(block + 4, sum(0, block));
-    assert_int_equal(log_segment_header_decode(block, &out), ERR_DAMAGED);
+    assert_int_equal(log_segment_header_decode(block, &out), ERR_CORRUPT_FILE);
     memset(block, 0, sizeof block);
     assert_int_equal(log_segment_header_decode(block, &out), ERR_NO_FILE);
 }
@@ -227,35 +227,35 @@ static void a_flip_anywhere_in_a_batch_is_found(void **state)
     uint64_t bad_offset;
     for (size_t bit = 0; bit < batch.blocks * 512 * 8; bit++) {
         batch.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        assert_int_equal(decode(&batch, &bad_offset), ERR_DAMAGED);
+        assert_int_equal(decode(&batch, &bad_offset), ERR_CORRUPT_FILE);
         assert_true(bad_offset == 8192 + bit / 8 / 512 * 512);
         struct log_block_header header;
         uint32_t block = (uint32_t)(bit / 8 / 512);
         assert_int_equal(log_block_read(0xabcdef, batch.place.file, 16 + block, batch.data + block * 512, &header),
-                         LOG_BLOCK_DAMAGED);
+                         LOG_BLOCK_CORRUPT);
         batch.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     /* The same bytes at another place are refused: in another log or segment, at another offset, with another number,
        or incomplete. */
     struct batch moved = batch;
     moved.place.log_id++;
-    assert_int_equal(decode(&moved, &bad_offset), ERR_DAMAGED);
+    assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
     moved.place.file.number++;
-    assert_int_equal(decode(&moved, &bad_offset), ERR_DAMAGED);
+    assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
     moved.place.file.made_as++;
-    assert_int_equal(decode(&moved, &bad_offset), ERR_DAMAGED);
+    assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
     moved.place.offset += LOG_BATCH_ALIGNMENT;
-    assert_int_equal(decode(&moved, &bad_offset), ERR_DAMAGED);
+    assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     moved = batch;
     moved.place.batch_number++;
-    assert_int_equal(decode(&moved, &bad_offset), ERR_DAMAGED);
+    assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     for (size_t size = 0; size < (size_t)batch.blocks * 512; size += 100) {
         moved = batch;
         moved.size = size;
-        assert_int_equal(decode(&moved, &bad_offset), ERR_DAMAGED);
+        assert_int_equal(decode(&moved, &bad_offset), ERR_CORRUPT_FILE);
     }
     assert_int_equal(decode(&batch, &bad_offset), ERR_OK);
     free_batch(&batch);
@@ -284,7 +284,7 @@ static void a_block_cut_at_any_byte_is_cut(void **state)
     assert_string_equal(log_block_state_name(LOG_BLOCK_GOOD), "good");
     assert_string_equal(log_block_state_name(LOG_BLOCK_UNTOUCHED), "untouched");
     assert_string_equal(log_block_state_name(LOG_BLOCK_CUT), "cut");
-    assert_string_equal(log_block_state_name(LOG_BLOCK_DAMAGED), "damaged");
+    assert_string_equal(log_block_state_name(LOG_BLOCK_CORRUPT), "damaged");
 }
 
 /* This must hold for any earlier use of the file, and for a batch's blocks as well as its padding. */
@@ -371,7 +371,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(segment_header_is_laid_out_as_documented),
-        cmocka_unit_test(a_flip_anywhere_damages_a_segment_header),
+        cmocka_unit_test(a_flip_anywhere_corruptions_a_segment_header),
         cmocka_unit_test(batch_is_laid_out_as_documented),
         cmocka_unit_test(batches_of_all_sizes_come_back),
         cmocka_unit_test(a_flip_anywhere_in_a_batch_is_found),

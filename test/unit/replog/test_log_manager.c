@@ -23,8 +23,8 @@ static struct log_metadata metadata(void)
     rig_read(&bench.rig, LOG_METADATA, 0, file, sizeof file);
     struct log_metadata out;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage), ERR_OK);
+    char corruption[SLOT_CORRUPTION_BYTES];
+    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
     assert_memory_equal(file, file + SLOT_BYTES, SLOT_BYTES);
     assert_int_equal(out.log_id, LOG_ID);
     return out;
@@ -270,7 +270,7 @@ static void test_reads_only_what_no_snapshot_covers(void **state)
     bench_snapshot(&bench, last - 1);
     rig_flip(&bench.rig, bench_segment(2), LOG_SEGMENT_HEADER_BYTES + 100, 1);
     restart(LOG_CLEAN);
-    assert_int_equal(bench.result.damaged_blocks, 0);
+    assert_int_equal(bench.result.corrupt_blocks, 0);
     assert_int_equal(bench.result.last_index, last);
     assert_int_equal(metadata().first_segment, 1);
 
@@ -461,7 +461,7 @@ static uint64_t batch_offset(unsigned number)
 }
 
 /* Maybe no descriptor was free. The segment's contents are still good. */
-static void test_a_segment_that_cannot_be_opened_is_not_damaged(void **state)
+static void test_a_segment_that_cannot_be_opened_is_not_corrupt(void **state)
 {
     (void)state;
     start(64 * KIB);
@@ -469,12 +469,12 @@ static void test_a_segment_that_cannot_be_opened_is_not_damaged(void **state)
     bench.rig.disk.fail_look_at = bench.rig.disk.counters.looks + 1;
     assert_int_equal(bench_read(&bench, 1, 8, UINT64_MAX), 0);
     assert_true(rig_said(&bench.rig, "log segment can't be opened"));
-    assert_int_equal(bench.damaged_count, 0);
+    assert_int_equal(bench.corrupt_count, 0);
     assert_int_equal(bench_read(&bench, 1, 8, UINT64_MAX), 8);
     bench_free(&bench);
 }
 
-static void test_a_damaged_batch(void **state)
+static void test_a_corrupt_batch(void **state)
 {
     (void)state;
     start(64 * KIB);
@@ -499,7 +499,7 @@ static void test_a_damaged_batch(void **state)
     snprintf(place, sizeof place, "log segment is damaged: file=%s offset=24576", bench_segment(1));
     assert_true(rig_said(&bench.rig, place));
     snprintf(place, sizeof place, "%s at offset 24576: ", bench_segment(1));
-    assert_ptr_equal(strstr(bench.result.damage, place), bench.result.damage);
+    assert_ptr_equal(strstr(bench.result.corruption, place), bench.result.corruption);
     bench.log = bench.found;
     bench.next = bench.found;
 
@@ -617,9 +617,9 @@ static void test_a_missing_segment(void **state)
     }
 }
 
-static void lose_metadata(bool damage)
+static void lose_metadata(bool corruption)
 {
-    if (damage) {
+    if (corruption) {
         rig_flip(&bench.rig, LOG_METADATA, 100, 1);
         rig_flip(&bench.rig, LOG_METADATA, SLOT_BYTES + 30, 1);
     } else {
@@ -630,11 +630,11 @@ static void lose_metadata(bool damage)
 static void test_lost_metadata(void **state)
 {
     (void)state;
-    for (int damage = 0; damage <= 1; damage++) {
+    for (int corruption = 0; corruption <= 1; corruption++) {
         /* An unused spare after the last segment shows that the log is complete. */
         start(64 * KIB);
         for (unsigned i = 0; i < 30; i++) bench_append(&bench, 1, 3000);
-        lose_metadata(damage);
+        lose_metadata(corruption);
         restart(LOG_CLEAN);
         assert_true(rig_said(&bench.rig, "log metadata are lost"));
         assert_true(rig_said(&bench.rig, LOG_METADATA));
@@ -643,7 +643,7 @@ static void test_lost_metadata(void **state)
 
         /* Without a spare, a later segment may be missing. Restarts don't change this. */
         uint64_t spare = metadata().last_segment;
-        lose_metadata(damage);
+        lose_metadata(corruption);
         rig_remove(&bench.rig, bench_segment(spare));
         recover_uncertain();
         assert_int_equal(bench.result.last_index, 60);
@@ -658,7 +658,7 @@ static void test_lost_metadata(void **state)
         restart(LOG_CLEAN);
 
         /* No files are left. */
-        lose_metadata(damage);
+        lose_metadata(corruption);
         for (uint64_t number = 1; number < 30; number++) {
             if (rig_exists(&bench.rig, bench_segment(number))) rig_remove(&bench.rig, bench_segment(number));
         }
@@ -756,7 +756,7 @@ static void test_what_cannot_be_read(void **state)
 
 /* The damage is in a full segment, or in the current one. In both cases, the segment is removed as soon as a snapshot
    covers it. */
-static void test_damage_found_while_serving(void **state)
+static void test_corruption_found_while_serving(void **state)
 {
     (void)state;
     for (int current = 0; current <= 1; current++) {
@@ -765,14 +765,14 @@ static void test_damage_found_while_serving(void **state)
             while (metadata().last_segment < 4) bench_append(&bench, 1, 3000);
             raft_index last = bench.log.last_index, until;
             uint64_t number = current ? 3 : 2;
-            assert_int_equal(log_manager_damage(bench.manager, &until), 0);
+            assert_int_equal(log_manager_corruption(bench.manager, &until), 0);
             rig_flip(&bench.rig, bench_segment(number), batch_offset(0) + 60, 4);
-            log_manager_mark_damaged(bench.manager, number, batch_offset(0), "the test says so");
-            log_manager_mark_damaged(bench.manager, number, batch_offset(0), "once only");
-            log_manager_mark_damaged(bench.manager, 77, 0, "never was");
-            assert_int_equal(bench.damaged_count, 1);
+            log_manager_mark_corrupt(bench.manager, number, batch_offset(0), "the test says so");
+            log_manager_mark_corrupt(bench.manager, number, batch_offset(0), "once only");
+            log_manager_mark_corrupt(bench.manager, 77, 0, "never was");
+            assert_int_equal(bench.corrupt_count, 1);
             assert_true(rig_said(&bench.rig, bench_segment(number)));
-            assert_int_equal(log_manager_damage(bench.manager, &until), 1);
+            assert_int_equal(log_manager_corruption(bench.manager, &until), 1);
             assert_int_equal(until == last, current);
             assert_true(until <= last && until > 0);
 
@@ -780,7 +780,7 @@ static void test_damage_found_while_serving(void **state)
             rig_run(&bench.rig);
             if (idle) bench_append(&bench, 3, 10);
             /* Later entries are in another segment. */
-            assert_int_equal(log_manager_damage(bench.manager, &until), 1);
+            assert_int_equal(log_manager_corruption(bench.manager, &until), 1);
             assert_true(until <= last);
             assert_int_equal(bench_read(&bench, last + 1, last + 3, UINT64_MAX), 3);
 
@@ -791,7 +791,7 @@ static void test_damage_found_while_serving(void **state)
             bench_snapshot(&bench, until);
             assert_int_equal(log_manager_remove_before(bench.manager, until, UINT64_MAX), until + 1);
             rig_run(&bench.rig);
-            assert_int_equal(log_manager_damage(bench.manager, &until), 0);
+            assert_int_equal(log_manager_corruption(bench.manager, &until), 0);
             assert_int_equal(rig_count(&bench.rig, LOG_DIRECTORY, ".damaged-1"), 1);
             assert_false(rig_exists(&bench.rig, bench_segment(number)));
             assert_false(rig_exists(&bench.rig, bench_segment(1))); /* gone with the damaged one after it */
@@ -806,20 +806,20 @@ static void test_damage_found_while_serving(void **state)
 
 /* The log is idle, and the snapshot covers everything. The damaged segment is removed, and the log begins again with
    only a header. */
-static void test_damage_in_an_idle_log(void **state)
+static void test_corruption_in_an_idle_log(void **state)
 {
     (void)state;
     start(64 * KIB);
     for (unsigned i = 0; i < 5; i++) bench_append(&bench, 1, 100);
     rig_flip(&bench.rig, bench_segment(1), batch_offset(4) + 60, 4); /* the last batch of all */
     assert_int_equal(bench_read(&bench, 5, 5, UINT64_MAX), 0);
-    assert_int_equal(bench.damaged_count, 1);
+    assert_int_equal(bench.corrupt_count, 1);
     rig_run(&bench.rig);
     bench_snapshot(&bench, 5);
     assert_int_equal(log_manager_remove_before(bench.manager, 5, UINT64_MAX), 6);
     rig_run(&bench.rig);
     raft_index until;
-    assert_int_equal(log_manager_damage(bench.manager, &until), 0);
+    assert_int_equal(log_manager_corruption(bench.manager, &until), 0);
     restart(LOG_CLEAN);
     bench_append(&bench, 2, 100);
     restart(LOG_CLEAN);
@@ -828,7 +828,7 @@ static void test_damage_in_an_idle_log(void **state)
 }
 
 /* After a crash at any point, all acknowledged entries are there, or the log is uncertain. */
-static void test_a_crash_while_damage_is_repaired(void **state)
+static void test_a_crash_while_corruption_is_repaired(void **state)
 {
     (void)state;
     for (int write = 0; write <= 1; write++) {
@@ -841,12 +841,12 @@ static void test_a_crash_while_damage_is_repaired(void **state)
             raft_index last = bench.log.last_index, until;
             rig_flip(&bench.rig, bench_segment(3), batch_offset(0) + 60, 4);
             bench.rig.disk.crash_at = bench.rig.disk.counters.operations + at;
-            log_manager_mark_damaged(bench.manager, 3, batch_offset(0), "the test says so");
+            log_manager_mark_corrupt(bench.manager, 3, batch_offset(0), "the test says so");
             if (write) bench_begin_write(&bench, last, 2, 100);
             rig_run(&bench.rig);
             if (!bench.rig.disk.dead) {
                 bench.log = bench.next;
-                log_manager_damage(bench.manager, &until);
+                log_manager_corruption(bench.manager, &until);
                 bench_snapshot(&bench, until);
                 log_manager_remove_before(bench.manager, until, UINT64_MAX);
                 rig_run(&bench.rig);
@@ -912,16 +912,16 @@ int main(void)
         cmocka_unit_test(test_room_by_removal),
         cmocka_unit_test(test_no_room_to_begin_with),
         cmocka_unit_test(test_a_spare_that_cannot_grow),
-        cmocka_unit_test(test_a_segment_that_cannot_be_opened_is_not_damaged),
-        cmocka_unit_test(test_a_damaged_batch),
+        cmocka_unit_test(test_a_segment_that_cannot_be_opened_is_not_corrupt),
+        cmocka_unit_test(test_a_corrupt_batch),
         cmocka_unit_test(test_certain_in_the_midst_of_it),
         cmocka_unit_test(test_a_missing_segment),
         cmocka_unit_test(test_lost_metadata),
         cmocka_unit_test(test_other_files),
         cmocka_unit_test(test_what_cannot_be_read),
-        cmocka_unit_test(test_damage_found_while_serving),
-        cmocka_unit_test(test_damage_in_an_idle_log),
-        cmocka_unit_test(test_a_crash_while_damage_is_repaired),
+        cmocka_unit_test(test_corruption_found_while_serving),
+        cmocka_unit_test(test_corruption_in_an_idle_log),
+        cmocka_unit_test(test_a_crash_while_corruption_is_repaired),
         cmocka_unit_test(test_the_metadata_are_saved_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -56,7 +56,7 @@ static void test_an_undamaged_log(void **state)
     }
 }
 
-static void damage(struct fixture *fixture, uint8_t *block)
+static void corruption(struct fixture *fixture, uint8_t *block)
 {
     unsigned way = (unsigned)random_below(&fixture->random, 3);
     if (way == 0)
@@ -79,7 +79,7 @@ static uint32_t count_in_block(const struct fixture *fixture, const struct fixtu
 }
 
 /* Damages each block in turn. All entries outside of it are found. */
-static void test_one_damaged_block_costs_what_lies_in_it(void **state)
+static void test_one_corrupt_block_costs_what_lies_in_it(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -95,7 +95,7 @@ static void test_one_damaged_block_costs_what_lies_in_it(void **state)
             for (uint32_t block = 0; block < batch->blocks; block++) {
                 uint8_t *data = fixture_block(&fixture, batch, block), before[LOG_BLOCK_BYTES];
                 memcpy(before, data, LOG_BLOCK_BYTES);
-                damage(&fixture, data);
+                corruption(&fixture, data);
                 struct log_salvage *salvaged = salvage(&fixture, 0);
                 uint32_t lost = fixture.log.count - count_whole(&fixture, salvaged);
                 assert_true(lost <= count_in_block(&fixture, batch, block));
@@ -150,8 +150,8 @@ static void test_nothing_is_made_up(void **state)
         fixture.segments[0].missing = seed % 10 == 0;
         for (uint64_t i = random_below(&fixture.random, 30); i > 0; i--) {
             const struct fixture_segment *segment = &fixture.segments[random_below(&fixture.random, 2)];
-            damage(&fixture,
-                   segment->data + random_below(&fixture.random, segment->size / LOG_BLOCK_BYTES) * LOG_BLOCK_BYTES);
+            corruption(&fixture, segment->data +
+                                     random_below(&fixture.random, segment->size / LOG_BLOCK_BYTES) * LOG_BLOCK_BYTES);
         }
         struct log_salvage *salvaged = salvage(&fixture, random_below(&fixture.random, 2) * 7);
         count_whole(&fixture, salvaged);
@@ -164,7 +164,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_undamaged_log),
-        cmocka_unit_test(test_one_damaged_block_costs_what_lies_in_it),
+        cmocka_unit_test(test_one_corrupt_block_costs_what_lies_in_it),
         cmocka_unit_test(test_remains),
         cmocka_unit_test(test_nothing_is_made_up),
     };

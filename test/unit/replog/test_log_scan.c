@@ -24,7 +24,7 @@ static void no_segment_is_an_empty_log(void **state)
     struct log_scan_result result = fixture_expect(&fixture, LOG_CLEAN, &fixture.log);
     assert_true(result.last_index == 0 && result.last_segment_number == 0 && result.next_batch_number == 1);
     assert_true(result.next_segment_number == 1);
-    assert_string_equal(result.damage, "");
+    assert_string_equal(result.corruption, "");
 
     /* If there is a snapshot, the log begins after it. */
     struct fixture_found found = fixture_scan(&fixture, (struct fixture_base){7, 3, 99}, 0);
@@ -54,8 +54,8 @@ static void a_whole_log_is_clean(void **state)
         assert_true(result.next_batch_number == fixture.next_number);
         assert_true(result.last_segment_number == last_segment);
         assert_true(result.end_offset == end_offset);
-        assert_true(result.damaged_blocks == 0);
-        assert_string_equal(result.damage, "");
+        assert_true(result.corrupt_blocks == 0);
+        assert_string_equal(result.corruption, "");
         fixture_free(&fixture);
     }
 }
@@ -115,12 +115,12 @@ static void the_last_batch_cut_at_every_byte_is_torn(void **state)
             assert_true(found.result.outcome != LOG_UNCERTAIN);
             if (found.result.outcome != outcome || !fixture_found_is(&found, fixture_before_last(&fixture))) {
                 fail_msg("seed %d, cut at %zu: %s, %u entries (%s)", (int)seed, cut,
-                         log_outcome_name(found.result.outcome), found.log.count, found.result.damage);
+                         log_outcome_name(found.result.outcome), found.log.count, found.result.corruption);
             }
             if (outcome == LOG_TORN) {
                 assert_true(found.result.next_batch_number > last->number);
                 assert_true(found.result.end_offset > last->offset);
-                assert_true(found.result.damage[0] != '\0');
+                assert_true(found.result.corruption[0] != '\0');
             } else {
                 assert_true(found.result.next_batch_number == last->number);
                 assert_true(found.result.end_offset == last->offset);
@@ -178,7 +178,8 @@ static void a_last_batch_with_sectors_missing_is_torn(void **state)
             bool header_alone = last->begins_segment && kept == 0 && cut == 0;
             if (!header_alone) {
                 fail_msg("seed %d: %s, %u entries, %u of %u blocks (%s)", (int)seed,
-                         log_outcome_name(found.result.outcome), found.log.count, kept, blocks, found.result.damage);
+                         log_outcome_name(found.result.outcome), found.log.count, kept, blocks,
+                         found.result.corruption);
             }
         }
         fixture_found_free(&found);
@@ -249,7 +250,7 @@ static void after_a_torn_end_only_a_new_segment_goes_on(void **state)
     result = fixture_expect(&fixture, LOG_TORN, log); /* only the header */
     fixture_write_batch(&fixture, log->count + 1, 4, 900);
     result = fixture_expect(&fixture, LOG_CLEAN, log);
-    assert_true(result.damage[0] == '\0' || result.damaged_blocks == 0);
+    assert_true(result.corruption[0] == '\0' || result.corrupt_blocks == 0);
     fixture_write_batch(&fixture, log->count + 1, 4, 900);
     fixture_expect(&fixture, LOG_CLEAN, log);
     fixture_free(&fixture);
@@ -348,7 +349,7 @@ static void a_header_without_its_batch_covers_nothing(void **state)
     fixture_free(&fixture);
 }
 
-static void damage_below_the_snapshot_is_harmless(void **state)
+static void corruption_below_the_snapshot_is_harmless(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -372,7 +373,7 @@ static void damage_below_the_snapshot_is_harmless(void **state)
                 raft_index before = fixture.batches[i].first_index - 1;
                 assert_true(found.result.last_index == (base > before ? base : before));
             }
-            assert_true(found.result.damaged_blocks == 1);
+            assert_true(found.result.corrupt_blocks == 1);
             fixture_found_free(&found);
         }
         block[60] ^= 1;
@@ -396,7 +397,7 @@ static void a_snapshot_that_the_log_contradicts(void **state)
         assert_int_equal(found.result.outcome, base == fixture.log.count ? LOG_TORN : LOG_UNCERTAIN);
         assert_true(found.result.last_index == base);
         assert_true(found.result.known_last_index == fixture.log.count && found.result.extent_known);
-        assert_non_null(strstr(found.result.damage, "differs from the snapshot"));
+        assert_non_null(strstr(found.result.corruption, "differs from the snapshot"));
         fixture_found_free(&found);
         /* With another term, the log had continued differently, and wasn't committed. The install crashed before the
            reset. */
@@ -638,7 +639,7 @@ int main(void)
         cmocka_unit_test(a_snapshot_may_lie_anywhere_in_the_log),
         cmocka_unit_test(segments_that_a_snapshot_covers_need_not_be_read),
         cmocka_unit_test(a_header_without_its_batch_covers_nothing),
-        cmocka_unit_test(damage_below_the_snapshot_is_harmless),
+        cmocka_unit_test(corruption_below_the_snapshot_is_harmless),
         cmocka_unit_test(a_snapshot_that_the_log_contradicts),
         cmocka_unit_test(an_install_resets_the_log),
         cmocka_unit_test(half_a_repair_does_not_look_certain),

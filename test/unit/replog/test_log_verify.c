@@ -81,7 +81,7 @@ static void every_flipped_bit_is_found(void **state)
     for (size_t at = 0; at < used; at++) {
         uint64_t bad = 0;
         segment[at] ^= (uint8_t)(1u << (at % 8));
-        assert_int_equal(verify(LOG_BATCH_ALIGNMENT, false, &bad), ERR_DAMAGED);
+        assert_int_equal(verify(LOG_BATCH_ALIGNMENT, false, &bad), ERR_CORRUPT_FILE);
         assert_int_equal(bad, at / LOG_BLOCK_BYTES * LOG_BLOCK_BYTES);
         segment[at] ^= (uint8_t)(1u << (at % 8));
     }
@@ -98,13 +98,13 @@ static void blocks_out_of_place_are_found(void **state)
         memcpy(kept, segment + at, sizeof kept);
         bool zero = log_block_is_zero(kept);
         memset(segment + at, 0, LOG_BLOCK_BYTES);
-        assert_int_equal(verify(SEGMENT_BYTES, false, &bad), zero ? ERR_OK : ERR_DAMAGED);
+        assert_int_equal(verify(SEGMENT_BYTES, false, &bad), zero ? ERR_OK : ERR_CORRUPT_FILE);
         if (!zero) assert_int_equal(bad, at);
         /* A copy of the next block. */
         size_t other = at + LOG_BLOCK_BYTES < used ? at + LOG_BLOCK_BYTES : 0;
         memcpy(segment + at, segment + other, LOG_BLOCK_BYTES);
         bool same = memcmp(segment + at, kept, sizeof kept) == 0;
-        assert_int_equal(verify(SEGMENT_BYTES, false, &bad), same ? ERR_OK : ERR_DAMAGED);
+        assert_int_equal(verify(SEGMENT_BYTES, false, &bad), same ? ERR_OK : ERR_CORRUPT_FILE);
         memcpy(segment + at, kept, sizeof kept);
     }
     /* A batch was overwritten by another valid one that begins in the middle of it. */
@@ -113,12 +113,12 @@ static void blocks_out_of_place_are_found(void **state)
     used = LOG_SEGMENT_HEADER_BYTES + 2 * LOG_BATCH_ALIGNMENT;
     add_batch(9, 100);
     used = end;
-    assert_int_equal(verify(SEGMENT_BYTES, false, &bad), ERR_DAMAGED);
+    assert_int_equal(verify(SEGMENT_BYTES, false, &bad), ERR_CORRUPT_FILE);
     assert_int_equal(bad, LOG_SEGMENT_HEADER_BYTES + 2 * LOG_BATCH_ALIGNMENT);
     /* A batch that ends after the used part. */
     make_segment();
     used = LOG_SEGMENT_HEADER_BYTES + 2 * LOG_BATCH_ALIGNMENT;
-    assert_int_equal(verify(SEGMENT_BYTES, false, &bad), ERR_DAMAGED);
+    assert_int_equal(verify(SEGMENT_BYTES, false, &bad), ERR_CORRUPT_FILE);
     assert_int_equal(bad, used);
 }
 
@@ -130,15 +130,15 @@ static void a_segment_without_its_header(void **state)
     for (int cut = 0; cut <= 1; cut++) {
         make_segment();
         memset(segment + (cut ? 100 : 0), 0, LOG_BLOCK_BYTES - (cut ? 100u : 0u));
-        assert_int_equal(verify(SEGMENT_BYTES, false, &bad), ERR_DAMAGED);
+        assert_int_equal(verify(SEGMENT_BYTES, false, &bad), ERR_CORRUPT_FILE);
         assert_int_equal(bad, 0);
         assert_int_equal(verify(SEGMENT_BYTES, true, &bad), ERR_OK);
         segment[LOG_SEGMENT_HEADER_BYTES + 50] ^= 1;
-        assert_int_equal(verify(SEGMENT_BYTES, true, &bad), ERR_DAMAGED);
+        assert_int_equal(verify(SEGMENT_BYTES, true, &bad), ERR_CORRUPT_FILE);
     }
     make_segment();
     segment[20] ^= 1;
-    assert_int_equal(verify(SEGMENT_BYTES, true, &bad), ERR_DAMAGED);
+    assert_int_equal(verify(SEGMENT_BYTES, true, &bad), ERR_CORRUPT_FILE);
 }
 
 static void another_log_or_segment_is_found(void **state)
@@ -148,9 +148,9 @@ static void another_log_or_segment_is_found(void **state)
     struct log_verify verify;
     uint64_t bad;
     log_verify_begin(&verify, LOG_ID + 1, (struct log_file){NUMBER, NUMBER}, false);
-    assert_int_equal(log_verify_feed(&verify, segment, used, &bad), ERR_DAMAGED);
+    assert_int_equal(log_verify_feed(&verify, segment, used, &bad), ERR_CORRUPT_FILE);
     log_verify_begin(&verify, LOG_ID, (struct log_file){NUMBER + 1, NUMBER + 1}, false);
-    assert_int_equal(log_verify_feed(&verify, segment, used, &bad), ERR_DAMAGED);
+    assert_int_equal(log_verify_feed(&verify, segment, used, &bad), ERR_CORRUPT_FILE);
 }
 
 int main(void)

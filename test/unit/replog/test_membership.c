@@ -57,7 +57,7 @@ static void begin(void)
 {
     rig_init(&rig, 1);
     configure(&config, 1);
-    state = (struct raft_state){.member = name_hash("node-1"), .incarnation = 1, .founding_nonce = 1, .log_id = 1};
+    state = (struct raft_state){.member = name_hash("node-1"), .incarnation = 1, .bootstrap_nonce = 1, .log_id = 1};
     snprintf(state.node_id, sizeof state.node_id, "node-1");
     membership = (struct membership){.config = &config, .ports = &ports, .state = &state};
     assert_int_equal(disk_make_directories(&rig.disk.disk, "/data"), ERR_OK);
@@ -95,7 +95,7 @@ static struct peer_identity peer_of(unsigned number, uint64_t cluster_id)
     struct member_config other_config;
     configure(&other_config, number);
     struct raft_state other_state = {
-        .member = name_hash(other_config.node_id), .founding_nonce = number, .cluster_id = cluster_id};
+        .member = name_hash(other_config.node_id), .bootstrap_nonce = number, .cluster_id = cluster_id};
     other_state.key.bytes[0] = (uint8_t)number;
     snprintf(other_state.node_id, sizeof other_state.node_id, "%s", other_config.node_id);
     return peer_with(&other_config, &other_state);
@@ -158,7 +158,7 @@ static void test_a_token_tells_clusters_apart(void **unused)
     membership_hear(&membership, &config.members, NULL);
     struct member_config other;
     configure(&other, 2);
-    struct raft_state saved = {.member = name_hash("node-2"), .founding_nonce = 2, .node_id = "node-2"};
+    struct raft_state saved = {.member = name_hash("node-2"), .bootstrap_nonce = 2, .node_id = "node-2"};
     other.cluster_token = "the old one";
     struct peer_identity empty = peer_with(&other, &saved);
     other.cluster_token = "what it says after the bootstrap has no effect";
@@ -182,7 +182,7 @@ static void test_noted_members_rule(void **unused)
     begin();
     const struct configuration *members = &membership.members;
     assert_int_equal(members->count, 3); /* from the settings, because none are saved yet */
-    membership_note_founders(&config.members, &state);
+    membership_note_initial_members(&config.members, &state);
     set_member(&config.members.items[1], 2, 22);
     set_member(&config.members.items[2], 4, 4);
     membership_begin(&membership);
@@ -207,7 +207,7 @@ static void test_later_members_rule_alone(void **unused)
 {
     (void)unused;
     begin();
-    membership_note_founders(&config.members, &state);
+    membership_note_initial_members(&config.members, &state);
     state.members.index = 7;
     state.members.items[1].id = 222; /* it has replaced a founder, and has the same name */
     set_member(&config.members.items[1], 2, 22);
@@ -222,7 +222,7 @@ static void test_a_restarted_member_is_stale_unless_it_is_forced(void **unused)
     (void)unused;
     begin();
     assert_false(membership_rules(&membership, NULL).stale);
-    membership_note_founders(&config.members, &state);
+    membership_note_initial_members(&config.members, &state);
     state.life_count = 1;
     membership_begin(&membership);
     assert_false(membership_rules(&membership, NULL).stale); /* as a restore leaves it: no keys and no policy */
@@ -254,7 +254,7 @@ static struct raft_state found(void)
     return saved;
 }
 
-static void test_the_founding_is_durable(void **unused)
+static void test_the_bootstrap_is_durable(void **unused)
 {
     (void)unused;
     begin();
@@ -390,7 +390,7 @@ static void test_no_id_is_used_again(void **unused)
         assert_int_equal(state.cluster_id, 0);
         assert_int_equal(state.member == name_hash("node-1"), may_join == 0);
         assert_int_equal(membership.joins, may_join == 1);
-        membership_report_founding(&membership, MEMBERSHIP_FOUNDING_REPORT_INTERVAL);
+        membership_report_bootstrap(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
         assert_int_equal(rig_said(&rig, "`coracle member add` prints"), may_join == 0);
         end();
     }
@@ -401,14 +401,14 @@ static void test_whom_it_waits_for(void **unused)
 {
     (void)unused;
     begin();
-    state.founding_nonce = 0;
+    state.bootstrap_nonce = 0;
     meet(2, CLUSTER);
-    membership.report_at = MEMBERSHIP_FOUNDING_REPORT_INTERVAL;
-    membership_report_founding(&membership, MEMBERSHIP_FOUNDING_REPORT_INTERVAL - 1);
+    membership.report_at = MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
+    membership_report_bootstrap(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL - 1);
     assert_false(rig_said(&rig, "missing="));
-    membership_report_founding(&membership, MEMBERSHIP_FOUNDING_REPORT_INTERVAL);
+    membership_report_bootstrap(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
     assert_true(rig_said(&rig, "missing=\"node-3\""));
-    assert_int_equal(membership.report_at, 2 * MEMBERSHIP_FOUNDING_REPORT_INTERVAL);
+    assert_int_equal(membership.report_at, 2 * MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
     end();
 }
 
@@ -422,10 +422,10 @@ static const struct replog *begin_with_log(void)
     begin();
     harness = harness_new(&(struct harness_options){.count = 3, .seed = 1});
     for (member_id id = 1; id <= 3; id++) {
-        struct configuration *founders = &harness->members[id].founders;
+        struct configuration *initial_members = &harness->members[id].initial_members;
         for (unsigned i = 0; i < 3; i++) {
-            set_member(&founders->items[i], i + 1, i + 1);
-            founders->items[i].id = i + 1;
+            set_member(&initial_members->items[i], i + 1, i + 1);
+            initial_members->items[i].id = i + 1;
         }
     }
     harness_elect(harness);
@@ -529,7 +529,7 @@ int main(void)
         cmocka_unit_test(test_noted_members_rule),
         cmocka_unit_test(test_later_members_rule_alone),
         cmocka_unit_test(test_a_restarted_member_is_stale_unless_it_is_forced),
-        cmocka_unit_test(test_the_founding_is_durable),
+        cmocka_unit_test(test_the_bootstrap_is_durable),
         cmocka_unit_test(test_a_wiped_member_joins),
         cmocka_unit_test(test_a_new_node_asks_and_waits),
         cmocka_unit_test(test_a_new_node_finds_itself_by_its_address),

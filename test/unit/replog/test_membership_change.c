@@ -245,7 +245,7 @@ static void test_the_first_policy_raises_the_release(void **state)
 static struct harness *begin_cluster(enum admission_policy policy)
 {
     struct harness *harness = harness_new(&(struct harness_options){.count = 3, .seed = 1, .any_commands = true});
-    for (member_id id = 1; id <= 3; id++) harness->members[id].founders.policy = policy;
+    for (member_id id = 1; id <= 3; id++) harness->members[id].initial_members.policy = policy;
     harness_elect(harness);
     return harness;
 }
@@ -414,7 +414,7 @@ static struct entry *cut(const struct entry *from, size_t size, enum entry_type 
     return entry;
 }
 
-static void test_other_entries_are_refused(void **state)
+static void test_other_entries_are_rejected(void **state)
 {
     (void)state;
     begin(3);
@@ -464,7 +464,7 @@ int main(void)
         cmocka_unit_test(test_a_request_travels),
         cmocka_unit_test(test_the_release_only_rises),
         cmocka_unit_test(test_a_configuration_has_its_entrys_index),
-        cmocka_unit_test(test_other_entries_are_refused),
+        cmocka_unit_test(test_other_entries_are_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

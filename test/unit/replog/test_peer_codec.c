@@ -326,7 +326,7 @@ static void test_other_protocols(void **state)
     }
 }
 
-static void test_headers_refused(void **state)
+static void test_headers_rejected(void **state)
 {
     (void)state;
     static const struct {
@@ -510,11 +510,11 @@ static void test_random_contents(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_messages),        cmocka_unit_test(test_bytes),
-        cmocka_unit_test(test_frames_in_a_row), cmocka_unit_test(test_truncated),
-        cmocka_unit_test(test_garbled),         cmocka_unit_test(test_other_protocols),
-        cmocka_unit_test(test_headers_refused), cmocka_unit_test(test_senseless_messages),
-        cmocka_unit_test(test_random_contents), cmocka_unit_test(test_schema),
+        cmocka_unit_test(test_messages),         cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_frames_in_a_row),  cmocka_unit_test(test_truncated),
+        cmocka_unit_test(test_garbled),          cmocka_unit_test(test_other_protocols),
+        cmocka_unit_test(test_headers_rejected), cmocka_unit_test(test_senseless_messages),
+        cmocka_unit_test(test_random_contents),  cmocka_unit_test(test_schema),
     };
     return cmocka_run_group_tests_name("peer_codec", tests, NULL, NULL);
 }

@@ -304,9 +304,9 @@ static void all_addresses_of_a_member_are_tried(void **state)
     peer_rig_start(&rig);
     peer_rig_run(&rig, rig.config.rpc_timeout);
     assert_int_equal(rig.connected_count, 1);
-    struct peer_figures figures[MEMBERS_MAX];
-    assert_int_equal(peers_report(rig.peers, figures), 1);
-    assert_string_equal(figures[0].version, "1.2.3");
+    struct peer_stats stats[MEMBERS_MAX];
+    assert_int_equal(peers_report(rig.peers, stats), 1);
+    assert_string_equal(stats[0].version, "1.2.3");
     peer_rig_free(&rig);
 }
 

@@ -9,12 +9,12 @@
 #include "replog/member_config.h"
 
 static uint8_t file[SLOT_COUNT * SLOT_BYTES];
-static char damage[SLOT_DAMAGE_BYTES];
+static char corruption[SLOT_CORRUPTION_BYTES];
 
 static const struct raft_state example = {
     .cluster_id = 1,
     .member = 2,
-    .founding_nonce = 3,
+    .bootstrap_nonce = 3,
     .log_id = 4,
     .term = 5,
     .vote = 6,
@@ -27,7 +27,7 @@ static const struct raft_state example = {
 
 static enum error decode(struct raft_state *out, uint64_t *generation)
 {
-    return raft_state_decode(bytes_of(file, sizeof file), out, generation, damage);
+    return raft_state_decode(bytes_of(file, sizeof file), out, generation, corruption);
 }
 
 static void state_is_laid_out_as_documented(void **state)
@@ -130,11 +130,11 @@ static void state_comes_back(void **state)
         assert_int_equal(decode(&out, &generation), ERR_OK);
         assert_true(generation == 40 + i);
         assert_memory_equal(&out, examples[i], sizeof out);
-        assert_string_equal(damage, "");
+        assert_string_equal(corruption, "");
     }
 }
 
-static void a_damaged_slot_never_takes_back_a_vote(void **state)
+static void a_corrupt_slot_never_takes_back_a_vote(void **state)
 {
     (void)state;
     struct raft_state later = example;
@@ -155,7 +155,7 @@ static void a_damaged_slot_never_takes_back_a_vote(void **state)
     }
 }
 
-static void senseless_payloads_are_damage(void **state)
+static void senseless_payloads_are_corruption(void **state)
 {
     (void)state;
     uint8_t payload[200] = {0};
@@ -182,8 +182,8 @@ static void senseless_payloads_are_damage(void **state)
         slot_encode(RAFT_STATE_MAGIC, RAFT_STATE_VERSION, 1, bytes_of(changed, changes[i].size), file);
         struct raft_state out;
         uint64_t generation;
-        assert_int_equal(decode(&out, &generation), ERR_DAMAGED);
-        assert_string_equal(damage, "the raft state at offset 24 makes no sense");
+        assert_int_equal(decode(&out, &generation), ERR_CORRUPT_FILE);
+        assert_string_equal(corruption, "the raft state at offset 24 makes no sense");
     }
     struct raft_state out;
     uint64_t generation;
@@ -215,14 +215,14 @@ static void log_metadata_come_back(void **state)
     assert_int_equal(get_u32(file + 12), 24);
     struct log_metadata out;
     uint64_t generation;
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage), ERR_OK);
+    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
     assert_memory_equal(&out, &metadata, sizeof out);
     assert_true(generation == 5);
     /* With a copy of the raft state: every byte can be read back, and the largest state fits. */
     struct log_metadata with = metadata;
     with.identity = (struct raft_state){.cluster_id = 1,
                                         .member = 2,
-                                        .founding_nonce = 3,
+                                        .bootstrap_nonce = 3,
                                         .log_id = 11,
                                         .term = 5,
                                         .vote = 6,
@@ -232,25 +232,25 @@ static void log_metadata_come_back(void **state)
                                         .members = most_members()};
     memset(with.identity.node_id, 'n', NODE_ID_BYTES_MAX);
     log_metadata_encode(&with, 6, file);
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage), ERR_OK);
+    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
     assert_memory_equal(&out, &with, sizeof out);
     for (size_t size = 0; size < 40; size++) {
         uint8_t payload[40] = {0};
         slot_encode(LOG_METADATA_MAGIC, LOG_METADATA_VERSION, 1, bytes_of(payload, size), file);
-        assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage),
-                         size == 24 ? ERR_OK : ERR_DAMAGED);
+        assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption),
+                         size == 24 ? ERR_OK : ERR_CORRUPT_FILE);
     }
     file[30] ^= 1;
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage), ERR_DAMAGED);
+    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_CORRUPT_FILE);
     memset(file, 0, sizeof file);
-    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage), ERR_NO_FILE);
+    assert_int_equal(log_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_NO_FILE);
 }
 
 static void an_identity_is_what_lasts(void **state)
 {
     (void)state;
     struct raft_state a = {
-        .cluster_id = 1, .member = 2, .founding_nonce = 3, .log_id = 4, .node_id = "n", .members = {.count = 1}};
+        .cluster_id = 1, .member = 2, .bootstrap_nonce = 3, .log_id = 4, .node_id = "n", .members = {.count = 1}};
     a.members.items[0] = (struct configured_member){.id = 2, .node_id = "n", .peer_urls = member_urls_of("h", 5)};
     struct raft_state b = a;
     b.term = 9;
@@ -263,7 +263,7 @@ static void an_identity_is_what_lasts(void **state)
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) others[i] = a;
     others[0].cluster_id++;
     others[1].member++;
-    others[2].founding_nonce++;
+    others[2].bootstrap_nonce++;
     others[3].log_id++;
     others[4].members.items[0].peer_urls.items[0].port++;
     others[5].members.items[0].peer_urls.items[0].host[0]++;
@@ -278,8 +278,8 @@ int main(void)
         cmocka_unit_test(state_is_laid_out_as_documented),
         cmocka_unit_test(a_state_from_before_0_4_is_rejected_by_its_release),
         cmocka_unit_test(state_comes_back),
-        cmocka_unit_test(a_damaged_slot_never_takes_back_a_vote),
-        cmocka_unit_test(senseless_payloads_are_damage),
+        cmocka_unit_test(a_corrupt_slot_never_takes_back_a_vote),
+        cmocka_unit_test(senseless_payloads_are_corruption),
         cmocka_unit_test(lives_of_strangers_go_first),
         cmocka_unit_test(log_metadata_come_back),
         cmocka_unit_test(an_identity_is_what_lasts),

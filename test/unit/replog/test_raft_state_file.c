@@ -77,7 +77,7 @@ static struct raft_state state_of(uint64_t number)
     struct raft_state state = {
         .cluster_id = number * 3,
         .member = 77,
-        .founding_nonce = number * 5,
+        .bootstrap_nonce = number * 5,
         .log_id = number * 7,
         .term = number,
         .vote = number * 11,
@@ -100,7 +100,7 @@ static void assert_state(const struct raft_state *state, uint64_t number)
     assert_int_equal(state->term, number);
     assert_int_equal(state->cluster_id, expected.cluster_id);
     assert_int_equal(state->member, expected.member);
-    assert_int_equal(state->founding_nonce, expected.founding_nonce);
+    assert_int_equal(state->bootstrap_nonce, expected.bootstrap_nonce);
     assert_int_equal(state->log_id, expected.log_id);
     assert_int_equal(state->vote, expected.vote);
     assert_int_equal(state->incarnation, expected.incarnation);
@@ -266,7 +266,7 @@ static void test_a_process_ends_and_then_the_power(void **unused)
 }
 
 /* One good slot is enough to continue. The next save repairs the damaged one, even if it is interrupted. */
-static void test_a_damaged_slot(void **unused)
+static void test_a_corrupt_slot(void **unused)
 {
     (void)unused;
     for (unsigned slot = 0; slot < SLOT_COUNT; slot++) {
@@ -307,13 +307,13 @@ static void test_what_cannot_be_loaded(void **unused)
     rig_flip(&rig, PATH, 30, 1);
     rig_flip(&rig, PATH, SLOT_BYTES + 30, 1);
     restart(false);
-    assert_int_equal(state_file_load(file, &state, text), ERR_DAMAGED);
+    assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, PATH));
 
     /* Zeros are damage as well, because the file never existed without a record. */
     uint8_t zeros[SLOT_BYTES * SLOT_COUNT] = {0};
     rig_write(&rig, PATH, 0, zeros, sizeof zeros);
-    assert_int_equal(state_file_load(file, &state, text), ERR_DAMAGED);
+    assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, PATH));
 
     uint8_t slot[SLOT_BYTES];
@@ -326,7 +326,7 @@ static void test_what_cannot_be_loaded(void **unused)
     slot_encode(LOGGER_LEVEL_INFO, RAFT_STATE_VERSION, 5, bytes_of("other", 5), slot);
     rig_write(&rig, PATH, 0, slot, sizeof slot);
     rig_write(&rig, PATH, SLOT_BYTES, slot, sizeof slot);
-    assert_int_equal(state_file_load(file, &state, text), ERR_DAMAGED);
+    assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     tear_down();
 }
 
@@ -348,7 +348,7 @@ static void test_what_cannot_be_read(void **unused)
     }
     rig_unreadable(&rig, PATH, SLOT_BYTES - 1, 2);
     restart(true);
-    assert_int_equal(state_file_load(file, &state, text), ERR_DAMAGED);
+    assert_int_equal(state_file_load(file, &state, text), ERR_CORRUPT_FILE);
     assert_non_null(strstr(text, PATH));
     assert_non_null(strstr(text, "Input/output error"));
     rig_readable(&rig);
@@ -434,7 +434,7 @@ int main(void)
         cmocka_unit_test(test_a_crash_at_every_operation),
         cmocka_unit_test(test_a_failure_at_every_operation),
         cmocka_unit_test(test_a_process_ends_and_then_the_power),
-        cmocka_unit_test(test_a_damaged_slot),
+        cmocka_unit_test(test_a_corrupt_slot),
         cmocka_unit_test(test_what_cannot_be_loaded),
         cmocka_unit_test(test_what_cannot_be_read),
         cmocka_unit_test(test_a_slot_is_repaired),

@@ -98,13 +98,13 @@ static void spoil_disk(struct run *run, const struct harness_member *member)
     const struct log_disk *disk = &member->disk;
     if (harness->options.count < 3) return;
     for (member_id id = 1; id <= harness->options.count; id++) {
-        if (harness->members[id].disk.recovering || harness->members[id].damaged) return;
+        if (harness->members[id].disk.recovering || harness->members[id].corrupt) return;
     }
     if (random_chance(&run->random, 400)) {
         harness_disk_wipe(harness, member->id);
     } else if (disk->last_index > disk->snapshot_index) {
         raft_index lost = random_between(&run->random, disk->snapshot_index + 1, disk->last_index);
-        harness_disk_damage(harness, member->id, lost, random_chance(&run->random, 600));
+        harness_disk_corruption(harness, member->id, lost, random_chance(&run->random, 600));
     }
 }
 

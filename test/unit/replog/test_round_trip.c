@@ -12,7 +12,7 @@ static void send(struct round_trip *trip, uint64_t read_round, time_ns at)
     round_trip_sent(trip, &heartbeat, at);
 }
 
-static void answer(struct round_trip *trip, uint64_t read_round, time_ns at)
+static void response(struct round_trip *trip, uint64_t read_round, time_ns at)
 {
     struct peer_message reply = {.type = PEER_APPEND_REPLY, .term = 1, .context = read_round};
     round_trip_answered(trip, &reply, at);
@@ -24,9 +24,9 @@ static void the_newest_heartbeat_counts(void **state)
     struct round_trip trip = {0};
     send(&trip, 0, 100);
     send(&trip, 0, 200);
-    answer(&trip, 0, 205);
+    response(&trip, 0, 205);
     assert_int_equal(trip.last, 5);
-    answer(&trip, 0, 300); /* answers no message */
+    response(&trip, 0, 300); /* answers no message */
     assert_int_equal(trip.last, 5);
 }
 
@@ -36,9 +36,9 @@ static void a_round_of_reads_is_waited_for(void **state)
     struct round_trip trip = {0};
     send(&trip, 1, 100);
     send(&trip, 1, 200);
-    answer(&trip, 0, 250);
+    response(&trip, 0, 250);
     assert_int_equal(trip.last, 0);
-    answer(&trip, 1, 400);
+    response(&trip, 1, 400);
     assert_int_equal(trip.last, 300);
 }
 
@@ -48,11 +48,11 @@ static void a_round_isn_t_new_again_after_a_commit(void **state)
     (void)state;
     struct round_trip trip = {0};
     send(&trip, 1, 100);
-    answer(&trip, 1, 102);
+    response(&trip, 1, 102);
     send(&trip, 0, 200); /* reports a commit */
     send(&trip, 1, 300);
     send(&trip, 1, 600);
-    answer(&trip, 1, 603);
+    response(&trip, 1, 603);
     assert_int_equal(trip.last, 3);
 }
 

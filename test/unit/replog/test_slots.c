@@ -12,7 +12,7 @@
 #define MAGIC 0x31323334u
 
 static uint8_t file[SLOT_COUNT * SLOT_BYTES];
-static char damage[SLOT_DAMAGE_BYTES];
+static char corruption[SLOT_CORRUPTION_BYTES];
 
 static void save(int slot, uint64_t generation, const char *payload)
 {
@@ -21,7 +21,7 @@ static void save(int slot, uint64_t generation, const char *payload)
 
 static enum error choose(struct slot_content *out)
 {
-    return slot_choose(MAGIC, 1, bytes_of(file, sizeof file), out, damage);
+    return slot_choose(MAGIC, 1, bytes_of(file, sizeof file), out, corruption);
 }
 
 static void expect(uint64_t generation, const char *payload, bool good_0, bool good_1)
@@ -33,7 +33,7 @@ static void expect(uint64_t generation, const char *payload, bool good_0, bool g
     assert_int_equal(content.version, 1);
     assert_int_equal(content.slot_good[0], good_0);
     assert_int_equal(content.slot_good[1], good_1);
-    assert_int_equal(damage[0] == '\0', good_0 && good_1);
+    assert_int_equal(corruption[0] == '\0', good_0 && good_1);
 }
 
 static void slot_is_laid_out_as_documented(void **state)
@@ -57,9 +57,9 @@ static void a_file_that_was_never_saved_is_no_file(void **state)
     struct slot_content content;
     memset(file, 0, sizeof file);
     assert_int_equal(choose(&content), ERR_NO_FILE);
-    assert_int_equal(slot_choose(MAGIC, 1, bytes_of(NULL, 0), &content, damage), ERR_NO_FILE);
-    assert_int_equal(slot_choose(MAGIC, 1, bytes_of(file, 100), &content, damage), ERR_NO_FILE);
-    assert_string_equal(damage, "");
+    assert_int_equal(slot_choose(MAGIC, 1, bytes_of(NULL, 0), &content, corruption), ERR_NO_FILE);
+    assert_int_equal(slot_choose(MAGIC, 1, bytes_of(file, 100), &content, corruption), ERR_NO_FILE);
+    assert_string_equal(corruption, "");
 }
 
 static void the_newer_of_two_good_slots_is_taken(void **state)
@@ -77,7 +77,7 @@ static void the_newer_of_two_good_slots_is_taken(void **state)
     expect(6, "six", true, false);
 }
 
-static void with_any_byte_of_one_slot_damaged_the_other_is_taken(void **state)
+static void with_any_byte_of_one_slot_corrupt_the_other_is_taken(void **state)
 {
     (void)state;
     struct random random;
@@ -88,12 +88,12 @@ static void with_any_byte_of_one_slot_damaged_the_other_is_taken(void **state)
         uint8_t flip = (uint8_t)(1u << random_below(&random, 8));
         file[at] ^= flip;
         expect(8, "same", at >= SLOT_BYTES, at < SLOT_BYTES);
-        assert_non_null(strstr(damage, at < SLOT_BYTES ? "slot 0 at offset 0 is" : "slot 1 at offset 8192 is"));
+        assert_non_null(strstr(corruption, at < SLOT_BYTES ? "slot 0 at offset 0 is" : "slot 1 at offset 8192 is"));
         file[at] ^= flip;
     }
 }
 
-static void with_both_slots_damaged_nothing_is_taken(void **state)
+static void with_both_slots_corrupt_nothing_is_taken(void **state)
 {
     (void)state;
     struct random random;
@@ -106,8 +106,8 @@ static void with_both_slots_damaged_nothing_is_taken(void **state)
         uint8_t flip = (uint8_t)(1u << random_below(&random, 8));
         file[at] ^= flip;
         file[other] ^= flip;
-        assert_int_equal(choose(&content), ERR_DAMAGED);
-        assert_string_equal(damage, "slot 0 at offset 0 is damaged; slot 1 at offset 8192 is damaged");
+        assert_int_equal(choose(&content), ERR_CORRUPT_FILE);
+        assert_string_equal(corruption, "slot 0 at offset 0 is damaged; slot 1 at offset 8192 is damaged");
         assert_true(content.payload.size == 0);
         file[at] ^= flip;
         file[other] ^= flip;
@@ -115,7 +115,7 @@ static void with_both_slots_damaged_nothing_is_taken(void **state)
     /* One slot is damaged, and the other one is empty. So there was a save. */
     file[50] ^= 1;
     memset(file + SLOT_BYTES, 0, SLOT_BYTES);
-    assert_int_equal(choose(&content), ERR_DAMAGED);
+    assert_int_equal(choose(&content), ERR_CORRUPT_FILE);
 }
 
 static void a_file_cut_short_has_the_slots_that_it_has(void **state)
@@ -125,27 +125,27 @@ static void a_file_cut_short_has_the_slots_that_it_has(void **state)
     save(1, 8, "same");
     struct slot_content content;
     for (size_t size = 1; size < sizeof file; size += 13) {
-        enum error error = slot_choose(MAGIC, 1, bytes_of(file, size), &content, damage);
-        assert_int_equal(error, size < SLOT_BYTES ? ERR_DAMAGED : ERR_OK);
-        assert_non_null(strstr(damage, "cut short"));
+        enum error error = slot_choose(MAGIC, 1, bytes_of(file, size), &content, corruption);
+        assert_int_equal(error, size < SLOT_BYTES ? ERR_CORRUPT_FILE : ERR_OK);
+        assert_non_null(strstr(corruption, "cut short"));
     }
 }
 
-static void another_kind_or_version_is_refused(void **state)
+static void another_kind_or_version_is_rejected(void **state)
 {
     (void)state;
     struct slot_content content;
     save(0, 8, "same");
     save(1, 8, "same");
-    assert_int_equal(slot_choose(MAGIC + 1, 1, bytes_of(file, sizeof file), &content, damage), ERR_DAMAGED);
-    assert_non_null(strstr(damage, "of another kind"));
+    assert_int_equal(slot_choose(MAGIC + 1, 1, bytes_of(file, sizeof file), &content, corruption), ERR_CORRUPT_FILE);
+    assert_non_null(strstr(corruption, "of another kind"));
     slot_encode(MAGIC, 2, 9, bytes_of_string("newer"), file);
     assert_int_equal(choose(&content), ERR_BAD_VERSION);
-    assert_non_null(strstr(damage, "version 2"));
-    assert_int_equal(slot_choose(MAGIC, 2, bytes_of(file, sizeof file), &content, damage), ERR_OK);
+    assert_non_null(strstr(corruption, "version 2"));
+    assert_int_equal(slot_choose(MAGIC, 2, bytes_of(file, sizeof file), &content, corruption), ERR_OK);
     assert_int_equal(content.version, 2);
-    assert_int_equal(slot_choose(MAGIC, 3, bytes_of(file, sizeof file), &content, damage), ERR_BAD_VERSION);
-    assert_non_null(strstr(damage, "version 2, this program reads 3"));
+    assert_int_equal(slot_choose(MAGIC, 3, bytes_of(file, sizeof file), &content, corruption), ERR_BAD_VERSION);
+    assert_non_null(strstr(corruption, "version 2, this program reads 3"));
     slot_encode(MAGIC, 0, 9, bytes_of_string("none"), file);
     expect(8, "same", false, true);
 }
@@ -175,10 +175,10 @@ int main(void)
         cmocka_unit_test(slot_is_laid_out_as_documented),
         cmocka_unit_test(a_file_that_was_never_saved_is_no_file),
         cmocka_unit_test(the_newer_of_two_good_slots_is_taken),
-        cmocka_unit_test(with_any_byte_of_one_slot_damaged_the_other_is_taken),
-        cmocka_unit_test(with_both_slots_damaged_nothing_is_taken),
+        cmocka_unit_test(with_any_byte_of_one_slot_corrupt_the_other_is_taken),
+        cmocka_unit_test(with_both_slots_corrupt_nothing_is_taken),
         cmocka_unit_test(a_file_cut_short_has_the_slots_that_it_has),
-        cmocka_unit_test(another_kind_or_version_is_refused),
+        cmocka_unit_test(another_kind_or_version_is_rejected),
         cmocka_unit_test(a_payload_may_fill_the_slot_and_its_size_may_not_lie),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

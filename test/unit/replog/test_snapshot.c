@@ -67,7 +67,7 @@ struct reading {
     size_t payload_bytes;
     uint32_t payload_crc;
     uint64_t offset;
-    char damage[256];
+    char corruption[256];
 };
 
 /* Reads the file in slices of random sizes up to slice_max. */
@@ -96,14 +96,14 @@ static struct reading read_all(struct bytes file, struct random *random, size_t 
     }
     reading.complete = snapshot_reader_complete(reader);
     reading.offset = snapshot_reader_offset(reader);
-    strcpy(reading.damage, snapshot_reader_damage(reader));
+    strcpy(reading.corruption, snapshot_reader_corruption(reader));
     if (reading.error != ERR_NOT_READY) {
         /* The error is permanent. */
         struct snapshot_chunk chunk;
         snapshot_reader_feed(reader, file);
         assert_int_equal(snapshot_reader_next(reader, &chunk), reading.error);
         assert_false(reading.complete);
-        assert_true(reading.damage[0] != '\0');
+        assert_true(reading.corruption[0] != '\0');
     }
     snapshot_reader_free(reader);
     return reading;
@@ -190,7 +190,7 @@ static void a_good_snapshot_is_read_in_any_slices(void **state)
         assert_true(reading.complete);
         assert_int_equal(reading.chunks, 6);
         assert_true(reading.offset == file.size);
-        assert_string_equal(reading.damage, "");
+        assert_string_equal(reading.corruption, "");
     }
 
     struct snapshot_reader *reader = snapshot_reader_new();
@@ -237,7 +237,7 @@ static void a_flip_anywhere_is_found(void **state)
             size_t in_chunk = bit / 8 - (size_t)reading.offset;
             assert_true(in_chunk >= 4 && in_chunk < 8);
         } else {
-            assert_int_equal(reading.error, ERR_DAMAGED);
+            assert_int_equal(reading.error, ERR_CORRUPT_FILE);
             assert_true(reading.offset <= bit / 8);
         }
         file.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
@@ -259,7 +259,7 @@ static void a_file_cut_anywhere_is_not_complete(void **state)
     /* A file with extra bytes at its end isn't valid either. */
     buffer_append_byte(&file, 0);
     struct reading reading = read_all(buffer_bytes(&file), &random, 100000);
-    assert_int_equal(reading.error, ERR_DAMAGED);
+    assert_int_equal(reading.error, ERR_CORRUPT_FILE);
     assert_true(reading.offset == file.size - 1);
     buffer_free(&file);
 }
@@ -289,7 +289,7 @@ static void chunks_that_are_swapped_lost_or_repeated_are_found(void **state)
                 struct reading reading = read_all(buffer_bytes(&changed), &random, 1000);
                 assert_false(reading.complete);
                 bool lost_end = copy == 2 && a == count - 1;
-                assert_int_equal(reading.error, lost_end ? ERR_NOT_READY : ERR_DAMAGED);
+                assert_int_equal(reading.error, lost_end ? ERR_NOT_READY : ERR_CORRUPT_FILE);
                 buffer_free(&changed);
             }
         }
@@ -297,7 +297,7 @@ static void chunks_that_are_swapped_lost_or_repeated_are_found(void **state)
     buffer_free(&file);
 }
 
-static void chunks_of_another_snapshot_are_refused(void **state)
+static void chunks_of_another_snapshot_are_rejected(void **state)
 {
     (void)state;
     struct buffer file = {0};
@@ -311,7 +311,7 @@ static void chunks_of_another_snapshot_are_refused(void **state)
     struct random random;
     random_seed(&random, 8);
     struct reading reading = read_all(buffer_bytes(&file), &random, 1000);
-    assert_int_equal(reading.error, ERR_DAMAGED);
+    assert_int_equal(reading.error, ERR_CORRUPT_FILE);
     assert_true(reading.offset == end);
     buffer_free(&file);
 }
@@ -323,7 +323,7 @@ static void put_crc(uint8_t *chunk, uint64_t check_id)
     put_u32(chunk, crc32c(crc32c(0, id, 8), chunk + 4, 12 + get_u32(chunk + 4)));
 }
 
-static void newer_versions_and_changed_types_are_refused(void **state)
+static void newer_versions_and_changed_types_are_rejected(void **state)
 {
     (void)state;
     struct random random;
@@ -334,7 +334,7 @@ static void newer_versions_and_changed_types_are_refused(void **state)
     assert_int_equal(read_all(buffer_bytes(&file), &random, 1000).error, ERR_BAD_VERSION);
     put_u32(file.data + 20, 0);
     put_crc(file.data, 0);
-    assert_int_equal(read_all(buffer_bytes(&file), &random, 1000).error, ERR_DAMAGED);
+    assert_int_equal(read_all(buffer_bytes(&file), &random, 1000).error, ERR_CORRUPT_FILE);
     buffer_free(&file);
 
     for (int type = 0; type < 256; type++) {
@@ -343,13 +343,13 @@ static void newer_versions_and_changed_types_are_refused(void **state)
         second[12] = (uint8_t)type;
         put_crc(second, 0x1122334455667788u);
         struct reading reading = read_all(buffer_bytes(&changed), &random, 1000);
-        enum error expected = type == SNAPSHOT_CHUNK_SESSIONS ? ERR_NOT_READY : ERR_DAMAGED;
+        enum error expected = type == SNAPSHOT_CHUNK_SESSIONS ? ERR_NOT_READY : ERR_CORRUPT_FILE;
         assert_int_equal(reading.error, expected);
         buffer_free(&changed);
     }
 }
 
-static void senseless_headers_are_damage(void **state)
+static void senseless_headers_are_corruption(void **state)
 {
     (void)state;
     static const struct {
@@ -376,7 +376,7 @@ static void senseless_headers_are_damage(void **state)
         memcpy(file.data + 16 + changes[i].offset, &changes[i].value, changes[i].bytes);
         put_crc(file.data, 0);
         struct reading reading = read_all(buffer_bytes(&file), &random, 1000);
-        assert_int_equal(reading.error, ERR_DAMAGED);
+        assert_int_equal(reading.error, ERR_CORRUPT_FILE);
         assert_int_equal(reading.chunks, 0);
         buffer_free(&file);
     }
@@ -386,12 +386,12 @@ static void senseless_headers_are_damage(void **state)
     for (uint32_t size = 0; size < whole; size++) {
         put_u32(file.data + 4, size);
         put_crc(file.data, 0);
-        assert_int_equal(read_all(buffer_bytes(&file), &random, 100000).error, ERR_DAMAGED);
+        assert_int_equal(read_all(buffer_bytes(&file), &random, 100000).error, ERR_CORRUPT_FILE);
     }
     buffer_free(&file);
 }
 
-static void a_length_beyond_the_limit_is_refused_at_once(void **state)
+static void a_length_beyond_the_limit_is_rejected_at_once(void **state)
 {
     (void)state;
     static const uint32_t sizes[] = {SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX + 1, UINT32_MAX};
@@ -401,8 +401,8 @@ static void a_length_beyond_the_limit_is_refused_at_once(void **state)
         struct snapshot_reader *reader = snapshot_reader_new();
         snapshot_reader_feed(reader, bytes_of(chunk, sizeof chunk));
         struct snapshot_chunk out;
-        assert_int_equal(snapshot_reader_next(reader, &out), ERR_DAMAGED);
-        assert_string_equal(snapshot_reader_damage(reader), "the chunk is too long");
+        assert_int_equal(snapshot_reader_next(reader, &out), ERR_CORRUPT_FILE);
+        assert_string_equal(snapshot_reader_corruption(reader), "the chunk is too long");
         snapshot_reader_free(reader);
     }
 }
@@ -453,21 +453,21 @@ static void metadata_come_back(void **state)
 {
     (void)state;
     static uint8_t file[SLOT_COUNT * SLOT_BYTES];
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     const struct snapshot_metadata metadata = {1, 2, 3, 4, 5};
     snapshot_metadata_encode(&metadata, 9, file);
     assert_memory_equal(file + 4, "CSMD", 4);
     for (uint64_t i = 0; i < 5; i++) assert_true(get_u64(file + SLOT_HEADER_BYTES + 8 * i) == i + 1);
     struct snapshot_metadata out;
     uint64_t generation;
-    assert_int_equal(snapshot_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage), ERR_OK);
+    assert_int_equal(snapshot_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption), ERR_OK);
     assert_memory_equal(&out, &metadata, sizeof out);
     assert_true(generation == 9);
     for (size_t size = 0; size < 60; size++) {
         uint8_t payload[60] = {0};
         slot_encode(SNAPSHOT_METADATA_MAGIC, SNAPSHOT_METADATA_VERSION, 1, bytes_of(payload, size), file);
-        assert_int_equal(snapshot_metadata_decode(bytes_of(file, sizeof file), &out, &generation, damage),
-                         size == 40 ? ERR_OK : ERR_DAMAGED);
+        assert_int_equal(snapshot_metadata_decode(bytes_of(file, sizeof file), &out, &generation, corruption),
+                         size == 40 ? ERR_OK : ERR_CORRUPT_FILE);
     }
 }
 
@@ -479,10 +479,10 @@ int main(void)
         cmocka_unit_test(a_flip_anywhere_is_found),
         cmocka_unit_test(a_file_cut_anywhere_is_not_complete),
         cmocka_unit_test(chunks_that_are_swapped_lost_or_repeated_are_found),
-        cmocka_unit_test(chunks_of_another_snapshot_are_refused),
-        cmocka_unit_test(newer_versions_and_changed_types_are_refused),
-        cmocka_unit_test(senseless_headers_are_damage),
-        cmocka_unit_test(a_length_beyond_the_limit_is_refused_at_once),
+        cmocka_unit_test(chunks_of_another_snapshot_are_rejected),
+        cmocka_unit_test(newer_versions_and_changed_types_are_rejected),
+        cmocka_unit_test(senseless_headers_are_corruption),
+        cmocka_unit_test(a_length_beyond_the_limit_is_rejected_at_once),
         cmocka_unit_test(the_longest_chunk_is_read),
         cmocka_unit_test(names_are_parsed_exactly),
         cmocka_unit_test(metadata_come_back),

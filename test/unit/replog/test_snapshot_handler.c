@@ -180,7 +180,7 @@ static void test_a_crash_at_every_operation(void **state)
 static void test_a_failure_at_every_operation(void **state)
 {
     (void)state;
-    unsigned failed_count = 0, refused_count = 0;
+    unsigned failed_count = 0, rejected_count = 0;
     bool failed = true;
     for (uint64_t at = 1; failed; at++) {
         node_init(&a, LEADER, at);
@@ -190,7 +190,7 @@ static void test_a_failure_at_every_operation(void **state)
         failed = a.rig.disk.counters.failures > 0;
         if (error != ERR_OK) {
             assert_int_equal(error, ERR_IO);
-            refused_count++;
+            rejected_count++;
         } else if (failed) {
             assert_int_equal(a.failed_count, 1);
             assert_non_null(strstr(a.text, DIRECTORY));
@@ -210,12 +210,12 @@ static void test_a_failure_at_every_operation(void **state)
         node_free(&a);
     }
     assert_true(failed_count > 15);
-    assert_true(refused_count > 0);
+    assert_true(rejected_count > 0);
 }
 
 /* ---- damage ---- */
 
-static void test_a_damaged_snapshot(void **state)
+static void test_a_corrupt_snapshot(void **state)
 {
     (void)state;
     static const uint64_t places[] = {0, 5, 20, 60, 400, 150 * KIB, 300 * KIB};
@@ -227,7 +227,7 @@ static void test_a_damaged_snapshot(void **state)
         snprintf(path, sizeof path, "%s", current_path(&a));
         rig_flip(&a.rig, path, i < ARRAY_COUNT(places) ? places[i] : size - 1, 0x20);
         node_restart(&a, true);
-        assert_int_equal(recover(&a), ERR_DAMAGED);
+        assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
         assert_non_null(strstr(a.text, path));
         assert_non_null(strstr(a.text, "offset"));
         assert_false(a.machine.loading);
@@ -237,7 +237,7 @@ static void test_a_damaged_snapshot(void **state)
         assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), 1);
         assert_true(rig_said(&a.rig, path));
         node_restart(&a, true);
-        assert_int_equal(recover(&a), ERR_DAMAGED);
+        assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
         /* The owner continues without it. The next snapshot gets its own number. */
         make(&a, 9, 1000);
         node_restart(&a, true);
@@ -284,7 +284,7 @@ static void test_a_snapshot_that_cannot_be_read(void **state)
         snprintf(path, sizeof path, "%s", current_path(&a));
         rig_unreadable(&a.rig, path, offset, 1);
         node_restart(&a, true);
-        assert_int_equal(recover(&a), ERR_DAMAGED);
+        assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
         assert_non_null(strstr(a.text, path));
         assert_non_null(strstr(a.text, "Input/output error"));
         char where[40];
@@ -308,11 +308,11 @@ static void test_a_short_snapshot(void **state)
     disk_close(&a.rig.disk.disk, file);
     sim_disk_sync_all(&a.rig.disk);
     node_restart(&a, true);
-    assert_int_equal(recover(&a), ERR_DAMAGED);
+    assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
     node_free(&a);
 }
 
-static void test_damaged_metadata(void **state)
+static void test_corrupt_metadata(void **state)
 {
     (void)state;
     start(&a, LEADER, 1);
@@ -350,13 +350,13 @@ static void test_damaged_metadata(void **state)
     rig_flip(&a.rig, DIRECTORY "/metadata", SLOT_BYTES + 30, 1);
     rig_remove(&a.rig, current_path(&a));
     node_restart(&a, true);
-    assert_int_equal(recover(&a), ERR_DAMAGED);
+    assert_int_equal(recover(&a), ERR_CORRUPT_FILE);
     assert_non_null(strstr(a.text, DIRECTORY "/metadata"));
     node_free(&a);
 }
 
 /* A snapshot that can't be read back as it was written is never used. */
-static void test_damage_found_by_reading_back(void **state)
+static void test_corruption_found_by_reading_back(void **state)
 {
     (void)state;
     start(&a, LEADER, 1);
@@ -382,7 +382,7 @@ static void test_damage_found_by_reading_back(void **state)
 
 /* A new snapshot of the same index replaces the damaged one. Until then, the damaged one isn't offered, and afterwards
    it is set aside. */
-static void test_a_damaged_snapshot_is_renewed(void **state)
+static void test_a_corrupt_snapshot_is_renewed(void **state)
 {
     (void)state;
     unsigned renewed = 0, missed = 0;
@@ -414,8 +414,8 @@ static void test_a_damaged_snapshot_is_renewed(void **state)
         node_restart(&a, true);
         enum error error = recover(&a);
         renewed += error == ERR_OK;
-        missed += error == ERR_DAMAGED;
-        assert_true(error == ERR_DAMAGED ? crashed : applied(&a) == 5);
+        missed += error == ERR_CORRUPT_FILE;
+        assert_true(error == ERR_CORRUPT_FILE ? crashed : applied(&a) == 5);
         node_free(&a);
     }
     assert_true(renewed > 3 && missed > 3);
@@ -426,18 +426,18 @@ static void test_a_damaged_snapshot_is_renewed(void **state)
 static void test_a_renewal_ends_transfers(void **state)
 {
     (void)state;
-    for (int damaged = 0; damaged <= 1; damaged++) {
+    for (int corrupt = 0; corrupt <= 1; corrupt++) {
         start(&a, LEADER, 1);
         make(&a, 5, MIB);
         snapshot_handler_send(a.handler, 2, 3);
         assert_true(rig_run_one(&a.rig));
-        snapshot_handler_mark_bad(a.handler, snapshot_handler_current(a.handler)->epoch, damaged == 1);
-        assert_int_equal(a.rejected_count, damaged);
+        snapshot_handler_mark_bad(a.handler, snapshot_handler_current(a.handler)->epoch, corrupt == 1);
+        assert_int_equal(a.rejected_count, corrupt);
         begin_make(&a, 6, MIB);
         rig_run(&a.rig);
         assert_int_equal(a.made_count, 2);
         assert_false(snapshot_handler_renewing(a.handler));
-        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), damaged);
+        assert_int_equal(rig_count(&a.rig, DIRECTORY, ".damaged-1"), corrupt);
         node_free(&a);
     }
 }
@@ -452,13 +452,13 @@ int main(void)
         cmocka_unit_test(test_no_room),
         cmocka_unit_test(test_a_crash_at_every_operation),
         cmocka_unit_test(test_a_failure_at_every_operation),
-        cmocka_unit_test(test_a_damaged_snapshot),
+        cmocka_unit_test(test_a_corrupt_snapshot),
         cmocka_unit_test(test_a_snapshot_that_is_read_wrongly_once),
         cmocka_unit_test(test_a_snapshot_that_cannot_be_read),
         cmocka_unit_test(test_a_short_snapshot),
-        cmocka_unit_test(test_damaged_metadata),
-        cmocka_unit_test(test_damage_found_by_reading_back),
-        cmocka_unit_test(test_a_damaged_snapshot_is_renewed),
+        cmocka_unit_test(test_corrupt_metadata),
+        cmocka_unit_test(test_corruption_found_by_reading_back),
+        cmocka_unit_test(test_a_corrupt_snapshot_is_renewed),
         cmocka_unit_test(test_a_renewal_ends_transfers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

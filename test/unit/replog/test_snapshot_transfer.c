@@ -391,7 +391,7 @@ static void test_what_the_receiver_answers(void **state)
 }
 
 /* Damage at any position is noticed when it arrives, and none of the data is kept. */
-static void test_damage_on_the_way(void **state)
+static void test_corruption_on_the_way(void **state)
 {
     (void)state;
     start_both(1);
@@ -407,7 +407,7 @@ static void test_damage_on_the_way(void **state)
             struct mail *mail = b.outbox;
             if (mail != NULL && !mail->message.rejected) free_mail(take_mail(&b));
         }
-        expect_reply(&b, 50, 0, true, ERR_DAMAGED);
+        expect_reply(&b, 50, 0, true, ERR_CORRUPT_FILE);
         assert_null(b.outbox);
         assert_int_equal(rig_count(&b.rig, DIRECTORY, ""), 0);
         data[place] ^= 4;
@@ -415,15 +415,15 @@ static void test_damage_on_the_way(void **state)
     /* A file that ends too early, one that continues after its end, and one that isn't the announced snapshot. */
     chunk(&b, 50, 0, size - 10, data, size - 10);
     rig_run(&b.rig);
-    expect_reply(&b, 50, 0, true, ERR_DAMAGED);
+    expect_reply(&b, 50, 0, true, ERR_CORRUPT_FILE);
     data = mem_realloc(data, size + 10);
     memset(data + size, 0, 10);
     chunk(&b, 50, 0, size + 10, data, size + 10);
     rig_run(&b.rig);
-    expect_reply(&b, 50, 0, true, ERR_DAMAGED);
+    expect_reply(&b, 50, 0, true, ERR_CORRUPT_FILE);
     chunk(&b, 51, 0, size, data, size);
     rig_run(&b.rig);
-    expect_reply(&b, 51, 0, true, ERR_DAMAGED);
+    expect_reply(&b, 51, 0, true, ERR_CORRUPT_FILE);
     assert_int_equal(b.received_count, 0);
     assert_int_equal(b.failed_count, 0);
     /* Then the correct file. */
@@ -437,7 +437,7 @@ static void test_damage_on_the_way(void **state)
 }
 
 /* The file is checked again when it is read back. */
-static void test_damage_found_by_reading_back(void **state)
+static void test_corruption_found_by_reading_back(void **state)
 {
     (void)state;
     start_both(1);
@@ -466,7 +466,7 @@ static void test_damage_found_by_reading_back(void **state)
 }
 
 /* A damaged file of the leader never reaches another member's state. */
-static void test_the_leaders_file_is_damaged(void **state)
+static void test_the_leaders_file_is_corrupt(void **state)
 {
     (void)state;
     start_both(1);
@@ -508,12 +508,12 @@ static void ask_again(void)
     assert_true(a.data_bytes_sent > before);
 }
 
-static void test_the_replog_refuses(void **state)
+static void test_the_replog_rejects(void **state)
 {
     (void)state;
     start_both(1);
     make(&a, 50, 600 * KIB);
-    static const enum error errors[] = {ERR_BAD_VERSION, ERR_WRONG_CLUSTER, ERR_DAMAGED, ERR_DAMAGED};
+    static const enum error errors[] = {ERR_BAD_VERSION, ERR_WRONG_CLUSTER, ERR_CORRUPT_FILE, ERR_CORRUPT_FILE};
     for (size_t i = 0; i < ARRAY_COUNT(errors); i++) {
         b.machine.load_error = errors[i];
         if (i == 1 || i == 2) {
@@ -760,10 +760,10 @@ int main(void)
         cmocka_unit_test(test_six_peers_at_once),
         cmocka_unit_test(test_resumes),
         cmocka_unit_test(test_what_the_receiver_answers),
-        cmocka_unit_test(test_damage_on_the_way),
-        cmocka_unit_test(test_damage_found_by_reading_back),
-        cmocka_unit_test(test_the_leaders_file_is_damaged),
-        cmocka_unit_test(test_the_replog_refuses),
+        cmocka_unit_test(test_corruption_on_the_way),
+        cmocka_unit_test(test_corruption_found_by_reading_back),
+        cmocka_unit_test(test_the_leaders_file_is_corrupt),
+        cmocka_unit_test(test_the_replog_rejects),
         cmocka_unit_test(test_no_room_at_the_receiver),
         cmocka_unit_test(test_a_newer_snapshot_while_sending),
         cmocka_unit_test(test_terms),

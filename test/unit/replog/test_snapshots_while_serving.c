@@ -73,7 +73,7 @@ static void test_the_state_at_its_index(void **state)
 }
 
 /* A file that was cut at any byte, or has a changed byte, is refused. The replica can then be freed. */
-static void test_a_bad_file_is_refused(void **state)
+static void test_a_bad_file_is_rejected(void **state)
 {
     (void)state;
     struct harness_options options = {.count = 1, .seed = 4};
@@ -281,7 +281,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_state_at_its_index),
-        cmocka_unit_test(test_a_bad_file_is_refused),
+        cmocka_unit_test(test_a_bad_file_is_rejected),
         cmocka_unit_test(test_a_follower_far_behind),
         cmocka_unit_test(test_wanted),
         cmocka_unit_test(test_wanted_in_vain),

@@ -32,8 +32,8 @@ struct member {
     struct member_config config;
     struct member_ports ports;
     struct raft_state state;
-    struct damage_counts damage;
-    struct bootstrap bootstrap;
+    struct corruption_counts corruption;
+    struct startup startup;
     struct replog *replog;
     char text[ERROR_TEXT_BYTES];
     unsigned written;
@@ -95,7 +95,7 @@ static const struct snapshot_handler_callbacks snapshot_handler_callbacks = {.fa
 static void open_files(void)
 {
     m.state = (struct raft_state){0};
-    m.bootstrap.state_file = state_file_new(STATE, &m.rig.disk.disk, &m.rig.queue, &m.rig.logger, &state_handler, NULL);
+    m.startup.state_file = state_file_new(STATE, &m.rig.disk.disk, &m.rig.queue, &m.rig.logger, &state_handler, NULL);
     struct log_manager_config log = {.directory = LOG,
                                      .fill_bytes = 1024 * 1024,
                                      .metadata_file = LOG_METADATA,
@@ -104,24 +104,24 @@ static void open_files(void)
                                      .disk = &m.rig.disk.disk,
                                      .queue = &m.rig.queue,
                                      .logger = &m.rig.logger};
-    m.bootstrap.log = log_manager_new(&log, &log_handler, NULL);
+    m.startup.log = log_manager_new(&log, &log_handler, NULL);
     struct snapshot_handler_config snapshots = {.directory = SNAPSHOTS,
                                                 .disk = &m.rig.disk.disk,
                                                 .queue = &m.rig.queue,
                                                 .logger = &m.rig.logger,
                                                 .self = &m.state.member};
-    m.bootstrap.snapshots = snapshot_handler_new(&snapshots, &snapshot_handler_callbacks, NULL);
+    m.startup.snapshots = snapshot_handler_new(&snapshots, &snapshot_handler_callbacks, NULL);
 }
 
 static void close_files(void)
 {
     replog_free(m.replog);
-    kv_free(m.bootstrap.machine);
-    m.bootstrap.machine = NULL;
+    kv_free(m.startup.machine);
+    m.startup.machine = NULL;
     m.replog = NULL;
-    snapshot_handler_free(m.bootstrap.snapshots);
-    log_manager_free(m.bootstrap.log);
-    state_file_free(m.bootstrap.state_file);
+    snapshot_handler_free(m.startup.snapshots);
+    log_manager_free(m.startup.log);
+    state_file_free(m.startup.state_file);
 }
 
 static void restart(void)
@@ -159,10 +159,10 @@ static void set_up(uint64_t seed, uint32_t member_count)
                                     .disk_queue = &m.rig.queue,
                                     .loop = &m.loop,
                                     .logger = &m.rig.logger};
-    m.bootstrap.config = &m.config;
-    m.bootstrap.members = &m.config.members;
-    m.bootstrap.ports = &m.ports;
-    m.bootstrap.damage = &m.damage;
+    m.startup.config = &m.config;
+    m.startup.members = &m.config.members;
+    m.startup.ports = &m.ports;
+    m.startup.corruption = &m.corruption;
     assert_int_equal(disk_make_directories(m.ports.disk, LOG), ERR_OK);
     assert_int_equal(disk_make_directories(m.ports.disk, SNAPSHOTS), ERR_OK);
     open_files();
@@ -184,7 +184,7 @@ static void write_entries(void)
         entry_seal(write.entries[i], i + 1, 6, chain);
         chain = entry_chain(write.entries[i]);
     }
-    log_manager_write(m.bootstrap.log, &write);
+    log_manager_write(m.startup.log, &write);
     mem_free(write.entries);
     rig_run(&m.rig);
     assert_int_equal(m.written, 1);
@@ -192,14 +192,14 @@ static void write_entries(void)
 
 static enum error load_state(void)
 {
-    return bootstrap_state(&m.bootstrap, &m.state, m.text);
+    return startup_recover_state(&m.startup, &m.state, m.text);
 }
 
 static void load_replog(void)
 {
-    m.bootstrap.functions = &kv_machine;
-    m.bootstrap.machine = kv_new(&(struct kv_config){.quota_bytes = 0}, &logger_none);
-    assert_int_equal(bootstrap_log(&m.bootstrap, &m.state, &m.replog, m.text), ERR_OK);
+    m.startup.functions = &kv_machine;
+    m.startup.machine = kv_new(&(struct kv_config){.quota_bytes = 0}, &logger_none);
+    assert_int_equal(startup_recover_log(&m.startup, &m.state, &m.replog, m.text), ERR_OK);
 }
 
 static struct replog_status status(void)
@@ -216,13 +216,13 @@ static struct raft_state begin(uint64_t seed, uint32_t member_count)
     assert_int_equal(load_state(), ERR_OK);
     assert_int_equal(m.state.cluster_id != 0, member_count == 1);
     if (member_count > 1) m.state.cluster_id = CLUSTER;
-    membership_note_founders(&m.config.members, &m.state);
-    assert_int_equal(state_file_save_now(m.bootstrap.state_file, &m.state, m.text), ERR_OK);
+    membership_note_initial_members(&m.config.members, &m.state);
+    assert_int_equal(state_file_save_now(m.startup.state_file, &m.state, m.text), ERR_OK);
     load_replog();
     assert_false(status().raft.recovering);
     m.state.term = 6;
     m.state.vote = 99;
-    assert_int_equal(state_file_save_now(m.bootstrap.state_file, &m.state, m.text), ERR_OK);
+    assert_int_equal(state_file_save_now(m.startup.state_file, &m.state, m.text), ERR_OK);
     write_entries();
     struct raft_state kept = m.state;
     sim_disk_sync_all(&m.rig.disk);
@@ -268,11 +268,11 @@ static void test_a_first_start_and_a_second(void **unused)
     assert_int_equal(load_state(), ERR_OK);
     struct raft_state first = m.state;
     assert_int_equal(first.cluster_id, 0);
-    assert_true(first.founding_nonce != 0 && first.log_id != 0);
+    assert_true(first.bootstrap_nonce != 0 && first.log_id != 0);
     assert_false(first.recovering);
     restart();
     assert_int_equal(load_state(), ERR_OK);
-    assert_true(m.state.founding_nonce == first.founding_nonce);
+    assert_true(m.state.bootstrap_nonce == first.bootstrap_nonce);
     assert_true(m.state.incarnation > first.incarnation);
     tear_down();
 }
@@ -301,7 +301,7 @@ static void test_a_promise_ends_with_its_term(void **unused)
             assert_int_equal(m.state.term, 6);
             m.state.no_vote_before_term = promised;
             m.state.recovering = recovering;
-            assert_int_equal(state_file_save_now(m.bootstrap.state_file, &m.state, m.text), ERR_OK);
+            assert_int_equal(state_file_save_now(m.startup.state_file, &m.state, m.text), ERR_OK);
             restart();
             assert_int_equal(load_state(), ERR_OK);
             assert_int_equal(m.state.no_vote_before_term, promised > 6 || recovering ? promised : 0);
@@ -421,7 +421,7 @@ static void test_a_copy_of_running_files_catches_up(void **unused)
         begin(5, 3);
         assert_int_equal(load_state(), ERR_OK); /* records the file's identity */
         m.state.stopped = stopped == 1;
-        assert_int_equal(state_file_save_now(m.bootstrap.state_file, &m.state, m.text), ERR_OK);
+        assert_int_equal(state_file_save_now(m.startup.state_file, &m.state, m.text), ERR_OK);
         uint8_t content[SLOT_COUNT * SLOT_BYTES];
         rig_read(&m.rig, STATE, 0, content, sizeof content);
         restart();
@@ -472,7 +472,7 @@ static void test_alone_no_more(void **unused)
         *added = m.state.members.items[0];
         added->id += i;
     }
-    log_manager_save_identity(m.bootstrap.log);
+    log_manager_save_identity(m.startup.log);
     rig_run(&m.rig);
     restart();
     lose(STATE, LOSS_FLIPPED);
@@ -483,10 +483,10 @@ static void test_alone_no_more(void **unused)
 }
 
 /* Without the metadata, the log's cluster is unknown. */
-static void assert_no_founder(void)
+static void assert_no_initial_member(void)
 {
     assert_int_equal(m.state.cluster_id, 0);
-    assert_int_equal(m.state.founding_nonce, 0);
+    assert_int_equal(m.state.bootstrap_nonce, 0);
     assert_true(m.state.recovering);
     assert_int_equal(m.state.no_vote_before_term, 1);
     assert_true(m.state.log_id != 0);
@@ -508,15 +508,15 @@ static void test_both_are_lost(void **unused)
             if (!crashed) assert_int_equal(error, ERR_OK);
             restart();
             assert_int_equal(load_state(), ERR_OK);
-            assert_no_founder();
+            assert_no_initial_member();
             assert_true(m.state.log_id != before.log_id);
             restart();
             assert_int_equal(load_state(), ERR_OK);
-            assert_no_founder();
+            assert_no_initial_member();
             /* The member has found its cluster. The old log is of no use to the member, but isn't deleted. */
             rig_readable(&m.rig);
             m.state.cluster_id = CLUSTER;
-            membership_note_founders(&m.config.members, &m.state);
+            membership_note_initial_members(&m.config.members, &m.state);
             load_replog();
             assert_int_equal(status().raft.last_index, 0);
             assert_true(status().raft.recovering);
@@ -534,7 +534,7 @@ static void test_both_are_lost_and_there_is_nobody_else(void **unused)
         lose(STATE, loss == LOSS_UNREADABLE ? LOSS_ZEROED : loss);
         lose(LOG_METADATA, loss);
         uint64_t operations = m.rig.disk.counters.operations;
-        assert_int_equal(load_state(), ERR_DAMAGED);
+        assert_int_equal(load_state(), ERR_CORRUPT_FILE);
         assert_int_equal(m.rig.disk.counters.operations, operations); /* no file was touched */
         assert_non_null(strstr(m.text, STATE));
         assert_non_null(strstr(m.text, LOG_METADATA));
@@ -563,7 +563,7 @@ static void test_who_was_alone_is_to_be_one_of_three(void **unused)
     m.config.members.count = 3;
     assert_int_equal(load_state(), ERR_OK); /* etcd's --initial-cluster has no effect on a node with data */
     restart();
-    m.config.names_founders = true;
+    m.config.names_initial_members = true;
     assert_int_equal(load_state(), ERR_CONFIG);
     assert_non_null(strstr(m.text, "names 3 members"));
     restart();
@@ -638,7 +638,7 @@ static void test_the_operator_forces_it(void **unused)
 }
 
 /* The member may also vote although its log is damaged, and doesn't remember the damage at the next start. */
-static void test_the_operator_forces_a_damaged_log(void **unused)
+static void test_the_operator_forces_a_corrupt_log(void **unused)
 {
     (void)unused;
     begin(2, 3);
@@ -679,7 +679,7 @@ int main(void)
         cmocka_unit_test(test_a_new_name),
         cmocka_unit_test(test_the_name_of_another_node),
         cmocka_unit_test(test_the_operator_forces_it),
-        cmocka_unit_test(test_the_operator_forces_a_damaged_log),
+        cmocka_unit_test(test_the_operator_forces_a_corrupt_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

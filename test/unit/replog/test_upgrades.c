@@ -17,7 +17,7 @@ static struct harness *begin(time_ns upgrade_wait)
     struct harness_options options = {.count = 3, .seed = 31};
     struct harness *harness = harness_new(&options);
     for (member_id id = 1; id <= options.count; id++) {
-        harness->members[id].founders.release = OLD;
+        harness->members[id].initial_members.release = OLD;
         harness->members[id].config.release = NEW;
         harness->members[id].config.upgrade_wait = upgrade_wait;
     }

@@ -194,7 +194,7 @@ static void set_full(struct harness *harness, member_id id, bool full)
 }
 
 /* A refusal after the timeout gives no second result. */
-static void test_refusal_after_timeout(void **state)
+static void test_rejection_after_timeout(void **state)
 {
     (void)state;
     struct harness *harness = new_harness(3);
@@ -326,25 +326,25 @@ static void test_too_many(void **state)
     for (member_id id = 1; id <= 3; id++) {
         uint64_t numbers[5];
         for (int i = 0; i < 5; i++) numbers[i] = harness_put(harness, id, (uint32_t)i);
-        uint64_t refused = harness_put(harness, id, 9);
+        uint64_t rejected = harness_put(harness, id, 9);
         harness_flush(harness, id);
-        requests_assert_done(harness, refused, ERR_OVERLOADED);
+        requests_assert_done(harness, rejected, ERR_OVERLOADED);
         assert_int_equal(harness->members[id].status.proposals_pending, 5);
         harness_stabilize(harness);
         for (int i = 0; i < 5; i++) requests_assert_done(harness, numbers[i], ERR_OK);
         uint64_t after = harness_put(harness, id, 9);
         harness_stabilize(harness);
         requests_assert_done(harness, after, ERR_OK);
-        assert_false(requests_is_applied(harness, refused));
+        assert_false(requests_is_applied(harness, rejected));
     }
     requests_end(harness);
 }
 
 /* Makes 10 requests for the owner. Returns how many of them were refused. */
-static int count_refused(struct harness *harness, member_id id, uint64_t (*ask)(struct harness *, member_id, uint32_t),
-                         uint64_t owner)
+static int count_rejected(struct harness *harness, member_id id, uint64_t (*ask)(struct harness *, member_id, uint32_t),
+                          uint64_t owner)
 {
-    int refused = 0;
+    int rejected = 0;
     uint64_t numbers[10];
     harness->owner = owner;
     for (int i = 0; i < 10; i++) numbers[i] = ask(harness, id, 1);
@@ -352,9 +352,9 @@ static int count_refused(struct harness *harness, member_id id, uint64_t (*ask)(
     for (int i = 0; i < 10; i++) {
         if (!requests_done(harness, numbers[i])) continue;
         requests_assert_done(harness, numbers[i], ERR_OVERLOADED);
-        refused++;
+        rejected++;
     }
-    return refused;
+    return rejected;
 }
 
 static uint64_t renew(struct harness *harness, member_id id, uint32_t key)
@@ -373,12 +373,12 @@ static void test_a_greedy_owner(void **state)
     harness_stabilize(harness);
     for (int round = 0; round < 3; round++) {
         for (member_id id = 1; id <= 3; id++) {
-            assert_int_equal(count_refused(harness, id, harness_put, 5), 4);
-            assert_int_equal(count_refused(harness, id, harness_put, 6), 7);
-            assert_int_equal(count_refused(harness, id, harness_read, 5), 4);
-            assert_int_equal(count_refused(harness, id, harness_read, 6), 7);
-            assert_int_equal(count_refused(harness, id, renew, 5), 4);
-            assert_int_equal(count_refused(harness, id, renew, 6), 7);
+            assert_int_equal(count_rejected(harness, id, harness_put, 5), 4);
+            assert_int_equal(count_rejected(harness, id, harness_put, 6), 7);
+            assert_int_equal(count_rejected(harness, id, harness_read, 5), 4);
+            assert_int_equal(count_rejected(harness, id, harness_read, 6), 7);
+            assert_int_equal(count_rejected(harness, id, renew, 5), 4);
+            assert_int_equal(count_rejected(harness, id, renew, 6), 7);
         }
         harness_stabilize(harness);
     }
@@ -394,13 +394,13 @@ static void test_expensive_commands(void **state)
     member_id leader = harness_elect(harness);
     for (int round = 0; round < 3; round++) {
         harness->work = KV_APPLY_LOOKS_MAX;
-        assert_int_equal(count_refused(harness, leader, harness_put, 5), 8);
+        assert_int_equal(count_rejected(harness, leader, harness_put, 5), 8);
         harness->work = KV_APPLY_LOOKS_MAX * REPLOG_QUEUE_TURNS;
-        assert_int_equal(count_refused(harness, leader, harness_put, 6), 9);
+        assert_int_equal(count_rejected(harness, leader, harness_put, 6), 9);
         harness->work = 0;
-        assert_int_equal(count_refused(harness, leader, harness_put, 7), 9);
+        assert_int_equal(count_rejected(harness, leader, harness_put, 7), 9);
         harness_stabilize(harness);
-        assert_int_equal(count_refused(harness, leader, harness_put, 7), 0);
+        assert_int_equal(count_rejected(harness, leader, harness_put, 7), 0);
         harness_stabilize(harness);
     }
     requests_end(harness);
@@ -440,15 +440,15 @@ static void test_too_much_unapplied(void **state)
         requests_deliver_first(harness, PEER_FORWARD, follower, leader);
     }
     harness_stabilize(harness);
-    int refused = 0;
+    int rejected = 0;
     for (int i = 0; i < 4; i++) {
         assert_true(requests_done(harness, numbers[i]));
         if (harness_request(harness, numbers[i])->error == ERR_OVERLOADED)
-            refused++;
+            rejected++;
         else
             requests_assert_done(harness, numbers[i], ERR_OK);
     }
-    assert_in_range(refused, 2, 3);
+    assert_in_range(rejected, 2, 3);
     requests_end(harness);
 }
 
@@ -696,7 +696,7 @@ int main(void)
         cmocka_unit_test(test_follower_needs_no_heartbeat),
         cmocka_unit_test(test_results_say_what_happened),
         cmocka_unit_test(test_forward_times_out_and_happens_later),
-        cmocka_unit_test(test_refusal_after_timeout),
+        cmocka_unit_test(test_rejection_after_timeout),
         cmocka_unit_test(test_cut_off_leader),
         cmocka_unit_test(test_committed_by_the_next_leader),
         cmocka_unit_test(test_answered_by_a_deposed_leader),

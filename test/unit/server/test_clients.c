@@ -304,8 +304,8 @@ static void test_before_there_is_a_replog(void **state)
     rig.fixture.api.kv = kv;
     clients_serve(rig.clients);
     rig_settle(&rig);
-    const char *answers = socket_take(get);
-    assert_non_null(strstr(strstr(answers, "404") + 3, "404"));
+    const char *responses = socket_take(get);
+    assert_non_null(strstr(strstr(responses, "404") + 3, "404"));
     assert_true(grpc->received_bytes > 0);
 }
 
@@ -640,8 +640,8 @@ static void test_busy_connections_stay(void **state)
         }
     }
     rig_settle(&rig);
-    struct client_socket *refused = rig_connect(&rig);
-    assert_true(refused->reset);
+    struct client_socket *rejected = rig_connect(&rig);
+    assert_true(rejected->reset);
     for (uint32_t i = 0; i < 4; i++) assert_true(rig.sockets[i].open);
 }
 
@@ -758,16 +758,16 @@ static void test_a_big_lease(void **state)
         protobuf_append_number(&message, 2, 1);
         call(greedy, 2 * i + 1, "/etcdserverpb.Lease/LeaseTimeToLive", &message, true);
     }
-    unsigned turns = 0, answers = 0;
+    unsigned turns = 0, responses = 0;
     for (bool more = true; more; turns++) {
         if (turns % 3 == 0) socket_say_text(polite, "GET /v1/data/k00007 HTTP/1.1\r\nHost: h\r\n\r\n");
         uint64_t begun = work_done();
         more = rig_one_turn(&rig);
         assert_true(work_done() - begun < 2 * TURN_WORK_MAX);
-        if (turns % 3 == 2) answers += strstr(socket_take(polite), "\"v\":\"v\"") != NULL;
+        if (turns % 3 == 2) responses += strstr(socket_take(polite), "\"v\":\"v\"") != NULL;
     }
     assert_true(turns > 5);
-    assert_int_equal(answers, turns / 3);
+    assert_int_equal(responses, turns / 3);
     assert_true(greedy->received_bytes > LEASE_QUESTIONS * LEASE_KEYS * 8);
 }
 

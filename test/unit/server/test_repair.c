@@ -188,9 +188,9 @@ static void flip(unsigned number, const char *path, uint64_t offset)
 {
     uint8_t sector[SIM_SECTOR_BYTES];
     struct sim_disk *disk = &node(number)->disk;
-    assert_true(sim_damage_read(disk, path, offset / SIM_SECTOR_BYTES, sector));
+    assert_true(sim_corruption_read(disk, path, offset / SIM_SECTOR_BYTES, sector));
     sector[offset % SIM_SECTOR_BYTES] ^= 0x10;
-    sim_damage_write(disk, path, offset / SIM_SECTOR_BYTES, sector, false);
+    sim_corruption_write(disk, path, offset / SIM_SECTOR_BYTES, sector, false);
 }
 
 static void flip_both_slots(unsigned number, const char *path)
@@ -246,9 +246,9 @@ static const char *oldest_segment(unsigned number)
     uint8_t slots[SLOT_COUNT * SLOT_BYTES];
     struct log_metadata metadata;
     uint64_t generation;
-    char damage[SLOT_DAMAGE_BYTES];
+    char corruption[SLOT_CORRUPTION_BYTES];
     size_t size = sim_disk_read_durable(&node(number)->disk, "/data/log/metadata", 0, slots, sizeof slots);
-    assert_int_equal(log_metadata_decode(bytes_of(slots, size), &metadata, &generation, damage), ERR_OK);
+    assert_int_equal(log_metadata_decode(bytes_of(slots, size), &metadata, &generation, corruption), ERR_OK);
     for (unsigned i = 0;; i++) {
         const char *path = find_file(number, LOG, ".seg", i);
         struct log_file file;
@@ -273,7 +273,7 @@ enum place {
     MIDDLE_SEGMENT_UNREADABLE,
 };
 
-static void damage(unsigned number, enum place place)
+static void corruption(unsigned number, enum place place)
 {
     struct sim_disk *disk = &node(number)->disk;
     const char *path;
@@ -301,20 +301,20 @@ static void damage(unsigned number, enum place place)
         break;
     case SNAPSHOT_END:
         path = find_file(number, SNAPSHOTS, ".snap", 0);
-        flip(number, path, (sim_damage_sectors(disk, path) - 2) * SIM_SECTOR_BYTES);
+        flip(number, path, (sim_corruption_sectors(disk, path) - 2) * SIM_SECTOR_BYTES);
         break;
     case SNAPSHOT_UNREADABLE:
-        sim_damage_make_unreadable(disk, find_file(number, SNAPSHOTS, ".snap", 0), 100);
+        sim_corruption_make_unreadable(disk, find_file(number, SNAPSHOTS, ".snap", 0), 100);
         break;
     case SEGMENT_UNREADABLE:
-        sim_damage_make_unreadable(disk, oldest_segment(number), 10);
+        sim_corruption_make_unreadable(disk, oldest_segment(number), 10);
         break;
     case MIDDLE_SEGMENT:
         flip(number, find_file(number, LOG, ".seg", 5), LOG_SEGMENT_HEADER_BYTES + 60);
         break;
     case MIDDLE_SEGMENT_UNREADABLE:
-        sim_damage_make_unreadable(disk, find_file(number, LOG, ".seg", 5),
-                                   LOG_SEGMENT_HEADER_BYTES / SIM_SECTOR_BYTES);
+        sim_corruption_make_unreadable(disk, find_file(number, LOG, ".seg", 5),
+                                       LOG_SEGMENT_HEADER_BYTES / SIM_SECTOR_BYTES);
         break;
     default:
         fail();
@@ -337,7 +337,7 @@ static void test_found_by_the_scrub(void **state)
             assert_true(said("snapshot counts") >= 3);
             assert_int_equal(said("damage is repaired"), 0);
             unsigned number = variant & 1 ? leader() : (leader() + 1) % 3;
-            damage(number, place);
+            corruption(number, place);
             if (variant & 2) write_more(150);
             run_for(4 * TIME_NS_PER_S);
             /* With concurrent writes, the damaged data may be overwritten or removed before it is read. */
@@ -368,7 +368,7 @@ static void test_found_by_the_scrub_alone(void **state)
         begin(place, 1, TIME_NS_PER_S);
         write_more(600);
         run_for(2 * TIME_NS_PER_S);
-        damage(0, place);
+        corruption(0, place);
         run_for(4 * TIME_NS_PER_S);
         assert_int_equal(said("damage is repaired"), 1);
         take_down(0);
@@ -391,8 +391,8 @@ static void test_a_crash_while_it_is_repaired(void **state)
             write_more(600);
             run_for(2 * TIME_NS_PER_S);
             unsigned number = at % 2 ? leader() : (leader() + 1) % 3;
-            damage(number, place);
-            sim_checker_damaged(&scene->cluster.checker, number, 1, true);
+            corruption(number, place);
+            sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
             node(number)->disk.crash_at = node(number)->disk.counters.operations + at;
             run_for(4 * TIME_NS_PER_S);
             write_more(100);
@@ -419,7 +419,7 @@ static void test_found_by_a_follower_that_lags(void **state)
         write_more(600);
         run_for(2 * TIME_NS_PER_S); /* a snapshot in progress would replace the corrupt one */
         if (!snapshot) assert_int_equal(said("snapshot counts"), 0);
-        damage(leader(), places[i]);
+        corruption(leader(), places[i]);
         sim_cluster_start(&scene->cluster, behind);
         run_for(10 * TIME_NS_PER_S);
         assert_int_equal(said("damage is repaired"), 1);
@@ -441,10 +441,10 @@ static void lose(unsigned number, const char *path, enum loss loss)
         sim_disk_sync_all(disk);
     }
     if (loss == LOSS_UNREADABLE) {
-        sim_damage_make_unreadable(disk, path, 0);
-        sim_damage_make_unreadable(disk, path, SLOT_BYTES / SIM_SECTOR_BYTES);
+        sim_corruption_make_unreadable(disk, path, 0);
+        sim_corruption_make_unreadable(disk, path, SLOT_BYTES / SIM_SECTOR_BYTES);
     }
-    sim_checker_damaged(&scene->cluster.checker, number, 1, true);
+    sim_checker_corrupt(&scene->cluster.checker, number, 1, true);
 }
 
 static void test_a_lost_raft_state(void **state)
@@ -548,7 +548,7 @@ static void test_all_lost_their_identities(void **state)
         for (unsigned i = 0; i < 3; i++) {
             if (wiped && i == 2) {
                 sim_disk_wipe(&node(i)->disk);
-                sim_checker_damaged(&scene->cluster.checker, i, 1, true);
+                sim_checker_corrupt(&scene->cluster.checker, i, 1, true);
                 continue;
             }
             lose(i, STATE, LOSS_FLIPPED);

@@ -40,7 +40,7 @@ static void manage(unsigned node, const char *user, const char *path, const char
     if (user != NULL) sim_asker_set_user(script.asker, user, "secret");
     sim_script_post(&script, path, body);
     if (sim_script_await(&script) != 200) {
-        fail_msg("%s: %d %s", path, script.status, (const char *)script.answer.data);
+        fail_msg("%s: %d %s", path, script.status, (const char *)script.response.data);
     }
 }
 
@@ -63,7 +63,7 @@ static int ask_late(unsigned late, const char *user, const char *change, const c
 
 static bool answer_contains(const char *text)
 {
-    return script.answer.size > 0 && strstr((const char *)script.answer.data, text) != NULL;
+    return script.response.size > 0 && strstr((const char *)script.response.data, text) != NULL;
 }
 
 struct request {
@@ -125,11 +125,11 @@ static void a_stranger_gets_nothing_after_authentication_was_switched_on(void **
         write_body(request, late, body);
         int status = ask_late(late, NULL, "/v3/auth/enable", "{}", request->path, body);
         /* A leader that was cut off has given up by now. */
-        bool is_refused = answer_contains("user name is empty") || answer_contains("\"no_user\"") ||
-                          answer_contains("etcdserver: not leader");
-        if (status == 200 || !is_refused) {
+        bool is_rejected = answer_contains("user name is empty") || answer_contains("\"no_user\"") ||
+                           answer_contains("etcdserver: not leader");
+        if (status == 200 || !is_rejected) {
             fail_msg("%s at a late %s: %d %s", request->path, late == leader ? "leader" : "follower", status,
-                     (const char *)script.answer.data);
+                     (const char *)script.response.data);
         }
         manage((late + 1) % NODES, "root", "/v3/auth/disable", "{}");
         assert_true(sim_script_settle(&script, true, 10 * TIME_NS_PER_S));
@@ -147,7 +147,7 @@ static bool is_for_root(const struct request *request)
 
 /* An administrator has used the member before, so the member knows the password, but not the latest change of the
    role. */
-static void an_administrator_has_the_rights_of_now(void **state)
+static void an_administrator_has_the_permissions_of_now(void **state)
 {
     (void)state;
     static const char grant[] = "{\"user\":\"ann\",\"role\":\"root\"}";
@@ -168,12 +168,12 @@ static void an_administrator_has_the_rights_of_now(void **state)
         manage(late, "ann", "/v3/auth/user/list", "{}");
         int status = ask_late(late, "ann", "/v3/auth/user/revoke", revoke, request->path, body);
         if (status == 200 || !answer_contains("permission")) {
-            fail_msg("%s after a revoke: %d %s", request->path, status, (const char *)script.answer.data);
+            fail_msg("%s after a revoke: %d %s", request->path, status, (const char *)script.response.data);
         }
         assert_true(sim_script_settle(&script, true, 10 * TIME_NS_PER_S));
         ask_late(late, "ann", "/v3/auth/user/grant", grant, request->path, body);
         if (answer_contains("permission")) {
-            fail_msg("%s after a grant: %s", request->path, (const char *)script.answer.data);
+            fail_msg("%s after a grant: %s", request->path, (const char *)script.response.data);
         }
         manage((late + 1) % NODES, "root", "/v3/auth/user/revoke", revoke);
     }
@@ -184,7 +184,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_stranger_gets_nothing_after_authentication_was_switched_on),
-        cmocka_unit_test(an_administrator_has_the_rights_of_now),
+        cmocka_unit_test(an_administrator_has_the_permissions_of_now),
     };
     return cmocka_run_group_tests_name("rights", tests, NULL, NULL);
 }

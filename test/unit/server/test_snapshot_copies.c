@@ -135,7 +135,7 @@ static void test_stays_until_the_last_reader_closes(void **state)
 }
 
 /* For any damaged byte, the copy ends with an error before the SHA-256, so nobody mistakes it for a good copy. */
-static void test_damage_is_found(void **state)
+static void test_corruption_is_found(void **state)
 {
     (void)state;
     static const struct {
@@ -150,7 +150,7 @@ static void test_damage_is_found(void **state)
         struct reading reading;
         assert_int_equal(open_copy(&reading), ERR_OK);
         read_all(&reading);
-        assert_int_equal(reading.error, ERR_DAMAGED);
+        assert_int_equal(reading.error, ERR_CORRUPT_FILE);
         assert_int_equal(node.suspect_count, 1);
         assert_true(rig_said(&node.rig, "snapshot can't be read for a client"));
         close_copy(&reading);
@@ -190,7 +190,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_whole_copies),
         cmocka_unit_test(test_stays_until_the_last_reader_closes),
-        cmocka_unit_test(test_damage_is_found),
+        cmocka_unit_test(test_corruption_is_found),
         cmocka_unit_test(test_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -38,7 +38,7 @@ static void happen(struct sim_operation *operation, struct client_state *client,
     key->value = operation->value;
 }
 
-static void answer(const struct history_maker *maker, struct sim_history *history, struct client_state *client)
+static void response(const struct history_maker *maker, struct sim_history *history, struct client_state *client)
 {
     struct sim_operation *operation = sim_history_answer(history, client->operation, SIM_DONE, 0);
     if (operation->kind == SIM_GET) {
@@ -156,8 +156,8 @@ void history_make(const struct history_maker *maker, struct random *random, stru
             continue;
         }
         struct sim_operation *operation = &out->operations[client->operation];
-        bool refuse = !client->happened && random_chance(random, maker->refused_per_mille);
-        if (!client->happened && !refuse) {
+        bool reject = !client->happened && random_chance(random, maker->rejected_per_mille);
+        if (!client->happened && !reject) {
             struct key_state *key = &keys[operation->key];
             bool mistake = in_execution && changes++ == mistake_at;
             struct key_state stale = *key;
@@ -170,8 +170,8 @@ void history_make(const struct history_maker *maker, struct random *random, stru
         if (!client->happened) {
             sim_history_answer(out, client->operation, SIM_NOTHING_DONE, now);
         } else if (!random_chance(random, maker->unknown_per_mille)) {
-            answer(maker, out, client);
-            out->operations[client->operation].answered_time = now;
+            response(maker, out, client);
+            out->operations[client->operation].responded_time = now;
         } else if (maker->order_known && operation->kind != SIM_GET) {
             if (operation->kind == SIM_PUT || client->existed) operation->revision = client->revision;
         }

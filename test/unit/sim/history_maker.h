@@ -18,7 +18,7 @@
 struct history_maker {
     unsigned keys, clients, operations;
     unsigned unknown_per_mille; /* answers that are lost */
-    unsigned refused_per_mille;
+    unsigned rejected_per_mille;
     bool tells;       /* gets return the mod revision, the create revision and the version */
     bool order_known; /* the revision of every completed write is known */
     bool mistake;

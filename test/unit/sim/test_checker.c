@@ -366,7 +366,7 @@ static void test_committed_is_durable_on_a_majority(void **state)
     /* A recovering node doesn't count. */
     begin();
     append(1, 1, 2, 1);
-    sim_checker_damaged(&f.checker, 2, 1, false);
+    sim_checker_corrupt(&f.checker, 2, 1, false);
     raft_of(3)->recovering = true;
     restart(3);
     append(3, 1, 2, 1);
@@ -427,7 +427,7 @@ static void test_restarts_keep_what_was_durable(void **state)
     assert_found("node-2 is recovering after a crash");
 }
 
-static void test_damage_excuses_what_it_can_have_taken(void **state)
+static void test_corruption_excuses_what_it_can_have_taken(void **state)
 {
     (void)state;
     for (unsigned variant = 0; variant < 4; variant++) {
@@ -435,7 +435,7 @@ static void test_damage_excuses_what_it_can_have_taken(void **state)
         append_all(1, 1, 1);
         append_all(2, 1, 2);
         append_all(3, 1, 3);
-        sim_checker_damaged(&f.checker, 1, variant == 1 ? 3 : 2, false);
+        sim_checker_corrupt(&f.checker, 1, variant == 1 ? 3 : 2, false);
         raft_of(2)->durable_index = raft_of(2)->last_index = 1;
         raft_of(2)->recovering = variant != 2;
         restart(2);
@@ -513,7 +513,7 @@ static void test_term_and_vote_outlive_restarts(void **state)
         if (variant >= 2) raft_of(1)->vote = 3;
         if (variant == 4) raft_of(1)->term = 6;
         /* The node lost its raft state, so it must know that it may not vote again in these terms. */
-        if (variant == 3 || variant >= 5) sim_checker_damaged(&f.checker, 0, 0, true);
+        if (variant == 3 || variant >= 5) sim_checker_corrupt(&f.checker, 0, 0, true);
         if (variant == 3) raft_of(1)->recovering = true;
         if (variant == 5) raft_of(1)->no_vote_before_term = 6;
         sim_checker_started(&f.checker, 0);
@@ -573,7 +573,7 @@ static void test_what_is_durable_is_replaced_or_stays(void **state)
         append(2, 2, 1, 2);
         if (variant == 1) f.checker.nodes[1].proven_last = f.checker.nodes[1].last.durable_index = 1;
         if (variant > 0) f.nodes[1].log[2] = (struct fake_entry){2, 77};
-        if (variant == 3) sim_checker_damaged(&f.checker, 1, 2, false);
+        if (variant == 3) sim_checker_corrupt(&f.checker, 1, 2, false);
         raft_of(2)->recovering = variant == 3;
         restart(2);
         if (variant != 2) {
@@ -619,7 +619,7 @@ static void test_a_certain_member_has_what_was_committed_before_it_came_back(voi
         append(1, 2, 2, 2);
         append(2, 2, 2, 2);
         if (variant != 2) commit(1, 2);
-        sim_checker_damaged(&f.checker, 2, 1, false);
+        sim_checker_corrupt(&f.checker, 2, 1, false);
         raft_of(3)->recovering = true;
         restart(3);
         assert_false(f.checker.violated);
@@ -760,7 +760,7 @@ int main(void)
         cmocka_unit_test(test_a_snapshot_refutes_a_log_over_a_crash),
         cmocka_unit_test(test_a_certain_member_has_what_was_committed_before_it_came_back),
         cmocka_unit_test(test_a_snapshot_that_counts_is_durable),
-        cmocka_unit_test(test_damage_excuses_what_it_can_have_taken),
+        cmocka_unit_test(test_corruption_excuses_what_it_can_have_taken),
         cmocka_unit_test(test_votes_are_on_the_device),
         cmocka_unit_test(test_term_and_vote_outlive_restarts),
         cmocka_unit_test(test_durable_means_synced),

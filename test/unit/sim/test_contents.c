@@ -84,7 +84,7 @@ static uint32_t send(enum sim_operation_kind kind, uint32_t key, uint64_t value)
     return sim_history_send(&f.history, kind, 0, key, value, 0);
 }
 
-static void answer(uint32_t operation, store_revision revision, bool existed)
+static void response(uint32_t operation, store_revision revision, bool existed)
 {
     struct sim_operation *answered = sim_history_answer(&f.history, operation, SIM_DONE, 0);
     answered->revision = revision;
@@ -97,7 +97,7 @@ static store_revision put(uint32_t key, uint64_t value)
     char text[24];
     snprintf(text, sizeof text, "%llu", (unsigned long long)value);
     store_revision revision = store_change(f.a, key, text);
-    answer(send(SIM_PUT, key, value), revision, false);
+    response(send(SIM_PUT, key, value), revision, false);
     return revision;
 }
 
@@ -188,16 +188,16 @@ static void test_acknowledged_writes_are_there(void **state)
     (void)state;
     begin();
     put(1, 10);
-    answer(send(SIM_PUT, 1, 11), 3, false);
+    response(send(SIM_PUT, 1, 11), 3, false);
     assert_found("a write of key 1 was acknowledged with revision 3, and the store is at 2");
     begin();
     put(1, 10);
-    answer(send(SIM_PUT, 2, 11), 3, false);
+    response(send(SIM_PUT, 2, 11), 3, false);
     send(SIM_PUT, 1, 12);
     store_change(f.a, 1, "12"); /* a wrong value instead */
     assert_found("revision 3 was acknowledged to a write of key 2");
     begin();
-    answer(send(SIM_PUT, 1, 10), 3, false);
+    response(send(SIM_PUT, 1, 10), 3, false);
     store_change(f.a, 1, "10");
     assert_found("a put of value 10 has revision 3, and is in the store: \"1\" (mod 2");
     begin();
@@ -206,7 +206,7 @@ static void test_acknowledged_writes_are_there(void **state)
     assert_found("a put of value 10 has revision 2, and is in the store: \"1\" (mod 3");
     begin();
     put(1, 10);
-    answer(send(SIM_DELETE, 1, 0), 3, true);
+    response(send(SIM_DELETE, 1, 0), 3, true);
     send(SIM_DELETE, 2, 0);
     store_change(f.a, 1, "10");
     assert_found("a put of value 10 has revision 2");
@@ -252,7 +252,7 @@ static void test_after_a_compaction(void **state)
         begin();
         put(1, 10);
         put(2, 11);
-        if (variant == 1) answer(send(SIM_PUT, 2, 14), 4, false); /* lost, and another write has its revision */
+        if (variant == 1) response(send(SIM_PUT, 2, 14), 4, false); /* lost, and another write has its revision */
         if (variant == 4) send(SIM_DELETE, 2, 0);
         if (variant == 2 || variant == 4) store_change(f.a, 2, NULL);
         send(SIM_PUT, 3, 12);
@@ -314,7 +314,7 @@ static void test_keys_of_others(void **state)
         store_put(f.a, bytes_of_string("x"), bytes_of_string("y"), 0, NULL);
         store_put(f.a, bytes_of_string(mixed ? "2" : "xx"), bytes_of_string("11"), 0, NULL);
         store_end(f.a);
-        if (mixed) answer(send(SIM_PUT, 2, 11), 3, false);
+        if (mixed) response(send(SIM_PUT, 2, 11), 3, false);
         put(1, 12);
         struct sim_contents_verdict verdict = {0};
         sim_contents_explain(f.a, &with_others, &f.history, &verdict);

@@ -547,14 +547,14 @@ static void test_dropped_jobs_are_never_heard_of(void **state)
 
 /* ---- damage ---- */
 
-#define DAMAGED "/data/log/a"
+#define CORRUPT "/data/log/a"
 
 /* Creates a file with eight durable sectors of 'o'. */
 static void make_durable_file(void)
 {
     uint8_t data[SIM_PAGE_BYTES];
     memset(data, 'o', sizeof data);
-    struct disk_file *file = open_file(DAMAGED, DISK_WRITE | DISK_CREATE);
+    struct disk_file *file = open_file(CORRUPT, DISK_WRITE | DISK_CREATE);
     write_all(file, 0, data, sizeof data);
     assert_int_equal(disk_sync(&disk.disk, file), ERR_OK);
     disk_close(&disk.disk, file);
@@ -566,37 +566,37 @@ static uint8_t see(unsigned flags, uint64_t sector)
 {
     static _Alignas(DISK_ALIGNMENT) uint8_t data[SIM_PAGE_BYTES];
     size_t got;
-    struct disk_file *file = open_file(DAMAGED, DISK_READ | flags);
+    struct disk_file *file = open_file(CORRUPT, DISK_READ | flags);
     assert_int_equal(disk_read(&disk.disk, file, 0, data, sizeof data, &got), ERR_OK);
     disk_close(&disk.disk, file);
     const uint8_t *at = data + sector * SIM_SECTOR_BYTES;
     return memcmp(at, at + 1, SIM_SECTOR_BYTES - 1) == 0 ? at[0] : 0;
 }
 
-static void damage_sector(uint64_t sector, uint8_t byte, bool cached)
+static void corruption_sector(uint64_t sector, uint8_t byte, bool cached)
 {
     uint8_t content[SIM_SECTOR_BYTES];
     memset(content, byte, sizeof content);
-    sim_damage_write(&disk, DAMAGED, sector, content, cached);
+    sim_corruption_write(&disk, CORRUPT, sector, content, cached);
 }
 
 static void overwrite(uint64_t sector, uint8_t byte, bool sync)
 {
     uint8_t content[SIM_SECTOR_BYTES];
     memset(content, byte, sizeof content);
-    struct disk_file *file = open_file(DAMAGED, DISK_WRITE);
+    struct disk_file *file = open_file(CORRUPT, DISK_WRITE);
     write_all(file, sector * SIM_SECTOR_BYTES, content, sizeof content);
     if (sync) assert_int_equal(disk_sync(&disk.disk, file), ERR_OK);
     disk_close(&disk.disk, file);
 }
 
-static void test_damage_shows_past_the_cache_and_after_a_loss_of_power(void **state)
+static void test_corruption_shows_past_the_cache_and_after_a_loss_of_power(void **state)
 {
     (void)state;
     for (unsigned cached = 0; cached <= 1; cached++) {
         set_up(1);
         make_durable_file();
-        damage_sector(3, 'x', cached);
+        corruption_sector(3, 'x', cached);
         assert_int_equal(see(0, 3), cached ? 'o' : 'x');
         assert_int_equal(see(DISK_UNCACHED, 3), 'x');
         assert_int_equal(see(DISK_UNCACHED, 2), 'o');
@@ -611,14 +611,14 @@ static void test_damage_shows_past_the_cache_and_after_a_loss_of_power(void **st
 }
 
 /* A later write replaces the damage once it is synced. A write to a neighboring sector doesn't. */
-static void test_a_synced_write_replaces_damage(void **state)
+static void test_a_synced_write_replaces_corruption(void **state)
 {
     (void)state;
     for (unsigned cached = 0; cached <= 1; cached++) {
         set_up(1);
         make_durable_file();
-        damage_sector(3, 'x', cached);
-        damage_sector(4, 'y', cached);
+        corruption_sector(3, 'x', cached);
+        corruption_sector(4, 'y', cached);
         overwrite(3, 'n', true);
         sim_disk_kill(&disk);
         sim_disk_restart(&disk, true);
@@ -629,24 +629,24 @@ static void test_a_synced_write_replaces_damage(void **state)
 }
 
 /* The damage is below a write that wasn't synced yet. A power loss may reveal it. */
-static void test_damage_under_an_unsynced_write(void **state)
+static void test_corruption_under_an_unsynced_write(void **state)
 {
     (void)state;
-    unsigned damaged = 0, written = 0;
+    unsigned corrupt = 0, written = 0;
     for (uint64_t seed = 1; seed <= 100; seed++) {
         set_up(seed);
         make_durable_file();
         overwrite(3, 'n', false);
-        damage_sector(3, 'x', true);
+        corruption_sector(3, 'x', true);
         assert_int_equal(see(0, 3), 'n');
         assert_int_equal(see(DISK_UNCACHED, 3), 'n'); /* the cache is written back before such a read */
         sim_disk_kill(&disk);
         sim_disk_restart(&disk, true);
-        damaged += see(0, 3) == 'x';
+        corrupt += see(0, 3) == 'x';
         written += see(0, 3) == 'n';
         tear_down();
     }
-    assert_true(damaged > 20 && written > 20);
+    assert_true(corrupt > 20 && written > 20);
 }
 
 static void test_a_lost_write_leaves_what_was_there(void **state)
@@ -655,13 +655,13 @@ static void test_a_lost_write_leaves_what_was_there(void **state)
     set_up(1);
     make_durable_file();
     overwrite(3, 'n', false);
-    assert_true(sim_damage_is_unsynced(&disk, DAMAGED, 3) && !sim_damage_is_unsynced(&disk, DAMAGED, 2));
-    sim_damage_lose(&disk, DAMAGED, 3);
-    assert_false(sim_damage_is_unsynced(&disk, DAMAGED, 3));
-    struct disk_file *file = open_file(DAMAGED, DISK_WRITE);
+    assert_true(sim_corruption_is_unsynced(&disk, CORRUPT, 3) && !sim_corruption_is_unsynced(&disk, CORRUPT, 2));
+    sim_corruption_lose(&disk, CORRUPT, 3);
+    assert_false(sim_corruption_is_unsynced(&disk, CORRUPT, 3));
+    struct disk_file *file = open_file(CORRUPT, DISK_WRITE);
     assert_int_equal(disk_sync(&disk.disk, file), ERR_OK);
     disk_close(&disk.disk, file);
-    assert_true(sim_disk_file_is_durable(&disk, DAMAGED)); /* the damage isn't visible yet */
+    assert_true(sim_disk_file_is_durable(&disk, CORRUPT)); /* the damage isn't visible yet */
     assert_int_equal(see(0, 3), 'n');
     assert_int_equal(see(DISK_UNCACHED, 3), 'o');
     sim_disk_kill(&disk);
@@ -677,8 +677,8 @@ static void test_an_unreadable_sector_fails_reads_until_it_is_written(void **sta
     make_durable_file();
     uint8_t data[SIM_PAGE_BYTES];
     size_t got;
-    sim_damage_make_unreadable(&disk, DAMAGED, 3);
-    struct disk_file *file = open_file(DAMAGED, DISK_READ | DISK_WRITE);
+    sim_corruption_make_unreadable(&disk, CORRUPT, 3);
+    struct disk_file *file = open_file(CORRUPT, DISK_READ | DISK_WRITE);
     for (uint64_t sector = 0; sector < SIM_PAGE_SECTORS; sector++) {
         uint64_t offset = sector * SIM_SECTOR_BYTES;
         enum error error = disk_read(&disk.disk, file, offset, data, SIM_SECTOR_BYTES, &got);
@@ -688,9 +688,9 @@ static void test_an_unreadable_sector_fails_reads_until_it_is_written(void **sta
     assert_int_equal(disk_read(&disk.disk, file, 3 * SIM_SECTOR_BYTES - 1, data, 1, &got), ERR_OK);
     assert_int_equal(disk_read(&disk.disk, file, 3 * SIM_SECTOR_BYTES - 1, data, 2, &got), ERR_IO);
     assert_int_equal(disk.counters.unreadable, 3);
-    assert_true(sim_damage_is_unreadable(&disk, DAMAGED, 3) && !sim_damage_is_unreadable(&disk, DAMAGED, 4));
+    assert_true(sim_corruption_is_unreadable(&disk, CORRUPT, 3) && !sim_corruption_is_unreadable(&disk, CORRUPT, 4));
     sim_disk_restart(&disk, true); /* the damage is on the device, so it stays */
-    assert_true(sim_damage_is_unreadable(&disk, DAMAGED, 3));
+    assert_true(sim_corruption_is_unreadable(&disk, CORRUPT, 3));
     overwrite(3, 'n', true);
     assert_int_equal(see(DISK_UNCACHED, 3), 'n');
     tear_down();
@@ -702,14 +702,14 @@ static unsigned hooked_syncs;
 static void hook_reading(void *user, unsigned node, const char *path, uint64_t offset, uint8_t *data, size_t size)
 {
     assert_true(user == &disk && node == 0 && offset == 0 && size == SIM_PAGE_BYTES);
-    assert_string_equal(path, DAMAGED);
+    assert_string_equal(path, CORRUPT);
     memset(data + SIM_SECTOR_BYTES, 'h', SIM_SECTOR_BYTES);
 }
 
 static void hook_syncing(void *user, unsigned node, const char *path)
 {
     assert_true(user == &disk && node == 0);
-    assert_string_equal(path, DAMAGED);
+    assert_string_equal(path, CORRUPT);
     hooked_syncs++;
 }
 
@@ -736,7 +736,7 @@ static void test_looks_fail_when_it_is_their_turn(void **state)
     (void)state;
     set_up(1);
     make_durable_file();
-    struct disk_file *file = open_file(DAMAGED, DISK_READ), *other;
+    struct disk_file *file = open_file(CORRUPT, DISK_READ), *other;
     uint8_t byte;
     uint64_t number;
     size_t got;
@@ -746,7 +746,7 @@ static void test_looks_fail_when_it_is_their_turn(void **state)
             enum error error;
             switch (kind) {
             case 0:
-                error = disk_open(&disk.disk, DAMAGED, DISK_READ, &other);
+                error = disk_open(&disk.disk, CORRUPT, DISK_READ, &other);
                 if (error == ERR_OK) disk_close(&disk.disk, other);
                 break;
             case 1:
@@ -782,7 +782,7 @@ static void test_a_full_disk_takes_the_part_within_the_file(void **state)
     disk.capacity_bytes = sim_disk_used_bytes(&disk);
     uint8_t data[2 * SIM_SECTOR_BYTES];
     memset(data, 'n', sizeof data);
-    struct disk_file *file = open_file(DAMAGED, DISK_WRITE);
+    struct disk_file *file = open_file(CORRUPT, DISK_WRITE);
     assert_int_equal(disk_write(&disk.disk, file, SIM_PAGE_BYTES, data, sizeof data), ERR_NO_SPACE);
     assert_int_equal(disk_write(&disk.disk, file, 7 * SIM_SECTOR_BYTES, data, sizeof data), ERR_NO_SPACE);
     uint64_t size;
@@ -805,9 +805,9 @@ static void test_a_wiped_disk_is_empty(void **state)
     sim_disk_wipe(&disk);
     assert_int_equal(sim_disk_used_bytes(&disk), 0);
     struct disk_file *file;
-    assert_int_equal(disk_open(&disk.disk, DAMAGED, DISK_WRITE | DISK_CREATE, &file), ERR_NO_FILE); /* no directory */
+    assert_int_equal(disk_open(&disk.disk, CORRUPT, DISK_WRITE | DISK_CREATE, &file), ERR_NO_FILE); /* no directory */
     assert_int_equal(disk_make_directories(&disk.disk, "/data/log"), ERR_OK);
-    assert_false(exists(DAMAGED));
+    assert_false(exists(CORRUPT));
     make_durable_file();
     assert_int_equal(see(0, 0), 'o');
     tear_down();
@@ -831,9 +831,9 @@ int main(void)
         cmocka_unit_test(test_lists_in_order_and_errors),
         cmocka_unit_test(test_urgent_jobs_go_first_in_order),
         cmocka_unit_test(test_dropped_jobs_are_never_heard_of),
-        cmocka_unit_test(test_damage_shows_past_the_cache_and_after_a_loss_of_power),
-        cmocka_unit_test(test_a_synced_write_replaces_damage),
-        cmocka_unit_test(test_damage_under_an_unsynced_write),
+        cmocka_unit_test(test_corruption_shows_past_the_cache_and_after_a_loss_of_power),
+        cmocka_unit_test(test_a_synced_write_replaces_corruption),
+        cmocka_unit_test(test_corruption_under_an_unsynced_write),
         cmocka_unit_test(test_a_lost_write_leaves_what_was_there),
         cmocka_unit_test(test_an_unreadable_sector_fails_reads_until_it_is_written),
         cmocka_unit_test(test_hooks),

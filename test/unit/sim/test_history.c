@@ -35,9 +35,9 @@ static void wrote(uint32_t operation, store_revision revision)
 
 static void deleted(uint32_t operation, bool existed, store_revision revision)
 {
-    struct sim_operation *answer = sim_history_answer(&history, operation, SIM_DONE, 0);
-    answer->existed = existed;
-    answer->revision = revision;
+    struct sim_operation *response = sim_history_answer(&history, operation, SIM_DONE, 0);
+    response->existed = existed;
+    response->revision = revision;
 }
 
 static void got(uint32_t operation, uint64_t value)
@@ -177,11 +177,11 @@ static void test_revisions_over_all_keys(void **state)
 
 static void got_all(uint32_t operation, uint64_t value, store_revision mod, store_revision create, int64_t version)
 {
-    struct sim_operation *answer = sim_history_answer(&history, operation, SIM_DONE, 0);
-    answer->value = value;
-    answer->mod_revision = mod;
-    answer->create_revision = create;
-    answer->version = version;
+    struct sim_operation *response = sim_history_answer(&history, operation, SIM_DONE, 0);
+    response->value = value;
+    response->mod_revision = mod;
+    response->create_revision = create;
+    response->version = version;
 }
 
 static void test_what_gets_tell_of_revisions(void **state)
@@ -319,9 +319,9 @@ static void test_conditional_puts(void **state)
 
 static void got_at(uint32_t operation, uint64_t value, store_revision revision)
 {
-    struct sim_operation *answer = sim_history_answer(&history, operation, SIM_DONE, 0);
-    answer->value = value;
-    answer->revision = revision;
+    struct sim_operation *response = sim_history_answer(&history, operation, SIM_DONE, 0);
+    response->value = value;
+    response->revision = revision;
 }
 
 static void test_which_state_gets_saw(void **state)

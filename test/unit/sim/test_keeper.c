@@ -70,11 +70,11 @@ static void run_for(time_ns duration)
     }
 }
 
-static bool damaged_state_is_refused(unsigned node)
+static bool corrupt_state_is_rejected(unsigned node)
 {
-    uint64_t refused = keeper.refused;
-    bool done = sim_keeper_damage(&keeper, node, SIM_DAMAGE_STATE);
-    assert_int_equal(keeper.refused, refused + !done);
+    uint64_t rejected = keeper.rejected;
+    bool done = sim_keeper_corruption(&keeper, node, SIM_CORRUPTION_STATE);
+    assert_int_equal(keeper.rejected, rejected + !done);
     return !done;
 }
 
@@ -85,16 +85,16 @@ static void restart(unsigned node, bool power_loss)
     assert_int_equal(cluster.nodes[node].state, SIM_NODE_UP);
 }
 
-static void test_there_is_no_damage_before_the_cluster_is_founded(void **state)
+static void test_there_is_no_corruption_before_the_cluster_is_founded(void **state)
 {
     (void)state;
     set_up(1, 3);
-    for (unsigned kind = 0; kind < SIM_DAMAGE_COUNT; kind++) {
-        assert_false(sim_keeper_damage(&keeper, 0, (enum sim_damage)kind));
+    for (unsigned kind = 0; kind < SIM_CORRUPTION_COUNT; kind++) {
+        assert_false(sim_keeper_corruption(&keeper, 0, (enum sim_corruption)kind));
         assert_int_equal(keeper.counts[kind], 0);
     }
     assert_false(sim_keeper_wipe(&keeper, 0, 0));
-    assert_int_equal(keeper.refused, SIM_DAMAGE_COUNT + 1);
+    assert_int_equal(keeper.rejected, SIM_CORRUPTION_COUNT + 1);
     run_for(5 * TIME_NS_PER_S);
     assert_true(workload.puts_done > 50 && keeper.repaired == 0);
     tear_down();
@@ -108,25 +108,25 @@ static void test_a_minority_may_be_suspect(void **state)
         set_up(count, count);
         run_for(5 * TIME_NS_PER_S);
         unsigned limit = (count - 1) / 2;
-        for (unsigned i = 0; i < count; i++) assert_int_equal(damaged_state_is_refused(i), i >= limit);
-        if (limit > 0) assert_false(damaged_state_is_refused(0)); /* a suspect member may be damaged further */
+        for (unsigned i = 0; i < count; i++) assert_int_equal(corrupt_state_is_rejected(i), i >= limit);
+        if (limit > 0) assert_false(corrupt_state_is_rejected(0)); /* a suspect member may be damaged further */
         assert_int_equal(sim_keeper_spare(&keeper), 0);
         tear_down();
     }
 }
 
 /* A running node says that it is ready, because it hasn't read what is damaged. Its word counts after its next start. */
-static void test_a_node_is_not_trusted_about_damage_that_it_has_not_seen(void **state)
+static void test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen(void **state)
 {
     (void)state;
     set_up(3, 3);
     run_for(5 * TIME_NS_PER_S);
-    assert_false(damaged_state_is_refused(0));
+    assert_false(corrupt_state_is_rejected(0));
     assert_true(sim_keeper_trust(&keeper, 0));
-    assert_true(damaged_state_is_refused(1));
+    assert_true(corrupt_state_is_rejected(1));
     restart(0, true);
     while (!sim_keeper_trust(&keeper, 0)) run_for(TIME_NS_PER_MS);
-    assert_false(damaged_state_is_refused(1));
+    assert_false(corrupt_state_is_rejected(1));
     tear_down();
 }
 
@@ -138,15 +138,15 @@ static void test_a_member_becomes_well(void **state)
     set_up(3, 3);
     run_for(5 * TIME_NS_PER_S);
     assert_int_equal(sim_keeper_spare(&keeper), 1);
-    assert_false(damaged_state_is_refused(0));
+    assert_false(corrupt_state_is_rejected(0));
     run_for(2 * TIME_NS_PER_S);
-    assert_true(damaged_state_is_refused(1)); /* the member still runs, and hasn't noticed the damage */
+    assert_true(corrupt_state_is_rejected(1)); /* the member still runs, and hasn't noticed the damage */
     restart(0, false);
-    assert_true(damaged_state_is_refused(1));
+    assert_true(corrupt_state_is_rejected(1));
     run_for(5 * TIME_NS_PER_S);
     assert_int_equal(keeper.repaired, 1);
     assert_int_equal(sim_keeper_spare(&keeper), 1);
-    assert_false(damaged_state_is_refused(1));
+    assert_false(corrupt_state_is_rejected(1));
     tear_down();
 }
 
@@ -179,13 +179,13 @@ static void look_at_segment(void *user, const char *path)
     struct log_file file;
     const char *name = strrchr(path, '/') + 1;
     if (!log_segment_name_parse(name, &file)) return;
-    uint64_t sectors = sim_damage_sectors(last->disk, path);
+    uint64_t sectors = sim_corruption_sectors(last->disk, path);
     unsigned blocks = 0, of = 0;
     bool used = false;
     for (uint64_t sector = LOG_SEGMENT_HEADER_BYTES / LOG_BLOCK_BYTES; sector < sectors; sector++) {
         uint8_t block[LOG_BLOCK_BYTES];
         struct log_block_header header;
-        sim_damage_read(last->disk, path, sector, block);
+        sim_corruption_read(last->disk, path, sector, block);
         if (log_block_read(last->log_id, file, (uint32_t)sector, block, &header) != LOG_BLOCK_GOOD) continue;
         if (header.number == 0) blocks = 0;
         used = true;
@@ -208,12 +208,12 @@ static void test_zeroed_sectors_leave_evidence(void **state)
         uint8_t slot[2 * SLOT_BYTES];
         struct raft_state saved;
         uint64_t generation;
-        char damage[SLOT_DAMAGE_BYTES];
+        char corruption[SLOT_CORRUPTION_BYTES];
         assert_int_equal(sim_disk_read_durable(&node->disk, STATE, 0, slot, sizeof slot), sizeof slot);
-        assert_int_equal(raft_state_decode(bytes_of(slot, sizeof slot), &saved, &generation, damage), ERR_OK);
+        assert_int_equal(raft_state_decode(bytes_of(slot, sizeof slot), &saved, &generation, corruption), ERR_OK);
         sim_cluster_crash(&cluster, node->number, true, TIME_NS_PER_S);
-        for (unsigned i = 0; i < 300; i++) sim_keeper_damage(&keeper, node->number, SIM_DAMAGE_ZERO);
-        zeroed += keeper.counts[SIM_DAMAGE_ZERO];
+        for (unsigned i = 0; i < 300; i++) sim_keeper_corruption(&keeper, node->number, SIM_CORRUPTION_ZERO);
+        zeroed += keeper.counts[SIM_CORRUPTION_ZERO];
         struct last_batch last = {.disk = &node->disk, .log_id = saved.log_id};
         sim_disk_each_file(&node->disk, "/data/log/", look_at_segment, &last);
         assert_int_equal(last.whole, 1);
@@ -235,8 +235,8 @@ static void test_one_slot_of_the_raft_state_is_always_good(void **state)
     uint8_t before[2 * SLOT_BYTES], after[2 * SLOT_BYTES];
     sim_disk_read_durable(disk, STATE, 0, before, sizeof before);
     for (unsigned i = 0; i < 600; i++) {
-        static const enum sim_damage kinds[] = {SIM_DAMAGE_FLIP, SIM_DAMAGE_ZERO, SIM_DAMAGE_MISPLACED};
-        sim_keeper_damage(&keeper, 0, kinds[i % 3]);
+        static const enum sim_corruption kinds[] = {SIM_CORRUPTION_FLIP, SIM_CORRUPTION_ZERO, SIM_CORRUPTION_MISPLACED};
+        sim_keeper_corruption(&keeper, 0, kinds[i % 3]);
     }
     sim_disk_read_durable(disk, STATE, 0, after, sizeof after);
     bool first = memcmp(before, after, SLOT_BYTES) == 0;
@@ -249,11 +249,11 @@ static void test_one_slot_of_the_raft_state_is_always_good(void **state)
 static void test_every_kind_is_survived(void **state)
 {
     (void)state;
-    for (unsigned kind = 0; kind < SIM_DAMAGE_COUNT; kind++) {
+    for (unsigned kind = 0; kind < SIM_CORRUPTION_COUNT; kind++) {
         set_up(100 + kind, 3);
         run_for(3 * TIME_NS_PER_S);
         unsigned node = kind % 3;
-        for (unsigned i = 0; i < 5; i++) assert_true(sim_keeper_damage(&keeper, node, (enum sim_damage)kind));
+        for (unsigned i = 0; i < 5; i++) assert_true(sim_keeper_corruption(&keeper, node, (enum sim_corruption)kind));
         assert_int_equal(keeper.counts[kind], 5);
         do run_for(TIME_NS_PER_S);
         while (keeper.nodes[node].lose_armed); /* a sync that can lose data is still to come */
@@ -267,7 +267,7 @@ static void test_every_kind_is_survived(void **state)
 }
 
 /* All copies are damaged. No node serves wrong data, and each node that doesn't take part logs the reason. */
-static void test_a_ruined_cluster_says_what_is_damaged(void **state)
+static void test_a_ruined_cluster_says_what_is_corrupt(void **state)
 {
     (void)state;
     unsigned halted = 0;
@@ -313,7 +313,8 @@ static uint64_t trace_of(uint64_t seed)
 {
     set_up(seed, 3);
     run_for(2 * TIME_NS_PER_S);
-    for (unsigned kind = 0; kind < SIM_DAMAGE_COUNT; kind++) sim_keeper_damage(&keeper, 1, (enum sim_damage)kind);
+    for (unsigned kind = 0; kind < SIM_CORRUPTION_COUNT; kind++)
+        sim_keeper_corruption(&keeper, 1, (enum sim_corruption)kind);
     sim_cluster_crash(&cluster, 1, true, TIME_NS_PER_MS);
     run_for(5 * TIME_NS_PER_S);
     uint64_t hash = world.trace_hash;
@@ -321,7 +322,7 @@ static uint64_t trace_of(uint64_t seed)
     return hash;
 }
 
-static void test_damage_follows_from_the_seed(void **state)
+static void test_corruption_follows_from_the_seed(void **state)
 {
     (void)state;
     assert_true(trace_of(7) == trace_of(7));
@@ -331,17 +332,17 @@ static void test_damage_follows_from_the_seed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_there_is_no_damage_before_the_cluster_is_founded),
+        cmocka_unit_test(test_there_is_no_corruption_before_the_cluster_is_founded),
         cmocka_unit_test(test_a_minority_may_be_suspect),
-        cmocka_unit_test(test_a_node_is_not_trusted_about_damage_that_it_has_not_seen),
+        cmocka_unit_test(test_a_node_is_not_trusted_about_corruption_that_it_has_not_seen),
         cmocka_unit_test(test_a_member_becomes_well),
         cmocka_unit_test(test_disks_are_wiped_one_at_a_time),
         cmocka_unit_test(test_zeroed_sectors_leave_evidence),
         cmocka_unit_test(test_one_slot_of_the_raft_state_is_always_good),
         cmocka_unit_test(test_every_kind_is_survived),
-        cmocka_unit_test(test_a_ruined_cluster_says_what_is_damaged),
+        cmocka_unit_test(test_a_ruined_cluster_says_what_is_corrupt),
         cmocka_unit_test(test_an_empty_member_of_a_ruined_cluster_says_whom_it_waits_for),
-        cmocka_unit_test(test_damage_follows_from_the_seed),
+        cmocka_unit_test(test_corruption_follows_from_the_seed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -32,7 +32,7 @@ struct end {
 
 static struct end client, server;
 static unsigned accepted_count;
-static bool refuse_streams;
+static bool reject_streams;
 
 static void on_connected(void *user)
 {
@@ -75,7 +75,7 @@ static void on_accepted(void *user, struct net_stream *stream, const char *peer)
     (void)user;
     accepted_count++;
     assert_string_equal(peer, "a");
-    if (refuse_streams) {
+    if (reject_streams) {
         net_close(nets[B], stream);
         return;
     }
@@ -94,7 +94,7 @@ static void set_up(uint64_t seed)
     client = (struct end){.net = nets[A]};
     server = (struct end){.net = nets[B]};
     accepted_count = 0;
-    refuse_streams = false;
+    reject_streams = false;
     assert_int_equal(net_listen(nets[B], "b", 7000, &listener_handler, NULL, &listener), ERR_OK);
 }
 
@@ -281,7 +281,7 @@ static void test_failed_connections(void **state)
         tear_down();
         /* The listener refuses the stream. */
         set_up(seed);
-        refuse_streams = true;
+        reject_streams = true;
         connect_client();
         run_for(TIME_NS_PER_S);
         assert_true(client.connected && client.closed);

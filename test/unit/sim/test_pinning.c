@@ -13,7 +13,7 @@
 #include "test/sim/sweeps/sim_script.h"
 
 #define WITHIN (60 * TIME_NS_PER_S)
-#define FOUNDERS 3u
+#define INITIAL_MEMBERS 3u
 
 enum admission { ADDRESSES, SECRET, TOKENS, ADMISSION_COUNT };
 
@@ -26,7 +26,7 @@ static struct sim_tokens tokens;
 static struct sim_attacker attacker;
 static enum admission admission;
 static bool has_witness; /* then it is node 3 */
-static struct public_key first_keys[FOUNDERS];
+static struct public_key first_keys[INITIAL_MEMBERS];
 
 static void expect(bool holds, const char *what)
 {
@@ -100,7 +100,7 @@ static void expect_service(void)
 
 static void restart_all(void)
 {
-    for (unsigned i = 0; i < FOUNDERS; i++) sim_cluster_crash(cluster, i, false, 100 * TIME_NS_PER_MS);
+    for (unsigned i = 0; i < INITIAL_MEMBERS; i++) sim_cluster_crash(cluster, i, false, 100 * TIME_NS_PER_MS);
 }
 
 static void stop(unsigned node)
@@ -157,7 +157,7 @@ static void remove_member(unsigned node)
     snprintf(body, sizeof body, "{\"ID\":\"%llu\"}", (unsigned long long)entry_of(node)->id);
     sim_script_ask(&script, sim_cluster_leader(cluster), false);
     sim_script_post(&script, "/v3/cluster/member/remove", body);
-    expect(sim_script_await(&script) == 200, (const char *)script.answer.data);
+    expect(sim_script_await(&script) == 200, (const char *)script.response.data);
     await(has_left, node, "the member isn't removed");
     stop(node);
 }
@@ -169,12 +169,12 @@ static void set_up(uint64_t seed)
     sim_script_config(&config);
     config.member.steady_time = 0;
     if (admission != ADDRESSES) config.member.secret = &secret;
-    sim_script_begin(&script, seed, &config, FOUNDERS + 2);
+    sim_script_begin(&script, seed, &config, INITIAL_MEMBERS + 2);
     script.network.peer_port = SIM_RPC_PORT;
-    sim_cluster_set_founders(cluster, FOUNDERS);
+    sim_cluster_set_initial_members(cluster, INITIAL_MEMBERS);
     if (has_witness) sim_cluster_set_witness(cluster, 2);
 
-    struct client_endpoint endpoints[FOUNDERS + 2];
+    struct client_endpoint endpoints[INITIAL_MEMBERS + 2];
     for (unsigned i = 0; i < ARRAY_COUNT(endpoints); i++) {
         snprintf(endpoints[i].host, sizeof endpoints[i].host, "node-%u", i + 1);
         endpoints[i].port = SIM_API_PORT;
@@ -191,13 +191,13 @@ static void set_up(uint64_t seed)
     if (admission == TOKENS) {
         cluster->without_secret = UINT32_MAX;
         restart_all();
-        for (unsigned i = 0; i < FOUNDERS; i++) await(knows_no_secret, i, "the secret stays");
+        for (unsigned i = 0; i < INITIAL_MEMBERS; i++) await(knows_no_secret, i, "the secret stays");
     }
     expect(sim_script_settle(&script, true, WITHIN) && sim_script_put(&script, 0, 10), "no first write");
     sim_script_run(&script, TIME_NS_PER_S);
     assert_int_equal(sim_cluster_members(cluster)->policy,
                      admission == ADDRESSES ? ADMISSION_ADDRESSES : ADMISSION_CREDENTIALS);
-    for (unsigned i = 0; i < FOUNDERS; i++) first_keys[i] = entry_of(i)->key;
+    for (unsigned i = 0; i < INITIAL_MEMBERS; i++) first_keys[i] = entry_of(i)->key;
 }
 
 static void tear_down(void)
@@ -226,7 +226,7 @@ static void run_everywhere(void (*story)(void))
 /* The first node is a data member, the last one may be the witness. */
 static void wipe_initial_members(void)
 {
-    for (unsigned node = 0; node < FOUNDERS; node += 2) {
+    for (unsigned node = 0; node < INITIAL_MEMBERS; node += 2) {
         wipe(node);
         await(has_new_key, node, "the wiped member's key isn't pinned");
         expect_service();
@@ -242,12 +242,12 @@ static void test_a_wiped_initial_member_gets_back_in(void **state)
 
 static void lose_two_raft_states(void)
 {
-    for (unsigned node = 1; node < FOUNDERS; node++) lose_raft_state(node);
-    sim_checker_damaged(&cluster->checker, 2, 1, true);
+    for (unsigned node = 1; node < INITIAL_MEMBERS; node++) lose_raft_state(node);
+    sim_checker_corrupt(&cluster->checker, 2, 1, true);
     force_start(1);
     sim_cluster_start(cluster, 2); /* with two forced members, node 1 could be outvoted in its own term */
     follow_advice_without_leader(0);
-    for (unsigned node = 1; node < FOUNDERS; node++) await(has_new_key, node, "a new key isn't pinned");
+    for (unsigned node = 1; node < INITIAL_MEMBERS; node++) await(has_new_key, node, "a new key isn't pinned");
     expect_service();
 }
 
@@ -278,12 +278,12 @@ static void replace_all_others(void)
 {
     unsigned away = has_witness ? 2 : 0;
     stop(away);
-    for (unsigned node = FOUNDERS; node < cluster->node_count; node++) {
+    for (unsigned node = INITIAL_MEMBERS; node < cluster->node_count; node++) {
         sim_keeper_new_node(&keeper, node);
         sim_cluster_start(cluster, node);
         await(is_pinned_voter, node, "a new node doesn't join");
     }
-    for (unsigned node = 0; node < FOUNDERS; node++) {
+    for (unsigned node = 0; node < INITIAL_MEMBERS; node++) {
         expect(sim_script_settle(&script, true, WITHIN), "no leader");
         if (node != away) remove_member(node);
     }

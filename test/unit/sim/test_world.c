@@ -110,7 +110,7 @@ static void turn_ended(void *user)
     turn_count++;
 }
 
-static const struct loop_handler handler = {.timer = timer_fired, .turn_end = turn_ended};
+static const struct loop_handler handler = {.timer = timer_fired, .iteration_end = turn_ended};
 
 static void test_a_timer_fires_once_by_the_nodes_own_clock(void **state)
 {

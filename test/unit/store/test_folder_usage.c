@@ -44,7 +44,7 @@ static unsigned finish(struct usage_scan *scan, const struct store *store)
     for (unsigned slices = 1;; slices++) {
         uint64_t begun = work_done();
         bool is_done = usage_scan_step(scan, store);
-        assert_true(work_done() - begun < 2 * WORK_SLICE_MAX);
+        assert_true(work_done() - begun < 2 * WORK_STEP_MAX);
         assert_true(usage_scan_memory_bytes(scan) < 2 * USAGE_NAMES_BYTES_MAX);
         if (is_done) return slices;
     }

@@ -300,7 +300,7 @@ static void ranges_too_large_to_collect(void **state)
         struct range_request request = cases[i].request;
         request.key = request.range_end = ZERO;
         struct range_result result;
-        assert_int_equal(range_collect_limited(store, &request, 1000 * WORK_LOOK, &result), cases[i].error);
+        assert_int_equal(range_collect_limited(store, &request, 1000 * WORK_KEY_VISIT, &result), cases[i].error);
         if (cases[i].error != ERR_OK) assert_null(result.records);
         range_result_free(&result);
     }
@@ -325,8 +325,8 @@ static void sorting_costs_what_is_compared(void **state)
     struct range_request request = {ALL, .target = RANGE_BY_VALUE, .order = RANGE_ASCENDING, .limit = 1};
     struct range_result result;
     uint64_t begun = work_done();
-    assert_int_equal(range_collect_limited(store, &request, WORK_SLICE_MAX, &result), ERR_TOO_LARGE);
-    assert_in_range(work_done() - begun, WORK_SLICE_MAX, 3 * WORK_SLICE_MAX);
+    assert_int_equal(range_collect_limited(store, &request, WORK_STEP_MAX, &result), ERR_TOO_LARGE);
+    assert_in_range(work_done() - begun, WORK_STEP_MAX, 3 * WORK_STEP_MAX);
 
     struct range_scan scan;
     range_scan_begin(&scan, store, &request);
@@ -334,7 +334,7 @@ static void sorting_costs_what_is_compared(void **state)
     for (bool prepared = false; !prepared; steps++) {
         begun = work_done();
         prepared = range_scan_prepare(&scan, store);
-        assert_true(work_done() - begun < WORK_SLICE_MAX + VALUE_BYTES);
+        assert_true(work_done() - begun < WORK_STEP_MAX + VALUE_BYTES);
     }
     assert_true(steps > 5);
     const struct store_record *first;

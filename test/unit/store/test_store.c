@@ -869,7 +869,7 @@ static void many_keys_are_deleted_without_a_look_at_each(void **state)
     struct store *store = store_of_many(0);
     uint64_t begun = work_done();
     store_revision deleted_at = delete_between(store, 100, MANY - 100, MANY - 200);
-    assert_true(work_done() - begun < MANY * WORK_LOOK / 4);
+    assert_true(work_done() - begun < MANY * WORK_KEY_VISIT / 4);
     /* All totals are correct at once, without a look at each key. */
     assert_int_equal(store_key_count(store), 200);
     assert_int_equal(store_count(store, TEXT("k"), bytes_of(NULL, 0)), 200);

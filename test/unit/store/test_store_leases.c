@@ -421,7 +421,7 @@ static void a_snapshot_brings_leases_and_what_hangs_on_them(void **state)
     store_free(store);
 }
 
-static void a_bad_snapshot_of_leases_is_refused(void **state)
+static void a_bad_snapshot_of_leases_is_rejected(void **state)
 {
     (void)state;
     struct store *store = store_new();
@@ -432,22 +432,23 @@ static void a_bad_snapshot_of_leases_is_refused(void **state)
     for (size_t size = 0; size < leases.size; size++) {
         struct store *loaded = store_new();
         bool whole = size % STORE_LEASE_ITEM_BYTES == 0;
-        assert_int_equal(store_leases_decode(loaded, bytes_of(leases.data, size)), whole ? ERR_OK : ERR_DAMAGED);
+        assert_int_equal(store_leases_decode(loaded, bytes_of(leases.data, size)), whole ? ERR_OK : ERR_CORRUPT_FILE);
         store_free(loaded);
     }
     struct store *loaded = store_new();
     assert_int_equal(store_leases_decode(loaded, buffer_bytes(&leases)), ERR_OK);
-    assert_int_equal(store_leases_decode(loaded, buffer_bytes(&leases)), ERR_DAMAGED); /* each lease appears twice */
+    assert_int_equal(store_leases_decode(loaded, buffer_bytes(&leases)),
+                     ERR_CORRUPT_FILE); /* each lease appears twice */
     store_free(loaded);
     loaded = store_new();
     put_u64(leases.data, 0);
-    assert_int_equal(store_leases_decode(loaded, buffer_bytes(&leases)), ERR_DAMAGED);
+    assert_int_equal(store_leases_decode(loaded, buffer_bytes(&leases)), ERR_CORRUPT_FILE);
     store_free(loaded);
     /* If keys were loaded first, they would have no lease. */
     put(store, "a", "", 1);
     put_u64(leases.data, 9);
     put_u64(leases.data + STORE_LEASE_ITEM_BYTES, 10);
-    assert_int_equal(store_leases_decode(store, buffer_bytes(&leases)), ERR_DAMAGED);
+    assert_int_equal(store_leases_decode(store, buffer_bytes(&leases)), ERR_CORRUPT_FILE);
     buffer_free(&leases);
     store_free(store);
 }
@@ -736,7 +737,7 @@ int main(void)
         cmocka_unit_test(revoking_what_has_no_key_leaves_the_revision),
         cmocka_unit_test(a_revoked_keys_past_stays_readable),
         cmocka_unit_test(a_snapshot_brings_leases_and_what_hangs_on_them),
-        cmocka_unit_test(a_bad_snapshot_of_leases_is_refused),
+        cmocka_unit_test(a_bad_snapshot_of_leases_is_rejected),
         cmocka_unit_test(chosen_keys_dont_collide),
         cmocka_unit_test(chosen_ids_dont_collide),
         cmocka_unit_test(nothing_depends_on_the_seed),

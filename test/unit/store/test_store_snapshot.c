@@ -106,9 +106,9 @@ static void an_empty_store_has_an_empty_snapshot(void **state)
     assert_int_equal(store_current_revision(store), 4);
     store_free(store);
     /* If not everything is compacted, a change is missing. */
-    assert_int_equal(try_load(bytes_of(NULL, 0), 2, 2, NULL), ERR_DAMAGED);
-    assert_int_equal(try_load(bytes_of(NULL, 0), 2, 1, NULL), ERR_DAMAGED);
-    assert_int_equal(try_load(bytes_of(NULL, 0), 2, 0, NULL), ERR_DAMAGED);
+    assert_int_equal(try_load(bytes_of(NULL, 0), 2, 2, NULL), ERR_CORRUPT_FILE);
+    assert_int_equal(try_load(bytes_of(NULL, 0), 2, 1, NULL), ERR_CORRUPT_FILE);
+    assert_int_equal(try_load(bytes_of(NULL, 0), 2, 0, NULL), ERR_CORRUPT_FILE);
 }
 
 static void the_format_is_as_the_header_says(void **state)
@@ -241,31 +241,31 @@ static void giving_up_early_unpins(void **state)
 
 /* ---- damage ---- */
 
-static void a_truncated_snapshot_is_refused(void **state)
+static void a_truncated_snapshot_is_rejected(void **state)
 {
     (void)state;
     struct store *store = sample_store();
     struct buffer out = snapshot_of(store, 1000);
-    unsigned refused = 0;
+    unsigned rejected = 0;
     for (size_t size = 0; size < out.size; size++) {
         /* Uses a copy, so that the sanitizer notices a read past its end. */
         uint8_t *copy = mem_alloc(size + 1);
         memcpy(copy, out.data, size);
         enum error error = try_load(bytes_of(copy, size), 10, 3, NULL);
         mem_free(copy);
-        refused += error == ERR_DAMAGED;
+        rejected += error == ERR_CORRUPT_FILE;
     }
-    assert_int_equal(refused, out.size);
+    assert_int_equal(rejected, out.size);
     buffer_free(&out);
     store_free(store);
 }
 
-static void a_flipped_bit_is_refused_or_makes_a_sound_store(void **state)
+static void a_flipped_bit_is_rejected_or_makes_a_sound_store(void **state)
 {
     (void)state;
     struct store *store = sample_store();
     struct buffer out = snapshot_of(store, 1000);
-    unsigned refused = 0;
+    unsigned rejected = 0;
     for (size_t bit = 0; bit < out.size * 8; bit++) {
         out.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         struct store *loaded = NULL;
@@ -275,17 +275,17 @@ static void a_flipped_bit_is_refused_or_makes_a_sound_store(void **state)
             buffer_free(&again);
             store_free(loaded);
         } else {
-            refused++;
+            rejected++;
         }
         out.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
     /* Keys, values and leases may have any bytes. Other fields may not. */
-    assert_true(refused > out.size * 8 / 2);
+    assert_true(rejected > out.size * 8 / 2);
     buffer_free(&out);
     store_free(store);
 }
 
-static void items_swapped_doubled_or_left_out_are_refused(void **state)
+static void items_swapped_doubled_or_left_out_are_rejected(void **state)
 {
     (void)state;
     struct store *store = sample_store();
@@ -311,7 +311,7 @@ static void items_swapped_doubled_or_left_out_are_refused(void **state)
                 buffer_append(&all, items[from].data, items[from].size);
                 if (i == a && b == a) buffer_append(&all, items[from].data, items[from].size);
             }
-            assert_int_equal(try_load(buffer_bytes(&all), 10, 3, NULL), ERR_DAMAGED);
+            assert_int_equal(try_load(buffer_bytes(&all), 10, 3, NULL), ERR_CORRUPT_FILE);
             buffer_free(&all);
         }
     }
@@ -371,54 +371,58 @@ static void only_what_a_store_can_hold_is_accepted(void **state)
         {"compacted below a put", ERR_OK, 6, 5, {{"a", 2, 6, 4, 0}, {NULL, 2, 4, 3, 1}, {"b", 5, 5, 1, 0}}},
         {"compacted below a tombstone", ERR_OK, 6, 5, {{"a", 0, 6, 0, 0}, {NULL, 2, 4, 3, 1}, {"b", 5, 5, 1, 0}}},
 
-        {"revision 1 has no change", ERR_DAMAGED, 2, 0, {{"a", 1, 1, 1, 0}}},
-        {"above the snapshot's revision", ERR_DAMAGED, 2, 0, {{"a", 3, 3, 1, 0}}},
-        {"negative revision", ERR_DAMAGED, 2, 0, {{"a", -2, -2, 1, 0}}},
-        {"negative version", ERR_DAMAGED, 2, 0, {{"a", 2, 2, -1, 0}}},
-        {"created at revision 0", ERR_DAMAGED, 5, 5, {{"a", 0, 5, 2, 0}}},
-        {"created after its change", ERR_DAMAGED, 5, 5, {{"a", 6, 5, 2, 0}}},
-        {"first version, but created before", ERR_DAMAGED, 5, 5, {{"a", 4, 5, 1, 0}}},
-        {"no first version", ERR_DAMAGED, 2, 0, {{"a", 2, 2, 2, 0}}},
-        {"no first version, then another key", ERR_DAMAGED, 3, 0, {{"a", 2, 2, 2, 0}, {"b", 3, 3, 1, 0}}},
-        {"begins with the same key", ERR_DAMAGED, 2, 0, {{NULL, 2, 2, 1, 0}}},
-        {"an empty key", ERR_DAMAGED, 2, 0, {{"", 2, 2, 1, 0}}},
-        {"keys fall", ERR_DAMAGED, 3, 0, {{"b", 2, 2, 1, 0}, {"a", 3, 3, 1, 0}}},
-        {"the key again", ERR_DAMAGED, 3, 0, {{"a", 2, 2, 1, 0}, {"a", 3, 3, 1, 0}}},
-        {"versions rise", ERR_DAMAGED, 3, 0, {{"a", 2, 2, 1, 0}, {NULL, 2, 3, 2, 0}}},
-        {"the version again", ERR_DAMAGED, 2, 0, {{"a", 2, 2, 2, 0}, {NULL, 2, 2, 1, 0}}},
-        {"sub revisions rise", ERR_DAMAGED, 2, 0, {{"a", 2, 2, 2, 0}, {NULL, 2, 2, 1, 1}}},
-        {"a version left out", ERR_DAMAGED, 3, 0, {{"a", 2, 3, 3, 0}, {NULL, 2, 2, 1, 0}}},
-        {"another creation", ERR_DAMAGED, 3, 0, {{"a", 3, 3, 2, 0}, {NULL, 2, 2, 1, 0}}},
+        {"revision 1 has no change", ERR_CORRUPT_FILE, 2, 0, {{"a", 1, 1, 1, 0}}},
+        {"above the snapshot's revision", ERR_CORRUPT_FILE, 2, 0, {{"a", 3, 3, 1, 0}}},
+        {"negative revision", ERR_CORRUPT_FILE, 2, 0, {{"a", -2, -2, 1, 0}}},
+        {"negative version", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, -1, 0}}},
+        {"created at revision 0", ERR_CORRUPT_FILE, 5, 5, {{"a", 0, 5, 2, 0}}},
+        {"created after its change", ERR_CORRUPT_FILE, 5, 5, {{"a", 6, 5, 2, 0}}},
+        {"first version, but created before", ERR_CORRUPT_FILE, 5, 5, {{"a", 4, 5, 1, 0}}},
+        {"no first version", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 2, 0}}},
+        {"no first version, then another key", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 2, 0}, {"b", 3, 3, 1, 0}}},
+        {"begins with the same key", ERR_CORRUPT_FILE, 2, 0, {{NULL, 2, 2, 1, 0}}},
+        {"an empty key", ERR_CORRUPT_FILE, 2, 0, {{"", 2, 2, 1, 0}}},
+        {"keys fall", ERR_CORRUPT_FILE, 3, 0, {{"b", 2, 2, 1, 0}, {"a", 3, 3, 1, 0}}},
+        {"the key again", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 1, 0}, {"a", 3, 3, 1, 0}}},
+        {"versions rise", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 1, 0}, {NULL, 2, 3, 2, 0}}},
+        {"the version again", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 2, 0}, {NULL, 2, 2, 1, 0}}},
+        {"sub revisions rise", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 2, 0}, {NULL, 2, 2, 1, 1}}},
+        {"a version left out", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 3, 3, 0}, {NULL, 2, 2, 1, 0}}},
+        {"another creation", ERR_CORRUPT_FILE, 3, 0, {{"a", 3, 3, 2, 0}, {NULL, 2, 2, 1, 0}}},
         {"a put that goes on after a delete",
-         ERR_DAMAGED,
+         ERR_CORRUPT_FILE,
          4,
          0,
          {{"a", 2, 4, 2, 0}, {NULL, 0, 3, 0, 0}, {NULL, 2, 2, 1, 0}}},
-        {"deleted, but never there", ERR_DAMAGED, 2, 0, {{"a", 0, 2, 0, 0}}},
-        {"deleted twice", ERR_DAMAGED, 4, 0, {{"a", 0, 4, 0, 0}, {NULL, 0, 3, 0, 0}, {NULL, 2, 2, 1, 0}}},
-        {"first version, but of a live key", ERR_DAMAGED, 3, 0, {{"a", 3, 3, 1, 0}, {NULL, 2, 2, 1, 0}}},
-        {"a compacted tombstone", ERR_DAMAGED, 5, 5, {{"a", 0, 4, 0, 0}, {"b", 5, 5, 1, 0}}},
+        {"deleted, but never there", ERR_CORRUPT_FILE, 2, 0, {{"a", 0, 2, 0, 0}}},
+        {"deleted twice", ERR_CORRUPT_FILE, 4, 0, {{"a", 0, 4, 0, 0}, {NULL, 0, 3, 0, 0}, {NULL, 2, 2, 1, 0}}},
+        {"first version, but of a live key", ERR_CORRUPT_FILE, 3, 0, {{"a", 3, 3, 1, 0}, {NULL, 2, 2, 1, 0}}},
+        {"a compacted tombstone", ERR_CORRUPT_FILE, 5, 5, {{"a", 0, 4, 0, 0}, {"b", 5, 5, 1, 0}}},
         {"a compacted tombstone below a put",
-         ERR_DAMAGED,
+         ERR_CORRUPT_FILE,
          6,
          5,
          {{"a", 6, 6, 1, 0}, {NULL, 0, 4, 0, 0}, {"b", 5, 5, 1, 0}}},
-        {"a version superseded at the compacted revision", ERR_DAMAGED, 5, 5, {{"a", 2, 5, 2, 0}, {NULL, 2, 2, 1, 0}}},
-        {"two compacted versions", ERR_DAMAGED, 5, 5, {{"a", 2, 4, 2, 0}, {NULL, 2, 2, 1, 0}, {"b", 5, 5, 1, 0}}},
-        {"no change at the compacted revision", ERR_DAMAGED, 9, 9, {{"a", 2, 5, 3, 0}}},
-        {"a change at the compacted revision left out", ERR_DAMAGED, 5, 5, {{"a", 2, 5, 3, 1}}},
-        {"a revision left out", ERR_DAMAGED, 4, 0, {{"a", 2, 2, 1, 0}, {"b", 4, 4, 1, 0}}},
-        {"the first revision left out", ERR_DAMAGED, 3, 0, {{"a", 3, 3, 1, 0}}},
-        {"the last revision left out", ERR_DAMAGED, 3, 0, {{"a", 2, 2, 1, 0}}},
-        {"revisions left out, changes enough", ERR_DAMAGED, 3, 0, {{"a", 2, 2, 1, 0}, {"b", 2, 2, 1, 1}}},
-        {"a sub revision left out", ERR_DAMAGED, 2, 0, {{"a", 2, 2, 1, 0}, {"b", 2, 2, 1, 2}}},
-        {"a sub revision twice", ERR_DAMAGED, 2, 0, {{"a", 2, 2, 1, 0}, {"b", 2, 2, 1, 0}}},
-        {"the first sub revision left out", ERR_DAMAGED, 2, 0, {{"a", 2, 2, 1, 1}}},
-        {"the greatest sub revision", ERR_DAMAGED, 2, 0, {{"a", 2, 2, 1, UINT32_MAX}}},
-        {"a revision that no memory would hold", ERR_DAMAGED, INT64_MAX, 0, {{"a", 2, 2, 1, 0}}},
-        {"revision 0", ERR_DAMAGED, 0, 0, {{NULL, 0, 0, 0, 0}}},
-        {"negative compacted revision", ERR_DAMAGED, 2, -1, {{"a", 2, 2, 1, 0}}},
-        {"compacted above the revision", ERR_DAMAGED, 2, 3, {{"a", 2, 2, 1, 0}}},
+        {"a version superseded at the compacted revision",
+         ERR_CORRUPT_FILE,
+         5,
+         5,
+         {{"a", 2, 5, 2, 0}, {NULL, 2, 2, 1, 0}}},
+        {"two compacted versions", ERR_CORRUPT_FILE, 5, 5, {{"a", 2, 4, 2, 0}, {NULL, 2, 2, 1, 0}, {"b", 5, 5, 1, 0}}},
+        {"no change at the compacted revision", ERR_CORRUPT_FILE, 9, 9, {{"a", 2, 5, 3, 0}}},
+        {"a change at the compacted revision left out", ERR_CORRUPT_FILE, 5, 5, {{"a", 2, 5, 3, 1}}},
+        {"a revision left out", ERR_CORRUPT_FILE, 4, 0, {{"a", 2, 2, 1, 0}, {"b", 4, 4, 1, 0}}},
+        {"the first revision left out", ERR_CORRUPT_FILE, 3, 0, {{"a", 3, 3, 1, 0}}},
+        {"the last revision left out", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 1, 0}}},
+        {"revisions left out, changes enough", ERR_CORRUPT_FILE, 3, 0, {{"a", 2, 2, 1, 0}, {"b", 2, 2, 1, 1}}},
+        {"a sub revision left out", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 1, 0}, {"b", 2, 2, 1, 2}}},
+        {"a sub revision twice", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 1, 0}, {"b", 2, 2, 1, 0}}},
+        {"the first sub revision left out", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 1, 1}}},
+        {"the greatest sub revision", ERR_CORRUPT_FILE, 2, 0, {{"a", 2, 2, 1, UINT32_MAX}}},
+        {"a revision that no memory would hold", ERR_CORRUPT_FILE, INT64_MAX, 0, {{"a", 2, 2, 1, 0}}},
+        {"revision 0", ERR_CORRUPT_FILE, 0, 0, {{NULL, 0, 0, 0, 0}}},
+        {"negative compacted revision", ERR_CORRUPT_FILE, 2, -1, {{"a", 2, 2, 1, 0}}},
+        {"compacted above the revision", ERR_CORRUPT_FILE, 2, 3, {{"a", 2, 2, 1, 0}}},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct buffer out = {.data = NULL};
@@ -431,7 +435,7 @@ static void only_what_a_store_can_hold_is_accepted(void **state)
     }
 }
 
-static void lying_flags_and_lengths_are_refused(void **state)
+static void lying_flags_and_lengths_are_rejected(void **state)
 {
     (void)state;
     struct buffer good = {.data = NULL};
@@ -439,7 +443,7 @@ static void lying_flags_and_lengths_are_refused(void **state)
     assert_int_equal(try_load(buffer_bytes(&good), 2, 0, NULL), ERR_OK);
     for (unsigned flags = 1; flags < 256; flags++) {
         good.data[0] = (uint8_t)flags;
-        assert_int_equal(try_load(buffer_bytes(&good), 2, 0, NULL), ERR_DAMAGED);
+        assert_int_equal(try_load(buffer_bytes(&good), 2, 0, NULL), ERR_CORRUPT_FILE);
     }
     good.data[0] = 0;
     static const uint32_t lengths[] = {0, 2, 4, 5, 65536, 65537, INT32_MAX, UINT32_MAX - 1, UINT32_MAX};
@@ -447,7 +451,7 @@ static void lying_flags_and_lengths_are_refused(void **state)
         for (size_t at = 1; at <= 5; at += 4) {
             uint32_t right = get_u32(good.data + at);
             put_u32(good.data + at, lengths[i]);
-            assert_int_equal(try_load(buffer_bytes(&good), 2, 0, NULL), ERR_DAMAGED);
+            assert_int_equal(try_load(buffer_bytes(&good), 2, 0, NULL), ERR_CORRUPT_FILE);
             put_u32(good.data + at, right);
         }
     }
@@ -459,7 +463,7 @@ static void lying_flags_and_lengths_are_refused(void **state)
     append_item(&put_zero, &(struct item){NULL, 2, 2, 1, 0});
     assert_int_equal(try_load(buffer_bytes(&put_zero), 3, 0, NULL), ERR_OK);
     put_u64(put_zero.data + 25, 0);
-    assert_int_equal(try_load(buffer_bytes(&put_zero), 3, 0, NULL), ERR_DAMAGED);
+    assert_int_equal(try_load(buffer_bytes(&put_zero), 3, 0, NULL), ERR_CORRUPT_FILE);
     buffer_free(&put_zero);
 
     /* The longest key is accepted, and one byte more is refused, even if all its bytes are there. */
@@ -468,7 +472,8 @@ static void lying_flags_and_lengths_are_refused(void **state)
         memset(key, 'k', size);
         struct buffer out = {.data = NULL};
         append_item(&out, &(struct item){key, 2, 2, 1, 0});
-        assert_int_equal(try_load(buffer_bytes(&out), 2, 0, NULL), size > STORE_KEY_BYTES_MAX ? ERR_DAMAGED : ERR_OK);
+        assert_int_equal(try_load(buffer_bytes(&out), 2, 0, NULL),
+                         size > STORE_KEY_BYTES_MAX ? ERR_CORRUPT_FILE : ERR_OK);
         buffer_free(&out);
         mem_free(key);
     }
@@ -481,10 +486,10 @@ static void a_loader_that_failed_stays_failed(void **state)
     append_item(&good, &(struct item){"a", 2, 2, 1, 0});
     struct store *store = store_new();
     struct store_loader *loader = store_loader_new(store, 2, 0);
-    assert_int_equal(store_loader_feed(loader, bytes_of(good.data, good.size - 1)), ERR_DAMAGED);
-    assert_int_equal(store_loader_feed(loader, bytes_of(NULL, 0)), ERR_DAMAGED);
-    assert_int_equal(store_loader_feed(loader, buffer_bytes(&good)), ERR_DAMAGED);
-    assert_int_equal(store_loader_finish(loader), ERR_DAMAGED);
+    assert_int_equal(store_loader_feed(loader, bytes_of(good.data, good.size - 1)), ERR_CORRUPT_FILE);
+    assert_int_equal(store_loader_feed(loader, bytes_of(NULL, 0)), ERR_CORRUPT_FILE);
+    assert_int_equal(store_loader_feed(loader, buffer_bytes(&good)), ERR_CORRUPT_FILE);
+    assert_int_equal(store_loader_finish(loader), ERR_CORRUPT_FILE);
     store_free(store);
     buffer_free(&good);
 }
@@ -543,11 +548,11 @@ int main(void)
         cmocka_unit_test(a_snapshot_does_not_depend_on_slices_or_steps),
         cmocka_unit_test(a_long_chain_goes_in_several_slices),
         cmocka_unit_test(giving_up_early_unpins),
-        cmocka_unit_test(a_truncated_snapshot_is_refused),
-        cmocka_unit_test(a_flipped_bit_is_refused_or_makes_a_sound_store),
-        cmocka_unit_test(items_swapped_doubled_or_left_out_are_refused),
+        cmocka_unit_test(a_truncated_snapshot_is_rejected),
+        cmocka_unit_test(a_flipped_bit_is_rejected_or_makes_a_sound_store),
+        cmocka_unit_test(items_swapped_doubled_or_left_out_are_rejected),
         cmocka_unit_test(only_what_a_store_can_hold_is_accepted),
-        cmocka_unit_test(lying_flags_and_lengths_are_refused),
+        cmocka_unit_test(lying_flags_and_lengths_are_rejected),
         cmocka_unit_test(a_loader_that_failed_stays_failed),
         cmocka_unit_test(a_large_snapshot_loads_and_goes_on),
     };

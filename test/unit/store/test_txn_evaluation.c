@@ -31,28 +31,28 @@
 #define NESTED(...) ((struct txn_op){.kind = TXN_NESTED, .nested = __VA_ARGS__})
 #define PREVIOUS .want_previous = true
 
-static void show_records(struct buffer *out, const struct txn_answer *answer)
+static void show_records(struct buffer *out, const struct txn_response *response)
 {
-    for (uint32_t i = 0; i < answer->record_count; i++) {
-        struct bytes key = store_record_key(answer->records[i]), value = store_record_value(answer->records[i]);
+    for (uint32_t i = 0; i < response->record_count; i++) {
+        struct bytes key = store_record_key(response->records[i]), value = store_record_value(response->records[i]);
         buffer_append_format(out, "%.*s=%.*s ", (int)key.size, (const char *)key.data, (int)value.size,
                              (const char *)value.data);
     }
 }
 
-static void show(struct buffer *out, const struct txn_answer *answer)
+static void show(struct buffer *out, const struct txn_response *response)
 {
     static const char *const names[] = {"", "get", "put", "delete"};
-    int revision = (int)answer->revision;
-    if (answer->kind != TXN_NESTED) {
-        buffer_append_format(out, "%s@%d(", names[answer->kind], revision);
-        show_records(out, answer);
-        if (answer->kind != TXN_PUT) buffer_append_format(out, "of %d", (int)answer->count);
-        buffer_append_format(out, "%s%s) ", answer->more ? " more" : "", answer->keys_only ? " keys" : "");
+    int revision = (int)response->revision;
+    if (response->kind != TXN_NESTED) {
+        buffer_append_format(out, "%s@%d(", names[response->kind], revision);
+        show_records(out, response);
+        if (response->kind != TXN_PUT) buffer_append_format(out, "of %d", (int)response->count);
+        buffer_append_format(out, "%s%s) ", response->more ? " more" : "", response->keys_only ? " keys" : "");
         return;
     }
-    buffer_append_format(out, "%s@%d[ ", answer->succeeded ? "yes" : "no", revision);
-    for (uint32_t i = 0; i < answer->answer_count; i++) show(out, &answer->answers[i]);
+    buffer_append_format(out, "%s@%d[ ", response->succeeded ? "yes" : "no", revision);
+    for (uint32_t i = 0; i < response->response_count; i++) show(out, &response->responses[i]);
     buffer_append_format(out, "] ");
 }
 
@@ -61,12 +61,12 @@ static const char *apply(struct store *store, struct txn txn)
 {
     static char text[4000];
     struct arena arena = {.chunks = NULL};
-    struct txn_answer answer;
-    enum error error = txn_apply(store, &txn, &arena, &answer);
+    struct txn_response response;
+    enum error error = txn_apply(store, &txn, &arena, &response);
     store_verify(store);
     struct buffer out = {.data = NULL};
     if (error == ERR_OK) {
-        show(&out, &answer);
+        show(&out, &response);
     } else {
         buffer_append_format(&out, "%s ", error_code(error));
     }
@@ -123,10 +123,10 @@ static void what_changes_nothing_makes_no_revision(void **state)
     assert_int_equal(store_current_revision(store), 4);
     struct delete_request nothing = {.key = TEXT("c"), .range_end = TEXT("a"), PREVIOUS};
     struct arena arena = {.chunks = NULL};
-    struct txn_answer answer;
-    assert_int_equal(txn_apply_delete(store, &nothing, &arena, &answer), ERR_OK);
-    assert_int_equal(answer.count, 0);
-    assert_int_equal(answer.revision, 4);
+    struct txn_response response;
+    assert_int_equal(txn_apply_delete(store, &nothing, &arena, &response), ERR_OK);
+    assert_int_equal(response.count, 0);
+    assert_int_equal(response.revision, 4);
     assert_int_equal(store_current_revision(store), 4);
     arena_free(&arena);
     store_free(store);
@@ -441,11 +441,11 @@ static void as_deep_as_the_format_allows(void **state)
                            .success_count = depth == TXN_DEPTH_MAX - 1 ? 1 : 2};
     }
     struct arena arena = {.chunks = NULL};
-    struct txn_answer answer;
-    assert_int_equal(txn_apply(store, &txn, &arena, &answer), ERR_OK);
-    txn_answer_keep(&answer);
+    struct txn_response response;
+    assert_int_equal(txn_apply(store, &txn, &arena, &response), ERR_OK);
+    txn_response_keep(&response);
     unsigned depth = 1;
-    for (const struct txn_answer *at = &answer; at->answer_count == 2; at = &at->answers[1]) {
+    for (const struct txn_response *at = &response; at->response_count == 2; at = &at->responses[1]) {
         assert_true(at->succeeded);
         depth++;
     }
@@ -453,7 +453,7 @@ static void as_deep_as_the_format_allows(void **state)
     const struct store_record *record;
     store_get(store, TEXT("a"), 0, &record);
     assert_int_equal(store_record_version(record), 1 + TXN_DEPTH_MAX);
-    txn_answer_release(&answer);
+    txn_response_release(&response);
     arena_free(&arena);
     store_free(store);
 }
@@ -634,7 +634,7 @@ static bool is_outside(int64_t number, int64_t min, int64_t max)
 
 /* Evaluates a range, and compares the result with the store's answer. */
 static void world_range(const struct world *world, const struct range_request *range, bool changed,
-                        const struct txn_answer *answer)
+                        const struct txn_response *response)
 {
     const struct version *found[ARRAY_COUNT(keys)];
     store_revision revision = range->revision > 0 ? range->revision : world->revision + changed;
@@ -657,14 +657,14 @@ static void world_range(const struct world *world, const struct range_request *r
     }
     bool more = range->limit > 0 && range->limit < count;
     if (more) count = (uint32_t)range->limit;
-    assert_int_equal(answer->count, all);
-    assert_int_equal(answer->more, more);
-    assert_int_equal(answer->keys_only, range->keys_only);
-    assert_int_equal(answer->record_count, count);
-    for (uint32_t i = 0; i < count; i++) check_record(found[i], answer->records[i]);
+    assert_int_equal(response->count, all);
+    assert_int_equal(response->more, more);
+    assert_int_equal(response->keys_only, range->keys_only);
+    assert_int_equal(response->record_count, count);
+    for (uint32_t i = 0; i < count; i++) check_record(found[i], response->records[i]);
 }
 
-static void world_put(struct world *world, const struct put_request *put, const struct txn_answer *answer)
+static void world_put(struct world *world, const struct put_request *put, const struct txn_response *response)
 {
     const struct version *found = world_get(world, put->key, world->revision + 1);
     struct version before = found != NULL ? *found : (struct version){.create_revision = world->revision + 1};
@@ -674,32 +674,32 @@ static void world_put(struct world *world, const struct put_request *put, const 
                               .create_revision = before.create_revision,
                               .version = before.version + 1};
     bool shown = put->want_previous && before.version > 0;
-    assert_int_equal(answer->record_count, shown);
-    if (shown) check_record(&before, answer->records[0]);
+    assert_int_equal(response->record_count, shown);
+    if (shown) check_record(&before, response->records[0]);
     world_add(world, version);
 }
 
-static void world_delete(struct world *world, const struct delete_request *delete, const struct txn_answer *answer)
+static void world_delete(struct world *world, const struct delete_request *delete, const struct txn_response *response)
 {
     const struct version *found[ARRAY_COUNT(keys)];
     uint32_t count = world_span(world, delete->key, delete->range_end, world->revision + 1, found);
-    assert_int_equal(answer->count, count);
-    assert_int_equal(answer->record_count, delete->want_previous ? count : 0);
-    for (uint32_t i = 0; i < answer->record_count; i++) check_record(found[i], answer->records[i]);
+    assert_int_equal(response->count, count);
+    assert_int_equal(response->record_count, delete->want_previous ? count : 0);
+    for (uint32_t i = 0; i < response->record_count; i++) check_record(found[i], response->records[i]);
     struct bytes deleted[ARRAY_COUNT(keys)];
     for (uint32_t i = 0; i < count; i++) deleted[i] = found[i]->key;
     for (uint32_t i = 0; i < count; i++) world_add(world, (struct version){.key = deleted[i]});
 }
 
-static void world_do(struct world *world, const struct txn *txn, size_t first, const struct txn_answer *answer)
+static void world_do(struct world *world, const struct txn *txn, size_t first, const struct txn_response *response)
 {
     uint32_t count;
     const struct txn_op *ops = selected(world, txn, &count);
-    assert_int_equal(answer->kind, TXN_NESTED);
-    assert_int_equal(answer->succeeded, world_succeeds(world, txn));
-    assert_int_equal(answer->answer_count, count);
+    assert_int_equal(response->kind, TXN_NESTED);
+    assert_int_equal(response->succeeded, world_succeeds(world, txn));
+    assert_int_equal(response->response_count, count);
     for (uint32_t i = 0; i < count; i++) {
-        const struct txn_answer *part = &answer->answers[i];
+        const struct txn_response *part = &response->responses[i];
         assert_int_equal(part->kind, ops[i].kind);
         if (ops[i].kind == TXN_RANGE) world_range(world, &ops[i].range, world->count > first, part);
         if (ops[i].kind == TXN_PUT) world_put(world, &ops[i].put, part);
@@ -715,7 +715,7 @@ struct run {
     struct store *store, *silent; /* `silent` collects no answers */
     struct world world;
     unsigned done, read, errors[ERROR_COUNT];
-    struct txn_answer kept; /* an earlier answer that must survive changes and compactions */
+    struct txn_response kept; /* an earlier answer that must survive changes and compactions */
     struct arena kept_arena;
     struct buffer kept_text;
 };
@@ -755,7 +755,7 @@ static void drop_kept(struct run *run)
     show(&now, &run->kept);
     assert_true(bytes_equal(buffer_bytes(&now), buffer_bytes(&run->kept_text)));
     buffer_free(&now);
-    txn_answer_release(&run->kept);
+    txn_response_release(&run->kept);
     arena_reset(&run->kept_arena);
     buffer_clear(&run->kept_text);
 }
@@ -766,25 +766,25 @@ static void maybe_keep(struct run *run, const struct txn *txn)
     if (!txn_is_read_only(txn) || !random_chance(&run->random, 300)) return;
     drop_kept(run);
     assert_int_equal(txn_read(run->store, txn, &run->kept_arena, &run->kept), ERR_OK);
-    txn_answer_keep(&run->kept);
+    txn_response_keep(&run->kept);
     show(&run->kept_text, &run->kept);
 }
 
 static void random_txn(struct run *run, const struct txn_maker *maker)
 {
     struct txn txn = txn_maker_txn(maker);
-    struct txn_answer answer;
+    struct txn_response response;
     enum error expected = world_check(&run->world, &txn);
     if (txn_is_read_only(&txn)) {
-        assert_int_equal(txn_read(run->store, &txn, &run->arena, &answer), expected);
+        assert_int_equal(txn_read(run->store, &txn, &run->arena, &response), expected);
         if (expected == ERR_OK) {
-            world_do(&run->world, &txn, run->world.count, &answer);
-            assert_int_equal(answer.revision, run->world.revision);
+            world_do(&run->world, &txn, run->world.count, &response);
+            assert_int_equal(response.revision, run->world.revision);
             run->read++;
         }
     }
     uint64_t digest = digest_of(run->store);
-    assert_int_equal(txn_apply(run->store, &txn, &run->arena, &answer), expected);
+    assert_int_equal(txn_apply(run->store, &txn, &run->arena, &response), expected);
     assert_int_equal(txn_apply(run->silent, &txn, NULL, NULL), expected);
     run->errors[expected]++;
     if (expected != ERR_OK) {
@@ -794,9 +794,9 @@ static void random_txn(struct run *run, const struct txn_maker *maker)
     }
     size_t first = run->world.count;
     store_revision before = run->world.revision;
-    world_do(&run->world, &txn, first, &answer);
+    world_do(&run->world, &txn, first, &response);
     run->world.revision += run->world.count > first;
-    assert_int_equal(answer.revision, run->world.revision);
+    assert_int_equal(response.revision, run->world.revision);
     check_same(run);
     check_history(run, run->store, first, before);
     check_history(run, run->silent, first, before);
@@ -814,8 +814,8 @@ static void random_single(struct run *run, const struct txn_maker *maker)
     const struct txn_op *op = &txn.success[0];
     struct txn alone = {.success = txn.success, .success_count = 1};
     enum error expected = world_check(&run->world, &alone);
-    struct txn_answer part = {.kind = TXN_NESTED},
-                      answer = {.kind = TXN_NESTED, .succeeded = true, .answers = &part, .answer_count = 1};
+    struct txn_response part = {.kind = TXN_NESTED},
+                        response = {.kind = TXN_NESTED, .succeeded = true, .responses = &part, .response_count = 1};
     if (op->kind == TXN_PUT) {
         assert_int_equal(txn_apply_put(run->store, &op->put, &run->arena, &part), expected);
         assert_int_equal(txn_apply_put(run->silent, &op->put, NULL, NULL), expected);
@@ -825,7 +825,7 @@ static void random_single(struct run *run, const struct txn_maker *maker)
     }
     size_t first = run->world.count;
     store_revision before = run->world.revision;
-    if (expected == ERR_OK) world_do(&run->world, &alone, first, &answer);
+    if (expected == ERR_OK) world_do(&run->world, &alone, first, &response);
     run->world.revision += run->world.count > first;
     check_same(run);
     check_history(run, run->store, first, before);

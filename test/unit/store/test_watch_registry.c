@@ -719,7 +719,7 @@ static struct watch_delivery next_piece(void)
         watch_verify(hub);
         uint64_t begun = work_done();
         bool has_piece = watch_next(hub, &delivery);
-        assert_true(work_done() - begun < 2 * WORK_SLICE_MAX);
+        assert_true(work_done() - begun < 2 * WORK_STEP_MAX);
         if (has_piece) return delivery;
         assert_true(watch_has_work(hub));
         watch_turn_begin(hub);

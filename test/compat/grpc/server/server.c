@@ -172,8 +172,8 @@ static void on_http_request(void *user, struct http2_stream *stream, const struc
         struct bytes echo = request->body.size > 0 ? request->body : path;
         buffer_append(&body, echo.data, echo.size);
     }
-    struct http_answer answer = {.status = 200, .content_type = "text/plain", .body_bytes = body.size};
-    http2_respond(stream, &answer, request->method == HTTP1_HEAD ? bytes_of(NULL, 0) : buffer_bytes(&body));
+    struct http_response response = {.status = 200, .content_type = "text/plain", .body_bytes = body.size};
+    http2_respond(stream, &response, request->method == HTTP1_HEAD ? bytes_of(NULL, 0) : buffer_bytes(&body));
     buffer_free(&body);
 }
 

@@ -21,7 +21,7 @@ static struct history_maker maker_of(uint64_t seed)
         .clients = 2 + (unsigned)(seed / 2 % 6),
         .operations = 8 + (unsigned)(seed / 5 % 40),
         .unknown_per_mille = seed % 2 == 0 ? 60 : 0,
-        .refused_per_mille = seed % 7 == 0 ? 100 : 0,
+        .rejected_per_mille = seed % 7 == 0 ? 100 : 0,
         .tells = seed % 5 < 2,
         .order_known = known,
         .mistake = seed % 4 != 0,

@@ -37,7 +37,7 @@ static bool unpack_and_pack(const ProtobufCMessageDescriptor *type, struct bytes
     return good;
 }
 
-static void answer(char *line)
+static void response(char *line)
 {
     char *what = strtok(line, " \n");
     char *name = strtok(NULL, " \n");
@@ -81,7 +81,7 @@ int main(void)
 {
     char *line = NULL;
     size_t capacity = 0;
-    while (getline(&line, &capacity, stdin) > 0) answer(line);
+    while (getline(&line, &capacity, stdin) > 0) response(line);
     free(line);
     return 0;
 }

@@ -1,5 +1,5 @@
 /*
- * mark.h - counts how often the simulator reaches places where bugs may hide.
+ * probe.h - counts how often the simulator reaches places where bugs may hide.
  *
  * Examples are a follower that cuts a conflict, and a snapshot over a longer log. Each such state has a row here, and a
  * MARK(NAME) where it happens, in the product or in the simulator. `./dev sim --long` fails if no seed reaches a mark,
@@ -11,18 +11,18 @@
  * The counters are plain globals, since a simulation has one thread. These counters are the one exception to the rule
  * that pure folders have no globals, and nothing in those folders can read them.
  */
-#ifndef CORACLE_BASE_MARK_H
-#define CORACLE_BASE_MARK_H
+#ifndef CORACLE_BASE_PROBE_H
+#define CORACLE_BASE_PROBE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 /* X(NAME, "what was reached") */
-#define MARKS(X)                                                                                                       \
+#define PROBES(X)                                                                                                      \
     X(FOLLOWER_CUT_CONFLICT, "a follower cut entries that conflicted with its leader's")                               \
     X(LEADER_LOST_QUORUM, "a leader lost touch with its quorum and stepped down")                                      \
-    X(VOTE_REFUSED_OLDER_LOG, "a vote was refused because the candidate's log is behind")                              \
-    X(PREVOTE_REFUSED_LEADER_LIVES, "a PreVote was refused because the leader is alive")                               \
+    X(VOTE_REJECTED_OLDER_LOG, "a vote was refused because the candidate's log is behind")                             \
+    X(PREVOTE_REJECTED_LEADER_LIVES, "a PreVote was refused because the leader is alive")                              \
     X(VOTE_SPLIT, "a candidate was refused by a majority")                                                             \
     X(STOOD_STILL, "a member stood still, and didn't hold that against the others")                                    \
     X(APPLIED_IN_TURNS, "entries waited for another turn to be applied")                                               \
@@ -39,12 +39,12 @@
     X(WINDOW_FULL, "a follower's window of unacknowledged appends was full")                                           \
     X(ACK_OF_RECOVERING, "a recovering member acknowledged, and it didn't count")                                      \
     X(READS_WAIT_FOR_OWN_COMMIT, "reads waited until a leader had committed an entry of its own term")                 \
-    X(READ_REFUSED, "a member that leads no more refused a read index")                                                \
+    X(READ_REJECTED, "a member that leads no more refused a read index")                                               \
     X(READ_ROUND_WIDENED, "reads waited too long for the few members that were asked")                                 \
     X(READ_SHARED, "one barrier served several reads")                                                                 \
     X(MEMBER_RECOVERED, "a recovering member got all that it may have acknowledged, and was certain again")            \
     X(WIPED_MEMBER_CERTAIN, "a wiped member caught up, and took part again")                                           \
-    X(RECOVERING_REFUSED_VOTE, "a recovering member refused a vote because it may have had more than the candidate")   \
+    X(RECOVERING_REJECTED_VOTE, "a recovering member refused a vote because it may have had more than the candidate")  \
     X(CONFIGURATION_ROLLED_BACK, "a configuration was cut from a log, and the one before it counted again")            \
     X(LEADER_REMOVED_ITSELF, "a leader that was removed led until that was committed")                                 \
     X(MEMBERS_LEARNED, "a member that was away heard of newer members before it had their entry")                      \
@@ -55,7 +55,7 @@
     X(MEMBER_MOVED, "a member told the cluster its new address")                                                       \
     X(MEMBER_REPLACED, "a member left because its successor votes")                                                    \
     X(CHANGE_WAITED, "a change of the members waited for the one before it")                                           \
-    X(CHANGE_REFUSED, "a change was refused, since the members that are left couldn't go on")                          \
+    X(CHANGE_REJECTED, "a change was refused, since the members that are left couldn't go on")                         \
     X(OLD_DISK, "a member heard that its disk is older than what it has said")                                         \
     X(COPIED_FILES, "a member found out that its files are a copy of those of a running one")                          \
     X(COPY_WITH_GAP, "a member that votes alone continued where its copied log has a gap")                             \
@@ -72,7 +72,7 @@
     X(REPEAT_DROPPED, "a command came twice, and was applied once")                                                    \
     X(HISTORY_COMPACTED, "the leader proposed compaction because the history was over its budget")                     \
     X(CONTENTS_SCRUBBED, "the scrub of contents came round, in several slices")                                        \
-    X(FORWARD_REFUSED, "a forwarded command was refused")                                                              \
+    X(FORWARD_REJECTED, "a forwarded command was refused")                                                             \
     X(FORWARDED_AGAIN, "a refused command was forwarded to the next leader")                                           \
     X(WRITE_WAITS_FOR_LEADER, "a write waited for a leader")                                                           \
     X(WRITE_LOST_WITH_LEADER, "a new leader's first entry showed that a write of an earlier term got lost")            \
@@ -96,8 +96,8 @@
     X(STATE_AND_IDENTITY_LOST, "a member lost its raft state and who it was")                                          \
     X(LOG_TORN, "a torn end of the log was cut at a start")                                                            \
     X(LOG_UNCERTAIN, "a member started with an uncertain log")                                                         \
-    X(SNAPSHOT_DAMAGED, "a damaged snapshot was found at a start, and set aside")                                      \
-    X(STATE_SLOT_DAMAGED, "one of the two slots of the raft state was damaged or older")                               \
+    X(SNAPSHOT_CORRUPT, "a damaged snapshot was found at a start, and set aside")                                      \
+    X(STATE_SLOT_CORRUPT, "one of the two slots of the raft state was damaged or older")                               \
     X(LOG_COVERED_UNREAD, "a start left out the segments of the log that a snapshot covers")                           \
     X(LOG_FILE_USED_AGAIN, "a log segment got the file of an older one")                                               \
     X(LOG_METADATA_LOST, "the log's metadata were lost")                                                               \
@@ -114,22 +114,22 @@
     X(LEASE_RENEWED_TOO_LATE, "a renewal waited until its lease, which had expired, was revoked")                      \
     X(LEASE_CHECKPOINT_TAKEN_BACK, "what the log said was left of a lease was taken back, because it was renewed")
 
-#define MARK_ENUM(name, text) MARK_##name,
-enum mark { MARKS(MARK_ENUM) MARK_COUNT };
-#undef MARK_ENUM
+#define PROBE_ENUM(name, text) PROBE_##name,
+enum probe { PROBES(PROBE_ENUM) PROBE_COUNT };
+#undef PROBE_ENUM
 
 #ifdef CORACLE_SIMULATION
-extern uint64_t mark_counts[MARK_COUNT];
-#define MARK(name) ((void)mark_counts[MARK_##name]++)
+extern uint64_t probe_counts[PROBE_COUNT];
+#define PROBE(name) ((void)probe_counts[PROBE_##name]++)
 #else
-#define MARK(name) ((void)MARK_##name)
+#define PROBE(name) ((void)PROBE_##name)
 #endif
 
 /* Returns false if this build has no marks. The functions below then know none. */
-bool mark_is_built(void);
-const char *mark_name(enum mark mark);
-const char *mark_text(enum mark mark);
-uint64_t mark_count(enum mark mark);
-void mark_reset(void);
+bool probe_is_built(void);
+const char *probe_name(enum probe probe);
+const char *probe_text(enum probe probe);
+uint64_t probe_count(enum probe probe);
+void probe_reset(void);
 
 #endif

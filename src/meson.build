@@ -1,27 +1,4 @@
-# Each folder is one static library. Its meson.build holds the list of its sources, FOLDER_sources, and
-# where it uses a library from outside FOLDER_dependencies. What a folder may include is set here, and
-# test/unit/layers checks it.
-
-folders = {
-    'base': [],
-    'store': ['base'],
-    'codec': ['base'],
-    'http': ['codec', 'base'],
-    'replog': ['base'],
-    'kv': ['replog', 'store', 'base'],
-    'etcd_files': ['kv', 'replog', 'store', 'codec', 'base'],
-    'console': [],
-    'api': ['kv', 'store', 'replog', 'http', 'codec', 'console', 'base'],
-    'server': ['api', 'etcd_files', 'http', 'kv', 'replog', 'base'],
-    'os': ['base'],
-    'client': ['http', 'codec', 'base'],
-    'node': ['server', 'replog', 'os', 'codec', 'base'],
-    'sim': ['server', 'client', 'base'],
-    'session': ['client', 'os', 'kv', 'base'],
-    'backup': ['session', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base'],
-    'cli': ['backup', 'session', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base'],
-    'simulator': ['cli', 'sim', 'os', 'codec', 'base'],
-}
+# Each directory is one static library. Its own meson.build lists its sources and third-party dependencies.
 
 subdir('base')
 subdir('store')
@@ -40,34 +17,43 @@ subdir('session')
 subdir('backup')
 subdir('cli')
 
-foreach folder, uses : folders
-    folder_deps = get_variable(folder + '_dependencies', [])
-    foreach used : uses
-        folder_deps += get_variable(used + '_dep')
+# The sources of each library, its third-party dependencies, and the libraries of ours that it may use. test/unit/layers checks that.
+libraries = {
+    'base': [base_sources, base_dependencies, []],
+    'store': [store_sources, [], ['base']],
+    'codec': [codec_sources, codec_dependencies, ['base']],
+    'http': [http_sources, http_dependencies, ['codec', 'base']],
+    'replog': [replog_sources, replog_dependencies, ['base']],
+    'kv': [kv_sources, [], ['replog', 'store', 'base']],
+    'etcd_files': [etcd_files_sources, [], ['kv', 'replog', 'store', 'codec', 'base']],
+    'console': [console_sources, [], []],
+    'api': [api_sources, [], ['kv', 'store', 'replog', 'http', 'codec', 'console', 'base']],
+    'server': [server_sources, [], ['api', 'etcd_files', 'http', 'kv', 'replog', 'base']],
+    'os': [os_sources, os_dependencies, ['base']],
+    'client': [client_sources, [], ['http', 'codec', 'base']],
+    'node': [node_sources, [], ['server', 'replog', 'os', 'codec', 'base']],
+    'sim': [sim_sources, [], ['server', 'client', 'base']],
+    'session': [session_sources, [], ['client', 'os', 'kv', 'base']],
+    'backup': [backup_sources, backup_dependencies, ['session', 'node', 'api', 'etcd_files', 'kv', 'replog', 'os', 'base']],
+    'cli': [cli_sources, cli_dependencies, ['backup', 'session', 'node', 'client', 'os', 'api', 'etcd_files', 'kv', 'replog', 'base']],
+    'simulator': [simulator_sources, [], ['cli', 'sim', 'os', 'codec', 'base']],
+}
+
+# Defines NAME_library and NAME_dep for each row, such as kv_library and kv_dep.
+foreach name, row : libraries
+    dependencies = row[1]
+    foreach used : row[2]
+        dependencies += get_variable(used + '_dep')
     endforeach
-    folder_libraries = []
-    folder_sources = get_variable(folder + '_sources')
-    if folder_sources.length() > 0
-        set_variable(
-            folder + '_library',
-            static_library(
-                'coracle_' + folder,
-                folder_sources,
-                include_directories: include_roots,
-                dependencies: folder_deps,
-                gnu_symbol_visibility: 'hidden',
-            ),
-        )
-        folder_libraries += get_variable(folder + '_library')
-    endif
-    set_variable(
-        folder + '_dep',
-        declare_dependency(
-            include_directories: include_roots,
-            link_with: folder_libraries,
-            dependencies: folder_deps,
-        ),
+    archive = static_library(
+        'coracle_' + name,
+        row[0],
+        include_directories: include_roots,
+        dependencies: dependencies,
+        gnu_symbol_visibility: 'hidden',
     )
+    set_variable(name + '_library', archive)
+    set_variable(name + '_dep', declare_dependency(include_directories: include_roots, link_with: archive, dependencies: dependencies))
 endforeach
 
 # With mutants it would need the simulator. A shared library can't be made from static ones.

@@ -27,7 +27,7 @@ cd ..
 image=layout:localhost/etcd:$tag
 umoci init --layout layout
 umoci new --image "$image"
-umoci insert --image "$image" $([ "$(id -u)" -eq 0 ] || echo --rootless) root /
+umoci insert --image "$image" --rootless="$([ "$(id -u)" -eq 0 ] && echo false || echo true)" root /
 umoci config --image "$image" --architecture "$(dpkg --print-architecture)" --os linux \
     --config.env PATH=/usr/bin --config.entrypoint coracle --config.cmd help --config.workingdir /var/lib/coracle \
     --config.label "org.opencontainers.image.version=${release#coracle }"

@@ -1,6 +1,8 @@
+# shellcheck shell=bash
 # setup.sh - installs what ./dev needs on a machine. ./dev sources it in the root of the repository.
 
 readonly APT_PATIENCE_S=600
+readonly RUFF_VERSION=0.17.8
 readonly GO_VERSION=1.26.0 # etcd's modules ask for it
 
 # For systems without apt. Each row has Debian's package, Fedora's and Alpine's (- if we know of none), and a command that succeeds
@@ -180,6 +182,14 @@ need_go() {
     export PATH=$directory/bin:$PATH
 }
 
+# Installs ruff from PyPI into build/ruff, because Debian has no package of it.
+need_ruff() {
+    [ "$(build/ruff/bin/ruff --version 2>/dev/null)" != "ruff $RUFF_VERSION" ] || return 0
+    say "fetching ruff $RUFF_VERSION"
+    python3 -m venv --clear build/ruff
+    build/ruff/bin/pip install --quiet --disable-pip-version-check "ruff==$RUFF_VERSION" || die "could not fetch ruff from PyPI"
+}
+
 # Provides llhttp, with which a fuzz target compares our HTTP/1.1 parser. Debian 13 has it as a library. Debian 12 only has its C
 # sources, in a package that would install Node.js. Without apt, Meson warns if it is missing.
 need_llhttp() {
@@ -195,7 +205,7 @@ unpack() {
     say "fetching $2"
     mkdir -p "build/$1"
     if ! (cd "build/$1" && apt-get download "$2") >"build/$1.log" 2>&1; then
-        apt_get update -qq && (cd "build/$1" && apt-get download "$2") >"build/$1.log" 2>&1 ||
+        { apt_get update -qq && (cd "build/$1" && apt-get download "$2") >"build/$1.log" 2>&1; } ||
             die "could not fetch Debian's $2 (see build/$1.log)"
     fi
     dpkg-deb -x "build/$1/$2"_*.deb "build/$1"

@@ -58,9 +58,9 @@ unpack_sysroot() {
 # its own, libcurl takes OpenSSL's.
 build_libcurl() {
     dpkg-source --no-copy --extract "$DOWNLOADS"/curl_*.dsc "$place/curl"
-    cmake -S "$place/curl" -B "$place/curl/out" -G Ninja -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_C_COMPILER=$triple-gcc \
+    cmake -S "$place/curl" -B "$place/curl/out" -G Ninja -DCMAKE_SYSTEM_NAME=Linux -DCMAKE_C_COMPILER="$triple-gcc" \
         -DCMAKE_C_FLAGS="${flags[*]} -O2 -DNDEBUG -fstack-protector-strong -D_FORTIFY_SOURCE=2" \
-        -DCMAKE_INSTALL_PREFIX=/usr -DCMAKE_INSTALL_LIBDIR=lib/$triple \
+        -DCMAKE_INSTALL_PREFIX=/usr -DCMAKE_INSTALL_LIBDIR="lib/$triple" \
         -DOPENSSL_INCLUDE_DIR="$sysroot/usr/include" -DOPENSSL_SSL_LIBRARY="$libraries/libssl.a" \
         -DOPENSSL_CRYPTO_LIBRARY="$libraries/libcrypto.a" -DBUILD_{SHARED_LIBS,CURL_EXE,TESTING}=OFF -DHTTP_ONLY=ON \
         -DCURL_USE_{LIBPSL,LIBSSH2}=OFF -DUSE_LIBIDN2=OFF -DCURL_ZLIB=OFF -DENABLE_MANUAL=OFF -DPICKY_COMPILER=OFF \
@@ -70,19 +70,19 @@ build_libcurl() {
     cp -r "$place/curl/include/curl" "$sysroot/usr/include/"
     install -D -m 644 "$place/curl/COPYING" "$sysroot/usr/share/doc/curl/copyright"
     printf 'Name: libcurl\nDescription: for S3\nVersion: %s\nRequires: openssl\nLibs: -L/usr/lib/%s -lcurl\n' \
-        "$(sed -n 's/^Version: \([0-9.]*\)-.*/\1/p' "$DOWNLOADS"/curl_*.dsc)" $triple >"$libraries/pkgconfig/libcurl.pc"
+        "$(sed -n 's/^Version: \([0-9.]*\)-.*/\1/p' "$DOWNLOADS"/curl_*.dsc)" "$triple" >"$libraries/pkgconfig/libcurl.pc"
 }
 
 # Debian has no libisal.a. Only the checksums are built.
 build_libisal() {
     dpkg-source --no-copy --extract "$DOWNLOADS"/libisal_*.dsc "$place/isal"
-    make --silent -C "$place/isal" -f Makefile.unx lib units=crc host_cpu=$cpu have_threads=n CC=$triple-gcc AR=$triple-ar \
+    make --silent -C "$place/isal" -f Makefile.unx lib units=crc host_cpu="$cpu" have_threads=n CC="$triple-gcc" AR="$triple-ar" \
         CPPFLAGS="${flags[*]}"
     cp "$place/isal/bin/isa-l.a" "$libraries/libisal.a"
     install -D -m 644 "$place/isal/include/crc.h" "$sysroot/usr/include/isa-l/crc.h"
     install -D -m 644 "$place/isal/LICENSE" "$sysroot/usr/share/doc/libisal/copyright"
     printf 'Name: libisal\nDescription: for CRC-32C\nVersion: %s\nLibs: -L/usr/lib/%s -lisal\n' \
-        "$(sed -n 's/^Version: \([0-9.]*\)-.*/\1/p' "$DOWNLOADS"/libisal_*.dsc)" $triple >"$libraries/pkgconfig/libisal.pc"
+        "$(sed -n 's/^Version: \([0-9.]*\)-.*/\1/p' "$DOWNLOADS"/libisal_*.dsc)" "$triple" >"$libraries/pkgconfig/libisal.pc"
 }
 
 write_cross_file() {
@@ -94,12 +94,12 @@ c = '$triple-gcc'
 ar = '$triple-gcc-ar'
 strip = '$triple-strip'
 pkgconfig = 'pkg-config'
-$([ $cpu = "$(uname -m)" ] || echo "exe_wrapper = ['qemu-$cpu', '-L', '$sysroot']")
+$([ "$cpu" = "$(uname -m)" ] || echo "exe_wrapper = ['qemu-$cpu', '-L', '$sysroot']")
 
 [properties]
 sys_root = '$sysroot'
 pkg_config_libdir = '$libraries/pkgconfig'
-needs_exe_wrapper = $([ $cpu = "$(uname -m)" ] && echo false || echo true)
+needs_exe_wrapper = $([ "$cpu" = "$(uname -m)" ] && echo false || echo true)
 
 [built-in options]
 c_args = [$list]

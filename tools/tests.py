@@ -28,7 +28,9 @@ def introspect(build_dir, what):
 def select(build_dir, *parts):
     names = [test["name"] for test in introspect(build_dir, "tests")]
     if build_dir.endswith("tsan"):  # it can't find anything in programs with one thread
-        names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/")) and "/layers/" not in name]
+        names = [name for name in names if name.startswith(("unit/", "e2e/", "compat/clients/"))]
+    if build_dir.endswith(("tsan", "coverage")):  # the layering checks inspect object files, and run none of their code
+        names = [name for name in names if not name.startswith("unit/layers/")]
     for name in names:
         if any(part in name for part in parts) or not (parts or name.startswith(NOT_IN_CI)):
             print(name)

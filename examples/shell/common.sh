@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The helpers of all recipes; docs/RECIPES.md explains them. Copy this file together with a recipe. Needs bash, coracle and jq.
 
 set -euo pipefail
@@ -7,6 +8,7 @@ TTL=${TTL:-10} # the seconds that others wait for a process that has died
 # work TEXT: stands for your own work. Prints TEXT, and puts the next line that you type into $result.
 work() {
     echo "$1"
+    # shellcheck disable=SC2034 # the recipes read it
     IFS= read -r result || true
 }
 

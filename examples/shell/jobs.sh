@@ -20,6 +20,7 @@ while follow jobs/; do
         | map(select(.owner == $me)) + map(select(.owner == null)) | .[:1][]
         | @sh "name=\(.key) text=\(.value) owner=\(.owner)"' <<<"$found")
     [ -n "$next" ] || continue
+    name='' text='' owner=''
     eval "$next" # @sh has quoted the values
     job=$(quote "jobs/todo/$name") claim=$(quote "jobs/claims/$name")
     if [ "$owner" = "$me" ]; then

@@ -15,6 +15,7 @@ import base64
 import collections
 import contextlib
 import dataclasses
+import contextlib
 import fcntl
 import json
 import multiprocessing
@@ -41,6 +42,7 @@ BINARY_NEXT = f"{BINARY}-next"  # the same objects, linked with the next release
 BINARY_CHECKED = os.environ.get("CORACLE_BINARY_CHECKED", BINARY)
 QUICK = os.environ.get("CORACLE_TEST_QUICK", "") not in ("", "0")
 KEEP = os.environ.get("CORACLE_TEST_KEEP", "") not in ("", "0")
+COVERAGE = bool(os.environ.get("CORACLE_TEST_COVERAGE"))  # only a process that exits normally writes its counters
 
 # Sanitizers keep shadow memory and freed memory, so the memory of such a node says nothing.
 SANITIZED = any(mark in pathlib.Path(BINARY).read_bytes() for mark in (b"__asan_init", b"__tsan_init"))
@@ -323,6 +325,9 @@ class Node:
 
     def end(self):
         self.told_to_end = True
+        if COVERAGE and self.running():
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.stop(seconds=5)
         if self.running():
             self.process.kill()
             self.process.wait()

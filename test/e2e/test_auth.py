@@ -4,7 +4,6 @@ import base64
 import hmac
 import json
 import os
-import pathlib
 import pty
 import select
 import shutil

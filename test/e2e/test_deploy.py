@@ -9,7 +9,6 @@ import re
 import subprocess
 import sys
 import tempfile
-import unittest
 
 import cluster as e2e
 

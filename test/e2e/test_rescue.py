@@ -3,7 +3,6 @@
 import base64
 import json
 import pathlib
-import re
 
 import cluster as e2e
 

@@ -12,7 +12,6 @@ import re
 import resource
 import socket
 import threading
-import time
 
 import cluster as e2e
 

@@ -48,7 +48,6 @@ class Checker(unittest.TestCase):
                 "store": "int store_apply(int a) { return a; }",
             }
             files[folder] = files.get(folder, "") + "\n" + code
-            archives = {}
             for name, text in files.items():
                 source, object_file = scratch / f"{name}.c", scratch / f"{name}_planted.o"
                 archive = scratch / f"libcoracle_{name}.a"

@@ -171,7 +171,7 @@ enum client_trouble client_trouble_of_end(enum net_close_reason reason)
         return CLIENT_REJECTED;
     case NET_CONNECT_FAILED:
         return CLIENT_UNREACHABLE;
-    case NET_UNSECURED:
+    case NET_TLS_FAILED:
         return CLIENT_UNSECURED;
     case NET_UNTRUSTED:
         return CLIENT_UNTRUSTED;
@@ -191,7 +191,7 @@ void client_endpoints_note_end(struct client_endpoints *endpoints, uint32_t numb
                                const struct net *net)
 {
     client_endpoints_note(endpoints, number, client_trouble_of_end(reason));
-    if (!net_has_reason(reason)) return;
+    if (!net_close_has_error_text(reason)) return;
     size_t size = strnlen(net->error_text, CLIENT_UNTRUSTED_BYTES - 1);
     memcpy(endpoints->untrusted[number], net->error_text, size);
     endpoints->untrusted[number][size] = '\0';

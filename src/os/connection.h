@@ -49,7 +49,7 @@ struct connection_operations {
     void (*close)(struct connection *connection);
     /* See net_common_name. The name lives as long as the connection. */
     const char *(*common_name)(const struct connection *connection);
-    /* See net_covers. */
+    /* See net_certificate_covers_host. */
     bool (*covers)(const struct connection *connection, const char *host, char text[static ERROR_TEXT_BYTES]);
     /* See net_exporter. */
     bool (*exporter)(const struct connection *connection, uint8_t out[static NET_EXPORTER_BYTES]);

@@ -602,7 +602,7 @@ static bool was_listed(int listings)
 static bool is_nearly_full(const char *path)
 {
     struct statvfs status;
-    return statvfs(path, &status) == 0 && status.f_bavail < status.f_blocks / DISK_NEARLY_FULL;
+    return statvfs(path, &status) == 0 && status.f_bavail < status.f_blocks / DISK_NEARLY_FULL_DIVISOR;
 }
 
 static bool is_copied(struct disk *port, const char *path)
@@ -645,7 +645,7 @@ static const struct disk_operations operations = {
     .unlock = unlock,
     .free_space = free_space,
     .identity = identity,
-    .is_copied = is_copied,
+    .is_being_copied = is_copied,
 };
 
 void os_disk_init(struct os_disk *disk)

@@ -34,7 +34,7 @@ void os_disk_init(struct os_disk *disk);
 /* All files must be closed. */
 void os_disk_destroy(struct os_disk *disk);
 
-/* Watches the directory from now on, so that disk_is_copied can tell if somebody may be copying the files in it and
+/* Watches the directory from now on, so that disk_is_being_copied can tell if somebody may be copying the files in it and
    below it. This process must not list it any more. Needs the logger. */
 void os_disk_watch_for_copies(struct os_disk *disk, const char *directory);
 

@@ -544,7 +544,7 @@ static bool adopt_connection(struct net_stream *stream, struct connection connec
    a failed handshake says most. */
 static void note_failure(struct attempt *attempt, int number)
 {
-    if (attempt->failure == NET_CONNECTION_REFUSED || net_has_reason(attempt->failure)) return;
+    if (attempt->failure == NET_CONNECTION_REFUSED || net_close_has_error_text(attempt->failure)) return;
     attempt->failure = number == ECONNREFUSED ? NET_CONNECTION_REFUSED : NET_CONNECT_FAILED;
 }
 
@@ -615,7 +615,7 @@ static struct net_stream *net_port_connect(struct net *port, const char *host, u
     }
     bool is_numeric = os_addresses_numeric(host, tcp_port, &attempt->addresses);
     if ((!is_numeric || port->secured) && !os_thread_start_pool(os_loop_uv(net->loop))) {
-        attempt->failure = NET_UNSECURED;
+        attempt->failure = NET_TLS_FAILED;
         snprintf(port->error_text, sizeof port->error_text, "%s", OS_THREADS_REJECTED);
         os_loop_defer(net->loop, &stream->task);
         return stream;
@@ -659,7 +659,7 @@ static void dialled_handshake_done(void *user, const struct handshake_outcome *o
         }
         return;
     }
-    attempt->failure = outcome->step == CONNECTION_FAILED ? NET_UNTRUSTED : NET_UNSECURED;
+    attempt->failure = outcome->step == CONNECTION_FAILED ? NET_UNTRUSTED : NET_TLS_FAILED;
     snprintf(stream->port->error_text, sizeof stream->port->error_text, "%s",
              outcome->why != NULL ? outcome->why : "the connection ended during the handshake");
     try_next_address(stream);

@@ -245,7 +245,7 @@ static bool enqueue(struct os_passwords *passwords, struct job *job)
     return true;
 }
 
-static enum error passwords_port_ask(struct passwords *port, const struct password_question *question)
+static enum error passwords_port_ask(struct passwords *port, const struct password_request *question)
 {
     struct os_passwords *passwords = CONTAINER_OF(port, struct os_passwords, port);
     struct bytes password = question->password, hash = question->hash;
@@ -271,7 +271,7 @@ static enum error passwords_port_ask(struct passwords *port, const struct passwo
     return enqueued ? ERR_OK : ERR_OVERLOADED;
 }
 
-static const struct passwords_operations operations = {.ask = passwords_port_ask};
+static const struct passwords_operations operations = {.submit = passwords_port_ask};
 
 struct os_passwords *os_passwords_new(struct os_loop *loop, unsigned cost)
 {

@@ -7,7 +7,7 @@
  *
  * - A server that is dialled must show a certificate for the host that was dialled. Only its subject alternative names
  *   count, not its common name (RFC 9525).
- * - A client may connect from any host. If the port wants certificates, net_covers tells whether the client's
+ * - A client may connect from any host. If the port wants certificates, net_certificate_covers_host tells whether the client's
  *   certificate covers a host.
  * - The files are checked every OS_TLS_WATCH_MS. If one has changed, a worker thread reads all of them again. New
  *   handshakes use them, and open connections stay. If the files don't fit each other, the old ones stay in use, and an

@@ -29,7 +29,7 @@ struct os_tls_settings {
     bool requires_certificates;   /* accepted connections need a certificate */
     bool skips_verification;      /* a server that is dialled needs no valid certificate */
     bool allows_self_signed;      /* a self-signed certificate that fails verification is accepted as unverified */
-    bool ignores_hosts;           /* net_covers always returns true */
+    bool ignores_hosts;           /* net_certificate_covers_host always returns true */
     /* Lists with commas. The peer's certificate must have one of these common names, and must cover one of these
        hosts. */
     const char *allowed_names, *allowed_hosts;

@@ -81,11 +81,11 @@ struct disk_operations {
     /* Returns true if another process may be copying the files, one after the other, while this process serves. Until
        that changes, no file should disappear, get another name, or be used again. Writes go on. Returns false if the
        path's file system is nearly full. The core thread calls it. */
-    bool (*is_copied)(struct disk *disk, const char *path);
+    bool (*is_being_copied)(struct disk *disk, const char *path);
 };
 
 /* A file system is nearly full if less than this part of it is free: one eighth. */
-#define DISK_NEARLY_FULL 8u
+#define DISK_NEARLY_FULL_DIVISOR 8u
 
 static inline enum error disk_open(struct disk *disk, const char *path, unsigned flags, struct disk_file **out)
 {
@@ -163,9 +163,9 @@ static inline uint64_t disk_identity(struct disk *disk, const char *path)
 {
     return disk->operations->identity(disk, path);
 }
-static inline bool disk_is_copied(struct disk *disk, const char *path)
+static inline bool disk_is_being_copied(struct disk *disk, const char *path)
 {
-    return disk->operations->is_copied(disk, path);
+    return disk->operations->is_being_copied(disk, path);
 }
 
 /* The result of a job, which is passed from the writer to the core thread. */

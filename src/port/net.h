@@ -30,17 +30,17 @@ enum net_close_reason {
     NET_CONNECTION_REFUSED, /* the host can be reached, but nothing listens on the port */
     NET_NO_ADDRESS,         /* the name has no address, or no name server answered */
     /* Likewise, and net.error_text has the reason: */
-    NET_UNSECURED, /* the other end hung up during the handshake, or has no TLS; or a thread is missing */
-    NET_UNTRUSTED, /* one end refused the other's certificate, or its version of TLS */
+    NET_TLS_FAILED, /* the other end hung up during the handshake, or has no TLS; or a thread is missing */
+    NET_UNTRUSTED,  /* one end refused the other's certificate, or its version of TLS */
 };
 static inline bool net_was_connected(enum net_close_reason reason)
 {
     return reason < NET_CONNECT_FAILED;
 }
 /* Returns true if net.error_text says why the stream was closed. */
-static inline bool net_has_reason(enum net_close_reason reason)
+static inline bool net_close_has_error_text(enum net_close_reason reason)
 {
-    return reason >= NET_UNSECURED;
+    return reason >= NET_TLS_FAILED;
 }
 
 struct net_stream_handler {
@@ -72,8 +72,9 @@ struct net_listener_handler {
 
 struct net {
     const struct net_operations *operations;
-    bool secured;                      /* all streams are encrypted */
-    char error_text[ERROR_TEXT_BYTES]; /* of the last failed listen or net_covers, or stream without TLS */
+    bool secured; /* all streams are encrypted */
+    char error_text
+        [ERROR_TEXT_BYTES]; /* of the last failed listen or net_certificate_covers_host, or stream without TLS */
 };
 
 struct net_operations {
@@ -100,7 +101,7 @@ struct net_operations {
     void (*abort)(struct net_stream *stream);
     /* See net_common_name. NULL if peers never have a common name, as in the simulator. */
     const char *(*common_name)(const struct net_stream *stream);
-    /* See net_covers. NULL if the result is always true, as in the simulator, and for clients, whose hosts aren't
+    /* See net_certificate_covers_host. NULL if the result is always true, as in the simulator, and for clients, whose hosts aren't
        compared. */
     bool (*covers)(struct net *net, const struct net_stream *stream, const char *host);
     /* See net_exporter. NULL if streams never have one. */
@@ -159,7 +160,7 @@ static inline const char *net_common_name(struct net *net, const struct net_stre
 /* Returns true if the peer's certificate covers `host`, a name or an IP address. Also returns true if certificates
    aren't required or hosts aren't compared. If it returns false, net->error_text says which hosts the certificate
    covers, but not what to do. Call it after `accepted` or `connected`. */
-static inline bool net_covers(struct net *net, const struct net_stream *stream, const char *host)
+static inline bool net_certificate_covers_host(struct net *net, const struct net_stream *stream, const char *host)
 {
     return net->operations->covers == NULL || net->operations->covers(net, stream, host);
 }

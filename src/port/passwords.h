@@ -22,7 +22,7 @@ typedef void (*passwords_done)(void *user, uint64_t number, enum error error, co
 
 /* Hashes the password if `hash` is empty, or else compares the password with `hash`. "*" is a hash that no password
    matches; comparing with it takes as long as making a new hash. */
-struct password_question {
+struct password_request {
     struct bytes password, hash; /* copied */
     uint64_t origin;             /* the machine that asks; the more is hashed for it, the longer it waits */
     passwords_done done;
@@ -32,12 +32,12 @@ struct password_question {
 
 struct passwords_operations {
     /* Returns ERR_OVERLOADED if too many questions are waiting. `done` isn't called then. */
-    enum error (*ask)(struct passwords *passwords, const struct password_question *question);
+    enum error (*submit)(struct passwords *passwords, const struct password_request *request);
 };
 
-static inline enum error passwords_ask(struct passwords *passwords, const struct password_question *question)
+static inline enum error passwords_submit(struct passwords *passwords, const struct password_request *request)
 {
-    return passwords->operations->ask(passwords, question);
+    return passwords->operations->submit(passwords, request);
 }
 
 #endif

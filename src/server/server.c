@@ -116,13 +116,13 @@ static enum error send_to_passwords(struct server *server, uint64_t number, cons
 {
     CHECK((request->wait == API_CHECK_PASSWORD) == (request->hash.size > 0));
     if (server->ports.passwords == NULL) return ERR_UNSUPPORTED;
-    const struct password_question question = {.password = request->password,
-                                               .hash = request->hash,
-                                               .origin = request->caller.origin,
-                                               .done = server_on_password,
-                                               .user = server,
-                                               .number = number};
-    enum error error = passwords_ask(server->ports.passwords, &question);
+    const struct password_request question = {.password = request->password,
+                                              .hash = request->hash,
+                                              .origin = request->caller.origin,
+                                              .done = server_on_password,
+                                              .user = server,
+                                              .number = number};
+    enum error error = passwords_submit(server->ports.passwords, &question);
     if (error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_LOGINS]++;
     return error;
 }

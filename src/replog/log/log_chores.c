@@ -360,7 +360,7 @@ static struct log_retired take_retired(struct log_manager *manager, uint32_t at)
    disk comes first. */
 static bool must_keep_files(const struct log_manager *manager)
 {
-    return !manager->full && disk_is_copied(manager->config.disk, manager->config.directory);
+    return !manager->full && disk_is_being_copied(manager->config.disk, manager->config.directory);
 }
 
 /* Saves the metadata if necessary. With `outdated`, also removes a file that isn't needed; only one at a time, because

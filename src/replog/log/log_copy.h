@@ -3,7 +3,7 @@
  * `kubeadm upgrade` do. A member can start from such a copy, and has at least what was acknowledged before the copy
  * began.
  *
- * While another process may be copying the files (disk_is_copied), no file of the log or of a snapshot disappears, gets
+ * While another process may be copying the files (disk_is_being_copied), no file of the log or of a snapshot disappears, gets
  * another name, or is used again. Files are only added, and written where nothing was before. Writes never wait. So each
  * copied file has at least what it had when the copy began, and perhaps some of what was written later:
  *

@@ -385,11 +385,11 @@ static bool has_certificate_for_address(const struct connection *connection, con
     if (admitted->credential == ADMITTED_BY_CERTIFICATE && !connection->evidence.has_node_certificate)
         peer = peers_find(connection->peers, admitted->member);
     if (peer == NULL || peer->guest)
-        return net_covers(net, connection->stream, connection->identity.hello.peer_url.host);
+        return net_certificate_covers_host(net, connection->stream, connection->identity.hello.peer_url.host);
     const struct member_urls *lists[] = {&peer->hints, &peer->member.peer_urls};
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
         for (uint32_t j = 0; j < lists[i]->count; j++) {
-            if (net_covers(net, connection->stream, lists[i]->items[j].host)) return true;
+            if (net_certificate_covers_host(net, connection->stream, lists[i]->items[j].host)) return true;
         }
     }
     return false;

@@ -8,7 +8,7 @@
  *
  * Each connection begins with a handshake (handshake.h). If that fails, or a frame is malformed, the connection is closed
  * and no harm is done. Each reason is logged once, and there is at most one such message per PEERS_REJECTION_INTERVAL. If
- * nodes need certificates, a certificate must be for the host at which the member is expected (net_covers). The
+ * nodes need certificates, a certificate must be for the host at which the member is expected (net_certificate_covers_host). The
  * certificate is checked once per connection, so that addresses and certificates may change in the meantime.
  *
  * Messages gather in the connection's buffer until peers_flush, so that a turn needs one write. Messages to a member

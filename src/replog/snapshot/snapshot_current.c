@@ -127,7 +127,7 @@ void snapshot_remove_old(struct snapshot_handler *handler)
 {
     struct snapshot_removal *removal = &handler->removal;
     if (removal->active || handler->failed || handler->old_count == 0) return;
-    if (disk_is_copied(handler->config.disk, handler->config.directory)) return;
+    if (disk_is_being_copied(handler->config.disk, handler->config.directory)) return;
     uint32_t at = 0;
     while (at < handler->old_count &&
            (is_being_sent(handler, handler->olds[at].epoch) || is_pinned(handler, handler->olds[at].epoch))) {

@@ -527,7 +527,7 @@ static bool operation_is_copied(struct disk *port, const char *path)
     (void)path;
     const struct sim_disk *disk = of(port);
     uint64_t capacity = disk->capacity_bytes;
-    bool nearly_full = capacity != 0 && sim_disk_used_bytes(disk) + capacity / DISK_NEARLY_FULL > capacity;
+    bool nearly_full = capacity != 0 && sim_disk_used_bytes(disk) + capacity / DISK_NEARLY_FULL_DIVISOR > capacity;
     return disk->copied && !disk->dead && !nearly_full;
 }
 
@@ -550,7 +550,7 @@ static const struct disk_operations operations = {
     .unlock = operation_unlock,
     .free_space = operation_free_space,
     .identity = operation_identity,
-    .is_copied = operation_is_copied,
+    .is_being_copied = operation_is_copied,
 };
 
 /* ---- the machine around it ---- */

@@ -80,7 +80,7 @@ struct sim_disk {
     bool dead;               /* the power failed or the process ended: every operation fails until the restart */
     void (*crashed)(void *user, unsigned node); /* called from within the operation that reached crash_at */
     void *crashed_user;
-    bool copied;                        /* somebody copies the files, so that disk_is_copied returns true */
+    bool copied;                        /* somebody copies the files, so that disk_is_being_copied returns true */
     const struct sim_disk_hooks *hooks; /* NULL if there are none */
     void *hooks_user;
 

@@ -28,7 +28,7 @@ static void sim_passwords_hashed(struct sim_event *event)
     forget(job);
 }
 
-static enum error sim_passwords_ask(struct passwords *port, const struct password_question *question)
+static enum error sim_passwords_ask(struct passwords *port, const struct password_request *question)
 {
     struct bytes password = question->password, hash = question->hash;
     struct sim_passwords *passwords = CONTAINER_OF(port, struct sim_passwords, port);
@@ -47,7 +47,7 @@ static enum error sim_passwords_ask(struct passwords *port, const struct passwor
     return ERR_OK;
 }
 
-static const struct passwords_operations operations = {.ask = sim_passwords_ask};
+static const struct passwords_operations operations = {.submit = sim_passwords_ask};
 
 void sim_passwords_init(struct sim_passwords *passwords, struct sim_world *world, unsigned process)
 {

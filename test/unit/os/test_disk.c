@@ -677,14 +677,14 @@ static void is_copied_after_somebody_lists_the_directory(void **state)
         os_disk_destroy(&os_disk);
         os_disk_init(&os_disk);
         list_directory(in("member"));
-        assert_false(disk_is_copied(disk, root)); /* nobody watches */
+        assert_false(disk_is_being_copied(disk, root)); /* nobody watches */
         os_disk_watch_for_copies(&os_disk, in("member"));
         assert_int_equal(disk_sync_directory(disk, in("member")), ERR_OK);
         assert_file(in("member/state"), "x");
-        assert_false(disk_is_copied(disk, root));
+        assert_false(disk_is_being_copied(disk, root));
         list_directory(in(i == 0 ? "member" : "member/log"));
-        assert_true(disk_is_copied(disk, root));
-        assert_true(disk_is_copied(disk, root));
+        assert_true(disk_is_being_copied(disk, root));
+        assert_true(disk_is_being_copied(disk, root));
     }
 }
 

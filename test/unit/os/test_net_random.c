@@ -169,7 +169,7 @@ static void check_end(struct end *end)
     case NET_CONNECT_FAILED:
     case NET_CONNECTION_REFUSED:
     case NET_NO_ADDRESS:
-    case NET_UNSECURED:
+    case NET_TLS_FAILED:
     case NET_UNTRUSTED:
         failures++;
         break;

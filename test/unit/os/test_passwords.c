@@ -47,13 +47,13 @@ static void on_done(void *user, uint64_t number, enum error error, const char *h
 
 static enum error ask_from(uint64_t origin, uint64_t number, const char *password, const char *hash)
 {
-    const struct password_question question = {.password = bytes_of_string(password),
-                                               .hash = bytes_of_string(hash),
-                                               .origin = origin,
-                                               .done = on_done,
-                                               .user = &done_count,
-                                               .number = number};
-    return passwords_ask(os_passwords_port(passwords), &question);
+    const struct password_request question = {.password = bytes_of_string(password),
+                                              .hash = bytes_of_string(hash),
+                                              .origin = origin,
+                                              .done = on_done,
+                                              .user = &done_count,
+                                              .number = number};
+    return passwords_submit(os_passwords_port(passwords), &question);
 }
 
 static enum error submit(uint64_t number, const char *password, const char *hash)

@@ -374,29 +374,31 @@ static void certificates_cover_hosts(void **state)
     begin(&server, &client);
     assert_true(talk("localhost"));
     const struct net_stream *stream = test.servers[0].stream;
-    assert_true(net_covers(test.net, stream, "a.db.example"));
-    assert_true(net_covers(test.net, stream, "10.1.2.3"));
-    assert_true(net_covers(test.net, stream, "2001:db8::1"));
-    assert_false(net_covers(test.net, stream, "a.b.db.example"));
-    assert_false(net_covers(test.net, stream, "10.1.2.4"));
-    assert_false(net_covers(test.net, stream, "wild")); /* only the certificate's common name */
+    assert_true(net_certificate_covers_host(test.net, stream, "a.db.example"));
+    assert_true(net_certificate_covers_host(test.net, stream, "10.1.2.3"));
+    assert_true(net_certificate_covers_host(test.net, stream, "2001:db8::1"));
+    assert_false(net_certificate_covers_host(test.net, stream, "a.b.db.example"));
+    assert_false(net_certificate_covers_host(test.net, stream, "10.1.2.4"));
+    assert_false(net_certificate_covers_host(test.net, stream, "wild")); /* only the certificate's common name */
     assert_string_equal(test.net->error_text, "the certificate of CN=wild is for *.db.example, 10.1.2.3, 2001:db8::1, "
                                               "and not for wild");
-    assert_true(net_covers(client_net, test.clients[0].stream, "anything")); /* this port asks for no certificate */
+    assert_true(net_certificate_covers_host(client_net, test.clients[0].stream,
+                                            "anything")); /* this port asks for no certificate */
     end();
     server.ignores_hosts = true;
     begin(&server, &client);
     assert_true(talk("localhost"));
-    assert_true(net_covers(test.net, test.servers[0].stream, "10.1.2.4"));
+    assert_true(net_certificate_covers_host(test.net, test.servers[0].stream, "10.1.2.4"));
     end();
     server = tls_files_settings("ca", "server");
     begin(&server, &client);
     assert_true(talk("localhost"));
-    assert_true(net_covers(test.net, test.servers[0].stream, "10.1.2.4")); /* the certificate wasn't verified */
+    assert_true(net_certificate_covers_host(test.net, test.servers[0].stream,
+                                            "10.1.2.4")); /* the certificate wasn't verified */
     end();
     begin(NULL, NULL);
     assert_true(talk("localhost"));
-    assert_true(net_covers(test.net, test.servers[0].stream, "10.1.2.4"));
+    assert_true(net_certificate_covers_host(test.net, test.servers[0].stream, "10.1.2.4"));
     end();
 }
 
@@ -529,7 +531,7 @@ static void peers_have_a_name_only_if_it_was_verified(void **state)
         if (cases[i / 2].good) {
             assert_int_equal(net_common_name(client_net, test.clients[0].stream) != NULL, cases[i / 2].has_names);
             assert_int_equal(net_common_name(test.net, test.servers[0].stream) != NULL, cases[i / 2].has_names);
-            assert_true(net_covers(test.net, test.servers[0].stream, "localhost"));
+            assert_true(net_certificate_covers_host(test.net, test.servers[0].stream, "localhost"));
         }
         end();
     }

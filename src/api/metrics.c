@@ -182,11 +182,11 @@ static void write_limits(struct buffer *out, const struct kv_status *status, con
 
 static void write_watches(struct buffer *out, const struct api *api)
 {
-    const struct watch_hub *hub = kv_watch_hub(api->kv);
+    const struct watch_registry *registry = kv_watch_registry(api->kv);
     gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.", api->host->watch_streams);
-    gauge(out, "etcd_debugging_mvcc_watcher_total", "Watchers.", watch_watcher_count(hub));
+    gauge(out, "etcd_debugging_mvcc_watcher_total", "Watchers.", watch_watcher_count(registry));
     gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watchers that haven't received all events yet.",
-          watch_behind_count(hub));
+          watch_behind_count(registry));
     counter(out, "etcd_debugging_mvcc_events_total", "Events sent to watchers. An event counts once for each watcher.",
             api->host->watch_events);
     gauge(out, "coracle_watch_bytes", "Memory that watchers take, estimated.", etcd_watch_memory_bytes(api));

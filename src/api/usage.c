@@ -54,7 +54,7 @@ static enum api_wait reply_usage(struct api_call *call)
         struct api_field name = api_key_field(buffer_bytes(&item->name));
         if (i > 0) buffer_append_byte(&body, ',');
         api_write_field(&name, &body);
-        buffer_append_string(&body, item->is_folder ? ",\"folder\":true," : ",");
+        buffer_append_string(&body, item->is_prefix ? ",\"folder\":true," : ",");
         write_stats(&item->usage, &body);
         buffer_append_byte(&body, '}');
     }
@@ -105,7 +105,7 @@ static void begin_level(struct api *api, struct bytes prefix)
 {
     struct largest_folders *folders = api->largest_folders;
     folders->depth++;
-    folders->running = (struct usage_scan){.limit = METRICS_FOLDERS, .only_folders = true};
+    folders->running = (struct usage_scan){.limit = METRICS_FOLDERS, .only_prefixes = true};
     find_recent(api, &folders->running.since);
     if (prefix.size > 0) buffer_append(&folders->running.prefix, prefix.data, prefix.size);
     buffer_append_byte(&folders->running.separator, '/');

@@ -1,5 +1,5 @@
 /*
- * usage.h - what fills the store (store/folder_usage.h), as GET /v1/usage and as metrics of the largest folders.
+ * usage.h - what fills the store (store/prefix_usage.h), as GET /v1/usage and as metrics of the largest folders.
  *
  * /metrics never waits for a scan. It shows the result of the last one, and begins the next one if that result is old.
  * The host carries this scan on, a slice in each turn. So a node whose metrics nobody reads scans nothing.
@@ -11,7 +11,7 @@
 #define CORACLE_API_USAGE_H
 
 #include "api/api.h"
-#include "store/folder_usage.h"
+#include "store/prefix_usage.h"
 
 /* The names of all metrics that have a folder's name in a label begin with this. */
 #define USAGE_METRICS "coracle_folder_"

@@ -36,7 +36,7 @@ static void keep_answer(struct answer_place *place, struct kv_result *result)
 {
     if (place->outcome == NULL) return;
     if (result->error == ERR_OK) {
-        txn_response_keep(place->response);
+        txn_response_ref(place->response);
         result->outcome = place->outcome;
     } else {
         place->outcome->response = (struct txn_response){.kind = TXN_NESTED};
@@ -180,18 +180,18 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
 
 uint64_t kv_weigh(const struct kv *kv, const struct command *command)
 {
-    if (command->kind == COMMAND_TXN) return txn_looks(kv->store, &command->txn);
+    if (command->kind == COMMAND_TXN) return txn_visits(kv->store, &command->txn);
     if (command->kind == COMMAND_DELETE) {
         struct txn_op op = {.kind = TXN_DELETE, .delete = command->delete};
-        return txn_looks(kv->store, &(struct txn){.success = &op, .success_count = 1});
+        return txn_visits(kv->store, &(struct txn){.success = &op, .success_count = 1});
     }
     if (command->kind == COMMAND_LEASE_REVOKE) {
         const struct lease *lease = store_lease_find(kv->store, command->revoke);
-        if (lease == NULL) return TXN_CHANGE_LOOKS;
+        if (lease == NULL) return TXN_CHANGE_VISITS;
         uint32_t keys = lease->key_count < LEASE_REVOKED_KEYS_MAX ? lease->key_count : LEASE_REVOKED_KEYS_MAX;
-        return (1 + (uint64_t)keys) * TXN_CHANGE_LOOKS;
+        return (1 + (uint64_t)keys) * TXN_CHANGE_VISITS;
     }
-    return TXN_CHANGE_LOOKS;
+    return TXN_CHANGE_VISITS;
 }
 
 uint64_t apply_weigh(const void *machine)
@@ -218,7 +218,7 @@ bool apply_lease_is_over(const void *machine, uint64_t lease_id)
 {
     const struct kv *kv = machine;
     const struct lease *lease = store_lease_find(kv->store, lease_id);
-    return lease == NULL || !lease->is_ending;
+    return lease == NULL || !lease->is_revoking;
 }
 
 /* Notes the state before the entry is applied. Returns false if no observer wants to know of the entry. */

@@ -7,7 +7,7 @@
 void kv_outcome_free(struct kv_outcome *outcome)
 {
     if (outcome == NULL) return;
-    txn_response_release(&outcome->response);
+    txn_response_unref(&outcome->response);
     arena_free(&outcome->arena);
     mem_free(outcome);
 }
@@ -59,9 +59,9 @@ const struct store *kv_store(const struct kv *kv)
     return kv->store;
 }
 
-struct watch_hub *kv_watch_hub(const struct kv *kv)
+struct watch_registry *kv_watch_registry(const struct kv *kv)
 {
-    return kv->watch_hub;
+    return kv->watch_registry;
 }
 
 uint64_t kv_hash_seed(const struct kv *kv)

@@ -24,7 +24,7 @@
 #define KV_HISTORY_BYTES_BUDGET (32ull * 1024 * 1024)
 
 /* The default for the work that is applied between two ticks, in looks at keys. Takes about 10 ms. */
-#define KV_APPLY_LOOKS_MAX TXN_LOOKS_MAX
+#define KV_APPLY_LOOKS_MAX TXN_VISITS_MAX
 
 struct kv_config {
     uint64_t snapshot_slice_bytes;    /* the approximate size of a snapshot's slice; 0 means the format's default */
@@ -124,7 +124,7 @@ void kv_observe(struct kv *kv, const struct kv_observer *observer);
 const struct store *kv_store(const struct kv *kv);
 /* Returns the registry of the store's watchers. The host calls watch_next at the end of each of its turns, and removes
    all watchers before kv_free. */
-struct watch_hub *kv_watch_hub(const struct kv *kv);
+struct watch_registry *kv_watch_registry(const struct kv *kv);
 /* Returns the seed for hash tables whose keys clients choose. The seed differs between members. */
 uint64_t kv_hash_seed(const struct kv *kv);
 

@@ -136,8 +136,8 @@ struct kv {
     struct kv_observer observer; /* all zero if there is none */
 
     struct store *store;
-    struct watch_hub *watch_hub; /* watches the store */
-    uint32_t store_number;       /* grows when a loaded store replaces this one */
+    struct watch_registry *watch_registry; /* watches the store */
+    uint32_t store_number;                 /* grows when a loaded store replaces this one */
     struct content_scrub scrub;
     struct alarms alarms;
     raft_index alarm_index; /* of the last alarm that this member proposed */

@@ -24,7 +24,7 @@ static void attach(void *machine, struct replog *log)
     kv->moment = replog_time(log);
     kv->log_settings = replog_settings(log);
     kv->store = store_new_seeded(kv_hash_seed(kv));
-    kv->watch_hub = watch_hub_new(kv->store, kv_hash_seed(kv));
+    kv->watch_registry = watch_registry_new(kv->store, kv_hash_seed(kv));
     replog_set_machine_number(log, KV_HISTORY_BYTES_BUDGET);
 }
 
@@ -36,7 +36,7 @@ void kv_free(struct kv *kv)
     shares_free(&kv->lease_shares);
     arena_free(&kv->command_arena);
     if (kv->store != NULL) {
-        watch_hub_free(kv->watch_hub);
+        watch_registry_free(kv->watch_registry);
         store_free(kv->store);
     }
     content_scrub_free(&kv->scrub);

@@ -195,6 +195,6 @@ void kv_load_take(void *machine)
     kv->load_users = NULL;
     log_clock_forget(kv);
     kv->backups = kv->load_backups;
-    watch_hub_store_replaced(kv->watch_hub, kv->store);
+    watch_registry_store_replaced(kv->watch_registry, kv->store);
     kv->compaction_pending = true; /* the snapshot may have versions that are compacted already */
 }

@@ -121,7 +121,7 @@ static void start(struct kv *kv, raft_term term, bool anew)
         lease->checkpointed = lease->remaining_s > 0 || anew;
         lease->renewed = false;
         lease->inherited = true;
-        lease->deadline = lease->is_ending ? kv->moment->now : after(base, recorded_s(lease));
+        lease->deadline = lease->is_revoking ? kv->moment->now : after(base, recorded_s(lease));
         PROBE(LEASES_TAKEN_OVER);
         lease_queue_add_unordered(&lessor->queue, lease, next_due(kv, lease));
     }
@@ -340,7 +340,7 @@ void lessor_settle(struct kv *kv)
         if (lease != NULL && lease->revoke_proposed) { /* the revoke had no effect, and is proposed again */
             lease->revoke_proposed = false;
             lease_queue_add(&lessor->queue, lease, kv->moment->now);
-        } else if (lease == NULL || !lease->is_ending) {
+        } else if (lease == NULL || !lease->is_revoking) {
             lessor->expired++;
         }
         lessor->revokes_first = (lessor->revokes_first + 1) % LESSOR_REVOKES_UNDER_WAY_MAX;

@@ -116,7 +116,7 @@ static void propose_compaction(struct kv *kv, struct replog_effects *effects)
     bool is_early = false;
     if (store_history_bytes(kv->store) > room) {
         PROBE(HISTORY_COMPACTED);
-        store_revision cut = store_history_cut(kv->store, room - room / BUDGET_SHARE_FREED);
+        store_revision cut = store_revision_within_budget(kv->store, room - room / BUDGET_SHARE_FREED);
         if (cut > revision) revision = cut;
         is_early = cut > kept;
     }
@@ -167,7 +167,7 @@ static void propose_quota_alarm(struct kv *kv, struct replog_effects *effects)
 
 void retention_turn(struct kv *kv, struct replog_effects *effects)
 {
-    bool held = watch_holds_compacted(kv->watch_hub);
+    bool held = watch_holds_compacted(kv->watch_registry);
     if (kv->compaction_held && !held) kv->compaction_pending = true;
     kv->compaction_held = held;
     uint64_t changes = store_change_count(kv->store) - kv->changes_seen;

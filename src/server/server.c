@@ -212,8 +212,8 @@ static void flush_clients(struct server *server)
 /* Sends missed events to watchers that are behind. */
 static void catch_up(struct server *server)
 {
-    if (server->api.kv == NULL || !watch_has_work(kv_watch_hub(server->kv))) return;
-    watch_turn_begin(kv_watch_hub(server->kv));
+    if (server->api.kv == NULL || !watch_has_work(kv_watch_registry(server->kv))) return;
+    watch_iteration_begin(kv_watch_registry(server->kv));
     flush_clients(server);
 }
 
@@ -439,7 +439,7 @@ static void server_on_turn_end(void *user)
     /* Work that reached this turn's limit continues in the next turn, which begins at once. */
     server->events_left = EVENTS_WORK_MAX;
     bool clients_have_work = clients_turn_end(server->clients);
-    bool watches_have_work = server->api.kv != NULL && watch_has_work(kv_watch_hub(server->kv));
+    bool watches_have_work = server->api.kv != NULL && watch_has_work(kv_watch_registry(server->kv));
     bool scan_has_work = api_scan_folders(&server->api);
     set_timer(server, member_was_stepped(server->member) || clients_have_work || watches_have_work || scan_has_work);
 }

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 
 /* Marks a slot that points to a leaf and not to a record. */
-#define LATE 1u
+#define SLOT_LAZY 1u
 /* The distance from the slot being popped to the slot whose record is read early, to prefetch the version that it
    superseded. */
 #define SLOTS_AHEAD 8u
@@ -23,20 +23,20 @@ static uint64_t record_cost(const struct store_record *record)
     return cost;
 }
 
-static struct history_block *block_of(const struct history *history, uint64_t sequence)
+static struct history_block *history_block_of(const struct history *history, uint64_t sequence)
 {
     uint64_t at = sequence / HISTORY_BLOCK_SLOTS - history->begin / HISTORY_BLOCK_SLOTS;
     return history->blocks[history->first + at];
 }
 
-static uintptr_t *slot_of(const struct history *history, uint64_t sequence)
+static uintptr_t *history_slot(const struct history *history, uint64_t sequence)
 {
-    return &block_of(history, sequence)->slots[sequence % HISTORY_BLOCK_SLOTS];
+    return &history_block_of(history, sequence)->slots[sequence % HISTORY_BLOCK_SLOTS];
 }
 
-static struct store_record *record_in(const uintptr_t *slot)
+static struct store_record *slot_materialize(const uintptr_t *slot)
 {
-    if (*slot & LATE) index_make_tombstones((struct index_leaf *)(*slot - LATE));
+    if (*slot & SLOT_LAZY) index_materialize_tombstones((struct index_leaf *)(*slot - SLOT_LAZY));
     return (struct store_record *)*slot;
 }
 
@@ -44,12 +44,12 @@ static struct store_record *record_in(const uintptr_t *slot)
    slot is made. */
 static uint64_t cost_before(const struct history *history, uint64_t sequence)
 {
-    const struct history_block *block = block_of(history, sequence);
-    record_in(&block->slots[0]);
+    const struct history_block *block = history_block_of(history, sequence);
+    slot_materialize(&block->slots[0]);
     return block->cost_before;
 }
 
-static void add_block(struct history *history)
+static void history_add_block(struct history *history)
 {
     if (history->first + history->count == history->capacity && history->first > history->capacity / 2) {
         memmove(history->blocks, history->blocks + history->first, history->count * sizeof history->blocks[0]);
@@ -68,60 +68,60 @@ void history_free(struct history *history)
     *history = (struct history){.blocks = NULL};
 }
 
-static void append_slot(struct history *history, uintptr_t slot)
+static void history_append_slot(struct history *history, uintptr_t slot)
 {
     /* There may be no block, since a full last block is freed when all its slots are popped. */
-    if (history->end % HISTORY_BLOCK_SLOTS == 0) add_block(history);
-    *slot_of(history, history->end) = slot;
+    if (history->end % HISTORY_BLOCK_SLOTS == 0) history_add_block(history);
+    *history_slot(history, history->end) = slot;
     history->end++;
 }
 
 void history_append(struct history *history, struct store_record *record)
 {
-    append_slot(history, (uintptr_t)record);
+    history_append_slot(history, (uintptr_t)record);
     history->cost_end += record_cost(record);
 }
 
-void history_append_late(struct history *history, struct index_leaf *leaf, uint32_t count, uint64_t cost)
+void history_append_lazy(struct history *history, struct index_leaf *leaf, uint32_t count, uint64_t cost)
 {
-    for (uint32_t i = 0; i < count; i++) append_slot(history, (uintptr_t)leaf + LATE);
+    for (uint32_t i = 0; i < count; i++) history_append_slot(history, (uintptr_t)leaf + SLOT_LAZY);
     history->cost_end += cost;
 }
 
-void history_fill_late(struct history *history, uint64_t sequence, struct store_record *record, uint64_t *cost)
+void history_fill_lazy(struct history *history, uint64_t sequence, struct store_record *record, uint64_t *cost)
 {
-    if (sequence % HISTORY_BLOCK_SLOTS == 0) block_of(history, sequence)->cost_before = *cost;
-    *slot_of(history, sequence) = (uintptr_t)record;
+    if (sequence % HISTORY_BLOCK_SLOTS == 0) history_block_of(history, sequence)->cost_before = *cost;
+    *history_slot(history, sequence) = (uintptr_t)record;
     *cost += record_cost(record);
 }
 
 struct store_record *history_record(const struct history *history, uint64_t sequence)
 {
     CHECK(sequence >= history->begin && sequence < history->end);
-    return record_in(slot_of(history, sequence));
+    return slot_materialize(history_slot(history, sequence));
 }
 
 /* Returns the slot's record, or NULL if it isn't made yet. */
-static const struct store_record *record_made(const struct history *history, uint64_t sequence)
+static const struct store_record *slot_peek(const struct history *history, uint64_t sequence)
 {
     if (sequence >= history->end) return NULL;
-    uintptr_t slot = *slot_of(history, sequence);
-    return slot & LATE ? NULL : (const struct store_record *)slot;
+    uintptr_t slot = *history_slot(history, sequence);
+    return slot & SLOT_LAZY ? NULL : (const struct store_record *)slot;
 }
 
 void history_prefetch(const struct history *history)
 {
-    __builtin_prefetch(record_made(history, history->begin + 2 * SLOTS_AHEAD));
-    const struct store_record *record = record_made(history, history->begin + SLOTS_AHEAD);
+    __builtin_prefetch(slot_peek(history, history->begin + 2 * SLOTS_AHEAD));
+    const struct store_record *record = slot_peek(history, history->begin + SLOTS_AHEAD);
     if (record != NULL) __builtin_prefetch(store_record_previous(record), 1);
 }
 
 /* Makes no tombstones: each step of a search would copy the keys of another leaf, which may have 8 MiB. */
-static store_revision revision_of(const struct history *history, uint64_t sequence)
+static store_revision slot_revision(const struct history *history, uint64_t sequence)
 {
-    uintptr_t slot = *slot_of(history, sequence);
-    return slot & LATE ? index_missing_revision((const struct index_leaf *)(slot - LATE))
-                       : ((const struct store_record *)slot)->mod_revision;
+    uintptr_t slot = *history_slot(history, sequence);
+    return slot & SLOT_LAZY ? index_pending_revision((const struct index_leaf *)(slot - SLOT_LAZY))
+                            : ((const struct store_record *)slot)->mod_revision;
 }
 
 uint64_t history_after(const struct history *history, store_revision revision)
@@ -130,7 +130,7 @@ uint64_t history_after(const struct history *history, store_revision revision)
     uint64_t high = history->end;
     while (low < high) {
         uint64_t middle = low + (high - low) / 2;
-        if (revision_of(history, middle) <= revision) {
+        if (slot_revision(history, middle) <= revision) {
             low = middle + 1;
         } else {
             high = middle;
@@ -142,12 +142,12 @@ uint64_t history_after(const struct history *history, store_revision revision)
 /* Returns the slot from which to add up costs within a slot's block, and sets *cost to the cost before it. This is the
    start of the block, or the last compaction if that is in this block, since the records of earlier slots may be
    freed. */
-static uint64_t counting_start(const struct history *history, uint64_t sequence, uint64_t *cost)
+static uint64_t cost_scan_start(const struct history *history, uint64_t sequence, uint64_t *cost)
 {
     uint64_t start = sequence - sequence % HISTORY_BLOCK_SLOTS;
-    bool is_whole = start > history->compacted;
-    *cost = is_whole ? cost_before(history, sequence) : history->cost_compacted;
-    return is_whole ? start : history->compacted;
+    bool is_intact = start > history->compacted;
+    *cost = is_intact ? cost_before(history, sequence) : history->cost_compacted;
+    return is_intact ? start : history->compacted;
 }
 
 uint64_t history_cost_before(const struct history *history, uint64_t sequence)
@@ -155,12 +155,12 @@ uint64_t history_cost_before(const struct history *history, uint64_t sequence)
     CHECK(sequence >= history->compacted && sequence <= history->end);
     if (sequence == history->end) return history->cost_end;
     uint64_t cost;
-    uint64_t at = counting_start(history, sequence, &cost);
+    uint64_t at = cost_scan_start(history, sequence, &cost);
     for (; at < sequence; at++) cost += record_cost(history_record(history, at));
     return cost;
 }
 
-uint64_t history_cut(const struct history *history, uint64_t bytes)
+uint64_t history_first_within_budget(const struct history *history, uint64_t bytes)
 {
     if (history_cost(history) <= bytes) return history->compacted;
     uint64_t wanted = history->cost_end - bytes; /* the total cost of the slots before the cut must be at least this */
@@ -175,7 +175,7 @@ uint64_t history_cut(const struct history *history, uint64_t bytes)
         }
     }
     uint64_t cost;
-    uint64_t at = counting_start(history, low * HISTORY_BLOCK_SLOTS, &cost);
+    uint64_t at = cost_scan_start(history, low * HISTORY_BLOCK_SLOTS, &cost);
     for (; cost < wanted; at++) cost += record_cost(history_record(history, at));
     return at;
 }
@@ -190,7 +190,7 @@ void history_compact(struct history *history, store_revision revision)
 void history_pop(struct history *history)
 {
     CHECK(history->begin < history->compacted);
-    struct history_block *block = block_of(history, history->begin);
+    struct history_block *block = history_block_of(history, history->begin);
     history->begin++;
     if (history->begin % HISTORY_BLOCK_SLOTS == 0) {
         mem_free(block);
@@ -203,8 +203,8 @@ void history_fill_begin(struct history *history, uint64_t count)
 {
     CHECK(history->end == 0);
     for (; history->end < count; history->end++) {
-        if (history->end % HISTORY_BLOCK_SLOTS == 0) add_block(history);
-        *slot_of(history, history->end) = 0;
+        if (history->end % HISTORY_BLOCK_SLOTS == 0) history_add_block(history);
+        *history_slot(history, history->end) = 0;
     }
 }
 
@@ -212,14 +212,14 @@ bool history_fill(struct history *history, const uint64_t *sequences, struct sto
                   uint32_t count)
 {
     /* The slots are far apart in memory. */
-    for (uint32_t i = 0; i < count; i++) __builtin_prefetch(slot_of(history, sequences[i]), 1);
+    for (uint32_t i = 0; i < count; i++) __builtin_prefetch(history_slot(history, sequences[i]), 1);
     for (uint32_t i = 0; i < count; i++) {
-        uintptr_t *slot = slot_of(history, sequences[i]);
+        uintptr_t *slot = history_slot(history, sequences[i]);
         if (*slot != 0) return false;
         *slot = (uintptr_t)records[i];
         /* Until history_fill_end, cost_before has the cost of the block itself. Visiting the records a second time, in
            the order of the history, would be slow. */
-        block_of(history, sequences[i])->cost_before += record_cost(records[i]);
+        history_block_of(history, sequences[i])->cost_before += record_cost(records[i]);
     }
     return true;
 }

@@ -45,10 +45,10 @@ void history_free(struct history *history);
 /* Appends a record. Its `previous` must be set already, since that is part of the cost. */
 void history_append(struct history *history, struct store_record *record);
 /* Adds `count` slots for keys that are deleted with the leaf. `cost` is their total cost. */
-void history_append_late(struct history *history, struct index_leaf *leaf, uint32_t count, uint64_t cost);
+void history_append_lazy(struct history *history, struct index_leaf *leaf, uint32_t count, uint64_t cost);
 /* Fills in the next of these slots. `cost` is the cost of all slots before it; the function adds the cost of this
    slot. */
-void history_fill_late(struct history *history, uint64_t sequence, struct store_record *record, uint64_t *cost);
+void history_fill_lazy(struct history *history, uint64_t sequence, struct store_record *record, uint64_t *cost);
 /* Returns the record of a slot. begin <= sequence < end. */
 struct store_record *history_record(const struct history *history, uint64_t sequence);
 /* Prefetches the records of the next slots, and the versions that they superseded. Otherwise a caller that pops many
@@ -63,7 +63,7 @@ void history_compact(struct history *history, store_revision revision);
 uint64_t history_cost_before(const struct history *history, uint64_t sequence);
 /* Returns the first slot, not below `compacted`, from which on the remaining slots cost at most `bytes`, or `end` if
    there is none. Takes O(log n) and visits the records of one block. */
-uint64_t history_cut(const struct history *history, uint64_t bytes);
+uint64_t history_first_within_budget(const struct history *history, uint64_t bytes);
 /* Removes the slot at `begin`, which must be below `compacted`. */
 void history_pop(struct history *history);
 

@@ -6,7 +6,7 @@
 #include "store/key_hint.h"
 
 /* The work of a search of the tree (base/work.h). */
-#define SEEK_LOOKS 4u
+#define SEEK_VISITS 4u
 /* A node with fewer slots takes some from its neighbour, or is joined with it. */
 #define LEAF_SLOTS_MIN (INDEX_LEAF_SLOTS / 4)
 #define INNER_SLOTS_MIN (INDEX_INNER_SLOTS / 4)
@@ -148,7 +148,7 @@ static bool record_is_live(const struct store_record *record)
     return !store_record_is_tombstone(record);
 }
 
-static void sum_add(struct leaf_sum *sum, const struct store_record *record)
+static void leaf_sum_add(struct leaf_sum *sum, const struct store_record *record)
 {
     sum->count++;
     if (store_record_lease(record) != 0) sum->leased++;
@@ -156,7 +156,7 @@ static void sum_add(struct leaf_sum *sum, const struct store_record *record)
     sum->value_bytes += record->value_bytes;
 }
 
-static void sum_subtract(struct leaf_sum *sum, const struct store_record *record)
+static void leaf_sum_subtract(struct leaf_sum *sum, const struct store_record *record)
 {
     sum->count--;
     if (store_record_lease(record) != 0) sum->leased--;
@@ -234,12 +234,12 @@ static void leaf_shift(struct index_leaf *left, struct index_leaf *right, int mo
     /* Hints can be moved if both leaves have the same prefix. Otherwise leaf_set_prefix makes them anew. */
     if (right->count == 0) right->prefix_bytes = left->prefix_bytes;
     if (left->prefix_bytes != right->prefix_bytes) left->prefix_bytes = right->prefix_bytes = PREFIX_UNKNOWN;
-    struct index_leaf *giver = moved > 0 ? right : left, *taker = moved > 0 ? left : right;
+    struct index_leaf *source = moved > 0 ? right : left, *destination = moved > 0 ? left : right;
     unsigned first = moved > 0 ? 0 : (unsigned)(left->count + moved), count = (unsigned)(moved > 0 ? moved : -moved);
     for (unsigned i = first; i < first + count; i++) {
-        if (!record_is_live(giver->records[i])) continue;
-        sum_subtract(&giver->live, giver->records[i]);
-        sum_add(&taker->live, giver->records[i]);
+        if (!record_is_live(source->records[i])) continue;
+        leaf_sum_subtract(&source->live, source->records[i]);
+        leaf_sum_add(&destination->live, source->records[i]);
     }
     SHIFT(left, right, hints, moved);
     SHIFT(left, right, records, moved);
@@ -291,8 +291,8 @@ static void shift_leaves(struct index *index, struct index_path *path, unsigned 
     struct index_inner *parent = path->levels[depth].inner;
     struct index_leaf *left = parent->children[at];
     struct index_leaf *right = parent->children[at + 1];
-    index_make_tombstones(left);
-    index_make_tombstones(right);
+    index_materialize_tombstones(left);
+    index_materialize_tombstones(right);
     leaf_shift(left, right, moved);
     separator_free(index, parent->separators[at + 1]);
     if (right->count == 0) {
@@ -343,7 +343,7 @@ static void shift_children(struct index *index, struct index_path *path, unsigne
     }
 }
 
-static unsigned child_count(const struct index *index, const struct index_path *path, unsigned depth, unsigned at)
+static unsigned child_slot_count(const struct index *index, const struct index_path *path, unsigned depth, unsigned at)
 {
     const void *child = path->levels[depth].inner->children[at];
     return depth + 1 == index->height ? ((const struct index_leaf *)child)->count
@@ -362,22 +362,22 @@ static bool path_is_right_edge(const struct index *index, const struct index_pat
 
 /* Moves slots from a full leaf to a neighbour that has room. Returns false if there is none. With this step, leaves are
    about 85 % full instead of 50 to 70 %. */
-static bool leaf_give(struct index *index, struct index_path *path)
+static bool leaf_spill_to_sibling(struct index *index, struct index_path *path)
 {
     if (index->height == 0) return false;
     unsigned depth = index->height - 1;
     unsigned at = path->levels[depth].child;
-    const unsigned room_limit = INDEX_LEAF_SLOTS * 3 / 4;
+    const unsigned sibling_slots_max = INDEX_LEAF_SLOTS * 3 / 4;
     if (at > 0) {
-        unsigned left = child_count(index, path, depth, at - 1);
-        if (left <= room_limit) {
+        unsigned left = child_slot_count(index, path, depth, at - 1);
+        if (left <= sibling_slots_max) {
             shift_children(index, path, depth, at - 1, (int)(INDEX_LEAF_SLOTS - left) / 2);
             return true;
         }
     }
     if (at + 1 < path->levels[depth].inner->count) {
-        unsigned right = child_count(index, path, depth, at + 1);
-        if (right <= room_limit) {
+        unsigned right = child_slot_count(index, path, depth, at + 1);
+        if (right <= sibling_slots_max) {
             shift_children(index, path, depth, at, -((int)(INDEX_LEAF_SLOTS - right) / 2));
             return true;
         }
@@ -386,11 +386,11 @@ static bool leaf_give(struct index *index, struct index_path *path)
 }
 
 /* Takes one step towards room in the path's leaf. After that the path isn't valid any more. */
-static void make_room(struct index *index, struct index_path *path)
+static void index_split_step(struct index *index, struct index_path *path)
 {
     bool right_edge = path_is_right_edge(index, path);
     /* At the right edge, this would only fill up a neighbour that gets no more keys. */
-    if (!right_edge && leaf_give(index, path)) return;
+    if (!right_edge && leaf_spill_to_sibling(index, path)) return;
 
     /* First split the highest full node above the leaf, since its parent has room. */
     unsigned depth = index->height;
@@ -415,7 +415,7 @@ static void make_room(struct index *index, struct index_path *path)
 }
 
 /* Changes the number of live keys in the nodes above the leaf, and in total. */
-static void change_live(struct index *index, const struct index_path *path, int change)
+static void index_adjust_live(struct index *index, const struct index_path *path, int change)
 {
     for (unsigned level = 0; level < index->height; level++) {
         path->levels[level].inner->live[path->levels[level].child] += (uint64_t)(int64_t)change;
@@ -423,24 +423,24 @@ static void change_live(struct index *index, const struct index_path *path, int 
     index->live += (uint64_t)(int64_t)change;
 }
 
-static void remove_live(struct index *index, const struct index_path *path, const struct store_record *record)
+static void index_remove_live(struct index *index, const struct index_path *path, const struct store_record *record)
 {
-    change_live(index, path, -1);
-    sum_subtract(&path->leaf->live, record);
+    index_adjust_live(index, path, -1);
+    leaf_sum_subtract(&path->leaf->live, record);
 }
 
 /* Counts a key that has become live at the path. */
-static void add_live(struct index *index, const struct index_path *path, const struct store_record *record)
+static void index_add_live(struct index *index, const struct index_path *path, const struct store_record *record)
 {
-    change_live(index, path, 1);
-    sum_add(&path->leaf->live, record);
+    index_adjust_live(index, path, 1);
+    leaf_sum_add(&path->leaf->live, record);
 }
 
 void index_insert(struct index *index, struct index_path *path, struct store_record *record)
 {
     struct bytes key = store_record_key(record);
     while (path->leaf->count == INDEX_LEAF_SLOTS) {
-        make_room(index, path);
+        index_split_step(index, path);
         index_seek(index, key, path);
     }
     CHECK(!path->found);
@@ -452,7 +452,7 @@ void index_insert(struct index *index, struct index_path *path, struct store_rec
     leaf->records[path->slot] = record;
     leaf->count++;
     index->keys++;
-    if (record_is_live(record)) add_live(index, path, record);
+    if (record_is_live(record)) index_add_live(index, path, record);
 }
 
 void index_append(struct index *index, struct store_record *record)
@@ -477,12 +477,12 @@ void index_replace(struct index *index, const struct index_path *path, struct st
     bool was_live = record_is_live(before), is_live = record_is_live(record);
     leaf->records[path->slot] = record;
     if (was_live && is_live) {
-        sum_subtract(&leaf->live, before);
-        sum_add(&leaf->live, record);
+        leaf_sum_subtract(&leaf->live, before);
+        leaf_sum_add(&leaf->live, record);
     } else if (is_live) {
-        add_live(index, path, record);
+        index_add_live(index, path, record);
     } else if (was_live) {
-        remove_live(index, path, before);
+        index_remove_live(index, path, before);
     }
 }
 
@@ -500,23 +500,23 @@ void index_delete_leaf(struct index *index, const struct index_path *path, const
 {
     struct index_leaf *leaf = path->leaf;
     CHECK(leaf->deletion.revision == 0);
-    change_live(index, path, -(int)leaf->live.count);
+    index_adjust_live(index, path, -(int)leaf->live.count);
     leaf->live = (struct leaf_sum){.count = 0};
     leaf->deletion = *deletion;
 }
 
-void index_make_tombstones(struct index_leaf *leaf)
+void index_materialize_tombstones(struct index_leaf *leaf)
 {
     if (leaf->deletion.revision == 0) return;
     struct leaf_deletion deletion = leaf->deletion;
     leaf->deletion.revision = 0;
     for (unsigned i = 0; i < leaf->count; i++) {
         if (i + PREFETCH_SLOTS < leaf->count) __builtin_prefetch(leaf->records[i + PREFETCH_SLOTS]);
-        if (record_is_live(leaf->records[i])) leaf->records[i] = deletion.maker->make(&deletion, leaf->records[i]);
+        if (record_is_live(leaf->records[i])) leaf->records[i] = deletion.factory->create(&deletion, leaf->records[i]);
     }
 }
 
-store_revision index_missing_revision(const struct index_leaf *leaf)
+store_revision index_pending_revision(const struct index_leaf *leaf)
 {
     return leaf->deletion.revision;
 }
@@ -528,7 +528,7 @@ void index_remove(struct index *index, struct index_path *path)
     struct index_leaf *leaf = path->leaf;
     CHECK(path->slot < leaf->count);
     const struct store_record *record = leaf->records[path->slot];
-    if (record_is_live(record)) remove_live(index, path, record);
+    if (record_is_live(record)) index_remove_live(index, path, record);
     leaf->count--;
     unsigned after = leaf->count - path->slot;
     memmove(leaf->hints + path->slot, leaf->hints + path->slot + 1, after * sizeof leaf->hints[0]);
@@ -539,10 +539,10 @@ void index_remove(struct index *index, struct index_path *path)
         bool is_leaf = depth + 1 == index->height;
         unsigned at = path->levels[depth].child;
         unsigned count_min = is_leaf ? LEAF_SLOTS_MIN : INNER_SLOTS_MIN;
-        if (child_count(index, path, depth, at) >= count_min) break;
+        if (child_slot_count(index, path, depth, at) >= count_min) break;
         if (at > 0) at--;
-        int left = (int)child_count(index, path, depth, at);
-        int right = (int)child_count(index, path, depth, at + 1);
+        int left = (int)child_slot_count(index, path, depth, at);
+        int right = (int)child_slot_count(index, path, depth, at + 1);
         /* Join two nodes only if the result is at most 3/4 full. Otherwise the next insertions could split it again at
            once. */
         unsigned slots = is_leaf ? INDEX_LEAF_SLOTS : INDEX_INNER_SLOTS;
@@ -568,7 +568,7 @@ void index_init(struct index *index)
     index->root = leaf_new(index);
 }
 
-static void free_below(struct index *index, void *node, unsigned height)
+static void index_free_subtree(struct index *index, void *node, unsigned height)
 {
     if (height == 0) {
         leaf_free(index, node);
@@ -577,7 +577,7 @@ static void free_below(struct index *index, void *node, unsigned height)
     struct index_inner *inner = node;
     for (unsigned i = 0; i < inner->count; i++) {
         separator_free(index, inner->separators[i]);
-        free_below(index, inner->children[i], height - 1);
+        index_free_subtree(index, inner->children[i], height - 1);
     }
     inner_free(index, inner);
 }
@@ -585,14 +585,14 @@ static void free_below(struct index *index, void *node, unsigned height)
 void index_free(struct index *index)
 {
     if (!index->root) return;
-    free_below(index, index->root, index->height);
+    index_free_subtree(index, index->root, index->height);
     CHECK(index->memory_bytes == 0);
     index->root = NULL;
 }
 
 struct store_record *index_find(const struct index *index, struct bytes key)
 {
-    work_add_key_visits(SEEK_LOOKS);
+    work_add_key_visits(SEEK_VISITS);
     void *node = index->root;
     for (unsigned level = 0; level < index->height; level++) {
         const struct index_inner *inner = node;
@@ -602,12 +602,12 @@ struct store_record *index_find(const struct index *index, struct bytes key)
     bool found;
     unsigned slot = leaf_search(leaf, key, &found);
     if (!found) return NULL;
-    index_make_tombstones(leaf);
+    index_materialize_tombstones(leaf);
     return leaf->records[slot];
 }
 
 /* Prefetches the cache lines of `size` bytes. */
-static void prefetch(const void *data, size_t size)
+static void prefetch_bytes(const void *data, size_t size)
 {
     for (size_t at = 0; at < size; at += CACHE_LINE_BYTES) __builtin_prefetch((const uint8_t *)data + at);
 }
@@ -624,7 +624,7 @@ void index_prefetch(const struct index *index, const struct bytes *keys, unsigne
         for (unsigned i = 0; i < count; i++) {
             const struct index_inner *inner = nodes[i];
             nodes[i] = inner->children[inner_search(inner, keys[i])];
-            prefetch(nodes[i], searched);
+            prefetch_bytes(nodes[i], searched);
         }
     }
     const struct index_leaf *leaf;
@@ -636,13 +636,13 @@ void index_prefetch(const struct index *index, const struct bytes *keys, unsigne
     }
     for (unsigned i = 0; i < count; i++) {
         leaf = nodes[i];
-        if (slots[i] < leaf->count) prefetch(leaf->records[slots[i]], 2 * CACHE_LINE_BYTES);
+        if (slots[i] < leaf->count) prefetch_bytes(leaf->records[slots[i]], 2 * CACHE_LINE_BYTES);
     }
 }
 
 void index_seek(const struct index *index, struct bytes key, struct index_path *path)
 {
-    work_add_key_visits(SEEK_LOOKS);
+    work_add_key_visits(SEEK_VISITS);
     void *node = index->root;
     for (unsigned level = 0; level < index->height; level++) {
         struct index_inner *inner = node;
@@ -652,7 +652,7 @@ void index_seek(const struct index *index, struct bytes key, struct index_path *
         node = inner->children[child];
     }
     path->leaf = node;
-    index_make_tombstones(path->leaf);
+    index_materialize_tombstones(path->leaf);
     path->slot = leaf_search(path->leaf, key, &path->found);
 }
 
@@ -672,7 +672,7 @@ struct store_record *index_path_record(const struct index *index, struct index_p
     }
     path->leaf = node;
     path->slot = 0;
-    index_make_tombstones(path->leaf);
+    index_materialize_tombstones(path->leaf);
     return path->leaf->records[0];
 }
 
@@ -778,62 +778,63 @@ uint64_t index_count_below(const struct index *index, struct bytes key)
 
 /* ---- verifying ---- */
 
-struct verify {
+struct index_verifier {
     const struct store_record *last; /* the previous record in key order */
     uint64_t keys;
     uint64_t memory_bytes;
 };
 
-static void verify_bounds(struct bytes key, const struct separator *low, const struct separator *high, uint32_t prefix)
+static void index_verify_bounds(struct bytes key, const struct separator *low, const struct separator *high,
+                                uint32_t prefix)
 {
     CHECK(!low || bytes_compare(separator_bytes(low), key) <= 0);
     CHECK(!high || bytes_compare(key, separator_bytes(high)) < 0);
     CHECK(prefix == 0 || (low && key_common_prefix(separator_bytes(low), key) >= prefix));
 }
 
-static uint64_t verify_leaf(struct verify *verify, const struct index_leaf *leaf, const struct separator *low,
-                            const struct separator *high)
+static uint64_t index_verify_leaf(struct index_verifier *verifier, const struct index_leaf *leaf,
+                                  const struct separator *low, const struct separator *high)
 {
     struct leaf_sum live = {.count = 0};
     for (unsigned i = 0; i < leaf->count; i++) {
         const struct store_record *record = leaf->records[i];
         struct bytes key = store_record_key(record);
-        verify_bounds(key, low, high, leaf->prefix_bytes);
+        index_verify_bounds(key, low, high, leaf->prefix_bytes);
         CHECK(leaf->hints[i] == key_hint(key, leaf->prefix_bytes));
-        CHECK(!verify->last || bytes_compare(store_record_key(verify->last), key) < 0);
-        verify->last = record;
-        if (record_is_live(record) && leaf->deletion.revision == 0) sum_add(&live, record);
+        CHECK(!verifier->last || bytes_compare(store_record_key(verifier->last), key) < 0);
+        verifier->last = record;
+        if (record_is_live(record) && leaf->deletion.revision == 0) leaf_sum_add(&live, record);
     }
     CHECK(leaf->count <= INDEX_LEAF_SLOTS);
     CHECK(leaf->live.count == live.count && leaf->live.leased == live.leased);
     CHECK(leaf->live.key_bytes == live.key_bytes && leaf->live.value_bytes == live.value_bytes);
-    verify->keys += leaf->count;
-    verify->memory_bytes += sizeof *leaf;
+    verifier->keys += leaf->count;
+    verifier->memory_bytes += sizeof *leaf;
     return live.count;
 }
 
 /* Verifies a node, and returns its number of live keys. */
-static uint64_t verify_node(struct verify *verify, const void *node, unsigned height, const struct separator *low,
-                            const struct separator *high)
+static uint64_t index_verify_node(struct index_verifier *verifier, const void *node, unsigned height,
+                                  const struct separator *low, const struct separator *high)
 {
     if (height == 0) {
         CHECK(((const struct index_leaf *)node)->count > 0);
-        return verify_leaf(verify, node, low, high);
+        return index_verify_leaf(verifier, node, low, high);
     }
     const struct index_inner *inner = node;
     CHECK(inner->count >= 2 && inner->count <= INDEX_INNER_SLOTS);
     CHECK(!inner->separators[0]);
-    verify->memory_bytes += sizeof *inner;
+    verifier->memory_bytes += sizeof *inner;
     uint64_t live = 0;
     for (unsigned i = 0; i < inner->count; i++) {
         if (i > 0) {
             struct bytes separator = separator_bytes(inner->separators[i]);
-            verify_bounds(separator, low, high, inner->prefix_bytes);
+            index_verify_bounds(separator, low, high, inner->prefix_bytes);
             CHECK(inner->hints[i] == key_hint(separator, inner->prefix_bytes));
-            verify->memory_bytes += sizeof(struct separator) + separator.size;
+            verifier->memory_bytes += sizeof(struct separator) + separator.size;
         }
-        uint64_t below = verify_node(verify, inner->children[i], height - 1, i > 0 ? inner->separators[i] : low,
-                                     i + 1u < inner->count ? inner->separators[i + 1] : high);
+        uint64_t below = index_verify_node(verifier, inner->children[i], height - 1, i > 0 ? inner->separators[i] : low,
+                                           i + 1u < inner->count ? inner->separators[i + 1] : high);
         CHECK(inner->live[i] == below);
         live += below;
     }
@@ -842,10 +843,10 @@ static uint64_t verify_node(struct verify *verify, const void *node, unsigned he
 
 void index_verify(const struct index *index)
 {
-    struct verify verify = {.last = NULL};
-    uint64_t live = index->height == 0 ? verify_leaf(&verify, index->root, NULL, NULL)
-                                       : verify_node(&verify, index->root, index->height, NULL, NULL);
+    struct index_verifier verifier = {.last = NULL};
+    uint64_t live = index->height == 0 ? index_verify_leaf(&verifier, index->root, NULL, NULL)
+                                       : index_verify_node(&verifier, index->root, index->height, NULL, NULL);
     CHECK(live == index->live);
-    CHECK(verify.keys == index->keys);
-    CHECK(verify.memory_bytes == index->memory_bytes);
+    CHECK(verifier.keys == index->keys);
+    CHECK(verifier.memory_bytes == index->memory_bytes);
 }

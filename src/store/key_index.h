@@ -47,14 +47,14 @@ struct leaf_sum {
 struct leaf_deletion;
 
 /* Makes the tombstones of keys that were deleted with a whole leaf. */
-struct tombstone_maker {
+struct tombstone_factory {
     /* Returns the tombstone of the record, and moves `deletion` on to the next record. */
-    struct store_record *(*make)(struct leaf_deletion *deletion, struct store_record *record);
+    struct store_record *(*create)(struct leaf_deletion *deletion, struct store_record *record);
 };
 
 /* The deletion of all live keys of a leaf, one after the other, in a single revision. */
 struct leaf_deletion {
-    struct tombstone_maker *maker;
+    struct tombstone_factory *factory;
     store_revision revision; /* 0 if there is no deletion, or if all tombstones were made */
     uint32_t sub_revision;   /* of the next tombstone to be made */
     uint64_t sequence;       /* slot of that tombstone in the history */
@@ -107,9 +107,9 @@ struct leaf_sum index_path_leaf_sum(const struct index_path *path, struct bytes 
 /* Deletes all live keys of the path's leaf. The path stays valid. */
 void index_delete_leaf(struct index *index, const struct index_path *path, const struct leaf_deletion *deletion);
 /* Makes the missing tombstones of the leaf. */
-void index_make_tombstones(struct index_leaf *leaf);
+void index_materialize_tombstones(struct index_leaf *leaf);
 /* Returns the revision of the leaf's missing tombstones, or 0 if none is missing. */
-store_revision index_missing_revision(const struct index_leaf *leaf);
+store_revision index_pending_revision(const struct index_leaf *leaf);
 
 /* Prefetches a record that is a few slots ahead. For walks that change each key. */
 void index_path_prefetch(const struct index_path *path);

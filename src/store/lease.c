@@ -9,22 +9,22 @@
 
 uint64_t lease_key_memory_bytes(const struct lease *lease)
 {
-    uint64_t many = lease->many_keys == NULL ? 0 : sizeof *lease->many_keys + lease->many_keys->memory_bytes;
+    uint64_t many = lease->key_tree == NULL ? 0 : sizeof *lease->key_tree + lease->key_tree->memory_bytes;
     return many + lease->key_capacity * sizeof lease->keys[0];
 }
 
-static void add_to_index(struct index *index, struct store_record *record)
+static void lease_tree_insert(struct index *index, struct store_record *record)
 {
     struct index_path path;
     index_seek(index, store_record_key(record), &path);
     index_insert(index, &path, record);
 }
 
-static void become_many(struct lease *lease)
+static void lease_convert_to_tree(struct lease *lease)
 {
-    lease->many_keys = mem_alloc(sizeof *lease->many_keys);
-    index_init(lease->many_keys);
-    for (uint32_t i = 0; i < lease->key_count; i++) add_to_index(lease->many_keys, lease->keys[i]);
+    lease->key_tree = mem_alloc(sizeof *lease->key_tree);
+    index_init(lease->key_tree);
+    for (uint32_t i = 0; i < lease->key_count; i++) lease_tree_insert(lease->key_tree, lease->keys[i]);
     mem_free(lease->keys);
     lease->keys = NULL;
     lease->key_capacity = 0;
@@ -32,9 +32,9 @@ static void become_many(struct lease *lease)
 
 void lease_attach(struct lease *lease, struct store_record *record)
 {
-    if (lease->many_keys == NULL && lease->key_count == LEASE_FEW_KEYS) become_many(lease);
-    if (lease->many_keys != NULL) {
-        add_to_index(lease->many_keys, record);
+    if (lease->key_tree == NULL && lease->key_count == LEASE_ARRAY_KEYS_MAX) lease_convert_to_tree(lease);
+    if (lease->key_tree != NULL) {
+        lease_tree_insert(lease->key_tree, record);
     } else {
         if (lease->key_count == lease->key_capacity) {
             lease->key_capacity = lease->key_capacity == 0 ? KEYS_CAPACITY_MIN : 2 * lease->key_capacity;
@@ -45,16 +45,16 @@ void lease_attach(struct lease *lease, struct store_record *record)
     lease->key_count++;
 }
 
-bool lease_exchange(struct lease *lease, const struct store_record *before, struct store_record *after)
+bool lease_replace_key(struct lease *lease, const struct store_record *before, struct store_record *after)
 {
-    if (lease->many_keys != NULL) {
+    if (lease->key_tree != NULL) {
         struct index_path path;
-        index_seek(lease->many_keys, store_record_key(before), &path);
-        if (!path.found || index_path_record(lease->many_keys, &path) != before) return false;
+        index_seek(lease->key_tree, store_record_key(before), &path);
+        if (!path.found || index_path_record(lease->key_tree, &path) != before) return false;
         if (after != NULL) {
-            index_replace(lease->many_keys, &path, after);
+            index_replace(lease->key_tree, &path, after);
         } else {
-            index_remove(lease->many_keys, &path);
+            index_remove(lease->key_tree, &path);
         }
     } else {
         uint32_t at = 0;
@@ -66,17 +66,17 @@ bool lease_exchange(struct lease *lease, const struct store_record *before, stru
     return true;
 }
 
-void lease_drop_keys(struct lease *lease)
+void lease_detach_all(struct lease *lease)
 {
-    if (lease->many_keys != NULL) index_free(lease->many_keys);
-    mem_free(lease->many_keys);
+    if (lease->key_tree != NULL) index_free(lease->key_tree);
+    mem_free(lease->key_tree);
     mem_free(lease->keys);
-    lease->many_keys = NULL;
+    lease->key_tree = NULL;
     lease->keys = NULL;
     lease->key_count = lease->key_capacity = 0;
 }
 
-static int by_key(const void *a, const void *b, const void *user)
+static int compare_record_keys(const void *a, const void *b, const void *user)
 {
     (void)user;
     return bytes_compare(store_record_key(a), store_record_key(b));
@@ -84,20 +84,20 @@ static int by_key(const void *a, const void *b, const void *user)
 
 void lease_first_keys(const struct lease *lease, uint32_t count, const struct store_record **out)
 {
-    if (lease->many_keys != NULL) {
-        CHECK(index_first(lease->many_keys, out, count) == count);
+    if (lease->key_tree != NULL) {
+        CHECK(index_first(lease->key_tree, out, count) == count);
         return;
     }
     CHECK(count == lease->key_count);
     for (uint32_t i = 0; i < count; i++) out[i] = lease->keys[i];
-    sort_pointers((const void **)out, count, by_key, NULL);
+    sort_pointers((const void **)out, count, compare_record_keys, NULL);
 }
 
 uint32_t lease_keys_between(const struct lease *lease, struct bytes key, struct bytes end)
 {
-    if (lease->many_keys != NULL) {
-        uint64_t below_end = end.size > 0 ? index_count_below(lease->many_keys, end) : lease->key_count;
-        return (uint32_t)(below_end - index_count_below(lease->many_keys, key));
+    if (lease->key_tree != NULL) {
+        uint64_t below_end = end.size > 0 ? index_count_below(lease->key_tree, end) : lease->key_count;
+        return (uint32_t)(below_end - index_count_below(lease->key_tree, key));
     }
     uint32_t count = 0;
     for (uint32_t i = 0; i < lease->key_count; i++) {
@@ -109,7 +109,7 @@ uint32_t lease_keys_between(const struct lease *lease, struct bytes key, struct 
 
 bool lease_has_key(const struct lease *lease, const struct store_record *record)
 {
-    if (lease->many_keys != NULL) return index_find(lease->many_keys, store_record_key(record)) == record;
+    if (lease->key_tree != NULL) return index_find(lease->key_tree, store_record_key(record)) == record;
     uint32_t at = 0;
     while (at < lease->key_count && lease->keys[at] != record) at++;
     return at < lease->key_count;
@@ -117,7 +117,7 @@ bool lease_has_key(const struct lease *lease, const struct store_record *record)
 
 void lease_free(struct lease *lease)
 {
-    lease_drop_keys(lease);
+    lease_detach_all(lease);
     mem_free(lease);
 }
 
@@ -129,7 +129,7 @@ void lease_verify(const struct lease *lease)
         CHECK(store_record_lease(keys[i]) == lease->id && !store_record_is_tombstone(keys[i]));
     }
     mem_free(keys);
-    if (lease->many_keys == NULL) return;
-    index_verify(lease->many_keys);
-    CHECK(lease->many_keys->keys == lease->key_count && lease->many_keys->live == lease->key_count);
+    if (lease->key_tree == NULL) return;
+    index_verify(lease->key_tree);
+    CHECK(lease->key_tree->keys == lease->key_count && lease->key_tree->live == lease->key_count);
 }

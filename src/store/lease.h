@@ -17,11 +17,11 @@ struct lease {
     int64_t ttl_s; /* as granted */
     /* The remaining time at the last checkpoint. 0 if there was none since the lease was granted or renewed. */
     int64_t remaining_s;
-    struct store_record **keys; /* up to LEASE_FEW_KEYS, unordered */
-    struct index *many_keys;    /* used instead of `keys` if there are more; otherwise NULL */
+    struct store_record **keys; /* up to LEASE_ARRAY_KEYS_MAX, unordered */
+    struct index *key_tree;     /* used instead of `keys` if there are more; otherwise NULL */
     uint32_t key_count;
     uint32_t key_capacity; /* of `keys` */
-    uint32_t place;        /* in the table (lease_table.h) */
+    uint32_t position;     /* in the table (lease_table.h) */
     /* The next fields belong to the lessor (kv/lessor.h) while this member leads. These fields aren't part of the
        replicated state. */
     time_ns deadline;
@@ -32,20 +32,20 @@ struct lease {
     bool inherited : 1; /* not renewed yet, so the deadline also includes a new leader's election timeout */
     /* The next two fields are replicated again. */
     bool is_key_bound; /* the lease ends with its last key */
-    bool is_ending;    /* the lease was revoked, but some of its keys are left */
+    bool is_revoking;  /* the lease was revoked, but some of its keys are left */
     uint32_t owner;    /* see struct kv; not replicated */
 };
 
-#define LEASE_FEW_KEYS 16u
+#define LEASE_ARRAY_KEYS_MAX 16u
 
 void lease_free(struct lease *lease);
 
 void lease_attach(struct lease *lease, struct store_record *record);
 /* Replaces `before` by `after`, which has the same key, or removes it if `after` is NULL. Returns false if `before`
    isn't attached. */
-bool lease_exchange(struct lease *lease, const struct store_record *before, struct store_record *after);
+bool lease_replace_key(struct lease *lease, const struct store_record *before, struct store_record *after);
 /* Detaches all keys. */
-void lease_drop_keys(struct lease *lease);
+void lease_detach_all(struct lease *lease);
 bool lease_has_key(const struct lease *lease, const struct store_record *record);
 
 /* Copies the newest records of the lease's first `count` keys in key order. The lease must have as many keys, and if it

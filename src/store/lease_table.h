@@ -35,7 +35,7 @@ struct lease *lease_table_add(struct lease_table *table, uint64_t id, int64_t tt
 /* Removes and frees the lease. */
 void lease_table_remove(struct lease_table *table, struct lease *lease);
 /* Detaches all keys of the lease at once. */
-void lease_table_drop_keys(struct lease_table *table, struct lease *lease);
+void lease_table_detach_all(struct lease_table *table, struct lease *lease);
 
 /*
  * Tells the table that the key's newest version changes from `before` to `after`; either is NULL if there is no such

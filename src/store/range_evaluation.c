@@ -7,11 +7,11 @@
 #include "store/store_internal.h"
 
 /* The number of records that are read between two increases of the result's capacity. */
-#define SLICE_RECORDS 256u
+#define BATCH_RECORDS 256u
 /* If there were more changes than this since an old revision, its keys are counted by looking at them. */
 #define COUNT_CHANGES_MAX 8192u
 /* The number of slices in a step of range_scan_prepare. */
-#define SCAN_STEP_SLICES 32u
+#define SCAN_STEP_BATCHES 32u
 
 struct range_span range_span_of(struct bytes key, struct bytes range_end)
 {
@@ -27,32 +27,32 @@ bool range_has_bounds(const struct range_request *request)
 }
 
 /* Returns the effective order: if no order is given, a target other than the key sorts ascending. */
-static enum range_order order_of(const struct range_request *request)
+static enum range_order range_effective_order(const struct range_request *request)
 {
     if (request->order != RANGE_ORDER_NONE) return request->order;
     return request->target == RANGE_BY_KEY ? RANGE_ORDER_NONE : RANGE_ASCENDING;
 }
 
-static bool is_sorted_already(const struct range_request *request)
+static bool range_is_in_key_order(const struct range_request *request)
 {
-    enum range_order order = order_of(request);
+    enum range_order order = range_effective_order(request);
     return order == RANGE_ORDER_NONE || (order == RANGE_ASCENDING && request->target == RANGE_BY_KEY);
 }
 
 bool range_is_plain(const struct range_request *request)
 {
-    return is_sorted_already(request) && !range_has_bounds(request);
+    return range_is_in_key_order(request) && !range_has_bounds(request);
 }
 
 /* Returns true if the limit applies before sorting. As in etcd 3.7, this is so if no order is given, even if a target
    implies one. */
-static bool is_limited_first(const struct range_request *request)
+static bool range_limits_before_sort(const struct range_request *request)
 {
-    bool in_key_order = request->order == RANGE_ORDER_NONE || is_sorted_already(request);
+    bool in_key_order = request->order == RANGE_ORDER_NONE || range_is_in_key_order(request);
     return in_key_order && !range_has_bounds(request);
 }
 
-static bool is_within_bounds(const struct range_request *request, const struct store_record *record)
+static bool range_filter_accepts(const struct range_request *request, const struct store_record *record)
 {
     if (request->mod_min != 0 && record->mod_revision < request->mod_min) return false;
     if (request->mod_max != 0 && record->mod_revision > request->mod_max) return false;
@@ -62,20 +62,20 @@ static bool is_within_bounds(const struct range_request *request, const struct s
 
 /* ---- sorting ---- */
 
-static int compare_numbers(int64_t a, int64_t b)
+static int compare_int64(int64_t a, int64_t b)
 {
     return a < b ? -1 : a > b;
 }
 
-static int compare_by(enum range_target target, const struct store_record *a, const struct store_record *b)
+static int range_compare_by(enum range_target target, const struct store_record *a, const struct store_record *b)
 {
     switch (target) {
     case RANGE_BY_VERSION:
-        return compare_numbers(store_record_version(a), store_record_version(b));
+        return compare_int64(store_record_version(a), store_record_version(b));
     case RANGE_BY_CREATE:
-        return compare_numbers(store_record_create_revision(a), store_record_create_revision(b));
+        return compare_int64(store_record_create_revision(a), store_record_create_revision(b));
     case RANGE_BY_MOD:
-        return compare_numbers(a->mod_revision, b->mod_revision);
+        return compare_int64(a->mod_revision, b->mod_revision);
     case RANGE_BY_VALUE:
         return bytes_compare(store_record_value(a), store_record_value(b));
     case RANGE_BY_KEY:
@@ -85,35 +85,35 @@ static int compare_by(enum range_target target, const struct store_record *a, co
 }
 
 /* Equal records are sorted by key, so that all members answer alike. */
-static int compare_in_order(const void *a, const void *b, const void *user)
+static int range_compare_records(const void *a, const void *b, const void *user)
 {
     const struct range_request *request = user;
-    int order = compare_by(request->target, a, b);
-    if (order == 0) return compare_by(RANGE_BY_KEY, a, b);
-    return order_of(request) == RANGE_DESCENDING ? -order : order;
+    int order = range_compare_by(request->target, a, b);
+    if (order == 0) return range_compare_by(RANGE_BY_KEY, a, b);
+    return range_effective_order(request) == RANGE_DESCENDING ? -order : order;
 }
 
 /* Puts the first record in order to the front. Clients that queue for a lock need only this one. */
-static void find_first(const struct range_request *request, struct range_result *result)
+static void range_select_first(const struct range_request *request, struct range_result *result)
 {
     for (size_t i = 1; i < result->record_count; i++) {
-        if (compare_in_order(result->records[i], result->records[0], request) < 0)
+        if (range_compare_records(result->records[i], result->records[0], request) < 0)
             result->records[0] = result->records[i];
     }
 }
 
 /* Sorts the result as far as the limit reaches. Returns false if that would take longer than `work_end` allows. */
-static bool sort(const struct range_request *request, uint64_t work_end, struct range_result *result)
+static bool range_sort(const struct range_request *request, uint64_t work_end, struct range_result *result)
 {
-    if (is_sorted_already(request) || result->record_count < 2) return true;
+    if (range_is_in_key_order(request) || result->record_count < 2) return true;
     if (request->limit == 1 && request->target != RANGE_BY_VALUE) {
-        find_first(request, result);
+        range_select_first(request, result);
         return true;
     }
     struct sort_steps steps = {.array = (const void **)result->records,
                                .scratch = mem_alloc(result->record_count * sizeof steps.scratch[0]),
                                .count = result->record_count,
-                               .compare = compare_in_order,
+                               .compare = range_compare_records,
                                .user = request};
     bool sorted = false;
     while (!sorted && work_done() < work_end) sorted = sort_step(&steps);
@@ -124,14 +124,15 @@ static bool sort(const struct range_request *request, uint64_t work_end, struct 
 
 /* ---- collecting ---- */
 
-static enum error collect_one(const struct store *store, const struct range_request *request, struct range_result *out)
+static enum error range_collect_key(const struct store *store, const struct range_request *request,
+                                    struct range_result *out)
 {
     const struct store_record *record;
     enum error error = store_get(store, request->key, request->revision, &record);
     if (error == ERR_NOT_FOUND) return ERR_OK;
     if (error != ERR_OK) return error;
     out->count = 1;
-    if (request->count_only || !is_within_bounds(request, record)) return ERR_OK;
+    if (request->count_only || !range_filter_accepts(request, record)) return ERR_OK;
     out->one = record;
     out->records = &out->one;
     out->record_count = 1;
@@ -145,7 +146,7 @@ enum error range_check_revision(const struct store *store, store_revision revisi
     return revision > 0 && revision < store_compacted_revision(store) ? ERR_COMPACTED : ERR_OK;
 }
 
-static bool is_in(const struct range_span *span, struct bytes key)
+static bool range_span_contains(const struct range_span *span, struct bytes key)
 {
     return bytes_compare(key, span->first) >= 0 && (span->end.size == 0 || bytes_compare(key, span->end) < 0);
 }
@@ -159,57 +160,59 @@ uint64_t range_count_changes(const struct store *store, store_revision revision)
 
 /* Counts the keys of the span that exist now minus those that existed at the revision. Each change creates a key,
    deletes one, or does neither. Returns false if there are too many changes. */
-static bool count_made_since(const struct store *store, const struct range_span *span, store_revision revision,
-                             uint64_t *made)
+static bool range_count_created_since(const struct store *store, const struct range_span *span, store_revision revision,
+                                      uint64_t *created)
 {
     const struct history *history = &store->history;
     uint64_t changes = range_count_changes(store, revision);
     if (changes == UINT64_MAX) return false;
-    *made = 0;
+    *created = 0;
     for (uint64_t sequence = history->end - changes; sequence < history->end; sequence++) {
         const struct store_record *record = history_record(history, sequence);
         work_add_key_visits(1);
-        if (store_record_version(record) > 1 || !is_in(span, store_record_key(record))) continue;
-        *made += store_record_is_tombstone(record) ? UINT64_MAX : 1; /* adds or subtracts 1 */
+        if (store_record_version(record) > 1 || !range_span_contains(span, store_record_key(record))) continue;
+        *created += store_record_is_tombstone(record) ? UINT64_MAX : 1; /* adds or subtracts 1 */
     }
     return true;
 }
 
 /* Counts the keys without looking at them all: uses the index for the present number, and subtracts the few changes
    since the revision. Returns false if there are too many changes. */
-static bool count_keys(const struct store *store, const struct range_span *span, store_revision revision, uint64_t *out)
+static bool range_count_keys(const struct store *store, const struct range_span *span, store_revision revision,
+                             uint64_t *out)
 {
-    uint64_t made = 0;
-    if (revision > 0 && !count_made_since(store, span, revision, &made)) return false;
-    *out = store_count(store, span->first, span->end) - made;
+    uint64_t created = 0;
+    if (revision > 0 && !range_count_created_since(store, span, revision, &created)) return false;
+    *out = store_count(store, span->first, span->end) - created;
     return true;
 }
 
-static uint64_t limit_of(const struct range_request *request)
+static uint64_t range_limit(const struct range_request *request)
 {
     return request->limit > 0 ? (uint64_t)request->limit : UINT64_MAX;
 }
 
 /* Returns the number of records within the bounds that are needed. This is one more than the limit, to see whether
    there are more. */
-static uint64_t needed_by(const struct range_request *request)
+static uint64_t range_records_needed(const struct range_request *request)
 {
-    uint64_t limit = limit_of(request);
-    return is_limited_first(request) && limit < UINT64_MAX ? limit + 1 : UINT64_MAX;
+    uint64_t limit = range_limit(request);
+    return range_limits_before_sort(request) && limit < UINT64_MAX ? limit + 1 : UINT64_MAX;
 }
 
 /* Walks through the range. Keeps up to `keep` records within the bounds, and counts all records if `count_all` is true.
    Returns false if that would take longer than `work_end` allows. */
-static bool walk(const struct store *store, const struct range_request *request, const struct range_span *span,
-                 uint64_t keep, bool count_all, uint64_t work_end, struct range_result *out)
+static bool range_read_records(const struct store *store, const struct range_request *request,
+                               const struct range_span *span, uint64_t keep, bool count_all, uint64_t work_end,
+                               struct range_result *out)
 {
     struct store_cursor cursor;
     store_cursor_open(&cursor, span->first, span->end, request->revision);
     size_t capacity = 0;
     while (!cursor.done && (count_all || out->record_count < keep) && work_done() < work_end) {
-        const struct store_record *slice[SLICE_RECORDS];
-        size_t max = !count_all && keep - out->record_count < SLICE_RECORDS ? keep - out->record_count : SLICE_RECORDS;
-        size_t count = store_cursor_next(store, &cursor, slice, max);
+        const struct store_record *batch[BATCH_RECORDS];
+        size_t max = !count_all && keep - out->record_count < BATCH_RECORDS ? keep - out->record_count : BATCH_RECORDS;
+        size_t count = store_cursor_next(store, &cursor, batch, max);
         if (count_all) out->count += count;
         if (keep == 0) continue;
         if (out->record_count + count > capacity) {
@@ -217,12 +220,12 @@ static bool walk(const struct store *store, const struct range_request *request,
             out->records = mem_realloc(out->records, capacity * sizeof out->records[0]);
         }
         for (size_t i = 0; i < count && out->record_count < keep; i++) {
-            if (is_within_bounds(request, slice[i])) out->records[out->record_count++] = slice[i];
+            if (range_filter_accepts(request, batch[i])) out->records[out->record_count++] = batch[i];
         }
     }
-    bool whole = cursor.done || (!count_all && out->record_count >= keep);
+    bool complete = cursor.done || (!count_all && out->record_count >= keep);
     store_cursor_close(&cursor);
-    return whole;
+    return complete;
 }
 
 enum error range_collect_limited(const struct store *store, const struct range_request *request, uint64_t work_max,
@@ -231,20 +234,21 @@ enum error range_collect_limited(const struct store *store, const struct range_r
     *out = (struct range_result){.records = NULL};
     uint64_t begun = work_done(), work_end = work_max < UINT64_MAX - begun ? begun + work_max : UINT64_MAX;
     struct range_span span = range_span_of(request->key, request->range_end);
-    if (span.one) return collect_one(store, request, out);
+    if (span.one) return range_collect_key(store, request, out);
     enum error error = range_check_revision(store, request->revision);
     if (error != ERR_OK || range_span_is_empty(&span)) return error;
-    bool counted = count_keys(store, &span, request->revision, &out->count);
+    bool counted = range_count_keys(store, &span, request->revision, &out->count);
     if (counted && request->count_only) return ERR_OK;
-    uint64_t keep = request->count_only ? 0 : needed_by(request);
-    uint64_t least = keep < out->count ? keep : out->count;
-    if (least > work_max / WORK_KEY_VISIT || !walk(store, request, &span, keep, !counted, work_end, out) ||
-        !sort(request, work_end, out)) {
+    uint64_t keep = request->count_only ? 0 : range_records_needed(request);
+    uint64_t records_min = keep < out->count ? keep : out->count;
+    if (records_min > work_max / WORK_KEY_VISIT ||
+        !range_read_records(store, request, &span, keep, !counted, work_end, out) ||
+        !range_sort(request, work_end, out)) {
         range_result_free(out);
         return ERR_TOO_LARGE;
     }
-    if (out->record_count > limit_of(request)) {
-        out->record_count = limit_of(request);
+    if (out->record_count > range_limit(request)) {
+        out->record_count = range_limit(request);
         out->more = true;
     }
     return ERR_OK;
@@ -263,7 +267,7 @@ void range_result_free(struct range_result *result)
 
 /* ---- in slices ---- */
 
-static void start_reading(struct range_scan *scan)
+static void range_scan_start_reading(struct range_scan *scan)
 {
     store_cursor_close(&scan->cursor);
     /* The number of records is known, so no key needs to be compared with the end. */
@@ -271,14 +275,14 @@ static void start_reading(struct range_scan *scan)
     scan->at = 0;
 }
 
-static void finish_preparing(struct range_scan *scan)
+static void range_scan_finish_preparing(struct range_scan *scan)
 {
     scan->prepared = true;
-    uint64_t limit = limit_of(&scan->request), found = scan->gathers ? scan->sort.count : scan->count;
+    uint64_t limit = range_limit(&scan->request), found = scan->gathers ? scan->sort.count : scan->count;
     if (scan->request.count_only) found = 0;
     scan->more = found > limit;
     scan->record_count = scan->more ? limit : found;
-    start_reading(scan);
+    range_scan_start_reading(scan);
 }
 
 void range_scan_begin(struct range_scan *scan, const struct store *store, const struct range_request *request)
@@ -289,7 +293,7 @@ void range_scan_begin(struct range_scan *scan, const struct store *store, const 
     store_cursor_open(&scan->cursor, scan->span.first, scan->span.end, scan->request.revision);
     if (scan->span.one) {
         struct range_result found = {.records = NULL};
-        CHECK(collect_one(store, &scan->request, &found) == ERR_OK);
+        CHECK(range_collect_key(store, &scan->request, &found) == ERR_OK);
         scan->count = found.count;
         scan->counted = scan->gathers = true;
         if (found.record_count > 0) {
@@ -297,13 +301,13 @@ void range_scan_begin(struct range_scan *scan, const struct store *store, const 
             scan->sort.array[0] = found.one;
         }
         scan->request.limit = 0; /* the limit doesn't apply to a single key */
-        finish_preparing(scan);
+        range_scan_finish_preparing(scan);
         return;
     }
     scan->cursor.done = range_span_is_empty(&scan->span);
-    scan->counted = scan->cursor.done || count_keys(store, &scan->span, scan->request.revision, &scan->count);
+    scan->counted = scan->cursor.done || range_count_keys(store, &scan->span, scan->request.revision, &scan->count);
     scan->gathers = !scan->request.count_only && !range_is_plain(request);
-    if (scan->counted && !scan->gathers) finish_preparing(scan);
+    if (scan->counted && !scan->gathers) range_scan_finish_preparing(scan);
 }
 
 void range_scan_begin_lease(struct range_scan *scan, const struct store *store, const struct lease *lease)
@@ -319,15 +323,15 @@ void range_scan_begin_lease(struct range_scan *scan, const struct store *store, 
     lease_first_keys(lease, lease->key_count, (const struct store_record **)scan->sort.array);
 }
 
-static void gather(struct range_scan *scan, const struct store_record *const *records, size_t count)
+static void range_scan_gather(struct range_scan *scan, const struct store_record *const *records, size_t count)
 {
     struct sort_steps *found = &scan->sort;
     if (found->count + count > scan->capacity) {
         scan->capacity = 2 * scan->capacity + count;
         found->array = mem_realloc(found->array, scan->capacity * sizeof found->array[0]);
     }
-    for (size_t i = 0; i < count && found->count < needed_by(&scan->request); i++) {
-        if (is_within_bounds(&scan->request, records[i])) found->array[found->count++] = records[i];
+    for (size_t i = 0; i < count && found->count < range_records_needed(&scan->request); i++) {
+        if (range_filter_accepts(&scan->request, records[i])) found->array[found->count++] = records[i];
     }
 }
 
@@ -336,23 +340,23 @@ bool range_scan_prepare(struct range_scan *scan, const struct store *store)
     if (scan->prepared) return true;
     struct sort_steps *found = &scan->sort;
     uint64_t begun = work_done();
-    for (size_t i = 0; i < SCAN_STEP_SLICES && !scan->cursor.done && work_done() - begun < WORK_STEP_MAX; i++) {
-        const struct store_record *slice[SLICE_RECORDS];
-        size_t count = store_cursor_next(store, &scan->cursor, slice, SLICE_RECORDS);
+    for (size_t i = 0; i < SCAN_STEP_BATCHES && !scan->cursor.done && work_done() - begun < WORK_STEP_MAX; i++) {
+        const struct store_record *batch[BATCH_RECORDS];
+        size_t count = store_cursor_next(store, &scan->cursor, batch, BATCH_RECORDS);
         if (!scan->counted) scan->count += count;
-        if (scan->gathers) gather(scan, slice, count);
-        if (scan->counted && found->count >= needed_by(&scan->request)) scan->cursor.done = true;
+        if (scan->gathers) range_scan_gather(scan, batch, count);
+        if (scan->counted && found->count >= range_records_needed(&scan->request)) scan->cursor.done = true;
     }
     if (!scan->cursor.done) return false;
-    if (scan->gathers && !is_sorted_already(&scan->request)) {
+    if (scan->gathers && !range_is_in_key_order(&scan->request)) {
         if (found->scratch == NULL) {
             found->scratch = mem_alloc((found->count + 1) * sizeof found->scratch[0]);
-            found->compare = compare_in_order;
+            found->compare = range_compare_records;
         }
         found->user = &scan->request;
         if (!sort_step(found)) return false;
     }
-    finish_preparing(scan);
+    range_scan_finish_preparing(scan);
     return true;
 }
 
@@ -382,7 +386,7 @@ bool range_scan_done(const struct range_scan *scan)
 void range_scan_rewind(struct range_scan *scan)
 {
     CHECK(scan->prepared);
-    start_reading(scan);
+    range_scan_start_reading(scan);
 }
 
 size_t range_scan_memory_bytes(const struct range_scan *scan)

@@ -24,8 +24,8 @@ bool snapshot_item_next(struct reader *chunk, struct snapshot_item *out)
     out->key = reader_bytes(chunk, key_bytes);
     out->value = reader_bytes(chunk, value_bytes);
     /* A store treats an item without a version as a deletion. */
-    bool good = (flags & ~(FLAG_SAME_KEY | FLAG_DELETION)) == 0 && (out->is_deletion || out->version != 0);
-    chunk->failed = chunk->failed || !good;
+    bool valid = (flags & ~(FLAG_SAME_KEY | FLAG_DELETION)) == 0 && (out->is_deletion || out->version != 0);
+    chunk->failed = chunk->failed || !valid;
     out->bytes = bytes_of(begin, (size_t)(chunk->at - begin));
     return !chunk->failed;
 }

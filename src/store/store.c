@@ -10,23 +10,23 @@
    none. */
 #define CURSOR_KEYS_PER_RECORD 8u
 /* The work of deleting a whole leaf (base/work.h). */
-#define LEAF_DELETION_LOOKS 8u
+#define LEAF_DELETION_VISITS 8u
 
 /* ---- records ---- */
 
-static struct store_record *record_make(struct bytes key, struct bytes value,
-                                        const struct store_record_numbers *numbers)
+static struct store_record *record_alloc_charged(struct bytes key, struct bytes value,
+                                                 const struct store_record_numbers *numbers)
 {
     CHECK(key.size >= 1);
     work_add_key_visits(1);
     work_add_bytes(value.size);
-    return store_record_make(key, value, numbers);
+    return store_record_alloc(key, value, numbers);
 }
 
 struct store_record *store_record_new(struct store *store, struct bytes key, struct bytes value,
                                       const struct store_record_numbers *numbers)
 {
-    struct store_record *record = record_make(key, value, numbers);
+    struct store_record *record = record_alloc_charged(key, value, numbers);
     store->record_bytes += store_record_bytes(record);
     store->record_count++;
     return record;
@@ -42,16 +42,16 @@ static void record_drop(struct store *store, struct store_record *record)
 }
 
 /* The number of steps along a chain before the search for a landmark. */
-#define STEPS_BEFORE_LANDMARK LANDMARK_EVERY
+#define STEPS_BEFORE_SKIP SKIP_INDEX_INTERVAL
 
 struct store_record *store_version_at(const struct store *store, struct store_record *record, store_revision revision)
 {
     if (revision <= 0) return record;
     for (uint32_t steps = 1; record && record->mod_revision > revision; steps++) {
         work_add_key_visits(1);
-        if (steps == STEPS_BEFORE_LANDMARK) {
-            struct store_record *landmark = landmarks_above(&store->landmarks, store_record_key(record), revision);
-            if (landmark && landmark->mod_revision < record->mod_revision) record = landmark;
+        if (steps == STEPS_BEFORE_SKIP) {
+            struct store_record *skip_entry = skip_index_above(&store->skip_index, store_record_key(record), revision);
+            if (skip_entry && skip_entry->mod_revision < record->mod_revision) record = skip_entry;
         }
         record = store_record_previous(record);
     }
@@ -59,16 +59,16 @@ struct store_record *store_version_at(const struct store *store, struct store_re
 }
 
 /* The store's totals have included this tombstone since the deletion. */
-static struct store_record *make_tombstone(struct leaf_deletion *deletion, struct store_record *record)
+static struct store_record *store_create_tombstone(struct leaf_deletion *deletion, struct store_record *record)
 {
-    struct store *store = CONTAINER_OF(deletion->maker, struct store, maker);
+    struct store *store = CONTAINER_OF(deletion->factory, struct store, factory);
     struct store_record_numbers numbers = {.mod_revision = deletion->revision,
                                            .sub_revision = deletion->sub_revision++};
-    struct store_record *tombstone = record_make(store_record_key(record), bytes_of(NULL, 0), &numbers);
+    struct store_record *tombstone = record_alloc_charged(store_record_key(record), bytes_of(NULL, 0), &numbers);
     work_add(record->key_bytes / 2); /* more than a copy, since the memory is new */
     store_record_set_previous(tombstone, record);
-    landmarks_add(&store->landmarks, tombstone);
-    history_fill_late(&store->history, deletion->sequence++, tombstone, &deletion->cost);
+    skip_index_add(&store->skip_index, tombstone);
+    history_fill_lazy(&store->history, deletion->sequence++, tombstone, &deletion->cost);
     return tombstone;
 }
 
@@ -77,10 +77,10 @@ static struct store_record *make_tombstone(struct leaf_deletion *deletion, struc
 struct store *store_new_seeded(uint64_t seed)
 {
     struct store *store = mem_alloc_zero(sizeof *store);
-    store->maker.make = make_tombstone;
+    store->factory.create = store_create_tombstone;
     index_init(&store->index);
     store->leases.seed = seed;
-    store->landmarks.seed = random_mix(seed);
+    store->skip_index.seed = random_mix(seed);
     store->revision = 1;
     return store;
 }
@@ -105,7 +105,7 @@ void store_free(struct store *store)
     }
     CHECK(store->record_bytes == 0 && store->record_count == 0);
     index_free(&store->index);
-    landmarks_free(&store->landmarks);
+    skip_index_free(&store->skip_index);
     history_free(&store->history);
     lease_table_free(&store->leases);
     mem_free(store->pins);
@@ -130,18 +130,18 @@ store_revision store_end(struct store *store)
 }
 
 /* Returns the revision and the sub revision for the next change of the open transaction. */
-static struct store_record_numbers next_change(struct store *store)
+static struct store_record_numbers store_next_change(struct store *store)
 {
     CHECK(store->in_transaction && store->sub_revision < UINT32_MAX);
     return (struct store_record_numbers){.mod_revision = store->revision + 1, .sub_revision = store->sub_revision++};
 }
 
 /* Puts the record in front of `previous` (may be NULL) in the key's chain. */
-static void record_becomes_newest(struct store *store, struct store_record *record, struct store_record *previous)
+static void store_link_newest(struct store *store, struct store_record *record, struct store_record *previous)
 {
     store_record_set_previous(record, previous);
     history_append(&store->history, record);
-    landmarks_add(&store->landmarks, record);
+    skip_index_add(&store->skip_index, record);
     if (previous && !store_record_is_tombstone(previous)) store->live_bytes -= store_payload_bytes(previous);
     if (!store_record_is_tombstone(record)) store->live_bytes += store_payload_bytes(record);
 }
@@ -154,12 +154,12 @@ void store_put(struct store *store, struct bytes key, struct bytes value, uint64
     struct store_record *newest = path.found ? index_path_record(&store->index, &path) : NULL;
     bool was_live = newest && !store_record_is_tombstone(newest);
 
-    struct store_record_numbers numbers = next_change(store);
+    struct store_record_numbers numbers = store_next_change(store);
     numbers.lease = lease;
     numbers.version = was_live ? store_record_version(newest) + 1 : 1;
     numbers.create_revision = was_live ? store_record_create_revision(newest) : numbers.mod_revision;
     struct store_record *record = store_record_new(store, key, value, &numbers);
-    record_becomes_newest(store, record, newest);
+    store_link_newest(store, record, newest);
     if (newest) {
         index_replace(&store->index, &path, record);
     } else {
@@ -171,11 +171,11 @@ void store_put(struct store *store, struct bytes key, struct bytes value, uint64
 }
 
 /* Replaces the live record at the path by a tombstone. */
-static void delete_at(struct store *store, struct index_path *path, struct store_record *newest)
+static void store_delete_at(struct store *store, struct index_path *path, struct store_record *newest)
 {
-    struct store_record_numbers numbers = next_change(store);
+    struct store_record_numbers numbers = store_next_change(store);
     struct store_record *tombstone = store_record_new(store, store_record_key(newest), bytes_of(NULL, 0), &numbers);
-    record_becomes_newest(store, tombstone, newest);
+    store_link_newest(store, tombstone, newest);
     index_replace(&store->index, path, tombstone);
     lease_table_key_changed(&store->leases, newest, NULL);
     store->delete_count++;
@@ -190,18 +190,18 @@ bool store_delete(struct store *store, struct bytes key, const struct store_reco
     if (!path.found) return false;
     struct store_record *newest = index_path_record(&store->index, &path);
     if (store_record_is_tombstone(newest)) return false;
-    delete_at(store, &path, newest);
+    store_delete_at(store, &path, newest);
     if (previous) *previous = newest;
     return true;
 }
 
 /* Returns true if `key` is at or after the end of a range. */
-static bool is_past(struct bytes key, struct bytes end)
+static bool key_is_past_end(struct bytes key, struct bytes end)
 {
     return end.size > 0 && bytes_compare(key, end) >= 0;
 }
 
-static void detach_leaf(struct store *store, struct index_path path)
+static void store_detach_leaf_leases(struct store *store, struct index_path path)
 {
     const struct index_leaf *leaf = path.leaf;
     struct store_record *record;
@@ -213,26 +213,26 @@ static void detach_leaf(struct store *store, struct index_path path)
 
 /* Deletes all keys of the path's leaf without visiting each record, if all of them are in the range. Returns the number
    of deleted keys, or 0 if not all are in the range. */
-static uint32_t delete_leaf(struct store *store, const struct index_path *path, struct bytes end)
+static uint32_t store_delete_leaf(struct store *store, const struct index_path *path, struct bytes end)
 {
     struct leaf_sum keys = index_path_leaf_sum(path, end);
     if (keys.count == 0) return 0;
     CHECK(keys.count <= UINT32_MAX - store->sub_revision);
-    if (keys.leased > 0) detach_leaf(store, *path);
-    struct leaf_deletion deletion = {.maker = &store->maker,
+    if (keys.leased > 0) store_detach_leaf_leases(store, *path);
+    struct leaf_deletion deletion = {.factory = &store->factory,
                                      .revision = store->revision + 1,
                                      .sub_revision = store->sub_revision,
                                      .sequence = store->history.end,
                                      .cost = store->history.cost_end};
     uint64_t tombstone_bytes = keys.count * STORE_RECORD_COST_BYTES + keys.key_bytes;
-    history_append_late(&store->history, path->leaf, keys.count, 2 * tombstone_bytes + keys.value_bytes);
+    history_append_lazy(&store->history, path->leaf, keys.count, 2 * tombstone_bytes + keys.value_bytes);
     index_delete_leaf(&store->index, path, &deletion);
     store->sub_revision += keys.count;
     store->live_bytes -= keys.key_bytes + keys.value_bytes;
     store->record_bytes += tombstone_bytes;
     store->record_count += keys.count;
     store->delete_count += keys.count;
-    work_add_key_visits(LEAF_DELETION_LOOKS);
+    work_add_key_visits(LEAF_DELETION_VISITS);
     return keys.count;
 }
 
@@ -243,12 +243,13 @@ uint64_t store_delete_range(struct store *store, struct bytes key, struct bytes 
     struct index_path path;
     struct store_record *record;
     index_seek(&store->index, key, &path);
-    while ((record = index_path_seek_live(&store->index, &path)) != NULL && !is_past(store_record_key(record), end)) {
-        uint32_t with_leaf = delete_leaf(store, &path, end);
+    while ((record = index_path_seek_live(&store->index, &path)) != NULL &&
+           !key_is_past_end(store_record_key(record), end)) {
+        uint32_t with_leaf = store_delete_leaf(store, &path, end);
         deleted += with_leaf;
         if (with_leaf > 0) continue;
         index_path_prefetch(&path);
-        delete_at(store, &path, record);
+        store_delete_at(store, &path, record);
         index_path_next(&path);
         deleted++;
     }
@@ -287,7 +288,7 @@ enum error store_get(const struct store *store, struct bytes key, store_revision
 
 uint64_t store_count(const struct store *store, struct bytes key, struct bytes end)
 {
-    if (is_past(key, end)) return 0;
+    if (key_is_past_end(key, end)) return 0;
     uint64_t below_end = end.size > 0 ? index_count_below(&store->index, end) : store->index.live;
     return below_end - index_count_below(&store->index, key);
 }
@@ -321,7 +322,7 @@ size_t store_cursor_next(const struct store *store, struct store_cursor *cursor,
     for (;; index_path_next(&path)) {
         struct store_record *record =
             now ? index_path_seek_live(&store->index, &path) : index_path_record(&store->index, &path);
-        if (!record || is_past(store_record_key(record), buffer_bytes(&cursor->end))) {
+        if (!record || key_is_past_end(store_record_key(record), buffer_bytes(&cursor->end))) {
             cursor->done = true;
             return count;
         }
@@ -363,9 +364,9 @@ uint64_t store_history_end(const struct store *store, store_revision revision)
     return history_after(&store->history, revision);
 }
 
-const struct store_record *store_history_before(const struct store *store, uint64_t place)
+const struct store_record *store_history_before(const struct store *store, uint64_t position)
 {
-    return place > store->history.compacted ? history_record(&store->history, place - 1) : NULL;
+    return position > store->history.compacted ? history_record(&store->history, position - 1) : NULL;
 }
 
 const struct store_record *store_last_change(const struct store *store, struct bytes key, store_revision revision)
@@ -384,7 +385,7 @@ enum error store_compact(struct store *store, store_revision revision)
 }
 
 /* Returns the newest revision up to which superseded versions may be freed now. Pins can lower it. */
-static store_revision step_limit(const struct store *store)
+static store_revision compaction_limit(const struct store *store)
 {
     store_revision limit = store->compacted_revision;
     for (uint32_t i = 0; i < store->pin_capacity; i++) {
@@ -394,13 +395,13 @@ static store_revision step_limit(const struct store *store)
 }
 
 /* Slots below the limit are removed. Slots at the limit only release what they superseded. */
-static bool pop_is_due(const struct store *store, store_revision limit)
+static bool compaction_can_pop(const struct store *store, store_revision limit)
 {
     const struct history *history = &store->history;
     return history->begin < history->compacted && history_record(history, history->begin)->mod_revision < limit;
 }
 
-static bool release_is_due(const struct store *store, store_revision limit)
+static bool compaction_can_release(const struct store *store, store_revision limit)
 {
     const struct history *history = &store->history;
     uint64_t sequence = store->released > history->begin ? store->released : history->begin;
@@ -417,12 +418,12 @@ static void release_superseded(struct store *store, struct store_record *record,
     record_drop(store, previous);
 }
 
-static void pop_slot(struct store *store)
+static void compaction_pop_slot(struct store *store)
 {
     history_prefetch(&store->history);
     struct store_record *record = history_record(&store->history, store->history.begin);
     history_pop(&store->history);
-    landmarks_remove(&store->landmarks, record);
+    skip_index_remove(&store->skip_index, record);
     /* The superseded version had its own slot earlier. So that version has no older one, and no slot points to it. */
     release_superseded(store, record, INT64_MAX);
     if (!store_record_is_tombstone(record)) return;
@@ -436,7 +437,7 @@ static void pop_slot(struct store *store)
     record_drop(store, record);
 }
 
-static void release_slot(struct store *store)
+static void compaction_release_slot(struct store *store)
 {
     if (store->released < store->history.begin) store->released = store->history.begin;
     struct store_record *record = history_record(&store->history, store->released++);
@@ -447,17 +448,17 @@ static void release_slot(struct store *store)
 bool store_compact_step(struct store *store, size_t max)
 {
     CHECK(!store->in_transaction);
-    store_revision limit = step_limit(store);
+    store_revision limit = compaction_limit(store);
     for (; max > 0; max--) {
-        if (pop_is_due(store, limit)) {
-            pop_slot(store);
-        } else if (release_is_due(store, limit)) {
-            release_slot(store);
+        if (compaction_can_pop(store, limit)) {
+            compaction_pop_slot(store);
+        } else if (compaction_can_release(store, limit)) {
+            compaction_release_slot(store);
         } else {
             return false;
         }
     }
-    return pop_is_due(store, limit) || release_is_due(store, limit);
+    return compaction_can_pop(store, limit) || compaction_can_release(store, limit);
 }
 
 uint32_t store_pin(struct store *store, store_revision revision)
@@ -486,9 +487,9 @@ uint64_t store_history_bytes(const struct store *store)
     return history_cost(&store->history);
 }
 
-store_revision store_history_cut(const struct store *store, uint64_t bytes)
+store_revision store_revision_within_budget(const struct store *store, uint64_t bytes)
 {
-    uint64_t sequence = history_cut(&store->history, bytes);
+    uint64_t sequence = history_first_within_budget(&store->history, bytes);
     if (sequence == store->history.compacted) return store->compacted_revision;
     return history_record(&store->history, sequence - 1)->mod_revision;
 }
@@ -532,7 +533,7 @@ uint64_t store_delete_count(const struct store *store)
 uint64_t store_memory_bytes(const struct store *store)
 {
     return sizeof *store + store->record_bytes + store->index.memory_bytes + history_memory_bytes(&store->history) +
-           store->landmarks.memory_bytes + hash_table_memory_bytes(&store->landmarks.keys) +
+           store->skip_index.memory_bytes + hash_table_memory_bytes(&store->skip_index.keys) +
            lease_table_memory_bytes(&store->leases) + store->pin_capacity * sizeof store->pins[0];
 }
 
@@ -545,22 +546,22 @@ uint64_t store_used_bytes(const struct store *store)
 
 /* ---- verifying ---- */
 
-static bool is_before(const struct store_record *a, const struct store_record *b)
+static bool record_is_older(const struct store_record *a, const struct store_record *b)
 {
     return a->mod_revision != b->mod_revision ? a->mod_revision < b->mod_revision
                                               : store_record_sub_revision(a) < store_record_sub_revision(b);
 }
 
-struct verify_totals {
+struct store_verify_totals {
     uint64_t live_bytes;
     uint64_t record_bytes;
     uint64_t record_count;
     uint64_t slots; /* number of records that must have a slot in the history */
-    uint64_t landmarks;
+    uint64_t skip_index;
     uint64_t attached; /* number of keys on leases */
 };
 
-static void verify_record(const struct store *store, const struct store_record *record)
+static void store_verify_record(const struct store *store, const struct store_record *record)
 {
     CHECK(record->refs > 0);
     CHECK(record->key_bytes >= 1 && record->key_bytes <= STORE_KEY_BYTES_MAX);
@@ -573,7 +574,7 @@ static void verify_record(const struct store *store, const struct store_record *
     }
     const struct store_record *previous = store_record_previous(record);
     if (!previous) return;
-    CHECK(is_before(previous, record));
+    CHECK(record_is_older(previous, record));
     CHECK(bytes_equal(store_record_key(previous), store_record_key(record)));
     if (store_record_is_tombstone(record)) {
         CHECK(!store_record_is_tombstone(previous));
@@ -592,7 +593,7 @@ void store_verify(const struct store *store)
     const struct history *history = &store->history;
     const struct store_record *oldest = history->begin < history->end ? history_record(history, history->begin) : NULL;
 
-    struct verify_totals totals = {.slots = 0};
+    struct store_verify_totals totals = {.slots = 0};
     struct index_path path;
     struct store_record *newest;
     index_seek(&store->index, bytes_of(NULL, 0), &path);
@@ -600,12 +601,12 @@ void store_verify(const struct store *store)
         if (!store_record_is_tombstone(newest)) totals.live_bytes += store_payload_bytes(newest);
         totals.attached += lease_table_has_key(&store->leases, newest);
         for (const struct store_record *record = newest; record; record = store_record_previous(record)) {
-            verify_record(store, record);
+            store_verify_record(store, record);
             totals.record_bytes += store_record_bytes(record);
             totals.record_count++;
-            bool has_slot = oldest && !is_before(record, oldest);
+            bool has_slot = oldest && !record_is_older(record, oldest);
             totals.slots += has_slot;
-            totals.landmarks += has_slot && landmarks_selects(&store->landmarks, record);
+            totals.skip_index += has_slot && skip_index_selects(&store->skip_index, record);
             /* Once its slot was processed, a record has no older version, and the tombstone of a deleted key is
                freed. */
             if (!has_slot)
@@ -616,7 +617,7 @@ void store_verify(const struct store *store)
     CHECK(totals.record_bytes == store->record_bytes);
     CHECK(totals.record_count == store->record_count);
     CHECK(totals.slots == history->end - history->begin);
-    CHECK(totals.landmarks == store->landmarks.count);
+    CHECK(totals.skip_index == store->skip_index.count);
     lease_table_verify(&store->leases, totals.attached);
 
     CHECK(store->compacted_revision >= 0 && store->compacted_revision <= store->revision);

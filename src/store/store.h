@@ -110,7 +110,7 @@ size_t store_history_next(const struct store *store, store_revision revision, ui
 /* These two walk backwards. store_history_end returns the place after the last change up to `revision`.
    store_history_before returns the change before a place, borrowed, or NULL if that is compacted. The next place is one less. */
 uint64_t store_history_end(const struct store *store, store_revision revision);
-const struct store_record *store_history_before(const struct store *store, uint64_t place);
+const struct store_record *store_history_before(const struct store *store, uint64_t position);
 /* Returns the key's last change up to `revision`, which must be readable: a version or a tombstone, borrowed. Returns NULL if
    there is none. */
 const struct store_record *store_last_change(const struct store *store, struct bytes key, store_revision revision);
@@ -148,7 +148,7 @@ void store_unpin(struct store *store, uint32_t pin);
 uint64_t store_history_bytes(const struct store *store);
 /* Returns the lowest revision at which a compaction leaves at most `bytes` of history. Returns the compacted revision
    if there is no more than that already. O(log n). */
-store_revision store_history_cut(const struct store *store, uint64_t bytes);
+store_revision store_revision_within_budget(const struct store *store, uint64_t bytes);
 /* Returns the bytes that all compactions of this store have released so far, counted in the same way. The number only
    grows. O(1). */
 uint64_t store_compacted_bytes(const struct store *store);

@@ -6,17 +6,17 @@
 
 #include "store/change_history.h"
 #include "store/key_index.h"
-#include "store/landmarks.h"
 #include "store/lease_table.h"
+#include "store/skip_index.h"
 #include "store/store.h"
 
 #define STORE_PIN_NONE INT64_MIN
 
 struct store {
-    struct tombstone_maker maker;
+    struct tombstone_factory factory;
     struct index index;
     struct history history;
-    struct landmarks landmarks; /* for the slots of the history */
+    struct skip_index skip_index; /* for the slots of the history */
     struct lease_table leases;
     store_revision revision;
     store_revision compacted_revision;

@@ -5,8 +5,8 @@
 #include "store/store_internal.h"
 
 /* Flags in a snapshot: the first one is part of the TTL, the second one of the remaining time. */
-#define FOR_KEYS_BIT (1ull << 63)
-#define ENDING_BIT (1ull << 63)
+#define KEY_BOUND_BIT (1ull << 63)
+#define REVOKING_BIT (1ull << 63)
 
 enum error store_lease_grant(struct store *store, uint64_t id, int64_t ttl_s)
 {
@@ -41,20 +41,20 @@ enum error store_lease_revoke(struct store *store, uint64_t id, uint64_t *delete
     struct lease *lease = lease_table_find(table, id);
     if (deleted != NULL) *deleted = 0;
     if (lease == NULL) return ERR_LEASE_NOT_FOUND;
-    bool ends = lease->key_count <= LEASE_REVOKED_KEYS_MAX;
-    uint32_t count = ends ? lease->key_count : LEASE_REVOKED_KEYS_MAX;
+    bool is_last_batch = lease->key_count <= LEASE_REVOKED_KEYS_MAX;
+    uint32_t count = is_last_batch ? lease->key_count : LEASE_REVOKED_KEYS_MAX;
     const struct store_record **keys = mem_alloc((count + 1) * sizeof keys[0]);
     lease_first_keys(lease, count, keys);
-    if (ends) {
-        lease_table_drop_keys(table, lease); /* needn't be detached one by one */
+    if (is_last_batch) {
+        lease_table_detach_all(table, lease); /* needn't be detached one by one */
     } else {
-        lease->is_ending = true;
+        lease->is_revoking = true;
     }
     store_begin(store);
     for (uint32_t i = 0; i < count; i++) CHECK(store_delete(store, store_record_key(keys[i]), NULL));
     store_end(store);
     mem_free(keys);
-    if (ends) lease_table_remove(table, lease);
+    if (is_last_batch) lease_table_remove(table, lease);
     if (deleted != NULL) *deleted = count;
     return ERR_OK;
 }
@@ -80,10 +80,10 @@ uint64_t store_leased_key_count(const struct store *store)
     return store->leases.key_count;
 }
 
-struct lease *store_lease_at(const struct store *store, size_t place)
+struct lease *store_lease_at(const struct store *store, size_t position)
 {
-    CHECK(place < store->leases.count);
-    return store->leases.leases[place];
+    CHECK(position < store->leases.count);
+    return store->leases.leases[position];
 }
 
 /* ---- snapshots ---- */
@@ -92,12 +92,13 @@ void store_leases_encode(const struct store *store, struct buffer *out)
 {
     const struct lease_table *table = &store->leases;
     buffer_reserve(out, table->count * STORE_LEASE_ITEM_BYTES);
-    for (size_t place = 0; place < table->count; place++) {
-        if (place + LEASES_PREFETCHED < table->count) __builtin_prefetch(table->leases[place + LEASES_PREFETCHED]);
-        const struct lease *lease = table->leases[place];
+    for (size_t position = 0; position < table->count; position++) {
+        if (position + LEASES_PREFETCHED < table->count)
+            __builtin_prefetch(table->leases[position + LEASES_PREFETCHED]);
+        const struct lease *lease = table->leases[position];
         buffer_append_u64(out, lease->id);
-        buffer_append_u64(out, (uint64_t)lease->ttl_s | (lease->is_key_bound ? FOR_KEYS_BIT : 0));
-        buffer_append_u64(out, (uint64_t)lease->remaining_s | (lease->is_ending ? ENDING_BIT : 0));
+        buffer_append_u64(out, (uint64_t)lease->ttl_s | (lease->is_key_bound ? KEY_BOUND_BIT : 0));
+        buffer_append_u64(out, (uint64_t)lease->remaining_s | (lease->is_revoking ? REVOKING_BIT : 0));
     }
 }
 
@@ -111,10 +112,10 @@ enum error store_leases_decode(struct store *store, struct bytes payload)
         uint64_t ttl = reader_u64(&reader);
         uint64_t remaining = reader_u64(&reader);
         if (id == 0 || lease_table_find(&store->leases, id) != NULL) return ERR_CORRUPT_FILE;
-        struct lease *lease = lease_table_add(&store->leases, id, (int64_t)(ttl & ~FOR_KEYS_BIT));
-        lease->is_key_bound = ttl & FOR_KEYS_BIT;
-        lease->remaining_s = (int64_t)(remaining & ~ENDING_BIT);
-        lease->is_ending = remaining & ENDING_BIT;
+        struct lease *lease = lease_table_add(&store->leases, id, (int64_t)(ttl & ~KEY_BOUND_BIT));
+        lease->is_key_bound = ttl & KEY_BOUND_BIT;
+        lease->remaining_s = (int64_t)(remaining & ~REVOKING_BIT);
+        lease->is_revoking = remaining & REVOKING_BIT;
     }
     return ERR_OK;
 }

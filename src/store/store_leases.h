@@ -40,7 +40,7 @@ uint64_t store_lease_count(const struct store *store);
 /* Returns the number of keys on all leases. */
 uint64_t store_leased_key_count(const struct store *store);
 /* Returns the lease at a place from 0 to store_lease_count - 1. The order has no meaning. */
-struct lease *store_lease_at(const struct store *store, size_t place);
+struct lease *store_lease_at(const struct store *store, size_t position);
 
 /*
  * For snapshots. The payload of KV_CHUNK_LEASES has 24 bytes for each lease, in an order without meaning: u64 id, i64

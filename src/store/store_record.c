@@ -9,7 +9,7 @@ _Static_assert(sizeof(struct store_record) == 24, "a key costs no more than it m
 _Static_assert(_Alignof(max_align_t) >= STORE_RECORD_ALIGNMENT, "so malloc aligns records enough");
 
 /* The first version of a key needs no origin, since the key was created by this put. */
-static void choose_numbers(struct store_record *record, const struct store_record_numbers *numbers)
+static void record_choose_layout(struct store_record *record, const struct store_record_numbers *numbers)
 {
     record->is_tombstone = numbers->version == 0;
     bool is_first = numbers->version == 1 && numbers->create_revision == numbers->mod_revision;
@@ -25,7 +25,7 @@ static void choose_numbers(struct store_record *record, const struct store_recor
                            7u;
 }
 
-static void write_numbers(struct store_record *record, const struct store_record_numbers *numbers)
+static void record_write_numbers(struct store_record *record, const struct store_record_numbers *numbers)
 {
     uint8_t *at = record->tail;
     if (record->has_sub_revision) {
@@ -45,17 +45,18 @@ static void write_numbers(struct store_record *record, const struct store_record
     if (record->has_lease) put_u64(at, numbers->lease);
 }
 
-struct store_record *store_record_make(struct bytes key, struct bytes value, const struct store_record_numbers *numbers)
+struct store_record *store_record_alloc(struct bytes key, struct bytes value,
+                                        const struct store_record_numbers *numbers)
 {
     CHECK(key.size <= STORE_KEY_BYTES_MAX && value.size <= UINT32_MAX);
     struct store_record fixed = {.key_bytes = key.size & 0x1ffffu,
                                  .mod_revision = numbers->mod_revision,
                                  .value_bytes = (uint32_t)value.size,
                                  .refs = 1};
-    choose_numbers(&fixed, numbers);
+    record_choose_layout(&fixed, numbers);
     struct store_record *record = mem_alloc(sizeof *record + 4u * fixed.number_words + key.size + value.size);
     *record = fixed;
-    if (record->number_words > 0) write_numbers(record, numbers);
+    if (record->number_words > 0) record_write_numbers(record, numbers);
     uint8_t *at = record->tail + 4u * record->number_words;
     if (key.size > 0) memcpy(at, key.data, key.size);
     if (value.size > 0) memcpy(at + key.size, value.data, value.size);
@@ -64,9 +65,9 @@ struct store_record *store_record_make(struct bytes key, struct bytes value, con
 
 void store_record_set_previous(struct store_record *record, struct store_record *previous)
 {
-    uint64_t place = (uintptr_t)previous / STORE_RECORD_ALIGNMENT;
-    CHECK((uintptr_t)previous % STORE_RECORD_ALIGNMENT == 0 && place >> 47 == 0);
-    record->previous_place = place & ((1ull << 47) - 1);
+    uint64_t address = (uintptr_t)previous / STORE_RECORD_ALIGNMENT;
+    CHECK((uintptr_t)previous % STORE_RECORD_ALIGNMENT == 0 && address >> 47 == 0);
+    record->previous_address = address & ((1ull << 47) - 1);
 }
 
 struct store_record *store_record_ref(struct store_record *record)

@@ -31,7 +31,7 @@
 #define STORE_RECORD_COST_BYTES 56u
 
 struct store_record {
-    uint64_t previous_place : 47; /* the address / STORE_RECORD_ALIGNMENT; see store_record_previous */
+    uint64_t previous_address : 47; /* the address / STORE_RECORD_ALIGNMENT; see store_record_previous */
     uint64_t key_bytes : 17;
     store_revision mod_revision;
     uint32_t value_bytes;
@@ -99,7 +99,7 @@ static inline uint64_t store_record_lease(const struct store_record *record)
    freed. */
 static inline struct store_record *store_record_previous(const struct store_record *record)
 {
-    return (struct store_record *)((uintptr_t)record->previous_place * STORE_RECORD_ALIGNMENT);
+    return (struct store_record *)((uintptr_t)record->previous_address * STORE_RECORD_ALIGNMENT);
 }
 
 /* Returns the bytes that the record counts for. */
@@ -125,8 +125,8 @@ struct store_record_numbers {
 };
 
 /* Copies key and value. The caller gets the only reference. */
-struct store_record *store_record_make(struct bytes key, struct bytes value,
-                                       const struct store_record_numbers *numbers);
+struct store_record *store_record_alloc(struct bytes key, struct bytes value,
+                                        const struct store_record_numbers *numbers);
 void store_record_set_previous(struct store_record *record, struct store_record *previous);
 
 /* Takes a reference. A record with more than 16 million references is never freed. */

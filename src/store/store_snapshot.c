@@ -32,7 +32,7 @@ void store_snapshot_end(struct store *store, struct store_snapshot_writer *write
     writer->done = true;
 }
 
-static void append_item(struct buffer *out, const struct store_record *record, bool same_key)
+static void snapshot_append_record(struct buffer *out, const struct store_record *record, bool same_key)
 {
     struct snapshot_item item = {
         .same_key = same_key,
@@ -50,15 +50,15 @@ static void append_item(struct buffer *out, const struct store_record *record, b
 
 /* Returns true if the snapshot contains this version, if that is the newest one it may contain. A deletion before the
    compacted revision leaves nothing that can be read. */
-static bool is_kept(const struct store_snapshot_writer *writer, const struct store_record *record)
+static bool snapshot_includes(const struct store_snapshot_writer *writer, const struct store_record *record)
 {
     return !store_record_is_tombstone(record) || record->mod_revision >= writer->compacted_revision;
 }
 
 /* Returns the version to write after `record`, or NULL. The older end of the chain may be compacted, but not freed
    yet. */
-static const struct store_record *next_version(const struct store_snapshot_writer *writer,
-                                               const struct store_record *record)
+static const struct store_record *snapshot_next_version(const struct store_snapshot_writer *writer,
+                                                        const struct store_record *record)
 {
     const struct store_record *previous = store_record_previous(record);
     if (!previous) return NULL;
@@ -66,16 +66,17 @@ static const struct store_record *next_version(const struct store_snapshot_write
     if (record->mod_revision <= writer->compacted_revision && previous->mod_revision < writer->compacted_revision) {
         return NULL;
     }
-    return is_kept(writer, previous) ? previous : NULL;
+    return snapshot_includes(writer, previous) ? previous : NULL;
 }
 
 /* Continues writer->version's chain until `out` has `limit_bytes`. */
-static void append_versions(struct store_snapshot_writer *writer, bool same_key, size_t limit_bytes, struct buffer *out)
+static void snapshot_append_versions(struct store_snapshot_writer *writer, bool same_key, size_t limit_bytes,
+                                     struct buffer *out)
 {
     while (writer->version && out->size < limit_bytes) {
-        append_item(out, writer->version, same_key);
+        snapshot_append_record(out, writer->version, same_key);
         same_key = true;
-        writer->version = next_version(writer, writer->version);
+        writer->version = snapshot_next_version(writer, writer->version);
     }
 }
 
@@ -86,7 +87,7 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
     if (writer->done) return;
     size_t limit_bytes = out->size + target_bytes;
     size_t keys_left = target_bytes / TARGET_BYTES_PER_KEY + KEYS_MIN;
-    append_versions(writer, true, limit_bytes, out);
+    snapshot_append_versions(writer, true, limit_bytes, out);
 
     struct index_path path;
     const struct store_record *last = NULL;
@@ -98,9 +99,9 @@ void store_snapshot_next(struct store *store, struct store_snapshot_writer *writ
         index_path_next(&path);
         last = newest;
         const struct store_record *version = store_version_at(store, newest, writer->revision);
-        if (!version || !is_kept(writer, version)) continue;
+        if (!version || !snapshot_includes(writer, version)) continue;
         writer->version = version;
-        append_versions(writer, false, limit_bytes, out);
+        snapshot_append_versions(writer, false, limit_bytes, out);
     }
     if (!writer->version && !index_path_record(&store->index, &path)) {
         writer->done = true;
@@ -144,12 +145,12 @@ void store_loader_free(struct store_loader *loader)
 
 /* Returns true if the chain may end with this record: the version that it superseded must be compacted or a tombstone,
    or must never have existed. */
-static bool may_be_oldest(const struct store_loader *loader, const struct store_record *record)
+static bool loader_chain_may_end(const struct store_loader *loader, const struct store_record *record)
 {
     return record->mod_revision <= loader->compacted_revision || store_record_version(record) == 1;
 }
 
-static bool may_supersede(const struct store_record *newer, const struct store_record *older)
+static bool record_may_supersede(const struct store_record *newer, const struct store_record *older)
 {
     if (older->mod_revision > newer->mod_revision) return false;
     if (older->mod_revision == newer->mod_revision &&
@@ -162,7 +163,7 @@ static bool may_supersede(const struct store_record *newer, const struct store_r
 }
 
 /* Returns true if a version is valid by itself. */
-static bool is_sound(const struct store_loader *loader, const struct snapshot_item *item)
+static bool loader_item_is_valid(const struct store_loader *loader, const struct snapshot_item *item)
 {
     if (item->mod_revision < 2 || item->mod_revision > loader->revision) return false;
     if (item->is_deletion) return item->mod_revision >= loader->compacted_revision;
@@ -172,15 +173,15 @@ static bool is_sound(const struct store_loader *loader, const struct snapshot_it
 }
 
 /* Adds an item's record to the index, or to the chain of the item before. Returns false if the item doesn't fit. */
-static bool load_item(struct store_loader *loader, const struct snapshot_item *item)
+static bool loader_add_item(struct store_loader *loader, const struct snapshot_item *item)
 {
     struct store *store = loader->store;
     struct store_record *last = loader->last;
-    if (!is_sound(loader, item) || (item->same_key && last == NULL)) return false;
+    if (!loader_item_is_valid(loader, item) || (item->same_key && last == NULL)) return false;
     struct bytes key = item->same_key ? store_record_key(last) : item->key;
     if (key.size < 1 || key.size > STORE_KEY_BYTES_MAX) return false;
     if (!item->same_key && last != NULL) {
-        if (!may_be_oldest(loader, last) || bytes_compare(store_record_key(last), key) >= 0) return false;
+        if (!loader_chain_may_end(loader, last) || bytes_compare(store_record_key(last), key) >= 0) return false;
     }
     struct store_record_numbers numbers = {.create_revision = item->create_revision,
                                            .mod_revision = item->mod_revision,
@@ -191,10 +192,10 @@ static bool load_item(struct store_loader *loader, const struct snapshot_item *i
     if (item->same_key) {
         /* If a version was superseded at or before the compacted revision, it is left only if it is of that revision
            itself. */
-        bool is_left =
+        bool is_retained =
             last->mod_revision > loader->compacted_revision || record->mod_revision >= loader->compacted_revision;
         store_record_set_previous(last, record); /* so that it is freed with the store */
-        if (!is_left || !may_supersede(last, record)) return false;
+        if (!is_retained || !record_may_supersede(last, record)) return false;
     } else {
         index_append(&store->index, record);
         if (!item->is_deletion) store->live_bytes += store_payload_bytes(record);
@@ -209,22 +210,22 @@ enum error store_loader_feed(struct store_loader *loader, struct bytes payload)
 {
     struct reader reader = reader_of(payload);
     struct snapshot_item item;
-    while (!loader->failed && snapshot_item_next(&reader, &item)) loader->failed = !load_item(loader, &item);
+    while (!loader->failed && snapshot_item_next(&reader, &item)) loader->failed = !loader_add_item(loader, &item);
     loader->failed = loader->failed || reader.failed;
     return loader->failed ? ERR_CORRUPT_FILE : ERR_OK;
 }
 
 /* A walk over all changes since a revision, key by key. */
-struct changes {
+struct change_iterator {
     const struct store *store;
     store_revision first;
     struct index_path path;
     struct store_record *next; /* in the chain of the key */
 };
 
-static struct changes changes_of(const struct store *store, store_revision first)
+static struct change_iterator change_iterator_of(const struct store *store, store_revision first)
 {
-    struct changes changes = {.store = store, .first = first};
+    struct change_iterator changes = {.store = store, .first = first};
     index_seek(&store->index, bytes_of(NULL, 0), &changes.path);
     return changes;
 }
@@ -234,7 +235,7 @@ static struct changes changes_of(const struct store *store, store_revision first
 #define CHANGES_GROUP 32u
 
 /* Returns the number of changes in `out`, or 0 at the end. */
-static uint32_t changes_next(struct changes *changes, struct store_record *out[static CHANGES_GROUP])
+static uint32_t change_iterator_next(struct change_iterator *changes, struct store_record *out[static CHANGES_GROUP])
 {
     uint32_t count = 0;
     while (count < CHANGES_GROUP) {
@@ -251,11 +252,11 @@ static uint32_t changes_next(struct changes *changes, struct store_record *out[s
 }
 
 /* Counts the changes of each revision: those of `first` in ends[1], and so on. */
-static void count_changes(const struct store *store, store_revision first, uint64_t *ends)
+static void loader_count_changes(const struct store *store, store_revision first, uint64_t *ends)
 {
     struct store_record *group[CHANGES_GROUP];
-    struct changes changes = changes_of(store, first);
-    for (uint32_t count; (count = changes_next(&changes, group)) > 0;) {
+    struct change_iterator changes = change_iterator_of(store, first);
+    for (uint32_t count; (count = change_iterator_next(&changes, group)) > 0;) {
         for (uint32_t i = 0; i < count; i++) __builtin_prefetch(&ends[group[i]->mod_revision - first + 1], 1);
         for (uint32_t i = 0; i < count; i++) ends[group[i]->mod_revision - first + 1]++;
     }
@@ -263,12 +264,12 @@ static void count_changes(const struct store *store, store_revision first, uint6
 
 /* Puts the records into the history. `ends` begins with a 0, followed by the end of each revision's slots. Returns
    false if the changes of a revision aren't numbered without a gap. */
-static bool fill_history(struct store *store, store_revision first, const uint64_t *ends)
+static bool loader_fill_history(struct store *store, store_revision first, const uint64_t *ends)
 {
     struct store_record *group[CHANGES_GROUP];
     uint64_t slots[CHANGES_GROUP];
-    struct changes changes = changes_of(store, first);
-    for (uint32_t count; (count = changes_next(&changes, group)) > 0;) {
+    struct change_iterator changes = change_iterator_of(store, first);
+    for (uint32_t count; (count = change_iterator_next(&changes, group)) > 0;) {
         for (uint32_t i = 0; i < count; i++) __builtin_prefetch(&ends[group[i]->mod_revision - first]);
         for (uint32_t i = 0; i < count; i++) {
             const uint64_t *end = &ends[group[i]->mod_revision - first];
@@ -276,7 +277,7 @@ static bool fill_history(struct store *store, store_revision first, const uint64
             if (slots[i] >= end[1]) return false;
         }
         if (!history_fill(&store->history, slots, group, count)) return false;
-        for (uint32_t i = 0; i < count; i++) landmarks_add(&store->landmarks, group[i]);
+        for (uint32_t i = 0; i < count; i++) skip_index_add(&store->skip_index, group[i]);
     }
     return true;
 }
@@ -286,7 +287,7 @@ static bool fill_history(struct store *store, store_revision first, const uint64
  * within a revision. So the number of changes in each revision determines each record's slot. Returns false if there is
  * a gap, or if a change exists twice.
  */
-static bool build_history(struct store_loader *loader, store_revision first)
+static bool loader_build_history(struct store_loader *loader, store_revision first)
 {
     struct store *store = loader->store;
     if (loader->revision < first) return loader->slots == 0;
@@ -294,17 +295,17 @@ static bool build_history(struct store_loader *loader, store_revision first)
     /* This also limits the array to the size of the records that it is for. */
     if (revisions > loader->slots) return false;
     uint64_t *ends = mem_alloc_zero((revisions + 1) * sizeof ends[0]);
-    count_changes(store, first, ends);
-    bool sound = true;
+    loader_count_changes(store, first, ends);
+    bool valid = true;
     for (uint64_t i = 0; i < revisions; i++) {
-        sound = sound && ends[i + 1] > 0;
+        valid = valid && ends[i + 1] > 0;
         ends[i + 1] += ends[i];
     }
     history_fill_begin(&store->history, loader->slots);
-    sound = sound && fill_history(store, first, ends);
+    valid = valid && loader_fill_history(store, first, ends);
     history_fill_end(&store->history);
     mem_free(ends);
-    return sound;
+    return valid;
 }
 
 enum error store_loader_finish(struct store_loader *loader)
@@ -312,14 +313,14 @@ enum error store_loader_finish(struct store_loader *loader)
     struct store *store = loader->store;
     /* A fresh store is at revision 1, which has no change. */
     store_revision first = loader->compacted_revision > 1 ? loader->compacted_revision : 2;
-    bool sound =
-        !loader->failed && (!loader->last || may_be_oldest(loader, loader->last)) && build_history(loader, first);
-    if (sound) {
+    bool valid = !loader->failed && (!loader->last || loader_chain_may_end(loader, loader->last)) &&
+                 loader_build_history(loader, first);
+    if (valid) {
         store->revision = loader->revision;
         store->compacted_revision = loader->compacted_revision;
         history_compact(&store->history, store->compacted_revision);
         store->released = store->history.compacted;
     }
     store_loader_free(loader);
-    return sound ? ERR_OK : ERR_CORRUPT_FILE;
+    return valid ? ERR_OK : ERR_CORRUPT_FILE;
 }

@@ -6,8 +6,8 @@
 #include "store/range_evaluation.h"
 #include "store/store_leases.h"
 
-#define DELETED_KEYS_PER_LOOK 8u
-#define LEASED_KEY_LOOKS 4u
+#define DELETED_KEYS_PER_VISIT 8u
+#define LEASED_KEY_VISITS 4u
 
 /* The transaction's own puts, in both branches. Its ranges may find them, although the store doesn't have them yet. */
 struct own_puts {
@@ -16,106 +16,108 @@ struct own_puts {
         uint64_t without_values, values;
     } * sums; /* sums[N] is the sum over the first N puts, so there is one more sum than puts */
     uint32_t count, capacity;
-    bool known;
+    bool indexed;
 };
 
-struct cost {
+struct txn_cost {
     const struct store *store;
-    const struct txn *whole;
+    const struct txn *root;
     struct own_puts own;
-    uint64_t looks; /* number of looks at keys and changes so far */
+    uint64_t visits; /* number of looks at keys and changes so far */
 };
 
 /* Collects the range and counts the work. For ranges whose work can't be calculated in advance. */
-static void collect(struct cost *cost, const struct range_request *request, struct range_result *found)
+static void collect(struct txn_cost *cost, const struct range_request *request, struct range_result *found)
 {
     *found = (struct range_result){.record_count = 0};
-    if (cost->looks > TXN_LOOKS_MAX) return;
+    if (cost->visits > TXN_VISITS_MAX) return;
     uint64_t begun = work_done();
     enum error error =
-        range_collect_limited(cost->store, request, (TXN_LOOKS_MAX - cost->looks) * WORK_KEY_VISIT, found);
-    cost->looks += error == ERR_TOO_LARGE ? TXN_LOOKS_MAX + 1 : (work_done() - begun) / WORK_KEY_VISIT;
+        range_collect_limited(cost->store, request, (TXN_VISITS_MAX - cost->visits) * WORK_KEY_VISIT, found);
+    cost->visits += error == ERR_TOO_LARGE ? TXN_VISITS_MAX + 1 : (work_done() - begun) / WORK_KEY_VISIT;
 }
 
 /* Counts the work of sorting by value, which takes longer if the values begin alike. */
-static void sort_by_value(struct cost *cost, const struct range_request *request)
+static void charge_sort_by_value(struct txn_cost *cost, const struct range_request *request)
 {
     struct range_result found;
     collect(cost, request, &found);
     range_result_free(&found);
 }
 
-static uint64_t span_looks(const struct store *store, struct bytes key, struct bytes range_end)
+static uint64_t span_visits(const struct store *store, struct bytes key, struct bytes range_end)
 {
     struct range_span span = range_span_of(key, range_end);
     return span.one ? 1 : 1 + store_count(store, span.first, span.end);
 }
 
-uint64_t txn_compare_looks(const struct store *store, const struct txn_compare *compare)
+uint64_t txn_compare_visits(const struct store *store, const struct txn_compare *compare)
 {
-    uint64_t looks = span_looks(store, compare->key, compare->range_end);
-    return compare->target == COMPARE_VALUE ? looks * (1 + compare->value.size / TXN_BYTES_PER_LOOK) : looks;
+    uint64_t visits = span_visits(store, compare->key, compare->range_end);
+    return compare->target == COMPARE_VALUE ? visits * (1 + compare->value.size / TXN_BYTES_PER_VISIT) : visits;
 }
 
-static uint64_t record_bytes(const struct store_record *record, bool with_value)
+static uint64_t response_record_bytes(const struct store_record *record, bool with_value)
 {
     return STORE_RECORD_COST_BYTES + record->key_bytes +
            (with_value ? txn_response_value_bytes(record->value_bytes) : 0);
 }
 
 /* Looks at the range as range_collect would, but stops where a limit is passed. */
-static uint64_t range_bytes(struct cost *cost, const struct range_request *request)
+static uint64_t range_response_bytes(struct txn_cost *cost, const struct range_request *request)
 {
     const struct store *store = cost->store;
     struct range_span span = range_span_of(request->key, request->range_end);
-    bool cut = request->limit > 0, plain = range_is_plain(request);
-    bool with_values = !request->count_only && !request->keys_only && (!cut || plain);
+    bool limited = request->limit > 0, plain = range_is_plain(request);
+    bool with_values = !request->count_only && !request->keys_only && (!limited || plain);
     if (span.one) {
         const struct store_record *record;
-        cost->looks++;
-        return store_get(store, span.first, request->revision, &record) == ERR_OK ? record_bytes(record, with_values)
-                                                                                  : 0;
+        cost->visits++;
+        return store_get(store, span.first, request->revision, &record) == ERR_OK
+                   ? response_record_bytes(record, with_values)
+                   : 0;
     }
     if (range_check_revision(store, request->revision) != ERR_OK) return 0; /* the transaction will be refused */
     if (range_span_is_empty(&span)) return 0;
     uint64_t changes = range_count_changes(store, request->revision);
     bool counted = changes != UINT64_MAX;
-    if (counted) cost->looks += changes;
+    if (counted) cost->visits += changes;
     if (counted && request->count_only) return 0;
-    uint64_t left = counted && cut && plain ? (uint64_t)request->limit : UINT64_MAX, bytes = 0;
+    uint64_t left = counted && limited && plain ? (uint64_t)request->limit : UINT64_MAX, bytes = 0;
     struct store_cursor cursor;
     store_cursor_open(&cursor, span.first, span.end, request->revision);
-    while (!cursor.done && left > 0 && bytes <= TXN_ANSWER_BYTES_MAX && cost->looks <= TXN_LOOKS_MAX) {
-        const struct store_record *slice[64];
-        size_t max = left < ARRAY_COUNT(slice) ? (size_t)left : ARRAY_COUNT(slice);
-        size_t count = store_cursor_next(store, &cursor, slice, max);
-        cost->looks += max; /* includes keys that were deleted since */
-        for (size_t i = 0; i < count && !request->count_only; i++) bytes += record_bytes(slice[i], with_values);
+    while (!cursor.done && left > 0 && bytes <= TXN_RESPONSE_BYTES_MAX && cost->visits <= TXN_VISITS_MAX) {
+        const struct store_record *batch[64];
+        size_t max = left < ARRAY_COUNT(batch) ? (size_t)left : ARRAY_COUNT(batch);
+        size_t count = store_cursor_next(store, &cursor, batch, max);
+        cost->visits += max; /* includes keys that were deleted since */
+        for (size_t i = 0; i < count && !request->count_only; i++)
+            bytes += response_record_bytes(batch[i], with_values);
         left -= count;
     }
     store_cursor_close(&cursor);
-    if (request->target == RANGE_BY_VALUE && !request->count_only) sort_by_value(cost, request);
+    if (request->target == RANGE_BY_VALUE && !request->count_only) charge_sort_by_value(cost, request);
     return bytes;
 }
 
 /* ---- the transaction's own puts in its ranges ---- */
 
-static void gather_puts(struct own_puts *own, const struct txn *txn);
+static void own_puts_gather(struct own_puts *own, const struct txn *txn);
 
-static void gather_from_branch(struct own_puts *own, const struct txn_op *ops, uint32_t count)
+static void own_puts_gather_branch(struct own_puts *own, const struct txn_op *ops, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (ops[i].kind == TXN_NESTED) gather_puts(own, &ops[i].nested);
+        if (ops[i].kind == TXN_NESTED) own_puts_gather(own, &ops[i].nested);
         if (ops[i].kind != TXN_PUT) continue;
         MEM_GROW(own->puts, own->count, own->capacity);
         own->puts[own->count++] = &ops[i].put;
     }
 }
 
-static void gather_puts(struct own_puts *own, const struct txn *txn)
+static void own_puts_gather(struct own_puts *own, const struct txn *txn)
 {
-    gather_from_branch(own, txn->success, txn->success_count);
-    gather_from_branch(own, txn->failure, txn->failure_count);
+    own_puts_gather_branch(own, txn->success, txn->success_count);
+    own_puts_gather_branch(own, txn->failure, txn->failure_count);
 }
 
 static int compare_put_keys(const void *a, const void *b, const void *user)
@@ -124,11 +126,11 @@ static int compare_put_keys(const void *a, const void *b, const void *user)
     return bytes_compare(((const struct put_request *)a)->key, ((const struct put_request *)b)->key);
 }
 
-static void know_own_puts(struct cost *cost)
+static void own_puts_index(struct txn_cost *cost)
 {
     struct own_puts *own = &cost->own;
-    own->known = true;
-    gather_puts(own, cost->whole);
+    own->indexed = true;
+    own_puts_gather(own, cost->root);
     if (own->count == 0) return;
     sort_pointers((const void **)own->puts, own->count, compare_put_keys, NULL);
     own->sums = mem_alloc((own->count + 1) * sizeof own->sums[0]);
@@ -141,7 +143,7 @@ static void know_own_puts(struct cost *cost)
 }
 
 /* Returns the number of puts with keys below `key`, or, if `with_key` is true, up to `key`. */
-static uint32_t count_puts(const struct own_puts *own, struct bytes key, bool with_key)
+static uint32_t own_puts_count_below(const struct own_puts *own, struct bytes key, bool with_key)
 {
     uint32_t low = 0, high = own->count;
     while (low < high) {
@@ -158,15 +160,15 @@ static uint32_t count_puts(const struct own_puts *own, struct bytes key, bool wi
 
 /* Returns the most bytes that the transaction's own puts can add to the range. This includes puts that come after the
    range, or that replace a version that was counted already. */
-static uint64_t own_bytes(struct cost *cost, const struct range_request *request)
+static uint64_t own_puts_bytes(struct txn_cost *cost, const struct range_request *request)
 {
     if (request->count_only || request->revision != 0) return 0;
-    if (!cost->own.known) know_own_puts(cost);
+    if (!cost->own.indexed) own_puts_index(cost);
     const struct own_puts *own = &cost->own;
     if (own->count == 0) return 0;
     struct range_span span = range_span_of(request->key, request->range_end);
-    uint32_t first = count_puts(own, span.first, false), end = own->count;
-    if (span.one || span.end.size > 0) end = count_puts(own, span.one ? span.first : span.end, span.one);
+    uint32_t first = own_puts_count_below(own, span.first, false), end = own->count;
+    if (span.one || span.end.size > 0) end = own_puts_count_below(own, span.one ? span.first : span.end, span.one);
     if (end <= first) return 0;
     uint64_t bytes = own->sums[end].without_values - own->sums[first].without_values;
     return request->keys_only ? bytes : bytes + own->sums[end].values - own->sums[first].values;
@@ -174,90 +176,93 @@ static uint64_t own_bytes(struct cost *cost, const struct range_request *request
 
 /* ---- the whole ---- */
 
-static uint64_t txn_bytes(struct cost *cost, const struct txn *txn);
+static uint64_t txn_response_bytes(struct txn_cost *cost, const struct txn *txn);
 
-static uint64_t op_bytes(struct cost *cost, const struct txn_op *op)
+static uint64_t op_response_bytes(struct txn_cost *cost, const struct txn_op *op)
 {
     switch (op->kind) {
     case TXN_RANGE:
-        return range_bytes(cost, &op->range) + own_bytes(cost, &op->range);
+        return range_response_bytes(cost, &op->range) + own_puts_bytes(cost, &op->range);
     case TXN_PUT:
-        return op->put.want_previous ? range_bytes(cost, &(struct range_request){.key = op->put.key}) : 0;
+        return op->put.want_previous ? range_response_bytes(cost, &(struct range_request){.key = op->put.key}) : 0;
     case TXN_DELETE:
         if (!op->delete.want_previous) return 0;
-        return range_bytes(cost, &(struct range_request){.key = op->delete.key, .range_end = op->delete.range_end});
+        return range_response_bytes(cost,
+                                    &(struct range_request){.key = op->delete.key, .range_end = op->delete.range_end});
     case TXN_NESTED:
-        return txn_bytes(cost, &op->nested);
+        return txn_response_bytes(cost, &op->nested);
     }
     CHECK(false);
 }
 
-static bool is_too_much(const struct cost *cost, uint64_t bytes)
+static bool cost_exceeds_limits(const struct txn_cost *cost, uint64_t bytes)
 {
-    return bytes > TXN_ANSWER_BYTES_MAX || cost->looks > TXN_LOOKS_MAX;
+    return bytes > TXN_RESPONSE_BYTES_MAX || cost->visits > TXN_VISITS_MAX;
 }
 
-static uint64_t branch_bytes(struct cost *cost, const struct txn_op *ops, uint32_t count)
+static uint64_t branch_response_bytes(struct txn_cost *cost, const struct txn_op *ops, uint32_t count)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < count && !is_too_much(cost, bytes); i++) bytes += op_bytes(cost, &ops[i]);
+    for (uint32_t i = 0; i < count && !cost_exceeds_limits(cost, bytes); i++) bytes += op_response_bytes(cost, &ops[i]);
     return bytes;
 }
 
-static uint64_t txn_bytes(struct cost *cost, const struct txn *txn)
+static uint64_t txn_response_bytes(struct txn_cost *cost, const struct txn *txn)
 {
-    for (uint32_t i = 0; i < txn->compare_count; i++) cost->looks += txn_compare_looks(cost->store, &txn->compares[i]);
-    uint64_t success = branch_bytes(cost, txn->success, txn->success_count);
-    uint64_t failure = branch_bytes(cost, txn->failure, txn->failure_count);
+    for (uint32_t i = 0; i < txn->compare_count; i++)
+        cost->visits += txn_compare_visits(cost->store, &txn->compares[i]);
+    uint64_t success = branch_response_bytes(cost, txn->success, txn->success_count);
+    uint64_t failure = branch_response_bytes(cost, txn->failure, txn->failure_count);
     return success > failure ? success : failure;
 }
 
 bool txn_exceeds_limits(const struct store *store, const struct txn *txn)
 {
-    struct cost cost = {.store = store, .whole = txn};
-    uint64_t bytes = txn_bytes(&cost, txn);
+    struct txn_cost cost = {.store = store, .root = txn};
+    uint64_t bytes = txn_response_bytes(&cost, txn);
     mem_free(cost.own.puts);
     mem_free(cost.own.sums);
-    return is_too_much(&cost, bytes);
+    return cost_exceeds_limits(&cost, bytes);
 }
 
 /* ---- time ---- */
 
 /* The keys of a range are deleted with whole leaves (key_index.h), but keys with a lease are detached one by one. */
-static uint64_t deletion_looks(const struct store *store, const struct delete_request *request)
+static uint64_t deletion_visits(const struct store *store, const struct delete_request *request)
 {
-    uint64_t keys = span_looks(store, request->key, request->range_end), leased = store_leased_key_count(store);
+    uint64_t keys = span_visits(store, request->key, request->range_end), leased = store_leased_key_count(store);
     if (leased > keys) leased = keys;
-    return TXN_CHANGE_LOOKS + keys / DELETED_KEYS_PER_LOOK + leased * LEASED_KEY_LOOKS + request->want_previous * keys;
+    return TXN_CHANGE_VISITS + keys / DELETED_KEYS_PER_VISIT + leased * LEASED_KEY_VISITS +
+           request->want_previous * keys;
 }
 
-static uint64_t op_looks(const struct store *store, const struct txn_op *op)
+static uint64_t op_visits(const struct store *store, const struct txn_op *op)
 {
     switch (op->kind) {
     case TXN_RANGE:
-        return span_looks(store, op->range.key, op->range.range_end);
+        return span_visits(store, op->range.key, op->range.range_end);
     case TXN_PUT:
-        return TXN_CHANGE_LOOKS;
+        return TXN_CHANGE_VISITS;
     case TXN_DELETE:
-        return deletion_looks(store, &op->delete);
+        return deletion_visits(store, &op->delete);
     case TXN_NESTED:
-        return txn_looks(store, &op->nested);
+        return txn_visits(store, &op->nested);
     }
     CHECK(false);
 }
 
-static uint64_t branch_looks(const struct store *store, const struct txn_op *ops, uint32_t count)
+static uint64_t branch_visits(const struct store *store, const struct txn_op *ops, uint32_t count)
 {
-    uint64_t looks = 0;
-    for (uint32_t i = 0; i < count; i++) looks += op_looks(store, &ops[i]);
-    return looks;
+    uint64_t visits = 0;
+    for (uint32_t i = 0; i < count; i++) visits += op_visits(store, &ops[i]);
+    return visits;
 }
 
-uint64_t txn_looks(const struct store *store, const struct txn *txn)
+uint64_t txn_visits(const struct store *store, const struct txn *txn)
 {
-    uint64_t looks = 1;
-    for (uint32_t i = 0; i < txn->compare_count; i++) looks += txn_compare_looks(store, &txn->compares[i]);
-    uint64_t success = branch_looks(store, txn->success, txn->success_count);
-    uint64_t failure = branch_looks(store, txn->failure, txn->failure_count);
-    return looks + (success > failure ? success : failure);
+    uint64_t visits = 1;
+    for (uint32_t i = 0; i < txn->compare_count; i++) visits += txn_compare_visits(store, &txn->compares[i]);
+    uint64_t success = branch_visits(store, txn->success, txn->success_count);
+    uint64_t failure = branch_visits(store, txn->failure, txn->failure_count);
+    return visits + (success > failure ? success : failure);
 }

@@ -10,19 +10,19 @@
 
 /* While a transaction is executed, all other requests wait, and its whole answer is in memory at once. So both have
    limits. */
-#define TXN_ANSWER_BYTES_MAX (16u * 1024 * 1024)
+#define TXN_RESPONSE_BYTES_MAX (16u * 1024 * 1024)
 /* A longer value counts only as this number of bytes, so that one or two values of the largest size can be answered.
    Such values exist only if --max-request-bytes was raised. */
-#define TXN_ANSWER_VALUE_BYTES_COUNTED (7u * 1024 * 1024)
+#define TXN_RESPONSE_VALUE_BYTES_COUNTED (7u * 1024 * 1024)
 static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 {
-    return value_bytes < TXN_ANSWER_VALUE_BYTES_COUNTED ? value_bytes : TXN_ANSWER_VALUE_BYTES_COUNTED;
+    return value_bytes < TXN_RESPONSE_VALUE_BYTES_COUNTED ? value_bytes : TXN_RESPONSE_VALUE_BYTES_COUNTED;
 }
-/* All members refuse a transaction if its compares take more looks than this (txn_compare_looks). All must do so at
+/* All members refuse a transaction if its compares take more looks than this (txn_compare_visits). All must do so at
    the same place in the log, so this number is part of the log's format. */
-#define TXN_LOOKS_MAX 200000u
+#define TXN_VISITS_MAX 200000u
 /* The limit for the work of ranges. This one isn't part of the log's format, since it limits only the answer. */
-#define TXN_WORK_MAX ((uint64_t)TXN_LOOKS_MAX * WORK_KEY_VISIT)
+#define TXN_WORK_MAX ((uint64_t)TXN_VISITS_MAX * WORK_KEY_VISIT)
 
 /*
  * Returns true if the transaction would pass one of these limits in the present state of the store. Such a transaction
@@ -34,11 +34,11 @@ static inline uint64_t txn_response_value_bytes(uint64_t value_bytes)
 bool txn_exceeds_limits(const struct store *store, const struct txn *txn);
 /* Returns the approximate time to execute the transaction, or to read it, in looks at keys. A look takes about 30 ns.
    Takes O(log n) for each range in the transaction. */
-uint64_t txn_looks(const struct store *store, const struct txn *txn);
-#define TXN_CHANGE_LOOKS 16u /* looks for the change of one key */
+uint64_t txn_visits(const struct store *store, const struct txn *txn);
+#define TXN_CHANGE_VISITS 16u /* looks for the change of one key */
 /* Returns the largest number of keys that the compare looks at. If it compares values, each key counts as one more look
-   for every TXN_BYTES_PER_LOOK bytes of compare->value. This number is part of the log's format, too. */
-#define TXN_BYTES_PER_LOOK 256u
-uint64_t txn_compare_looks(const struct store *store, const struct txn_compare *compare);
+   for every TXN_BYTES_PER_VISIT bytes of compare->value. This number is part of the log's format, too. */
+#define TXN_BYTES_PER_VISIT 256u
+uint64_t txn_compare_visits(const struct store *store, const struct txn_compare *compare);
 
 #endif

@@ -18,7 +18,7 @@
 #include "store/txn_cost.h"
 
 /* The answer to one operation. Answers form a tree in an arena. The records are borrowed until the next change of the
-   store, unless txn_response_keep is called. */
+   store, unless txn_response_ref is called. */
 struct txn_response {
     enum txn_op_kind kind;
     store_revision revision; /* the store's revision after the operation */
@@ -26,7 +26,7 @@ struct txn_response {
     bool more;               /* range: the limit cut off at least one record */
     bool keys_only;          /* range: values weren't requested */
     bool succeeded;          /* nested: its compares held */
-    /* Only in the outermost answer: the answer is larger than TXN_ANSWER_BYTES_MAX, so records are missing. All changes
+    /* Only in the outermost answer: the answer is larger than TXN_RESPONSE_BYTES_MAX, so records are missing. All changes
        were made. */
     bool too_large;
     /* range: the requested records; put: the previous version, if there is one; delete: the deleted records */
@@ -57,9 +57,9 @@ bool txn_is_read_only(const struct txn *txn);
 bool txn_may_put(const struct txn *txn);
 enum error txn_read(const struct store *store, const struct txn *txn, struct arena *arena, struct txn_response *out);
 
-/* txn_response_keep takes a reference to each record of the tree, so that the records stay valid when the store changes.
-   txn_response_release gives the references back. */
-void txn_response_keep(struct txn_response *response);
-void txn_response_release(struct txn_response *response);
+/* txn_response_ref takes a reference to each record of the tree, so that the records stay valid when the store changes.
+   txn_response_unref gives the references back. */
+void txn_response_ref(struct txn_response *response);
+void txn_response_unref(struct txn_response *response);
 
 #endif

@@ -11,7 +11,7 @@
 /* The number of events that are cleared in a step. */
 #define CLEARED_EVENTS 16384u
 
-static void give_back(struct watch_batch *batch)
+static void watch_batch_free_arrays(struct watch_batch *batch)
 {
     mem_free(batch->events);
     mem_free(batch->matches);
@@ -23,7 +23,7 @@ static void give_back(struct watch_batch *batch)
 void watch_batch_free(struct watch_batch *batch)
 {
     watch_batch_clear(batch);
-    give_back(batch);
+    watch_batch_free_arrays(batch);
 }
 
 bool watch_batch_clear_step(struct watch_batch *batch)
@@ -39,7 +39,7 @@ bool watch_batch_clear_step(struct watch_batch *batch)
     batch->match_count = 0;
     batch->group_count = 0;
     batch->bytes = 0;
-    if (batch->event_capacity > KEPT_EVENTS || batch->match_capacity > KEPT_MATCHES) give_back(batch);
+    if (batch->event_capacity > KEPT_EVENTS || batch->match_capacity > KEPT_MATCHES) watch_batch_free_arrays(batch);
     return true;
 }
 
@@ -49,7 +49,7 @@ void watch_batch_clear(struct watch_batch *batch)
 }
 
 /* Returns the number of the target's group. Adds a group if the batch has none for this target yet. */
-static uint32_t group_of(struct watch_batch *batch, struct watch_target *target)
+static uint32_t watch_batch_group(struct watch_batch *batch, struct watch_target *target)
 {
     if (target->group == 0) {
         MEM_GROW(batch->groups, batch->group_count, batch->group_capacity);
@@ -61,7 +61,7 @@ static uint32_t group_of(struct watch_batch *batch, struct watch_target *target)
 
 /* Returns the version before the record's revision. Returns NULL if there is none, or if the revision created the key
    anew. */
-static struct store_record *replaced_by(const struct store_record *record)
+static struct store_record *watch_previous_version(const struct store_record *record)
 {
     if (store_record_create_revision(record) == record->mod_revision) return NULL;
     struct store_record *previous = store_record_previous(record);
@@ -75,7 +75,7 @@ void watch_batch_add(struct watch_batch *batch, struct store_record *record, boo
     CHECK(target_count > 0);
     unsigned classes = 0;
     for (size_t i = 0; i < target_count; i++) {
-        uint32_t group = group_of(batch, targets[i]);
+        uint32_t group = watch_batch_group(batch, targets[i]);
         batch->groups[group].count++;
         MEM_GROW(batch->matches, batch->match_count, batch->match_capacity);
         batch->matches[batch->match_count++] = (struct watch_match){.group = group, .event = batch->event_count};
@@ -83,7 +83,7 @@ void watch_batch_add(struct watch_batch *batch, struct store_record *record, boo
     }
     struct watch_event event = {.record = store_record_ref(record)};
     batch->bytes += (uint64_t)record->key_bytes + record->value_bytes;
-    struct store_record *previous = (classes & WATCH_PREVIOUS) && has_previous ? replaced_by(record) : NULL;
+    struct store_record *previous = (classes & WATCH_PREVIOUS) && has_previous ? watch_previous_version(record) : NULL;
     if (previous) {
         event.previous = store_record_ref(previous);
         batch->bytes += (uint64_t)previous->key_bytes + previous->value_bytes;
@@ -111,7 +111,7 @@ void watch_batch_seal(struct watch_batch *batch)
         first += group->count;
         group->count = 0;
         group->target->group = 0;
-        group->slice = group->target->slice;
+        group->catch_up_ring = group->target->catch_up_ring;
     }
     for (uint32_t i = 0; i < batch->match_count; i++) {
         struct watch_group *group = &batch->groups[batch->matches[i].group];

@@ -20,8 +20,8 @@
 
 struct watch_group {
     struct watch_target *target;
-    struct watcher *slice; /* target->slice when the batch was sealed */
-    uint32_t first;        /* position in `numbers` */
+    struct watcher *catch_up_ring; /* target->slice when the batch was sealed */
+    uint32_t first;                /* position in `numbers` */
     uint32_t count;
 };
 

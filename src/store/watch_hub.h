@@ -15,12 +15,12 @@
 #define PIN_NONE UINT32_MAX
 
 enum watcher_state {
-    WATCHER_LIVE,      /* in target->live */
-    WATCHER_FUTURE,    /* in a walk that waits until the live watchers reach it */
-    WATCHER_BEHIND,    /* in a walk that takes its turns */
-    WATCHER_PARKED,    /* in owner->parked */
-    WATCHER_CANCELLED, /* in no list */
-    WATCHER_REMOVED,   /* removed during a batch; stays in its list until the batch ends */
+    WATCHER_LIVE,     /* in target->live */
+    WATCHER_FUTURE,   /* in a walk that waits until the live watchers reach it */
+    WATCHER_BEHIND,   /* in a walk that takes its turns */
+    WATCHER_PARKED,   /* in owner->parked */
+    WATCHER_CANCELED, /* in no list */
+    WATCHER_REMOVED,  /* removed during a batch; stays in its list until the batch ends */
 };
 
 struct watcher {
@@ -32,37 +32,37 @@ struct watcher {
     };
     void *user;
     union {
-        struct watch_walk *walk; /* if in a walk, except while the slice of that walk is handed out */
+        struct watch_cursor *cursor; /* if in a walk, except while the slice of that walk is handed out */
         /* While the slice of its walk is handed out: the next watcher of the same target, in a ring. target->slice is
            the last one. */
-        struct watcher *next_in_slice;
+        struct watcher *next_in_ring;
         store_revision next_revision; /* if parked */
     };
     /* While the slice of its walk is handed out: the number of its group's events that came before the watcher
        joined. */
-    uint32_t missed;
+    uint32_t skipped;
     uint8_t state;
     uint8_t state_before; /* before it was removed */
 };
 
-struct watch_walk {
+struct watch_cursor {
     struct treap_link by_revision;
-    TAILQ_ENTRY(watch_walk) in_turns; /* in hub->turns while the walk is in the tree and behind */
+    TAILQ_ENTRY(watch_cursor) in_queue; /* in hub->turns while the walk is in the tree and behind */
     struct watcher_list watchers;
     store_revision revision;  /* the revision that its watchers need next */
     uint64_t sequence;        /* the history slot where that revision begins, or SEQUENCE_UNKNOWN */
     enum watcher_state state; /* of all its watchers: WATCHER_BEHIND or WATCHER_FUTURE */
 };
 
-TAILQ_HEAD(watch_walk_list, watch_walk);
+TAILQ_HEAD(watch_cursor_list, watch_cursor);
 
 /* The phases of watch_next. */
-enum phase {
-    PHASE_IDLE,
+enum watch_phase {
+    WATCH_PHASE_IDLE,
     /* A batch for the live watchers. live_revision moves when it ends. */
-    PHASE_LIVE,
-    PHASE_SLICE,  /* a batch for `walk` */
-    PHASE_CANCEL, /* tells the watchers of `walk` that history lacks what they need */
+    WATCH_PHASE_LIVE,
+    WATCH_PHASE_CATCH_UP, /* a batch for `walk` */
+    WATCH_PHASE_CANCEL,   /* tells the watchers of `walk` that history lacks what they need */
 };
 
 /* The targets of a batch, if there are only a few. Otherwise all targets must be searched. */
@@ -71,7 +71,7 @@ struct few_targets {
     size_t count; /* FEW_TARGETS + 1 if there are too many */
 };
 
-struct watch_hub {
+struct watch_registry {
     struct store *store;
     struct watch_index index;
     struct watch_matches matches; /* temporary */
@@ -84,46 +84,46 @@ struct watch_hub {
     uint32_t pin; /* exists while there are live watchers */
     store_revision pin_revision;
 
-    struct treap_link *walks;     /* by revision, without `walk` below */
-    struct watch_walk_list turns; /* walks that are behind; the first one is served next */
-    uint32_t walk_count;
+    struct treap_link *cursors;              /* by revision, without `walk` below */
+    struct watch_cursor_list catch_up_queue; /* walks that are behind; the first one is served next */
+    uint32_t cursor_count;
     uint64_t priorities_drawn;
 
-    enum phase phase;
+    enum watch_phase phase;
     struct watch_batch batch;
     uint64_t batch_number;
-    bool gathering;                /* the batch isn't complete yet */
-    struct few_targets targets;    /* used while gathering */
-    bool has_previous;             /* the versions that the gathered revision replaced can be read */
-    uint64_t gathering_watchers;   /* number of watchers, in PHASE_SLICE */
-    uint32_t gathering_pin;        /* used if gathering takes several turns in PHASE_SLICE */
-    store_revision batch_revision; /* the last revision of the batch */
-    uint64_t batch_sequence;       /* the history slot after the batch */
-    struct watch_walk *walk;       /* the walk of the batch, which is neither in the tree nor in `turns` */
-    uint32_t group;                /* the group that is being handed out */
-    bool group_begun;              /* false if the group is next */
-    struct watcher *next_live;     /* the next watcher of that group, in PHASE_LIVE */
-    struct watcher *next_in_slice; /* the same in PHASE_SLICE; NULL at the end of the group */
-    uint32_t group_missed;         /* `missed` of the watcher that was handed events last */
-    struct watch_delivery whole;   /* the delivery that is being handed out in pieces */
-    uint32_t handed_out; /* number of its events that were handed out; if all were, there is no such delivery */
+    bool gathering;                 /* the batch isn't complete yet */
+    struct few_targets targets;     /* used while gathering */
+    bool has_previous;              /* the versions that the gathered revision replaced can be read */
+    uint64_t gathering_watchers;    /* number of watchers, in WATCH_PHASE_CATCH_UP */
+    uint32_t gathering_pin;         /* used if gathering takes several turns in WATCH_PHASE_CATCH_UP */
+    store_revision batch_revision;  /* the last revision of the batch */
+    uint64_t batch_sequence;        /* the history slot after the batch */
+    struct watch_cursor *cursor;    /* the walk of the batch, which is neither in the tree nor in `turns` */
+    uint32_t group;                 /* the group that is being handed out */
+    bool group_begun;               /* false if the group is next */
+    struct watcher *next_live;      /* the next watcher of that group, in WATCH_PHASE_LIVE */
+    struct watcher *next_in_ring;   /* the same in WATCH_PHASE_CATCH_UP; NULL at the end of the group */
+    uint32_t group_skipped;         /* `missed` of the watcher that was handed events last */
+    struct watch_delivery delivery; /* the delivery that is being handed out in pieces */
+    uint32_t delivered_count; /* number of its events that were handed out; if all were, there is no such delivery */
     /* The group number in deliveries. Watchers that joined later are in a group of their own. */
     uint32_t delivery_group;
     struct watcher *removed;
 
-    uint64_t turn_records_left;
-    uint64_t turn_bytes_left;
+    uint64_t records_budget;
+    uint64_t bytes_budget;
 };
 
 /* Makes a walk without watchers, which is in no list. */
-struct watch_walk *watch_walk_new(struct watch_hub *hub, store_revision revision);
+struct watch_cursor *watch_cursor_new(struct watch_registry *registry, store_revision revision);
 /* Puts the walk into the tree, and at the end of the turns if it is behind. */
-void watch_walk_put_in(struct watch_hub *hub, struct watch_walk *walk);
+void watch_cursor_link(struct watch_registry *registry, struct watch_cursor *cursor);
 /* Returns the first walk at or above `revision`, or NULL. */
-struct watch_walk *watch_walk_from(const struct watch_hub *hub, store_revision revision);
+struct watch_cursor *watch_cursor_from(const struct watch_registry *registry, store_revision revision);
 /* Removes the walk from the tree and from the turns. */
-void watch_walk_take_out(struct watch_hub *hub, struct watch_walk *walk);
+void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *cursor);
 /* Frees a walk without watchers, which must be in no list. */
-void watch_walk_free(struct watch_hub *hub, struct watch_walk *walk);
+void watch_cursor_free(struct watch_registry *registry, struct watch_cursor *cursor);
 
 #endif

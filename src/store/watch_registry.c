@@ -7,199 +7,200 @@
 
 /* ---- states ---- */
 
-static bool is_behind(enum watcher_state state)
+static bool watcher_state_is_behind(enum watcher_state state)
 {
     return state == WATCHER_BEHIND || state == WATCHER_PARKED;
 }
 
 /* Changes the state and the counts. The caller updates the lists. */
-static void set_state(struct watch_hub *hub, struct watcher *watcher, enum watcher_state state)
+static void watcher_set_state(struct watch_registry *registry, struct watcher *watcher, enum watcher_state state)
 {
     enum watcher_state before = watcher->state;
     if (before == state) return;
-    hub->live_count += (uint32_t)(state == WATCHER_LIVE) - (uint32_t)(before == WATCHER_LIVE);
-    uint32_t difference = (uint32_t)is_behind(state) - (uint32_t)is_behind(before);
-    hub->behind_count += difference;
+    registry->live_count += (uint32_t)(state == WATCHER_LIVE) - (uint32_t)(before == WATCHER_LIVE);
+    uint32_t difference = (uint32_t)watcher_state_is_behind(state) - (uint32_t)watcher_state_is_behind(before);
+    registry->behind_count += difference;
     watcher->owner->behind_count += difference;
     watcher->state = (uint8_t)state;
 }
 
 /* ---- the store's pin ---- */
 
-static void pin_drop(struct watch_hub *hub)
+static void watch_unpin(struct watch_registry *registry)
 {
-    if (hub->pin != PIN_NONE) store_unpin(hub->store, hub->pin);
-    hub->pin = PIN_NONE;
+    if (registry->pin != PIN_NONE) store_unpin(registry->store, registry->pin);
+    registry->pin = PIN_NONE;
 }
 
 /* Pins the next changes for the live watchers. These changes must stay readable even if they are compacted before they
    were handed out. */
-static void pin_update(struct watch_hub *hub)
+static void watch_update_pin(struct watch_registry *registry)
 {
-    if (hub->live_count == 0) {
-        pin_drop(hub);
+    if (registry->live_count == 0) {
+        watch_unpin(registry);
         return;
     }
-    if (hub->pin != PIN_NONE && hub->pin_revision == hub->live_revision) return;
+    if (registry->pin != PIN_NONE && registry->pin_revision == registry->live_revision) return;
     /* If the live revision is compacted already, keep the older pin. */
-    if (hub->live_revision < store_compacted_revision(hub->store)) return;
-    pin_drop(hub);
-    hub->pin = store_pin(hub->store, hub->live_revision);
-    hub->pin_revision = hub->live_revision;
+    if (registry->live_revision < store_compacted_revision(registry->store)) return;
+    watch_unpin(registry);
+    registry->pin = store_pin(registry->store, registry->live_revision);
+    registry->pin_revision = registry->live_revision;
 }
 
 /* ---- walks ---- */
 
-static void walk_add(struct watch_walk *walk, struct watcher *watcher)
+static void cursor_add_watcher(struct watch_cursor *cursor, struct watcher *watcher)
 {
-    watcher->walk = walk;
-    TAILQ_INSERT_TAIL(&walk->watchers, watcher, in_list);
+    watcher->cursor = cursor;
+    TAILQ_INSERT_TAIL(&cursor->watchers, watcher, in_list);
 }
 
 /* Moves all watchers of the list to the end of the walk. */
-static void walk_add_all(struct watch_walk *walk, struct watcher_list *watchers)
+static void cursor_add_watchers(struct watch_cursor *cursor, struct watcher_list *watchers)
 {
     struct watcher *watcher;
-    TAILQ_FOREACH (watcher, watchers, in_list) watcher->walk = walk;
-    TAILQ_CONCAT(&walk->watchers, watchers, in_list);
+    TAILQ_FOREACH (watcher, watchers, in_list) watcher->cursor = cursor;
+    TAILQ_CONCAT(&cursor->watchers, watchers, in_list);
 }
 
-static void walk_set_state(struct watch_hub *hub, struct watch_walk *walk, enum watcher_state state)
+static void cursor_set_state(struct watch_registry *registry, struct watch_cursor *cursor, enum watcher_state state)
 {
-    if (walk->state == state) return;
-    walk->state = state;
+    if (cursor->state == state) return;
+    cursor->state = state;
     struct watcher *watcher;
-    TAILQ_FOREACH (watcher, &walk->watchers, in_list) set_state(hub, watcher, state);
+    TAILQ_FOREACH (watcher, &cursor->watchers, in_list) watcher_set_state(registry, watcher, state);
 }
 
 /* Returns the revision up to which the live watchers count as served when other watchers get a position. A batch that
    is being handed out already has its watchers, so its revisions are included. */
-static store_revision live_edge(const struct watch_hub *hub)
+static store_revision watch_live_boundary(const struct watch_registry *registry)
 {
-    return hub->phase == PHASE_LIVE ? hub->batch_revision : hub->live_revision;
+    return registry->phase == WATCH_PHASE_LIVE ? registry->batch_revision : registry->live_revision;
 }
 
 /* Returns true if watchers that need `revision` next can become live now. */
-static bool is_live_place(const struct watch_hub *hub, store_revision revision)
+static bool watch_can_go_live(const struct watch_registry *registry, store_revision revision)
 {
-    if (hub->phase == PHASE_LIVE) return false;
-    return revision == hub->live_revision + 1;
+    if (registry->phase == WATCH_PHASE_LIVE) return false;
+    return revision == registry->live_revision + 1;
 }
 
-static void become_live(struct watch_hub *hub, struct watcher *watcher)
+static void watcher_go_live(struct watch_registry *registry, struct watcher *watcher)
 {
     TAILQ_INSERT_TAIL(&watcher->target->live, watcher, in_list);
-    set_state(hub, watcher, WATCHER_LIVE);
-    if (hub->pin == PIN_NONE) pin_update(hub);
+    watcher_set_state(registry, watcher, WATCHER_LIVE);
+    if (registry->pin == PIN_NONE) watch_update_pin(registry);
 }
 
-static void skip_to_current(struct watch_hub *hub);
+static void watch_skip_to_current(struct watch_registry *registry);
 
 /* Gives a walk that isn't in the tree its position: it joins the live watchers or another walk, or stays a walk of its
    own. */
-static void walk_enter(struct watch_hub *hub, struct watch_walk *walk)
+static void cursor_reinsert(struct watch_registry *registry, struct watch_cursor *cursor)
 {
-    skip_to_current(hub);
-    if (is_live_place(hub, walk->revision)) {
-        if (walk->state == WATCHER_BEHIND) PROBE(WATCHER_CAUGHT_UP);
-        while (!TAILQ_EMPTY(&walk->watchers)) {
-            struct watcher *watcher = TAILQ_FIRST(&walk->watchers);
-            TAILQ_REMOVE(&walk->watchers, watcher, in_list);
-            become_live(hub, watcher);
+    watch_skip_to_current(registry);
+    if (watch_can_go_live(registry, cursor->revision)) {
+        if (cursor->state == WATCHER_BEHIND) PROBE(WATCHER_CAUGHT_UP);
+        while (!TAILQ_EMPTY(&cursor->watchers)) {
+            struct watcher *watcher = TAILQ_FIRST(&cursor->watchers);
+            TAILQ_REMOVE(&cursor->watchers, watcher, in_list);
+            watcher_go_live(registry, watcher);
         }
     }
-    if (TAILQ_EMPTY(&walk->watchers)) {
-        watch_walk_free(hub, walk);
+    if (TAILQ_EMPTY(&cursor->watchers)) {
+        watch_cursor_free(registry, cursor);
         return;
     }
-    walk_set_state(hub, walk, walk->revision <= live_edge(hub) ? WATCHER_BEHIND : WATCHER_FUTURE);
-    struct watch_walk *there = watch_walk_from(hub, walk->revision);
-    if (there && there->revision == walk->revision) {
-        CHECK(there->state == walk->state);
-        walk_add_all(there, &walk->watchers);
-        if (there->sequence == SEQUENCE_UNKNOWN) there->sequence = walk->sequence;
-        watch_walk_free(hub, walk);
+    cursor_set_state(registry, cursor,
+                     cursor->revision <= watch_live_boundary(registry) ? WATCHER_BEHIND : WATCHER_FUTURE);
+    struct watch_cursor *existing = watch_cursor_from(registry, cursor->revision);
+    if (existing && existing->revision == cursor->revision) {
+        CHECK(existing->state == cursor->state);
+        cursor_add_watchers(existing, &cursor->watchers);
+        if (existing->sequence == SEQUENCE_UNKNOWN) existing->sequence = cursor->sequence;
+        watch_cursor_free(registry, cursor);
         return;
     }
-    watch_walk_put_in(hub, walk);
+    watch_cursor_link(registry, cursor);
 }
 
 /* Puts a watcher that is in no list with the other watchers that need `revision` next. */
-static void place(struct watch_hub *hub, struct watcher *watcher, store_revision revision)
+static void watcher_schedule(struct watch_registry *registry, struct watcher *watcher, store_revision revision)
 {
-    skip_to_current(hub);
-    if (is_live_place(hub, revision)) {
-        become_live(hub, watcher);
+    watch_skip_to_current(registry);
+    if (watch_can_go_live(registry, revision)) {
+        watcher_go_live(registry, watcher);
         return;
     }
-    struct watch_walk *walk = watch_walk_from(hub, revision);
-    if (walk && walk->revision == revision) {
-        set_state(hub, watcher, walk->state);
-        walk_add(walk, watcher);
+    struct watch_cursor *cursor = watch_cursor_from(registry, revision);
+    if (cursor && cursor->revision == revision) {
+        watcher_set_state(registry, watcher, cursor->state);
+        cursor_add_watcher(cursor, watcher);
         return;
     }
-    walk = watch_walk_new(hub, revision);
-    set_state(hub, watcher, walk->state);
-    walk_add(walk, watcher);
-    walk_enter(hub, walk);
+    cursor = watch_cursor_new(registry, revision);
+    watcher_set_state(registry, watcher, cursor->state);
+    cursor_add_watcher(cursor, watcher);
+    cursor_reinsert(registry, cursor);
 }
 
 /* Called when the live revision has moved. Future walks that it has reached become live, or are behind now. */
-static void reach_future_walks(struct watch_hub *hub, store_revision live_revision_before)
+static void watch_activate_future_cursors(struct watch_registry *registry, store_revision live_revision_before)
 {
-    CHECK(hub->phase != PHASE_LIVE);
+    CHECK(registry->phase != WATCH_PHASE_LIVE);
     store_revision from = live_revision_before + 1;
     for (;;) {
-        struct watch_walk *walk = watch_walk_from(hub, from);
-        if (!walk || walk->revision > hub->live_revision + 1) return;
-        from = walk->revision + 1;
+        struct watch_cursor *cursor = watch_cursor_from(registry, from);
+        if (!cursor || cursor->revision > registry->live_revision + 1) return;
+        from = cursor->revision + 1;
         /* A walk that was added while this part of history was being handed out takes turns already. */
-        if (walk->state == WATCHER_BEHIND) continue;
-        watch_walk_take_out(hub, walk);
-        walk_enter(hub, walk);
+        if (cursor->state == WATCHER_BEHIND) continue;
+        watch_cursor_unlink(registry, cursor);
+        cursor_reinsert(registry, cursor);
     }
 }
 
 /* Moves the live revision to the current one if there are no live watchers. In that case nothing has to be handed out
    on the way, and nothing is pinned. New live watchers begin at the current revision. */
-static void skip_to_current(struct watch_hub *hub)
+static void watch_skip_to_current(struct watch_registry *registry)
 {
-    if (hub->live_count > 0 || hub->phase == PHASE_LIVE) return;
-    store_revision before = hub->live_revision;
-    hub->live_revision = store_current_revision(hub->store);
-    if (hub->live_revision == before) return;
-    hub->live_sequence = history_after(&hub->store->history, hub->live_revision);
-    reach_future_walks(hub, before);
+    if (registry->live_count > 0 || registry->phase == WATCH_PHASE_LIVE) return;
+    store_revision before = registry->live_revision;
+    registry->live_revision = store_current_revision(registry->store);
+    if (registry->live_revision == before) return;
+    registry->live_sequence = history_after(&registry->store->history, registry->live_revision);
+    watch_activate_future_cursors(registry, before);
 }
 
 /* ---- life ---- */
 
-struct watch_hub *watch_hub_new(struct store *store, uint64_t seed)
+struct watch_registry *watch_registry_new(struct store *store, uint64_t seed)
 {
-    struct watch_hub *hub = mem_alloc_zero(sizeof *hub);
-    hub->store = store;
-    hub->pin = hub->gathering_pin = PIN_NONE;
-    watch_index_init(&hub->index, seed);
-    TAILQ_INIT(&hub->turns);
-    skip_to_current(hub);
-    return hub;
+    struct watch_registry *registry = mem_alloc_zero(sizeof *registry);
+    registry->store = store;
+    registry->pin = registry->gathering_pin = PIN_NONE;
+    watch_index_init(&registry->index, seed);
+    TAILQ_INIT(&registry->catch_up_queue);
+    watch_skip_to_current(registry);
+    return registry;
 }
 
-static bool batch_end(struct watch_hub *hub);
+static bool watch_finish_batch(struct watch_registry *registry);
 
-void watch_hub_free(struct watch_hub *hub)
+void watch_registry_free(struct watch_registry *registry)
 {
-    if (!hub) return;
-    CHECK(hub->watcher_count == 0);
-    if (hub->gathering) watch_gather_end(hub);
-    watch_batch_clear(&hub->batch);
-    if (hub->phase != PHASE_IDLE) batch_end(hub);
-    CHECK(!hub->walks && hub->walk_count == 0 && hub->live_count == 0);
-    pin_drop(hub);
-    watch_index_free(&hub->index);
-    watch_batch_free(&hub->batch);
-    mem_free(hub->matches.targets);
-    mem_free(hub);
+    if (!registry) return;
+    CHECK(registry->watcher_count == 0);
+    if (registry->gathering) watch_gather_end(registry);
+    watch_batch_clear(&registry->batch);
+    if (registry->phase != WATCH_PHASE_IDLE) watch_finish_batch(registry);
+    CHECK(!registry->cursors && registry->cursor_count == 0 && registry->live_count == 0);
+    watch_unpin(registry);
+    watch_index_free(&registry->index);
+    watch_batch_free(&registry->batch);
+    mem_free(registry->matches.targets);
+    mem_free(registry);
 }
 
 void watch_owner_init(struct watch_owner *owner)
@@ -208,71 +209,71 @@ void watch_owner_init(struct watch_owner *owner)
     TAILQ_INIT(&owner->parked);
 }
 
-enum error watch_add(struct watch_hub *hub, const struct watch_options *options, struct watcher **out)
+enum error watch_add(struct watch_registry *registry, const struct watch_options *options, struct watcher **out)
 {
     CHECK(options->start_revision >= 0);
     if (watch_range_is_empty(options->key, options->range_end)) return ERR_BAD_REQUEST;
-    if (hub->watcher_count >= WATCH_WATCHERS_MAX) return ERR_OVERLOADED;
+    if (registry->watcher_count >= WATCH_WATCHERS_MAX) return ERR_OVERLOADED;
     struct watcher *watcher = mem_alloc(sizeof *watcher);
     *watcher = (struct watcher){
-        .target = watch_index_take(&hub->index, options->key, options->range_end, options->classes),
+        .target = watch_index_acquire(&registry->index, options->key, options->range_end, options->classes),
         .owner = options->owner,
         .user = options->user,
-        .state = WATCHER_CANCELLED, /* this means that the watcher is in no list */
+        .state = WATCHER_CANCELED, /* this means that the watcher is in no list */
     };
-    hub->watcher_count++;
+    registry->watcher_count++;
     watcher->owner->watcher_count++;
     store_revision start = options->start_revision;
-    place(hub, watcher, start > 0 ? start : store_current_revision(hub->store) + 1);
+    watcher_schedule(registry, watcher, start > 0 ? start : store_current_revision(registry->store) + 1);
     *out = watcher;
     return ERR_OK;
 }
 
 /* Removes the watcher from its list. Frees a walk that has lost its last watcher, unless the walk is being handed
    out. */
-static void unlink_watcher(struct watch_hub *hub, struct watcher *watcher)
+static void watcher_unlink(struct watch_registry *registry, struct watcher *watcher)
 {
     if (watcher->state == WATCHER_LIVE) TAILQ_REMOVE(&watcher->target->live, watcher, in_list);
     if (watcher->state == WATCHER_PARKED) TAILQ_REMOVE(&watcher->owner->parked, watcher, in_list);
     if (watcher->state != WATCHER_FUTURE && watcher->state != WATCHER_BEHIND) return;
 
-    struct watch_walk *walk = watcher->walk;
-    TAILQ_REMOVE(&walk->watchers, watcher, in_list);
-    if (!TAILQ_EMPTY(&walk->watchers) || walk == hub->walk) return;
-    watch_walk_take_out(hub, walk);
-    watch_walk_free(hub, walk);
+    struct watch_cursor *cursor = watcher->cursor;
+    TAILQ_REMOVE(&cursor->watchers, watcher, in_list);
+    if (!TAILQ_EMPTY(&cursor->watchers) || cursor == registry->cursor) return;
+    watch_cursor_unlink(registry, cursor);
+    watch_cursor_free(registry, cursor);
 }
 
-void watch_remove(struct watch_hub *hub, struct watcher *watcher)
+void watch_remove(struct watch_registry *registry, struct watcher *watcher)
 {
     CHECK(watcher->state != WATCHER_REMOVED);
-    bool is_shown = watcher->state == WATCHER_LIVE || watcher->state == WATCHER_BEHIND;
-    bool waits = hub->phase != PHASE_IDLE && is_shown;
-    if (!waits) unlink_watcher(hub, watcher);
+    bool may_be_in_batch = watcher->state == WATCHER_LIVE || watcher->state == WATCHER_BEHIND;
+    bool is_deferred = registry->phase != WATCH_PHASE_IDLE && may_be_in_batch;
+    if (!is_deferred) watcher_unlink(registry, watcher);
     watcher->state_before = watcher->state;
-    set_state(hub, watcher, WATCHER_REMOVED);
+    watcher_set_state(registry, watcher, WATCHER_REMOVED);
     watcher->owner->watcher_count--;
-    hub->watcher_count--;
-    if (waits) {
+    registry->watcher_count--;
+    if (is_deferred) {
         /* watch_next may be about to visit this watcher. */
-        watcher->next_removed = hub->removed;
-        hub->removed = watcher;
+        watcher->next_removed = registry->removed;
+        registry->removed = watcher;
         return;
     }
-    watch_index_drop(&hub->index, watcher->target);
+    watch_index_release(&registry->index, watcher->target);
     mem_free(watcher);
     /* While changes are gathered, the pin keeps them, even if no watcher is left to get them. */
-    if (hub->live_count == 0 && hub->phase != PHASE_LIVE) pin_drop(hub);
+    if (registry->live_count == 0 && registry->phase != WATCH_PHASE_LIVE) watch_unpin(registry);
 }
 
-static void free_removed(struct watch_hub *hub)
+static void watch_free_removed(struct watch_registry *registry)
 {
-    while (hub->removed) {
-        struct watcher *watcher = hub->removed;
-        hub->removed = watcher->next_removed;
+    while (registry->removed) {
+        struct watcher *watcher = registry->removed;
+        registry->removed = watcher->next_removed;
         watcher->state = watcher->state_before;
-        unlink_watcher(hub, watcher);
-        watch_index_drop(&hub->index, watcher->target);
+        watcher_unlink(registry, watcher);
+        watch_index_release(&registry->index, watcher->target);
         mem_free(watcher);
     }
 }
@@ -281,155 +282,158 @@ static void free_removed(struct watch_hub *hub)
 
 /* Called when the batch hands out nothing more. Detaches the watchers of a slice from their targets, and restores
    their `walk`, which unlinking needs. One pass does both, because such passes dominate the time of catching up. */
-static void release_watchers(struct watch_hub *hub)
+static void watch_release_batch_watchers(struct watch_registry *registry)
 {
-    if (hub->phase == PHASE_SLICE) {
+    if (registry->phase == WATCH_PHASE_CATCH_UP) {
         struct watcher *watcher;
-        TAILQ_FOREACH (watcher, &hub->walk->watchers, in_list) {
-            watcher->target->slice = NULL;
-            watcher->walk = hub->walk;
+        TAILQ_FOREACH (watcher, &registry->cursor->watchers, in_list) {
+            watcher->target->catch_up_ring = NULL;
+            watcher->cursor = registry->cursor;
         }
     }
-    free_removed(hub);
+    watch_free_removed(registry);
 }
 
 /* Ends a batch that was handed out or given up. Its watchers have everything up to batch_revision. Returns false if the
    batch is so large that this needs another turn. */
-static bool batch_end(struct watch_hub *hub)
+static bool watch_finish_batch(struct watch_registry *registry)
 {
-    if (!watch_batch_clear_step(&hub->batch)) return false;
-    release_watchers(hub);
-    enum phase phase = hub->phase;
-    struct watch_walk *walk = hub->walk;
-    hub->phase = PHASE_IDLE;
-    hub->walk = NULL;
-    if (phase == PHASE_LIVE) {
-        store_revision before = hub->live_revision;
-        hub->live_revision = hub->batch_revision;
-        hub->live_sequence = hub->batch_sequence;
-        reach_future_walks(hub, before);
+    if (!watch_batch_clear_step(&registry->batch)) return false;
+    watch_release_batch_watchers(registry);
+    enum watch_phase phase = registry->phase;
+    struct watch_cursor *cursor = registry->cursor;
+    registry->phase = WATCH_PHASE_IDLE;
+    registry->cursor = NULL;
+    if (phase == WATCH_PHASE_LIVE) {
+        store_revision before = registry->live_revision;
+        registry->live_revision = registry->batch_revision;
+        registry->live_sequence = registry->batch_sequence;
+        watch_activate_future_cursors(registry, before);
         return true;
     }
-    if (phase == PHASE_SLICE) {
-        walk->revision = hub->batch_revision + 1;
-        walk->sequence = hub->batch_sequence;
+    if (phase == WATCH_PHASE_CATCH_UP) {
+        cursor->revision = registry->batch_revision + 1;
+        cursor->sequence = registry->batch_sequence;
     }
-    walk_enter(hub, walk);
+    cursor_reinsert(registry, cursor);
     return true;
 }
 
 /* Moves a watcher that the batch is for to `parked`. The watcher remembers only the revision that it needs next. */
-static void park(struct watch_hub *hub, struct watcher *watcher, store_revision next_revision,
-                 struct watcher_list *parked)
+static void watcher_park(struct watch_registry *registry, struct watcher *watcher, store_revision next_revision,
+                         struct watcher_list *parked)
 {
-    struct watcher_list *from = hub->phase == PHASE_LIVE ? &watcher->target->live : &hub->walk->watchers;
+    struct watcher_list *from =
+        registry->phase == WATCH_PHASE_LIVE ? &watcher->target->live : &registry->cursor->watchers;
     TAILQ_REMOVE(from, watcher, in_list);
-    watcher->target->slice = NULL; /* release_watchers may not reach this target any more */
-    set_state(hub, watcher, WATCHER_PARKED);
+    watcher->target->catch_up_ring = NULL; /* watch_release_batch_watchers may not reach this target any more */
+    watcher_set_state(registry, watcher, WATCHER_PARKED);
     watcher->next_revision = next_revision;
     TAILQ_INSERT_TAIL(parked, watcher, in_list);
 }
 
 /* Returns the next watcher of the current group, or NULL at the end of the group. */
-static struct watcher *group_next(struct watch_hub *hub, const struct watch_group *group)
+static struct watcher *watch_next_in_group(struct watch_registry *registry, const struct watch_group *group)
 {
-    bool begins = !hub->group_begun;
-    hub->group_begun = true;
-    if (hub->phase == PHASE_LIVE) {
-        struct watcher *watcher = begins ? TAILQ_FIRST(&group->target->live) : hub->next_live;
-        if (watcher) hub->next_live = TAILQ_NEXT(watcher, in_list);
+    bool begins = !registry->group_begun;
+    registry->group_begun = true;
+    if (registry->phase == WATCH_PHASE_LIVE) {
+        struct watcher *watcher = begins ? TAILQ_FIRST(&group->target->live) : registry->next_live;
+        if (watcher) registry->next_live = TAILQ_NEXT(watcher, in_list);
         return watcher;
     }
-    struct watcher *watcher = begins ? group->slice->next_in_slice : hub->next_in_slice;
-    if (watcher) hub->next_in_slice = watcher == group->slice ? NULL : watcher->next_in_slice;
+    struct watcher *watcher = begins ? group->catch_up_ring->next_in_ring : registry->next_in_ring;
+    if (watcher) registry->next_in_ring = watcher == group->catch_up_ring ? NULL : watcher->next_in_ring;
     return watcher;
 }
 
 /* Returns the events of the batch for the next watcher, whether it is paused or not. Returns false at the end of the
    batch. */
-static bool batch_next(struct watch_hub *hub, struct watch_delivery *delivery)
+static bool watch_next_in_batch(struct watch_registry *registry, struct watch_delivery *delivery)
 {
-    while (hub->group < hub->batch.group_count) {
-        const struct watch_group *group = &hub->batch.groups[hub->group];
-        bool begins = !hub->group_begun;
-        struct watcher *watcher = group_next(hub, group);
+    while (registry->group < registry->batch.group_count) {
+        const struct watch_group *group = &registry->batch.groups[registry->group];
+        bool begins = !registry->group_begun;
+        struct watcher *watcher = watch_next_in_group(registry, group);
         if (!watcher) {
-            hub->group++;
-            hub->group_begun = false;
+            registry->group++;
+            registry->group_begun = false;
             continue;
         }
-        uint32_t missed = hub->phase == PHASE_LIVE ? 0 : watcher->missed;
-        if (begins || missed != hub->group_missed) hub->delivery_group++;
-        hub->group_missed = missed;
-        if (watcher->state == WATCHER_REMOVED || missed == group->count) continue;
+        uint32_t skipped = registry->phase == WATCH_PHASE_LIVE ? 0 : watcher->skipped;
+        if (begins || skipped != registry->group_skipped) registry->delivery_group++;
+        registry->group_skipped = skipped;
+        if (watcher->state == WATCHER_REMOVED || skipped == group->count) continue;
         *delivery = (struct watch_delivery){
             .watcher = watcher,
-            .batch = hub->batch_number,
-            .group = hub->delivery_group,
-            .event_count = group->count - missed,
-            .events = hub->batch.numbers + group->first + missed,
+            .batch = registry->batch_number,
+            .group = registry->delivery_group,
+            .event_count = group->count - skipped,
+            .events = registry->batch.numbers + group->first + skipped,
         };
         return true;
     }
     return false;
 }
 
-static store_revision first_revision(const struct watch_hub *hub, const struct watch_delivery *delivery)
+static store_revision delivery_first_revision(const struct watch_registry *registry,
+                                              const struct watch_delivery *delivery)
 {
-    return hub->batch.events[delivery->events[0]].record->mod_revision;
+    return registry->batch.events[delivery->events[0]].record->mod_revision;
 }
 
 /* Returns the next piece of the delivery that is being handed out. */
-static void hand_out_piece(struct watch_hub *hub, struct watch_delivery *delivery)
+static void watch_deliver_piece(struct watch_registry *registry, struct watch_delivery *delivery)
 {
-    *delivery = hub->whole;
-    uint32_t left = hub->whole.event_count - hub->handed_out;
-    delivery->events += hub->handed_out;
-    delivery->events_before = hub->handed_out;
+    *delivery = registry->delivery;
+    uint32_t left = registry->delivery.event_count - registry->delivered_count;
+    delivery->events += registry->delivered_count;
+    delivery->events_before = registry->delivered_count;
     delivery->event_count = left < WATCH_PIECE_EVENTS_MAX ? left : WATCH_PIECE_EVENTS_MAX;
     delivery->is_last = delivery->event_count == left;
-    hub->handed_out += delivery->event_count;
+    registry->delivered_count += delivery->event_count;
 }
 
-static bool hand_out_events(struct watch_hub *hub, struct watch_delivery *delivery)
+static bool watch_deliver_events(struct watch_registry *registry, struct watch_delivery *delivery)
 {
     for (;;) {
-        if (hub->handed_out == hub->whole.event_count) {
-            if (!batch_next(hub, &hub->whole)) return false;
-            hub->handed_out = 0;
+        if (registry->delivered_count == registry->delivery.event_count) {
+            if (!watch_next_in_batch(registry, &registry->delivery)) return false;
+            registry->delivered_count = 0;
         }
-        struct watcher *watcher = hub->whole.watcher;
+        struct watcher *watcher = registry->delivery.watcher;
         if (watcher->state != WATCHER_REMOVED && !watcher->owner->paused) {
-            hand_out_piece(hub, delivery);
+            watch_deliver_piece(registry, delivery);
             return true;
         }
         if (watcher->state != WATCHER_REMOVED)
-            park(hub, watcher, first_revision(hub, &hub->whole), &watcher->owner->parked);
-        hub->handed_out = hub->whole.event_count;
+            watcher_park(registry, watcher, delivery_first_revision(registry, &registry->delivery),
+                         &watcher->owner->parked);
+        registry->delivered_count = registry->delivery.event_count;
     }
 }
 
-static bool hand_out_cancellation(struct watch_hub *hub, struct watch_delivery *delivery)
+static bool watch_deliver_cancellation(struct watch_registry *registry, struct watch_delivery *delivery)
 {
-    struct watch_walk *walk = hub->walk;
-    while (!TAILQ_EMPTY(&walk->watchers)) {
-        struct watcher *watcher = TAILQ_FIRST(&walk->watchers);
+    struct watch_cursor *cursor = registry->cursor;
+    while (!TAILQ_EMPTY(&cursor->watchers)) {
+        struct watcher *watcher = TAILQ_FIRST(&cursor->watchers);
         if (watcher->state == WATCHER_REMOVED) {
-            TAILQ_REMOVE(&walk->watchers, watcher, in_list);
-            watcher->state_before = WATCHER_CANCELLED;
+            TAILQ_REMOVE(&cursor->watchers, watcher, in_list);
+            watcher->state_before = WATCHER_CANCELED;
             continue;
         }
         if (watcher->owner->paused) {
-            park(hub, watcher, walk->revision, &watcher->owner->parked);
+            watcher_park(registry, watcher, cursor->revision, &watcher->owner->parked);
             continue;
         }
-        TAILQ_REMOVE(&walk->watchers, watcher, in_list);
-        set_state(hub, watcher, WATCHER_CANCELLED);
+        TAILQ_REMOVE(&cursor->watchers, watcher, in_list);
+        watcher_set_state(registry, watcher, WATCHER_CANCELED);
         PROBE(WATCHER_COMPACTED);
         *delivery = (struct watch_delivery){
             .watcher = watcher,
-            .compact_revision = store_compacted_revision(hub->store),
-            .batch = hub->batch_number,
+            .compact_revision = store_compacted_revision(registry->store),
+            .batch = registry->batch_number,
         };
         return true;
     }
@@ -438,69 +442,72 @@ static bool hand_out_cancellation(struct watch_hub *hub, struct watch_delivery *
 
 /* ---- turns ---- */
 
-void watch_turn_begin(struct watch_hub *hub)
+void watch_iteration_begin(struct watch_registry *registry)
 {
-    CHECK(!hub->store->in_transaction);
-    hub->turn_records_left = WATCH_TURN_RECORDS_MAX;
-    hub->turn_bytes_left = WATCH_TURN_BYTES_MAX;
+    CHECK(!registry->store->in_transaction);
+    registry->records_budget = WATCH_ITERATION_RECORDS_MAX;
+    registry->bytes_budget = WATCH_ITERATION_BYTES_MAX;
 }
 
 /* Returns the walk that history can't serve any more, or NULL if there is none. */
-static struct watch_walk *lost_walk(const struct watch_hub *hub)
+static struct watch_cursor *watch_compacted_cursor(const struct watch_registry *registry)
 {
-    struct watch_walk *walk = watch_walk_from(hub, 0);
-    bool is_lost = walk && walk->state == WATCHER_BEHIND && walk->revision < store_compacted_revision(hub->store);
-    return is_lost ? walk : NULL;
+    struct watch_cursor *cursor = watch_cursor_from(registry, 0);
+    bool is_compacted =
+        cursor && cursor->state == WATCHER_BEHIND && cursor->revision < store_compacted_revision(registry->store);
+    return is_compacted ? cursor : NULL;
 }
 
 /* Begins the next batch. Returns false if this turn has nothing more to hand out. */
-static bool begin_next(struct watch_hub *hub)
+static bool watch_begin_next_batch(struct watch_registry *registry)
 {
-    skip_to_current(hub);
-    if (hub->live_revision < store_current_revision(hub->store)) {
-        watch_gather_live(hub);
+    watch_skip_to_current(registry);
+    if (registry->live_revision < store_current_revision(registry->store)) {
+        watch_gather_live(registry);
         return true;
     }
-    pin_update(hub);
-    struct watch_walk *walk = lost_walk(hub);
-    if (walk) {
-        watch_walk_take_out(hub, walk);
-        watch_hub_begin(hub, PHASE_CANCEL, walk);
+    watch_update_pin(registry);
+    struct watch_cursor *cursor = watch_compacted_cursor(registry);
+    if (cursor) {
+        watch_cursor_unlink(registry, cursor);
+        watch_batch_begin(registry, WATCH_PHASE_CANCEL, cursor);
         return true;
     }
-    if (TAILQ_EMPTY(&hub->turns) || hub->turn_records_left == 0 || hub->turn_bytes_left == 0) return false;
-    watch_gather_slice(hub, TAILQ_FIRST(&hub->turns));
+    if (TAILQ_EMPTY(&registry->catch_up_queue) || registry->records_budget == 0 || registry->bytes_budget == 0)
+        return false;
+    watch_gather_catch_up(registry, TAILQ_FIRST(&registry->catch_up_queue));
     return true;
 }
 
-bool watch_next(struct watch_hub *hub, struct watch_delivery *delivery)
+bool watch_next(struct watch_registry *registry, struct watch_delivery *delivery)
 {
-    CHECK(!hub->store->in_transaction);
-    if (hub->gathering && !watch_gather_go_on(hub)) return false;
-    while (hub->phase != PHASE_IDLE || begin_next(hub)) {
-        if (hub->gathering) return false;
-        bool cancels = hub->phase == PHASE_CANCEL;
-        if (cancels ? hand_out_cancellation(hub, delivery) : hand_out_events(hub, delivery)) return true;
-        if (!batch_end(hub)) return false;
+    CHECK(!registry->store->in_transaction);
+    if (registry->gathering && !watch_gather_resume(registry)) return false;
+    while (registry->phase != WATCH_PHASE_IDLE || watch_begin_next_batch(registry)) {
+        if (registry->gathering) return false;
+        bool cancels = registry->phase == WATCH_PHASE_CANCEL;
+        if (cancels ? watch_deliver_cancellation(registry, delivery) : watch_deliver_events(registry, delivery))
+            return true;
+        if (!watch_finish_batch(registry)) return false;
     }
     return false;
 }
 
-const struct watch_event *watch_event(const struct watch_hub *hub, uint32_t number)
+const struct watch_event *watch_event(const struct watch_registry *registry, uint32_t number)
 {
-    CHECK(number < hub->batch.event_count);
-    return &hub->batch.events[number];
+    CHECK(number < registry->batch.event_count);
+    return &registry->batch.events[number];
 }
 
-uint32_t watch_event_count(const struct watch_hub *hub)
+uint32_t watch_event_count(const struct watch_registry *registry)
 {
-    return hub->batch.event_count;
+    return registry->batch.event_count;
 }
 
-bool watch_has_work(const struct watch_hub *hub)
+bool watch_has_work(const struct watch_registry *registry)
 {
-    return hub->phase != PHASE_IDLE || !TAILQ_EMPTY(&hub->turns) ||
-           (hub->live_count > 0 && hub->live_revision < store_current_revision(hub->store));
+    return registry->phase != WATCH_PHASE_IDLE || !TAILQ_EMPTY(&registry->catch_up_queue) ||
+           (registry->live_count > 0 && registry->live_revision < store_current_revision(registry->store));
 }
 
 void watch_owner_pause(struct watch_owner *owner)
@@ -509,82 +516,86 @@ void watch_owner_pause(struct watch_owner *owner)
 }
 
 /* Puts all watchers of the list into their positions. */
-static void place_parked(struct watch_hub *hub, struct watcher_list *parked)
+static void watch_schedule_parked(struct watch_registry *registry, struct watcher_list *parked)
 {
     while (!TAILQ_EMPTY(parked)) {
         struct watcher *watcher = TAILQ_FIRST(parked);
         TAILQ_REMOVE(parked, watcher, in_list);
         PROBE(WATCHER_MISSED_SOME);
-        place(hub, watcher, watcher->next_revision);
+        watcher_schedule(registry, watcher, watcher->next_revision);
     }
 }
 
-void watch_owner_resume(struct watch_hub *hub, struct watch_owner *owner)
+void watch_owner_resume(struct watch_registry *registry, struct watch_owner *owner)
 {
     owner->paused = false;
-    place_parked(hub, &owner->parked);
+    watch_schedule_parked(registry, &owner->parked);
 }
 
 /* ---- another store ---- */
 
 /* Gives up the rest of the batch. Watchers that should have got it go to `missed`, with their own next event. The walk
    of the batch, if there is one, goes to `walks`. */
-static void give_batch_up(struct watch_hub *hub, struct watcher_list *missed, struct watch_walk_list *walks)
+static void watch_abort_batch(struct watch_registry *registry, struct watcher_list *missed,
+                              struct watch_cursor_list *cursors)
 {
     /* A revision that wasn't gathered completely is missed as a whole. */
-    store_revision had = hub->gathering ? hub->batch_revision - 1 : hub->batch_revision;
-    hub->gathering_pin = PIN_NONE;
-    if (hub->gathering) watch_gather_end(hub);
-    bool is_amid = hub->handed_out < hub->whole.event_count && hub->whole.watcher->state != WATCHER_REMOVED;
-    if (is_amid) park(hub, hub->whole.watcher, first_revision(hub, &hub->whole), missed);
-    hub->handed_out = hub->whole.event_count;
+    store_revision last_complete = registry->gathering ? registry->batch_revision - 1 : registry->batch_revision;
+    registry->gathering_pin = PIN_NONE;
+    if (registry->gathering) watch_gather_end(registry);
+    bool is_mid_delivery = registry->delivered_count < registry->delivery.event_count &&
+                           registry->delivery.watcher->state != WATCHER_REMOVED;
+    if (is_mid_delivery)
+        watcher_park(registry, registry->delivery.watcher, delivery_first_revision(registry, &registry->delivery),
+                     missed);
+    registry->delivered_count = registry->delivery.event_count;
     struct watch_delivery delivery;
-    while (hub->phase != PHASE_CANCEL && batch_next(hub, &delivery)) {
-        park(hub, delivery.watcher, first_revision(hub, &delivery), missed);
+    while (registry->phase != WATCH_PHASE_CANCEL && watch_next_in_batch(registry, &delivery)) {
+        watcher_park(registry, delivery.watcher, delivery_first_revision(registry, &delivery), missed);
     }
-    watch_batch_clear(&hub->batch);
-    release_watchers(hub);
-    if (hub->phase == PHASE_LIVE) hub->live_revision = had;
-    if (hub->phase == PHASE_SLICE) hub->walk->revision = had + 1;
-    if (hub->walk) TAILQ_INSERT_TAIL(walks, hub->walk, in_turns);
-    hub->phase = PHASE_IDLE;
-    hub->walk = NULL;
+    watch_batch_clear(&registry->batch);
+    watch_release_batch_watchers(registry);
+    if (registry->phase == WATCH_PHASE_LIVE) registry->live_revision = last_complete;
+    if (registry->phase == WATCH_PHASE_CATCH_UP) registry->cursor->revision = last_complete + 1;
+    if (registry->cursor) TAILQ_INSERT_TAIL(cursors, registry->cursor, in_queue);
+    registry->phase = WATCH_PHASE_IDLE;
+    registry->cursor = NULL;
 }
 
-void watch_hub_store_replaced(struct watch_hub *hub, struct store *store)
+void watch_registry_store_replaced(struct watch_registry *registry, struct store *store)
 {
     /* Take all walks out of the order of the old store. The live watchers make one walk… */
-    if (hub->watcher_count > 0) PROBE(WATCHERS_OVER_SNAPSHOT);
+    if (registry->watcher_count > 0) PROBE(WATCHERS_OVER_SNAPSHOT);
     struct watcher_list missed = TAILQ_HEAD_INITIALIZER(missed);
-    struct watch_walk_list all = TAILQ_HEAD_INITIALIZER(all);
-    if (hub->phase != PHASE_IDLE) give_batch_up(hub, &missed, &all);
-    struct watch_walk *walk;
-    while ((walk = watch_walk_from(hub, 0)) != NULL) {
-        watch_walk_take_out(hub, walk);
-        TAILQ_INSERT_TAIL(&all, walk, in_turns);
+    struct watch_cursor_list all = TAILQ_HEAD_INITIALIZER(all);
+    if (registry->phase != WATCH_PHASE_IDLE) watch_abort_batch(registry, &missed, &all);
+    struct watch_cursor *cursor;
+    while ((cursor = watch_cursor_from(registry, 0)) != NULL) {
+        watch_cursor_unlink(registry, cursor);
+        TAILQ_INSERT_TAIL(&all, cursor, in_queue);
     }
-    walk = watch_walk_new(hub, hub->live_revision + 1);
+    cursor = watch_cursor_new(registry, registry->live_revision + 1);
     struct watch_target *target;
-    TAILQ_FOREACH (target, &hub->index.targets, in_index) {
+    TAILQ_FOREACH (target, &registry->index.targets, in_index) {
         struct watcher *watcher;
-        TAILQ_FOREACH (watcher, &target->live, in_list) set_state(hub, watcher, walk->state);
-        walk_add_all(walk, &target->live);
+        TAILQ_FOREACH (watcher, &target->live, in_list) watcher_set_state(registry, watcher, cursor->state);
+        cursor_add_watchers(cursor, &target->live);
     }
-    TAILQ_INSERT_TAIL(&all, walk, in_turns);
+    TAILQ_INSERT_TAIL(&all, cursor, in_queue);
 
     /* …and put them into the order of the new store. */
-    hub->store = store;
-    hub->pin = PIN_NONE;
-    hub->live_revision = store_current_revision(store);
-    hub->live_sequence = history_after(&store->history, hub->live_revision);
-    CHECK(hub->live_count == 0);
+    registry->store = store;
+    registry->pin = PIN_NONE;
+    registry->live_revision = store_current_revision(store);
+    registry->live_sequence = history_after(&store->history, registry->live_revision);
+    CHECK(registry->live_count == 0);
     while (!TAILQ_EMPTY(&all)) {
-        walk = TAILQ_FIRST(&all);
-        TAILQ_REMOVE(&all, walk, in_turns);
-        walk->sequence = SEQUENCE_UNKNOWN;
-        walk_enter(hub, walk);
+        cursor = TAILQ_FIRST(&all);
+        TAILQ_REMOVE(&all, cursor, in_queue);
+        cursor->sequence = SEQUENCE_UNKNOWN;
+        cursor_reinsert(registry, cursor);
     }
-    place_parked(hub, &missed);
+    watch_schedule_parked(registry, &missed);
 }
 
 /* ---- queries ---- */
@@ -609,9 +620,9 @@ void watcher_range(const struct watcher *watcher, struct bytes *key, struct byte
     watch_target_range(watcher->target, key, range_end);
 }
 
-store_revision watch_live_revision(const struct watch_hub *hub)
+store_revision watch_live_revision(const struct watch_registry *registry)
 {
-    return hub->live_revision;
+    return registry->live_revision;
 }
 
 bool watch_owner_is_synced(const struct watch_owner *owner)
@@ -624,84 +635,86 @@ bool watcher_is_synced(const struct watcher *watcher)
     return watcher->state == WATCHER_LIVE || watcher->state == WATCHER_FUTURE;
 }
 
-uint32_t watch_watcher_count(const struct watch_hub *hub)
+uint32_t watch_watcher_count(const struct watch_registry *registry)
 {
-    return hub->watcher_count;
+    return registry->watcher_count;
 }
 
-uint32_t watch_behind_count(const struct watch_hub *hub)
+uint32_t watch_behind_count(const struct watch_registry *registry)
 {
-    return hub->behind_count;
+    return registry->behind_count;
 }
 
-bool watch_holds_compacted(const struct watch_hub *hub)
+bool watch_holds_compacted(const struct watch_registry *registry)
 {
-    store_revision compacted = store_compacted_revision(hub->store);
-    return (hub->pin != PIN_NONE && hub->pin_revision < compacted) ||
-           (hub->gathering_pin != PIN_NONE && hub->batch_revision <= compacted);
+    store_revision compacted = store_compacted_revision(registry->store);
+    return (registry->pin != PIN_NONE && registry->pin_revision < compacted) ||
+           (registry->gathering_pin != PIN_NONE && registry->batch_revision <= compacted);
 }
 
-uint64_t watch_memory_bytes(const struct watch_hub *hub)
+uint64_t watch_memory_bytes(const struct watch_registry *registry)
 {
-    return sizeof *hub + hub->index.memory_bytes + hash_table_memory_bytes(&hub->index.keys) +
-           hub->matches.capacity * sizeof hub->matches.targets[0] +
-           hub->walk_count * (sizeof(struct watch_walk) + WATCH_ALLOCATION_OVERHEAD_BYTES) +
-           hub->watcher_count * (sizeof(struct watcher) + WATCH_ALLOCATION_OVERHEAD_BYTES) +
-           watch_batch_memory_bytes(&hub->batch);
+    return sizeof *registry + registry->index.memory_bytes + hash_table_memory_bytes(&registry->index.keys) +
+           registry->matches.capacity * sizeof registry->matches.targets[0] +
+           registry->cursor_count * (sizeof(struct watch_cursor) + WATCH_ALLOCATION_OVERHEAD_BYTES) +
+           registry->watcher_count * (sizeof(struct watcher) + WATCH_ALLOCATION_OVERHEAD_BYTES) +
+           watch_batch_memory_bytes(&registry->batch);
 }
 
 /* ---- verifying ---- */
 
-struct verify_totals {
+struct watch_verify_totals {
     uint32_t behind;
-    uint32_t walks;
-    uint32_t turns;
+    uint32_t cursors;
+    uint32_t catch_up_queue;
 };
 
-static void verify_walk(const struct watch_hub *hub, struct watch_walk *walk, struct verify_totals *totals)
+static void watch_verify_cursor(const struct watch_registry *registry, struct watch_cursor *cursor,
+                                struct watch_verify_totals *totals)
 {
-    CHECK(!TAILQ_EMPTY(&walk->watchers));
-    CHECK(walk->state == WATCHER_BEHIND || walk->state == WATCHER_FUTURE);
-    CHECK((walk->revision <= live_edge(hub)) == (walk->state == WATCHER_BEHIND));
-    CHECK(hub->phase == PHASE_LIVE || walk->revision != hub->live_revision + 1);
-    if (walk->sequence != SEQUENCE_UNKNOWN && walk->revision >= store_compacted_revision(hub->store)) {
-        CHECK(walk->sequence == history_after(&hub->store->history, walk->revision - 1));
+    CHECK(!TAILQ_EMPTY(&cursor->watchers));
+    CHECK(cursor->state == WATCHER_BEHIND || cursor->state == WATCHER_FUTURE);
+    CHECK((cursor->revision <= watch_live_boundary(registry)) == (cursor->state == WATCHER_BEHIND));
+    CHECK(registry->phase == WATCH_PHASE_LIVE || cursor->revision != registry->live_revision + 1);
+    if (cursor->sequence != SEQUENCE_UNKNOWN && cursor->revision >= store_compacted_revision(registry->store)) {
+        CHECK(cursor->sequence == history_after(&registry->store->history, cursor->revision - 1));
     }
     const struct watcher *watcher;
-    TAILQ_FOREACH (watcher, &walk->watchers, in_list) {
-        CHECK(watcher->walk == walk);
+    TAILQ_FOREACH (watcher, &cursor->watchers, in_list) {
+        CHECK(watcher->cursor == cursor);
         if (watcher->state == WATCHER_REMOVED) continue;
-        CHECK(watcher->state == walk->state);
-        totals->behind += walk->state == WATCHER_BEHIND;
+        CHECK(watcher->state == cursor->state);
+        totals->behind += cursor->state == WATCHER_BEHIND;
     }
-    totals->walks++;
-    totals->turns += walk->state == WATCHER_BEHIND;
+    totals->cursors++;
+    totals->catch_up_queue += cursor->state == WATCHER_BEHIND;
 }
 
-void watch_verify(const struct watch_hub *hub)
+void watch_verify(const struct watch_registry *registry)
 {
-    watch_index_verify(&hub->index);
-    struct verify_totals totals = {.walks = 0};
+    watch_index_verify(&registry->index);
+    struct watch_verify_totals totals = {.cursors = 0};
     store_revision before = INT64_MIN;
-    for (struct watch_walk *walk; (walk = watch_walk_from(hub, before + 1)) != NULL; before = walk->revision) {
-        CHECK(walk->revision > before);
-        verify_walk(hub, walk, &totals);
+    for (struct watch_cursor *cursor; (cursor = watch_cursor_from(registry, before + 1)) != NULL;
+         before = cursor->revision) {
+        CHECK(cursor->revision > before);
+        watch_verify_cursor(registry, cursor, &totals);
     }
-    const struct watch_walk *behind;
-    TAILQ_FOREACH (behind, &hub->turns, in_turns) {
-        CHECK(behind->state == WATCHER_BEHIND && watch_walk_from(hub, behind->revision) == behind);
-        CHECK(totals.turns-- > 0);
+    const struct watch_cursor *behind;
+    TAILQ_FOREACH (behind, &registry->catch_up_queue, in_queue) {
+        CHECK(behind->state == WATCHER_BEHIND && watch_cursor_from(registry, behind->revision) == behind);
+        CHECK(totals.catch_up_queue-- > 0);
     }
-    CHECK(totals.turns == 0);
-    CHECK(hub->walk_count == totals.walks + (hub->walk ? 1 : 0));
-    CHECK(hub->behind_count >= totals.behind);
+    CHECK(totals.catch_up_queue == 0);
+    CHECK(registry->cursor_count == totals.cursors + (registry->cursor ? 1 : 0));
+    CHECK(registry->behind_count >= totals.behind);
 
     uint32_t live = 0;
     uint32_t watchers = 0;
     struct watch_target *target;
-    TAILQ_FOREACH (target, &hub->index.targets, in_index) {
-        if (!hub->gathering) CHECK(target->group == 0);
-        if (hub->phase != PHASE_SLICE) CHECK(!target->slice);
+    TAILQ_FOREACH (target, &registry->index.targets, in_index) {
+        if (!registry->gathering) CHECK(target->group == 0);
+        if (registry->phase != WATCH_PHASE_CATCH_UP) CHECK(!target->catch_up_ring);
         watchers += target->watcher_count;
         struct watcher *watcher;
         TAILQ_FOREACH (watcher, &target->live, in_list) {
@@ -709,10 +722,10 @@ void watch_verify(const struct watch_hub *hub)
             live += watcher->state == WATCHER_LIVE;
         }
     }
-    CHECK(live == hub->live_count);
-    for (const struct watcher *removed = hub->removed; removed; removed = removed->next_removed) watchers--;
-    CHECK(watchers == hub->watcher_count);
-    CHECK(hub->live_count == 0 || hub->pin != PIN_NONE);
-    CHECK(hub->live_revision <= store_current_revision(hub->store));
-    if (hub->phase == PHASE_IDLE) CHECK(!hub->removed && hub->batch.event_count == 0);
+    CHECK(live == registry->live_count);
+    for (const struct watcher *removed = registry->removed; removed; removed = removed->next_removed) watchers--;
+    CHECK(watchers == registry->watcher_count);
+    CHECK(registry->live_count == 0 || registry->pin != PIN_NONE);
+    CHECK(registry->live_revision <= store_current_revision(registry->store));
+    if (registry->phase == WATCH_PHASE_IDLE) CHECK(!registry->removed && registry->batch.event_count == 0);
 }

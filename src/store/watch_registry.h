@@ -15,7 +15,7 @@
  *
  * This is a turn:
  *
- *     watch_turn_begin(hub);
+ *     watch_iteration_begin(hub);
  *     struct watch_delivery delivery;
  *     while (watch_next(hub, &delivery)) {
  *         if (delivery.batch != batch) …forget the encodings of the previous batch…
@@ -51,10 +51,10 @@
 
 /* A turn begins new slices until the slices have looked at this number of records, or handed out this number of bytes,
    in total. */
-#define WATCH_TURN_RECORDS_MAX 4096u
-#define WATCH_TURN_BYTES_MAX ((uint64_t)4 << 20)
+#define WATCH_ITERATION_RECORDS_MAX 4096u
+#define WATCH_ITERATION_BYTES_MAX ((uint64_t)4 << 20)
 
-struct watch_hub;
+struct watch_registry;
 
 struct watch_options {
     struct bytes key; /* borrowed; empty means one zero byte */
@@ -68,9 +68,9 @@ struct watch_options {
 
 /* `seed` prevents clients from choosing keys that collide. The seed doesn't affect any result. The store is
    borrowed. */
-struct watch_hub *watch_hub_new(struct store *store, uint64_t seed);
+struct watch_registry *watch_registry_new(struct store *store, uint64_t seed);
 /* All watchers must have been removed before. Don't call this after the store is gone. */
-void watch_hub_free(struct watch_hub *hub);
+void watch_registry_free(struct watch_registry *registry);
 
 void watch_owner_init(struct watch_owner *owner);
 
@@ -80,9 +80,9 @@ void watch_owner_init(struct watch_owner *owner);
  * cancelled at the next turn. Errors: ERR_BAD_REQUEST if no key can be in the range; ERR_OVERLOADED if there are
  * WATCH_WATCHERS_MAX watchers.
  */
-enum error watch_add(struct watch_hub *hub, const struct watch_options *options, struct watcher **out);
+enum error watch_add(struct watch_registry *registry, const struct watch_options *options, struct watcher **out);
 /* Removes a watcher, also during a turn. No later delivery is for this watcher. */
-void watch_remove(struct watch_hub *hub, struct watcher *watcher);
+void watch_remove(struct watch_registry *registry, struct watcher *watcher);
 
 struct watch_owner *watcher_owner(const struct watcher *watcher);
 void *watcher_user(const struct watcher *watcher);
@@ -93,23 +93,23 @@ void watcher_range(const struct watcher *watcher, struct bytes *key, struct byte
 /* Pauses the owner: from now on its watchers are handed nothing, also during a turn. Events that weren't delivered yet
    count as missed. */
 void watch_owner_pause(struct watch_owner *owner);
-void watch_owner_resume(struct watch_hub *hub, struct watch_owner *owner);
+void watch_owner_resume(struct watch_registry *registry, struct watch_owner *owner);
 
 /* Gives the turn its budget for walks that are behind. No transaction may be open. */
-void watch_turn_begin(struct watch_hub *hub);
+void watch_iteration_begin(struct watch_registry *registry);
 /* Returns the next delivery of this turn. Returns false if there are no more, or if a revision with very many changes
    needs another turn. A turn may be interrupted and continued later, even if the store has changed: events stay valid,
    since the hub holds references to their records until the batch ends. No transaction may be open. */
-bool watch_next(struct watch_hub *hub, struct watch_delivery *delivery);
+bool watch_next(struct watch_registry *registry, struct watch_delivery *delivery);
 /* Returns an event of the current batch. */
-const struct watch_event *watch_event(const struct watch_hub *hub, uint32_t number);
+const struct watch_event *watch_event(const struct watch_registry *registry, uint32_t number);
 /* Returns the number of events in the current batch. For tests. */
-uint32_t watch_event_count(const struct watch_hub *hub);
+uint32_t watch_event_count(const struct watch_registry *registry);
 /* Returns true if another turn would have something to do now, even if only for paused owners. */
-bool watch_has_work(const struct watch_hub *hub);
+bool watch_has_work(const struct watch_registry *registry);
 
 /* Returns the revision up to which all live watchers were handed everything. */
-store_revision watch_live_revision(const struct watch_hub *hub);
+store_revision watch_live_revision(const struct watch_registry *registry);
 /* Returns true if all of the owner's watchers were handed everything that they ask for, up to watch_live_revision.
    Cancelled watchers don't count. */
 bool watch_owner_is_synced(const struct watch_owner *owner);
@@ -118,18 +118,18 @@ bool watcher_is_synced(const struct watcher *watcher);
 /* Continues with another store, after a snapshot was installed. The hub doesn't touch the old store, which may be gone
    already. Each watcher continues after the last events that it was handed. If a turn was interrupted, its rest counts
    as missed. */
-void watch_hub_store_replaced(struct watch_hub *hub, struct store *store);
+void watch_registry_store_replaced(struct watch_registry *registry, struct store *store);
 
-uint32_t watch_watcher_count(const struct watch_hub *hub);
+uint32_t watch_watcher_count(const struct watch_registry *registry);
 /* Returns the number of watchers that are behind, or that missed events while paused. etcd calls these 'slow'. */
-uint32_t watch_behind_count(const struct watch_hub *hub);
+uint32_t watch_behind_count(const struct watch_registry *registry);
 /* Returns true if a live watcher keeps compacted data in the store. store_compact_step has more to do once this watcher
    was handed the new events. */
-bool watch_holds_compacted(const struct watch_hub *hub);
+bool watch_holds_compacted(const struct watch_registry *registry);
 /* Returns an estimate of the memory that the hub has allocated. */
-uint64_t watch_memory_bytes(const struct watch_hub *hub);
+uint64_t watch_memory_bytes(const struct watch_registry *registry);
 
 /* Walks through everything and CHECKs the invariants. For tests. O(n). */
-void watch_verify(const struct watch_hub *hub);
+void watch_verify(const struct watch_registry *registry);
 
 #endif

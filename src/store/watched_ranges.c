@@ -7,30 +7,30 @@
 
 /* ---- targets ---- */
 
-static struct watch_range_target *range_of(struct treap_link *link)
+static struct watch_range_target *range_target_of(struct treap_link *link)
 {
     return CONTAINER_OF(link, struct watch_range_target, link);
 }
 
-static const uint8_t *data_of(const struct watch_target *target)
+static const uint8_t *target_data(const struct watch_target *target)
 {
     return (const uint8_t *)target + (target->is_range ? sizeof(struct watch_range_target) : sizeof *target);
 }
 
-static struct bytes key_of(const struct watch_target *target)
+static struct bytes target_key(const struct watch_target *target)
 {
-    return bytes_of(data_of(target), target->key_bytes);
+    return bytes_of(target_data(target), target->key_bytes);
 }
 
-static struct bytes end_of(const struct watch_target *target)
+static struct bytes target_end(const struct watch_target *target)
 {
-    return bytes_of(data_of(target) + target->key_bytes, target->end_bytes);
+    return bytes_of(target_data(target) + target->key_bytes, target->end_bytes);
 }
 
 void watch_target_range(const struct watch_target *target, struct bytes *key, struct bytes *range_end)
 {
-    *key = key_of(target);
-    *range_end = target->is_to_last ? bytes_of("", 1) : end_of(target);
+    *key = target_key(target);
+    *range_end = target->is_unbounded ? bytes_of("", 1) : target_end(target);
 }
 
 static uint64_t target_bytes(const struct watch_target *target)
@@ -41,38 +41,38 @@ static uint64_t target_bytes(const struct watch_target *target)
 
 /* ---- ranges ---- */
 
-static int compare_ends(const struct watch_target *a, const struct watch_target *b)
+static int target_compare_ends(const struct watch_target *a, const struct watch_target *b)
 {
-    if (a->is_to_last || b->is_to_last) return (int)a->is_to_last - (int)b->is_to_last;
-    return bytes_compare(end_of(a), end_of(b));
+    if (a->is_unbounded || b->is_unbounded) return (int)a->is_unbounded - (int)b->is_unbounded;
+    return bytes_compare(target_end(a), target_end(b));
 }
 
-static int compare_links(const struct treap_link *link_a, const struct treap_link *link_b)
+static int target_compare_links(const struct treap_link *link_a, const struct treap_link *link_b)
 {
-    const struct watch_target *a = &range_of((struct treap_link *)link_a)->target;
-    const struct watch_target *b = &range_of((struct treap_link *)link_b)->target;
-    int compared = bytes_compare(key_of(a), key_of(b));
-    if (compared == 0) compared = compare_ends(a, b);
+    const struct watch_target *a = &range_target_of((struct treap_link *)link_a)->target;
+    const struct watch_target *b = &range_target_of((struct treap_link *)link_b)->target;
+    int compared = bytes_compare(target_key(a), target_key(b));
+    if (compared == 0) compared = target_compare_ends(a, b);
     return compared != 0 ? compared : (int)a->classes - (int)b->classes;
 }
 
-static void update_greatest(struct treap_link *link)
+static void target_update_greatest(struct treap_link *link)
 {
-    struct watch_range_target *range = range_of(link);
+    struct watch_range_target *range = range_target_of(link);
     range->greatest = &range->target;
     const struct treap_link *below[] = {link->left, link->right};
     for (size_t i = 0; i < 2; i++) {
         if (!below[i]) continue;
-        const struct watch_target *greatest = range_of((struct treap_link *)below[i])->greatest;
-        if (compare_ends(greatest, range->greatest) > 0) range->greatest = greatest;
+        const struct watch_target *greatest = range_target_of((struct treap_link *)below[i])->greatest;
+        if (target_compare_ends(greatest, range->greatest) > 0) range->greatest = greatest;
     }
 }
 
-static const struct treap_order range_order = {.compare = compare_links, .update = update_greatest};
+static const struct treap_order range_order = {.compare = target_compare_links, .update = target_update_greatest};
 
-static bool ends_after(const struct watch_target *target, struct bytes key)
+static bool target_ends_after(const struct watch_target *target, struct bytes key)
 {
-    return target->is_to_last || bytes_compare(key, end_of(target)) < 0;
+    return target->is_unbounded || bytes_compare(key, target_end(target)) < 0;
 }
 
 void watch_matches_append(struct watch_matches *matches, struct watch_target *target)
@@ -81,39 +81,40 @@ void watch_matches_append(struct watch_matches *matches, struct watch_target *ta
     matches->targets[matches->count++] = target;
 }
 
-static void match_ranges(struct treap_link *link, struct bytes key, unsigned unwanted, struct watch_matches *matches)
+static void target_match_ranges(struct treap_link *link, struct bytes key, unsigned unwanted,
+                                struct watch_matches *matches)
 {
     while (link) {
-        struct watch_range_target *range = range_of(link);
-        if (!ends_after(range->greatest, key)) return;
-        match_ranges(link->left, key, unwanted, matches);
-        if (bytes_compare(key, key_of(&range->target)) < 0) return;
-        if (ends_after(&range->target, key) && !(range->target.classes & unwanted))
+        struct watch_range_target *range = range_target_of(link);
+        if (!target_ends_after(range->greatest, key)) return;
+        target_match_ranges(link->left, key, unwanted, matches);
+        if (bytes_compare(key, target_key(&range->target)) < 0) return;
+        if (target_ends_after(&range->target, key) && !(range->target.classes & unwanted))
             watch_matches_append(matches, &range->target);
         link = link->right;
     }
 }
 
-static int compare_with(const struct watch_target *target, struct bytes key, struct bytes end, bool is_to_last,
-                        unsigned classes)
+static int target_compare_range(const struct watch_target *target, struct bytes key, struct bytes end,
+                                bool is_unbounded, unsigned classes)
 {
-    int compared = bytes_compare(key, key_of(target));
+    int compared = bytes_compare(key, target_key(target));
     if (compared != 0) return compared;
-    if (is_to_last || target->is_to_last) {
-        compared = (int)is_to_last - (int)target->is_to_last;
+    if (is_unbounded || target->is_unbounded) {
+        compared = (int)is_unbounded - (int)target->is_unbounded;
     } else {
-        compared = bytes_compare(end, end_of(target));
+        compared = bytes_compare(end, target_end(target));
     }
     return compared != 0 ? compared : (int)classes - (int)target->classes;
 }
 
-static struct watch_target *find_range(const struct watch_index *index, struct bytes key, struct bytes end,
-                                       bool is_to_last, unsigned classes)
+static struct watch_target *target_find_range(const struct watch_index *index, struct bytes key, struct bytes end,
+                                              bool is_unbounded, unsigned classes)
 {
     struct treap_link *link = index->ranges;
     while (link) {
-        struct watch_target *target = &range_of(link)->target;
-        int compared = compare_with(target, key, end, is_to_last, classes);
+        struct watch_target *target = &range_target_of(link)->target;
+        int compared = target_compare_range(target, key, end, is_unbounded, classes);
         if (compared == 0) return target;
         link = compared < 0 ? link->left : link->right;
     }
@@ -122,23 +123,23 @@ static struct watch_target *find_range(const struct watch_index *index, struct b
 
 /* ---- keys ---- */
 
-static uint64_t hash_of(const struct hash_link *link, uint64_t seed)
+static uint64_t target_hash(const struct hash_link *link, uint64_t seed)
 {
-    return bytes_hash(key_of(CONTAINER_OF(link, struct watch_target, in_keys)), seed);
+    return bytes_hash(target_key(CONTAINER_OF(link, struct watch_target, in_keys)), seed);
 }
 
-static struct watch_target *find_key(const struct watch_index *index, struct bytes key, unsigned classes)
+static struct watch_target *target_find_key(const struct watch_index *index, struct bytes key, unsigned classes)
 {
     for (struct hash_link *link = hash_table_chain(&index->keys, bytes_hash(key, index->seed)); link;
          link = link->next) {
         struct watch_target *target = CONTAINER_OF(link, struct watch_target, in_keys);
-        if (target->classes == classes && bytes_equal(key_of(target), key)) return target;
+        if (target->classes == classes && bytes_equal(target_key(target), key)) return target;
     }
     return NULL;
 }
 
-static void match_keys(const struct watch_index *index, struct bytes key, unsigned unwanted,
-                       struct watch_matches *matches)
+static void target_match_keys(const struct watch_index *index, struct bytes key, unsigned unwanted,
+                              struct watch_matches *matches)
 {
     if (index->keys.count == 0) return;
     /* Sort the targets by class, since their order in the chain depends on when they were created. */
@@ -147,7 +148,7 @@ static void match_keys(const struct watch_index *index, struct bytes key, unsign
     for (struct hash_link *link = hash_table_chain(&index->keys, bytes_hash(key, index->seed)); link;
          link = link->next) {
         struct watch_target *target = CONTAINER_OF(link, struct watch_target, in_keys);
-        if ((target->classes & unwanted) || !bytes_equal(key_of(target), key)) continue;
+        if ((target->classes & unwanted) || !bytes_equal(target_key(target), key)) continue;
         found[target->classes] = target;
         any = true;
     }
@@ -175,17 +176,17 @@ bool watch_range_is_empty(struct bytes key, struct bytes range_end)
     return range_end.size > 0 && !range_is_endless(range_end) && bytes_compare(key, range_end) >= 0;
 }
 
-struct watch_target *watch_index_take(struct watch_index *index, struct bytes key, struct bytes range_end,
-                                      unsigned classes)
+struct watch_target *watch_index_acquire(struct watch_index *index, struct bytes key, struct bytes range_end,
+                                         unsigned classes)
 {
     CHECK(classes < WATCH_CLASS_COUNT && !watch_range_is_empty(key, range_end));
     if (key.size == 0) key = bytes_of("", 1);
     CHECK(key.size <= UINT32_MAX && range_end.size <= UINT32_MAX);
     bool is_range = range_end.size > 0;
-    bool is_to_last = range_is_endless(range_end);
-    if (is_to_last) range_end = bytes_of(NULL, 0);
-    struct watch_target *target =
-        is_range ? find_range(index, key, range_end, is_to_last, classes) : find_key(index, key, classes);
+    bool is_unbounded = range_is_endless(range_end);
+    if (is_unbounded) range_end = bytes_of(NULL, 0);
+    struct watch_target *target = is_range ? target_find_range(index, key, range_end, is_unbounded, classes)
+                                           : target_find_key(index, key, classes);
     if (!target) {
         size_t fixed_bytes = is_range ? sizeof(struct watch_range_target) : sizeof *target;
         target = mem_alloc(fixed_bytes + key.size + range_end.size);
@@ -194,7 +195,7 @@ struct watch_target *watch_index_take(struct watch_index *index, struct bytes ke
             .end_bytes = (uint32_t)range_end.size,
             .classes = (uint8_t)classes,
             .is_range = is_range,
-            .is_to_last = is_to_last,
+            .is_unbounded = is_unbounded,
         };
         TAILQ_INIT(&target->live);
         TAILQ_INSERT_TAIL(&index->targets, target, in_index);
@@ -207,23 +208,23 @@ struct watch_target *watch_index_take(struct watch_index *index, struct bytes ke
             link->priority = (uint32_t)random_mix(index->seed + ++index->drawn);
             treap_insert(&index->ranges, link, &range_order);
         } else {
-            hash_table_insert(&index->keys, &target->in_keys, hash_of, index->seed);
+            hash_table_insert(&index->keys, &target->in_keys, target_hash, index->seed);
         }
     }
     target->watcher_count++;
     return target;
 }
 
-void watch_index_drop(struct watch_index *index, struct watch_target *target)
+void watch_index_release(struct watch_index *index, struct watch_target *target)
 {
     CHECK(target->watcher_count > 0);
     if (--target->watcher_count > 0) return;
-    CHECK(TAILQ_EMPTY(&target->live) && !target->slice && target->group == 0);
+    CHECK(TAILQ_EMPTY(&target->live) && !target->catch_up_ring && target->group == 0);
     TAILQ_REMOVE(&index->targets, target, in_index);
     if (target->is_range) {
         treap_remove(&index->ranges, &CONTAINER_OF(target, struct watch_range_target, target)->link, &range_order);
     } else {
-        hash_table_remove(&index->keys, &target->in_keys, hash_of(&target->in_keys, index->seed));
+        hash_table_remove(&index->keys, &target->in_keys, target_hash(&target->in_keys, index->seed));
         hash_table_shrink(&index->keys);
     }
     index->memory_bytes -= target_bytes(target);
@@ -233,39 +234,40 @@ void watch_index_drop(struct watch_index *index, struct watch_target *target)
 bool watch_target_matches(const struct watch_target *target, struct bytes key, unsigned unwanted)
 {
     if (target->classes & unwanted) return false;
-    if (!target->is_range) return bytes_equal(key, key_of(target));
-    return bytes_compare(key, key_of(target)) >= 0 && ends_after(target, key);
+    if (!target->is_range) return bytes_equal(key, target_key(target));
+    return bytes_compare(key, target_key(target)) >= 0 && target_ends_after(target, key);
 }
 
 void watch_index_match(const struct watch_index *index, struct bytes key, unsigned unwanted,
                        struct watch_matches *matches)
 {
-    match_keys(index, key, unwanted, matches);
-    match_ranges(index->ranges, key, unwanted, matches);
+    target_match_keys(index, key, unwanted, matches);
+    target_match_ranges(index->ranges, key, unwanted, matches);
 }
 
 /* ---- verifying ---- */
 
 /* Returns the number of links. */
-static size_t verify_ranges(struct treap_link *link)
+static size_t target_verify_ranges(struct treap_link *link)
 {
     if (!link) return 0;
-    struct watch_range_target *range = range_of(link);
+    struct watch_range_target *range = range_target_of(link);
     struct treap_link *below[] = {link->left, link->right};
     const struct watch_target *greatest = &range->target;
     for (size_t i = 0; i < 2; i++) {
         if (!below[i]) continue;
         CHECK(below[i]->priority <= link->priority);
-        CHECK(i == 0 ? compare_links(below[i], link) < 0 : compare_links(below[i], link) > 0);
-        if (compare_ends(range_of(below[i])->greatest, greatest) > 0) greatest = range_of(below[i])->greatest;
+        CHECK(i == 0 ? target_compare_links(below[i], link) < 0 : target_compare_links(below[i], link) > 0);
+        if (target_compare_ends(range_target_of(below[i])->greatest, greatest) > 0)
+            greatest = range_target_of(below[i])->greatest;
     }
-    CHECK(compare_ends(range->greatest, greatest) == 0);
-    return 1 + verify_ranges(link->left) + verify_ranges(link->right);
+    CHECK(target_compare_ends(range->greatest, greatest) == 0);
+    return 1 + target_verify_ranges(link->left) + target_verify_ranges(link->right);
 }
 
 void watch_index_verify(const struct watch_index *index)
 {
-    size_t ranges = verify_ranges(index->ranges);
+    size_t ranges = target_verify_ranges(index->ranges);
     size_t keys = 0;
     uint64_t memory_bytes = 0;
     const struct watch_target *target;
@@ -273,10 +275,11 @@ void watch_index_verify(const struct watch_index *index)
         CHECK(target->watcher_count > 0);
         memory_bytes += target_bytes(target);
         if (target->is_range) {
-            CHECK(find_range(index, key_of(target), end_of(target), target->is_to_last, target->classes) == target);
+            CHECK(target_find_range(index, target_key(target), target_end(target), target->is_unbounded,
+                                    target->classes) == target);
             CHECK(ranges-- > 0);
         } else {
-            CHECK(find_key(index, key_of(target), target->classes) == target);
+            CHECK(target_find_key(index, target_key(target), target->classes) == target);
             keys++;
         }
     }

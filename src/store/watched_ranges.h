@@ -34,7 +34,7 @@ struct watch_target {
     TAILQ_ENTRY(watch_target) in_index; /* in the list of all targets, in order of creation */
     struct hash_link in_keys;           /* unused for ranges */
     /* During the slice of a walk: the last one in the ring of this target's watchers. */
-    struct watcher *slice;
+    struct watcher *catch_up_ring;
     uint32_t watcher_count; /* in any state */
     /* While a batch is gathered: the number of the target's group in the batch, plus 1. Otherwise 0. */
     uint32_t group;
@@ -42,7 +42,7 @@ struct watch_target {
     uint32_t end_bytes;
     uint8_t classes;
     bool is_range;
-    bool is_to_last; /* a range without an end */
+    bool is_unbounded; /* a range without an end */
     /* The key and the end follow, after the struct for ranges if this is one. */
 };
 
@@ -76,10 +76,10 @@ void watch_index_free(struct watch_index *index);
 
 /* Returns the target of this key or range, with one more watcher. Creates the target if needed. Both arguments are as
    in watch_options. The range must not be empty. */
-struct watch_target *watch_index_take(struct watch_index *index, struct bytes key, struct bytes range_end,
-                                      unsigned classes);
+struct watch_target *watch_index_acquire(struct watch_index *index, struct bytes key, struct bytes range_end,
+                                         unsigned classes);
 /* Removes one watcher from the target. Frees the target with its last watcher. */
-void watch_index_drop(struct watch_index *index, struct watch_target *target);
+void watch_index_release(struct watch_index *index, struct watch_target *target);
 /* Returns key and range_end as they were given. Both are valid as long as the target. */
 void watch_target_range(const struct watch_target *target, struct bytes *key, struct bytes *range_end);
 /* Returns true if no key can be in the range. */

@@ -99,7 +99,7 @@ static Mvccpb__KeyValue *draw_kv(struct source *source, store_revision revision,
     struct store_record_numbers numbers = {kv->create_revision, revision, kv->version, (uint64_t)kv->lease, 0};
     CHECK(source->record_count < RECORDS_MAX);
     *ours = source->records[source->record_count++] =
-        store_record_make(proto_bytes(kv->key), proto_bytes(kv->value), &numbers);
+        store_record_alloc(proto_bytes(kv->key), proto_bytes(kv->value), &numbers);
     return kv;
 }
 

@@ -56,7 +56,7 @@ static bool takes_too_much(struct etcd_call *call, const struct txn *txn)
    wait. */
 static bool takes_long(const struct api *api, const struct txn *txn)
 {
-    return txn_looks(kv_store(api->kv), txn) > ETCD_AT_ONCE_KEYS_MAX;
+    return txn_visits(kv_store(api->kv), txn) > ETCD_AT_ONCE_KEYS_MAX;
 }
 
 /* ---- range ---- */

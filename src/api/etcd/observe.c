@@ -18,9 +18,9 @@ struct observation {
     struct buffer prefix;
 };
 
-static struct watch_hub *hub_of(const struct observation *observation)
+static struct watch_registry *hub_of(const struct observation *observation)
 {
-    return kv_watch_hub(observation->stream.api->kv);
+    return kv_watch_registry(observation->stream.api->kv);
 }
 
 static void watch(struct observation *observation, struct bytes key, struct bytes range_end, unsigned classes)
@@ -82,7 +82,7 @@ static void look(struct observation *observation)
     buffer_free(&end);
 }
 
-static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_hub *hub,
+static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
                              const struct watch_delivery *delivery)
 {
     struct observation *observation = CONTAINER_OF(owner, struct observation, owner);
@@ -98,7 +98,7 @@ static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_
         return;
     }
     for (uint32_t i = 0; i < delivery->event_count; i++) {
-        const struct store_record *record = watch_event(hub, delivery->events[i])->record;
+        const struct store_record *record = watch_event(registry, delivery->events[i])->record;
         if (store_record_is_tombstone(record)) {
             observation->told = 0;
             look(observation); /* this reads the later changes, too */

@@ -122,7 +122,7 @@ static bool has_place(struct place *place)
 
 static void stop_watching(struct place *place, struct watcher **watcher)
 {
-    if (*watcher != NULL) watch_remove(kv_watch_hub(place->stream.api->kv), *watcher);
+    if (*watcher != NULL) watch_remove(kv_watch_registry(place->stream.api->kv), *watcher);
     *watcher = NULL;
 }
 
@@ -131,7 +131,7 @@ static bool watch_for_end(struct place *place, struct bytes key, struct watcher 
 {
     stop_watching(place, watcher);
     struct watch_options options = {.key = key, .classes = WATCH_NO_PUT, .owner = &place->owner.registry};
-    enum error error = watch_add(kv_watch_hub(place->stream.api->kv), &options, watcher);
+    enum error error = watch_add(kv_watch_registry(place->stream.api->kv), &options, watcher);
     if (error != ERR_OK) fail(place, error);
     return error == ERR_OK;
 }
@@ -157,10 +157,10 @@ static void look(struct place *place)
 }
 
 /* One of the two watched keys is gone, or its history was compacted. */
-static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_hub *hub,
+static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
                            const struct watch_delivery *delivery)
 {
-    (void)hub;
+    (void)registry;
     (void)delivery;
     struct place *place = CONTAINER_OF(owner, struct place, owner);
     if (!place->stream.finished && place->step == WAIT) look(place);

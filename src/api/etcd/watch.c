@@ -51,9 +51,9 @@ struct watch_stream {
     struct buffer late; /* a message that waits for one, because it was refused; empty if there is none */
 };
 
-static struct watch_hub *hub_of(const struct watch_stream *stream)
+static struct watch_registry *hub_of(const struct watch_stream *stream)
 {
-    return kv_watch_hub(stream->stream.api->kv);
+    return kv_watch_registry(stream->stream.api->kv);
 }
 
 /* ---- a stream's watchers, by id ---- */
@@ -249,8 +249,8 @@ static void check_watches_again(struct watch_stream *stream)
 
 uint64_t etcd_watch_memory_bytes(const struct api *api)
 {
-    const struct watch_hub *hub = kv_watch_hub(api->kv);
-    return watch_memory_bytes(hub) + watch_watcher_count(hub) * sizeof(struct watch);
+    const struct watch_registry *registry = kv_watch_registry(api->kv);
+    return watch_memory_bytes(registry) + watch_watcher_count(registry) * sizeof(struct watch);
 }
 
 static uint32_t share_bytes(size_t key_bytes)
@@ -482,7 +482,7 @@ static uint64_t events_bytes_max(const struct api_host *host)
 }
 
 /* Adds the delivery's events to the message, unless they are there already. Returns true if the message is complete. */
-static bool encode(const struct api *api, const struct watch_hub *hub, const struct watch_delivery *delivery,
+static bool encode(const struct api *api, const struct watch_registry *registry, const struct watch_delivery *delivery,
                    struct etcd_watch_message *message)
 {
     if (delivery->batch != message->batch || delivery->group != message->group) {
@@ -496,7 +496,7 @@ static bool encode(const struct api *api, const struct watch_hub *hub, const str
     if (message->event_count > delivery->events_before) return delivery->is_last;
     CHECK(message->event_count == delivery->events_before);
     for (uint32_t i = 0; i < delivery->event_count && !message->is_too_large; i++) {
-        const struct watch_event *event = watch_event(hub, delivery->events[i]);
+        const struct watch_event *event = watch_event(registry, delivery->events[i]);
         bool wants_previous = watcher_classes(delivery->watcher) & WATCH_PREVIOUS;
         etcd_append_event(&message->events, event->record, wants_previous ? event->previous : NULL);
         message->is_too_large = message->events.size > events_bytes_max(api->host);
@@ -507,7 +507,7 @@ static bool encode(const struct api *api, const struct watch_hub *hub, const str
     if (!delivery->is_last) return false;
     /* As in etcd, a live watcher gets the revision of its last event, and a watcher that is catching up gets the
        current revision. */
-    const struct watch_event *last = watch_event(hub, delivery->events[delivery->event_count - 1]);
+    const struct watch_event *last = watch_event(registry, delivery->events[delivery->event_count - 1]);
     bool is_live = watcher_is_synced(delivery->watcher);
     struct etcd_header header = is_live ? etcd_header_at(api, last->record->mod_revision) : etcd_header_now(api);
     etcd_append_header(&message->header, &header);
@@ -551,11 +551,11 @@ static void end_compacted(struct watch_stream *stream, struct watch *watch, stor
 }
 
 /* Returns the number of bytes that were sent. */
-static size_t deliver(struct api *api, const struct watch_hub *hub, const struct watch_delivery *delivery)
+static size_t deliver(struct api *api, const struct watch_registry *registry, const struct watch_delivery *delivery)
 {
     struct etcd_watch_owner *owner = CONTAINER_OF(watcher_owner(delivery->watcher), struct etcd_watch_owner, registry);
     if (owner->deliver != NULL) {
-        owner->deliver(owner, hub, delivery);
+        owner->deliver(owner, registry, delivery);
         return 0;
     }
     struct watch *watch = watcher_user(delivery->watcher);
@@ -567,7 +567,7 @@ static size_t deliver(struct api *api, const struct watch_hub *hub, const struct
         watch_owner_pause(&owner->registry); /* until the stream is closed */
     } else if (delivery->compact_revision != 0) {
         end_compacted(stream, watch, delivery->compact_revision, NULL);
-    } else if (encode(api, hub, delivery, api->watch_message)) {
+    } else if (encode(api, registry, delivery, api->watch_message)) {
         if (api->watch_message->is_too_large) {
             end_compacted(stream, watch, api->watch_message->revision + 1,
                           "coracle: the changes of one revision take more than a quarter of --connection-memory-bytes");
@@ -591,15 +591,15 @@ void etcd_watch_pump_free(struct api *api)
 
 bool etcd_watch_pump(struct api *api)
 {
-    struct watch_hub *hub = kv_watch_hub(api->kv);
+    struct watch_registry *registry = kv_watch_registry(api->kv);
     struct watch_delivery delivery;
     bool more = false;
     size_t sent_bytes = 0;
     uint64_t begun = work_done();
-    while (!more && watch_next(hub, &delivery)) {
+    while (!more && watch_next(registry, &delivery)) {
         if (api->watch_message == NULL) api->watch_message = mem_alloc_zero(sizeof *api->watch_message);
         work_add(DELIVERY_WORK);
-        sent_bytes += deliver(api, hub, &delivery);
+        sent_bytes += deliver(api, registry, &delivery);
         more = sent_bytes >= ETCD_WATCH_PUMP_BYTES_MAX || work_done() - begun >= WORK_STEP_MAX;
     }
     if (!more) etcd_watch_pump_free(api);

@@ -5,7 +5,7 @@
  * Requests are answered at once (etcd/watch.c, a method of etcd/stream.h). Events are sent at the end of the host's
  * turn, by the pump:
  *
- *     changes of the turn ──▶ kv_watch_hub ──▶ etcd_watch_pump ──▶ etcd_stream_begin, _sent ──▶ client
+ *     changes of the turn ──▶ kv_watch_registry ──▶ etcd_watch_pump ──▶ etcd_stream_begin, _sent ──▶ client
  *
  * Events for several watchers of the same key or range are encoded once; only the watch id differs. If more than
  * ETCD_STREAM_WAITING_BYTES_MAX wait for a client, its stream gets no events until the client has read. Nothing is
@@ -28,11 +28,12 @@ struct etcd_watch_owner {
     struct watch_owner registry;
     /* NULL for a Watch stream. Else the pump calls this function for each delivery (store/watch_registry.h). The
        function may add and remove watchers. */
-    void (*deliver)(struct etcd_watch_owner *owner, const struct watch_hub *hub, const struct watch_delivery *delivery);
+    void (*deliver)(struct etcd_watch_owner *owner, const struct watch_registry *registry,
+                    const struct watch_delivery *delivery);
 };
 
 /*
- * Sends new events, and some of the events that slow watchers have missed, as far as watch_turn_begin allows. Call this
+ * Sends new events, and some of the events that slow watchers have missed, as far as watch_iteration_begin allows. Call this
  * after the replog was stepped, and before clients are flushed. Returns true if there is more to send after
  * ETCD_WATCH_PUMP_BYTES_MAX or WORK_STEP_MAX. Then flush, and call this again, now or in the next turn.
  */

@@ -14,7 +14,7 @@
 #include "api/rest/rest.h"
 #include "base/work.h"
 #include "codec/json.h"
-#include "store/folder_usage.h"
+#include "store/prefix_usage.h"
 #include "store/store_request.h"
 
 #define LIMIT_DEFAULT 1000
@@ -79,7 +79,7 @@ struct page {
 
 static struct bytes folder_of(const struct list *list, struct bytes key)
 {
-    return folder_of_key(key, list->prefix.size, buffer_bytes(&list->separator));
+    return usage_child_prefix(key, list->prefix.size, buffer_bytes(&list->separator));
 }
 
 /* Writes the first possible key after `last` to `first`. If `last` is in a folder, all keys of the folder are skipped.

@@ -25,7 +25,7 @@ static struct fake_carrier first, second;
 /* Does the host's work of one turn. */
 static void pump(void)
 {
-    watch_turn_begin(kv_watch_hub(fixture.kv));
+    watch_iteration_begin(kv_watch_registry(fixture.kv));
     etcd_watch_pump(&fixture.api);
 }
 
@@ -45,7 +45,7 @@ static int close_calls(void **state)
     fake_carrier_close(&first);
     fake_carrier_close(&second);
     assert_int_equal(fixture.host.watch_streams, 0);
-    assert_int_equal(watch_watcher_count(kv_watch_hub(fixture.kv)), 0);
+    assert_int_equal(watch_watcher_count(kv_watch_registry(fixture.kv)), 0);
     fixture_close(&fixture);
     return 0;
 }
@@ -161,8 +161,8 @@ static void test_slow_client(void **state)
     /* One answer exceeds the limit, and no further one is made. */
     assert_in_range(first.message_count, ETCD_STREAM_WAITING_BYTES_MAX / sizeof value, 7);
     assert_true(first.held);
-    assert_int_equal(watch_behind_count(kv_watch_hub(fixture.kv)), 1);
-    assert_false(watch_has_work(kv_watch_hub(fixture.kv))); /* it needs no turns until its client has read */
+    assert_int_equal(watch_behind_count(kv_watch_registry(fixture.kv)), 1);
+    assert_false(watch_has_work(kv_watch_registry(fixture.kv))); /* it needs no turns until its client has read */
 
     assert_string_equal(next(&first), "created 0");
     char expected = 'a';
@@ -176,7 +176,7 @@ static void test_slow_client(void **state)
         assert_false(first.held);
         pump();
     }
-    assert_int_equal(watch_behind_count(kv_watch_hub(fixture.kv)), 0);
+    assert_int_equal(watch_behind_count(kv_watch_registry(fixture.kv)), 0);
 }
 
 static void test_fragments(void **state)
@@ -319,7 +319,7 @@ static void test_compacted(void **state)
 static void test_ended_amid_a_turn(void **state)
 {
     (void)state;
-    struct watch_hub *hub = kv_watch_hub(fixture.kv);
+    struct watch_registry *registry = kv_watch_registry(fixture.kv);
     static struct fake_carrier third;
     fake_carrier_open(&third, &fixture.api, WATCH);
     for (int i = 0; i < 3; i++) {
@@ -331,8 +331,8 @@ static void test_ended_amid_a_turn(void **state)
     etcd_stream_finish(second.stream, GRPC_DEADLINE_EXCEEDED, "");
     put("a", "1");
     struct watch_delivery delivery;
-    watch_turn_begin(hub);
-    assert_true(watch_next(hub, &delivery));
+    watch_iteration_begin(registry);
+    assert_true(watch_next(registry, &delivery));
     fake_carrier_close(&third);
     pump();
     assert_string_equal(next(&first), "0: a=1");
@@ -340,7 +340,7 @@ static void test_ended_amid_a_turn(void **state)
     assert_string_equal(next(&first), "2: a=1");
     assert_string_equal(next(&first), "nothing");
     assert_int_equal(second.message_count, 3);
-    watch_verify(hub);
+    watch_verify(registry);
 }
 
 /* The deletion of all keys is reported in one message, like in etcd, although it takes several turns to build. */
@@ -366,7 +366,7 @@ static void test_many_events(void **state)
     unsigned pumps = 0;
     for (int i = 0; i < 2; i++) {
         while (second.first_message == second.message_count) {
-            watch_turn_begin(kv_watch_hub(fixture.kv));
+            watch_iteration_begin(kv_watch_registry(fixture.kv));
             uint64_t begun = work_done();
             etcd_watch_pump(&fixture.api);
             assert_true(work_done() - begun < 3 * WORK_STEP_MAX);
@@ -480,7 +480,7 @@ static void test_authentication_is_switched_on(void **state)
 static void test_too_many(void **state)
 {
     (void)state;
-    fixture.host.watch_memory_max = watch_memory_bytes(kv_watch_hub(fixture.kv)) + 30000;
+    fixture.host.watch_memory_max = watch_memory_bytes(kv_watch_registry(fixture.kv)) + 30000;
     unsigned made = 0;
     while (strncmp((create(&first, (struct wish){.key = "a"}), next(&first)), "created -1", 10) != 0) made++;
     assert_in_range(made, 100, 600);

@@ -69,7 +69,7 @@ static const struct api_carrier carrier = {.begin = on_begin,
 /* Does the host's work of one turn. */
 static void pump(void)
 {
-    watch_turn_begin(kv_watch_hub(fixture.kv));
+    watch_iteration_begin(kv_watch_registry(fixture.kv));
     etcd_watch_pump(&fixture.api);
 }
 

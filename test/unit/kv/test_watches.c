@@ -19,7 +19,7 @@ static void watch(struct harness *harness, member_id id)
     const struct kv *kv = harness->members[id].kv;
     struct watch_options options = {.range_end = bytes_of("\0", 1), .owner = &owner};
     watch_owner_init(&owner);
-    assert_int_equal(watch_add(kv_watch_hub(kv), &options, &watcher), ERR_OK);
+    assert_int_equal(watch_add(kv_watch_registry(kv), &options, &watcher), ERR_OK);
     told = store_current_revision(kv_store(kv));
     compacted = 0;
 }
@@ -27,23 +27,23 @@ static void watch(struct harness *harness, member_id id)
 /* Takes the waiting events. Each revision is one put, so every revision must have an event. */
 static void pump(struct harness *harness, member_id id)
 {
-    struct watch_hub *hub = kv_watch_hub(harness->members[id].kv);
+    struct watch_registry *registry = kv_watch_registry(harness->members[id].kv);
     struct watch_delivery delivery;
     do {
-        watch_turn_begin(hub);
-        while (watch_next(hub, &delivery)) {
+        watch_iteration_begin(registry);
+        while (watch_next(registry, &delivery)) {
             if (delivery.compact_revision > 0) compacted = delivery.compact_revision;
             for (uint32_t i = 0; i < delivery.event_count; i++) {
-                assert_int_equal(watch_event(hub, delivery.events[i])->record->mod_revision, ++told);
+                assert_int_equal(watch_event(registry, delivery.events[i])->record->mod_revision, ++told);
             }
         }
-    } while (watch_has_work(hub));
-    watch_verify(hub);
+    } while (watch_has_work(registry));
+    watch_verify(registry);
 }
 
 static void end(struct harness *harness, member_id id)
 {
-    watch_remove(kv_watch_hub(harness->members[id].kv), watcher);
+    watch_remove(kv_watch_registry(harness->members[id].kv), watcher);
     harness_run(harness, 3 * HARNESS_HEARTBEAT);
     harness_check_end(harness);
     assert_string_equal(harness->violation, "");

@@ -286,10 +286,11 @@ bool rig_one_turn(struct clients_rig *rig)
     answer_requests(rig);
     bool pumps = rig->fixture.api.kv != NULL && etcd_watch_pump(&rig->fixture.api);
     clients_flush(rig->clients);
-    watch_turn_begin(kv_watch_hub(rig->fixture.kv));
+    watch_iteration_begin(kv_watch_registry(rig->fixture.kv));
     bool more = clients_turn_end(rig->clients);
     if (rig_memory() > peak_bytes) peak_bytes = rig_memory();
-    return more || pumps || had_requests || rig->request_count > 0 || watch_has_work(kv_watch_hub(rig->fixture.kv));
+    return more || pumps || had_requests || rig->request_count > 0 ||
+           watch_has_work(kv_watch_registry(rig->fixture.kv));
 }
 
 void rig_settle(struct clients_rig *rig)

@@ -1,6 +1,6 @@
 store_tests = [
-    'folder_usage',
     'key_index',
+    'prefix_usage',
     'range_evaluation',
     'store',
     'store_digest',

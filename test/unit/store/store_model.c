@@ -362,7 +362,7 @@ static void check_history_bytes(const struct model *model, const struct store *s
     assert_int_equal(store_compacted_bytes_at(store, revision) - store_compacted_bytes(store),
                      total - history_bytes(model, revision));
     uint64_t wanted = random_below(random, total + total / 4 + 1);
-    store_revision cut = store_history_cut(store, wanted);
+    store_revision cut = store_revision_within_budget(store, wanted);
     assert_true(cut >= compacted && history_bytes(model, cut) <= wanted);
     assert_true(cut == compacted || history_bytes(model, cut - 1) > wanted);
     assert_in_range(store_used_bytes(store), store_live_bytes(store) + total, store_memory_bytes(store));

@@ -21,7 +21,7 @@ static struct store_record *record_new(struct bytes key, bool is_tombstone)
     struct store_record_numbers numbers = {.version = is_tombstone ? 0 : 1};
     if (!is_tombstone) numbers.create_revision = 1 + crc32c(0, key.data, key.size) % (RECORDS / 2);
     numbers.mod_revision = numbers.create_revision;
-    return store_record_make(key, bytes_of(NULL, 0), &numbers);
+    return store_record_alloc(key, bytes_of(NULL, 0), &numbers);
 }
 
 static void key_make(struct buffer *key, enum kind kind, uint64_t number)

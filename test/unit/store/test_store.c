@@ -527,7 +527,7 @@ static void history_bytes_are_right_at_each_compaction(void **state)
             uint64_t rest = total;
             for (int i = to; i < CHANGES; i += 100) {
                 assert_int_equal(store_compacted_bytes_at(store, i + 1) - store_compacted_bytes(store), total - rest);
-                store_revision cut = store_history_cut(store, rest);
+                store_revision cut = store_revision_within_budget(store, rest);
                 assert_int_equal(store_compacted_bytes_at(store, cut) - store_compacted_bytes(store), total - rest);
                 for (int j = i; j < i + 100 && j < CHANGES; j++) rest -= costs[j];
             }
@@ -878,8 +878,8 @@ static void many_keys_are_deleted_without_a_look_at_each(void **state)
     assert_int_equal(history_bytes, (MANY - 200) * (record_bytes("k00000", "value") + record_bytes("k00000", "")));
     uint64_t memory_bytes = store_memory_bytes(store);
     /* The same holds in the middle of the history, where only the sizes of blocks are known. */
-    assert_int_equal(store_history_cut(store, history_bytes / 2), deleted_at);
-    assert_int_equal(store_history_cut(store, 0), deleted_at);
+    assert_int_equal(store_revision_within_budget(store, history_bytes / 2), deleted_at);
+    assert_int_equal(store_revision_within_budget(store, 0), deleted_at);
     /* Single keys, before and after the deletion. */
     assert_value(store, name_of(5000), 0, NULL);
     assert_value(store, name_of(5001), deleted_at, NULL);

@@ -544,7 +544,7 @@ static void a_lease_with_many_keys_is_revoked_in_parts(void **state)
         store_leases_encode(store, &leases);
         struct store *loaded = store_new();
         assert_int_equal(store_leases_decode(loaded, buffer_bytes(&leases)), ERR_OK);
-        assert_int_equal(store_lease_find(loaded, 1)->is_ending, part > 0);
+        assert_int_equal(store_lease_find(loaded, 1)->is_revoking, part > 0);
         assert_int_equal(store_lease_find(loaded, 1)->ttl_s, 60);
         store_free(loaded);
         buffer_free(&leases);

@@ -12,7 +12,7 @@
 
 static struct store_record *record_of(const struct store_record_numbers *numbers)
 {
-    return store_record_make(bytes_of_string("key"), bytes_of_string("value"), numbers);
+    return store_record_alloc(bytes_of_string("key"), bytes_of_string("value"), numbers);
 }
 
 static void assert_says(const struct store_record_numbers *numbers, uint32_t number_words)
@@ -69,8 +69,8 @@ static void has_room_for_the_longest_key(void **state)
     (void)state;
     uint8_t *name = mem_alloc_zero(STORE_KEY_BYTES_MAX);
     struct store_record *record =
-        store_record_make(bytes_of(name, STORE_KEY_BYTES_MAX), bytes_of(NULL, 0),
-                          &(struct store_record_numbers){.create_revision = 2, .mod_revision = 2, .version = 1});
+        store_record_alloc(bytes_of(name, STORE_KEY_BYTES_MAX), bytes_of(NULL, 0),
+                           &(struct store_record_numbers){.create_revision = 2, .mod_revision = 2, .version = 1});
     assert_int_equal(store_record_key(record).size, STORE_KEY_BYTES_MAX);
     store_record_unref(record);
     mem_free(name);

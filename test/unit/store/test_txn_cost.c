@@ -40,7 +40,7 @@ static void compares_may_look_at_so_many_keys(void **state)
     struct store *store = store_of_many_keys(1);
     struct txn_compare all = {
         .key = ZERO, .range_end = ZERO, .target = COMPARE_VERSION, .result = COMPARE_GREATER, .number = 0};
-    static struct txn_compare compares[TXN_LOOKS_MAX / MANY_KEYS];
+    static struct txn_compare compares[TXN_VISITS_MAX / MANY_KEYS];
     for (size_t i = 0; i < COUNT(compares); i++) compares[i] = all;
     struct txn txn = DO((struct txn_op){.kind = TXN_PUT, .put = {.key = TEXT("k"), .value = TEXT("v")}});
     txn.compares = compares;
@@ -72,7 +72,7 @@ static void long_values_count_for_more(void **state)
 {
     (void)state;
     struct store *store = store_of_many_keys(10000);
-    static uint8_t operand[TXN_BYTES_PER_LOOK * 100];
+    static uint8_t operand[TXN_BYTES_PER_VISIT * 100];
     memset(operand, 'w', sizeof operand);
     struct txn_compare compares[3];
     for (size_t i = 0; i < COUNT(compares); i++) {
@@ -85,7 +85,7 @@ static void long_values_count_for_more(void **state)
     struct txn txn = DO((struct txn_op){.kind = TXN_PUT, .put = {.key = TEXT("k"), .value = TEXT("v")}});
     txn.compares = compares;
     txn.compare_count = 1;
-    assert_true(txn_compare_looks(store, &compares[0]) > MANY_KEYS * 100);
+    assert_true(txn_compare_visits(store, &compares[0]) > MANY_KEYS * 100);
     assert_int_equal(txn_apply(store, &txn, NULL, NULL), ERR_OK);
     txn.compare_count = 2;
     assert_true(txn_exceeds_limits(store, &txn));

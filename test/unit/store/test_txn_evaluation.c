@@ -443,7 +443,7 @@ static void as_deep_as_the_format_allows(void **state)
     struct arena arena = {.chunks = NULL};
     struct txn_response response;
     assert_int_equal(txn_apply(store, &txn, &arena, &response), ERR_OK);
-    txn_response_keep(&response);
+    txn_response_ref(&response);
     unsigned depth = 1;
     for (const struct txn_response *at = &response; at->response_count == 2; at = &at->responses[1]) {
         assert_true(at->succeeded);
@@ -453,7 +453,7 @@ static void as_deep_as_the_format_allows(void **state)
     const struct store_record *record;
     store_get(store, TEXT("a"), 0, &record);
     assert_int_equal(store_record_version(record), 1 + TXN_DEPTH_MAX);
-    txn_response_release(&response);
+    txn_response_unref(&response);
     arena_free(&arena);
     store_free(store);
 }
@@ -755,7 +755,7 @@ static void drop_kept(struct run *run)
     show(&now, &run->kept);
     assert_true(bytes_equal(buffer_bytes(&now), buffer_bytes(&run->kept_text)));
     buffer_free(&now);
-    txn_response_release(&run->kept);
+    txn_response_unref(&run->kept);
     arena_reset(&run->kept_arena);
     buffer_clear(&run->kept_text);
 }
@@ -766,7 +766,7 @@ static void maybe_keep(struct run *run, const struct txn *txn)
     if (!txn_is_read_only(txn) || !random_chance(&run->random, 300)) return;
     drop_kept(run);
     assert_int_equal(txn_read(run->store, txn, &run->kept_arena, &run->kept), ERR_OK);
-    txn_response_keep(&run->kept);
+    txn_response_ref(&run->kept);
     show(&run->kept_text, &run->kept);
 }
 

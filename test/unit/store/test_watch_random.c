@@ -49,7 +49,7 @@ struct run {
     struct knobs knobs;
     struct model model;
     struct store *store;
-    struct watch_hub *hub;
+    struct watch_registry *registry;
     struct watch_owner owners[OWNERS];
     struct expectation watchers[WATCHERS_MAX];
     uint64_t serials;
@@ -149,12 +149,12 @@ static struct expectation *expectation_of(struct run *run, const struct watcher 
 static void check_events(struct run *run, struct expectation *expectation, const struct watch_delivery *delivery)
 {
     assert_true(delivery->event_count > 0);
-    store_revision first_revision = watch_event(run->hub, delivery->events[0])->record->mod_revision;
+    store_revision first_revision = watch_event(run->registry, delivery->events[0])->record->mod_revision;
     store_revision last_revision = 0;
     for (uint32_t i = 0; i < delivery->event_count; i++) {
         assert_true(i == 0 || delivery->events[i] > delivery->events[i - 1]);
-        assert_true(delivery->events[i] < watch_event_count(run->hub));
-        const struct watch_event *event = watch_event(run->hub, delivery->events[i]);
+        assert_true(delivery->events[i] < watch_event_count(run->registry));
+        const struct watch_event *event = watch_event(run->registry, delivery->events[i]);
         check_event(run, expectation, event);
         last_revision = event->record->mod_revision;
     }
@@ -205,7 +205,7 @@ static void check_delivery(struct run *run, const struct watch_delivery *deliver
 /* Checks that each synced watcher has all events up to the live revision. */
 static void check_progress(struct run *run)
 {
-    store_revision live = watch_live_revision(run->hub);
+    store_revision live = watch_live_revision(run->registry);
     bool synced[OWNERS];
     uint32_t behind = 0;
     uint32_t counts[OWNERS] = {0};
@@ -225,7 +225,7 @@ static void check_progress(struct run *run)
             behind++;
         }
     }
-    assert_int_equal(watch_behind_count(run->hub), behind);
+    assert_int_equal(watch_behind_count(run->registry), behind);
     for (unsigned i = 0; i < OWNERS; i++) {
         assert_int_equal(watch_owner_is_synced(&run->owners[i]), synced[i]);
         assert_int_equal(run->owners[i].watcher_count, counts[i]);
@@ -292,7 +292,7 @@ static void step_add(struct run *run)
         .owner = &run->owners[expectation->owner],
         .user = expectation,
     };
-    enum error error = watch_add(run->hub, &options, &expectation->watcher);
+    enum error error = watch_add(run->registry, &options, &expectation->watcher);
     struct bytes end = expectation->range_end;
     bool is_empty = end.size > 0 && !(end.size == 1 && end.data[0] == 0) &&
                     bytes_compare(expectation->key.size > 0 ? expectation->key : bytes_of("\0", 1), end) >= 0;
@@ -322,7 +322,7 @@ static void settle_starts(struct run *run)
 
 static void remove_watcher(struct run *run, struct expectation *expectation)
 {
-    watch_remove(run->hub, expectation->watcher);
+    watch_remove(run->registry, expectation->watcher);
     expectation->watcher = NULL;
 }
 
@@ -336,7 +336,7 @@ static void step_pause(struct run *run)
 {
     struct watch_owner *owner = &run->owners[random_below(&run->random, OWNERS)];
     if (owner->paused) {
-        watch_owner_resume(run->hub, owner);
+        watch_owner_resume(run->registry, owner);
     } else if (random_chance(&run->random, 500)) {
         watch_owner_pause(owner);
     }
@@ -387,7 +387,7 @@ static void replace_store(struct run *run)
     other = copy_of(run);
     store_free(run->store);
     run->store = other;
-    watch_hub_store_replaced(run->hub, run->store);
+    watch_registry_store_replaced(run->registry, run->store);
     run->totals.replaced++;
 }
 
@@ -401,15 +401,15 @@ static void meddle(struct run *run, const struct watch_delivery *delivery)
     if (kind >= 14 && kind < 18) step_pause(run);
     if (kind >= 18 && kind < 22) watch_owner_pause(watcher_owner(delivery->watcher));
     if (kind == 22) check_progress(run);
-    if (kind == 23) watch_verify(run->hub);
+    if (kind == 23) watch_verify(run->registry);
 }
 
 /* Runs a turn. Returns true if the turn wasn't interrupted. */
 static bool take_turn(struct run *run, bool meddles)
 {
-    watch_turn_begin(run->hub);
+    watch_iteration_begin(run->registry);
     struct watch_delivery delivery;
-    while (watch_next(run->hub, &delivery)) {
+    while (watch_next(run->registry, &delivery)) {
         check_delivery(run, &delivery);
         if (!meddles) continue;
         meddle(run, &delivery);
@@ -418,7 +418,7 @@ static bool take_turn(struct run *run, bool meddles)
             return false;
         }
     }
-    assert_int_equal(watch_event_count(run->hub), 0);
+    assert_int_equal(watch_event_count(run->registry), 0);
     return true;
 }
 
@@ -428,7 +428,7 @@ static void step(struct run *run)
     if (random_chance(random, run->knobs.compactions)) compact(run);
     if (random_chance(random, run->knobs.replacements)) replace_store(run);
     if (random_chance(random, run->knobs.turns)) {
-        if (take_turn(run, true)) assert_int_equal(watch_live_revision(run->hub), run->model.revision);
+        if (take_turn(run, true)) assert_int_equal(watch_live_revision(run->registry), run->model.revision);
     }
     uint64_t kind = random_below(random, 100);
     if (kind < 50) {
@@ -444,7 +444,7 @@ static void step(struct run *run)
     }
     if (random_chance(random, 50)) {
         check_progress(run);
-        watch_verify(run->hub);
+        watch_verify(run->registry);
         store_verify(run->store);
     }
 }
@@ -454,15 +454,15 @@ static void wind_up(struct run *run)
 {
     for (unsigned i = 0; i < OWNERS; i++) {
         if (!watch_owner_is_synced(&run->owners[i])) run->totals.missed++;
-        watch_owner_resume(run->hub, &run->owners[i]);
+        watch_owner_resume(run->registry, &run->owners[i]);
     }
     do {
         assert_true(take_turn(run, false));
-    } while (watch_has_work(run->hub));
+    } while (watch_has_work(run->registry));
     check_progress(run);
-    watch_verify(run->hub);
-    assert_int_equal(watch_behind_count(run->hub), 0);
-    assert_int_equal(watch_live_revision(run->hub), run->model.revision);
+    watch_verify(run->registry);
+    assert_int_equal(watch_behind_count(run->registry), 0);
+    assert_int_equal(watch_live_revision(run->registry), run->model.revision);
     for (uint32_t i = 0; i < run->watcher_count; i++) {
         struct expectation *expectation = &run->watchers[i];
         if (!expectation->watcher) continue;
@@ -470,8 +470,8 @@ static void wind_up(struct run *run)
         assert_true(expectation->cancelled || !next_asked_for(run, expectation));
         remove_watcher(run, expectation);
     }
-    assert_int_equal(watch_watcher_count(run->hub), 0);
-    watch_verify(run->hub);
+    assert_int_equal(watch_watcher_count(run->registry), 0);
+    watch_verify(run->registry);
 }
 
 /* Makes `prefill` changes before the watchers start, so that catching up takes many slices. */
@@ -497,12 +497,12 @@ static uint64_t run_seed(uint64_t seed, uint64_t hub_seed, uint32_t key_count, u
     model_init(&run->model, &run->random, key_count);
     run->store = store_new();
     for (unsigned i = 0; i < prefill; i++) model_change(&run->model, run->store, &run->random);
-    run->hub = watch_hub_new(run->store, hub_seed);
+    run->registry = watch_registry_new(run->store, hub_seed);
     for (unsigned i = 0; i < OWNERS; i++) watch_owner_init(&run->owners[i]);
     for (unsigned i = 0; prefill > 0 && i < 200; i++) step_add(run);
     for (unsigned i = 0; i < steps; i++) step(run);
     wind_up(run);
-    watch_hub_free(run->hub);
+    watch_registry_free(run->registry);
     /* The hub has left no pins and no references. */
     if (run->model.compacted_revision < run->model.revision) {
         assert_int_equal(store_compact(run->store, run->model.revision), ERR_OK);

@@ -15,7 +15,7 @@
 #define TO_LAST bytes_of("\0", 1)
 
 static struct store *store;
-static struct watch_hub *hub;
+static struct watch_registry *registry;
 static struct watch_owner owner;
 static struct watch_owner other;
 
@@ -23,7 +23,7 @@ static int begin(void **state)
 {
     (void)state;
     store = store_new();
-    hub = watch_hub_new(store, 1);
+    registry = watch_registry_new(store, 1);
     watch_owner_init(&owner);
     watch_owner_init(&other);
     return 0;
@@ -32,7 +32,7 @@ static int begin(void **state)
 static int end(void **state)
 {
     (void)state;
-    watch_hub_free(hub);
+    watch_registry_free(registry);
     store_free(store);
     return 0;
 }
@@ -62,7 +62,7 @@ static struct watcher *watch_of(struct watch_owner *whose, struct bytes key, str
 {
     struct watcher *watcher = NULL;
     struct watch_options options = {key, range_end, start, classes, whose, NULL};
-    assert_int_equal(watch_add(hub, &options, &watcher), ERR_OK);
+    assert_int_equal(watch_add(registry, &options, &watcher), ERR_OK);
     return watcher;
 }
 
@@ -98,7 +98,7 @@ static void append_event(struct buffer *out, const struct watch_event *event)
 static void expect(const struct watcher *watcher, const char *events)
 {
     struct watch_delivery delivery;
-    assert_true(watch_next(hub, &delivery));
+    assert_true(watch_next(registry, &delivery));
     assert_ptr_equal(delivery.watcher, watcher);
     struct buffer text = {.data = NULL};
     if (delivery.compact_revision > 0) {
@@ -106,19 +106,19 @@ static void expect(const struct watcher *watcher, const char *events)
     }
     for (uint32_t i = 0; i < delivery.event_count; i++) {
         if (i > 0) buffer_append_string(&text, " ");
-        append_event(&text, watch_event(hub, delivery.events[i]));
+        append_event(&text, watch_event(registry, delivery.events[i]));
     }
     buffer_append_byte(&text, 0);
     assert_string_equal((const char *)text.data, events);
     buffer_free(&text);
-    watch_verify(hub);
+    watch_verify(registry);
 }
 
 static void expect_nothing(void)
 {
     struct watch_delivery delivery;
-    assert_false(watch_next(hub, &delivery));
-    watch_verify(hub);
+    assert_false(watch_next(registry, &delivery));
+    watch_verify(registry);
 }
 
 /* ---- events for each watcher ---- */
@@ -128,17 +128,17 @@ static void a_watcher_gets_the_changes_of_a_turn_in_one_delivery(void **state)
     (void)state;
     put("a", "0");
     struct watcher *watcher = watch_of(&owner, TEXT("a"), TEXT(""), 0, WATCH_PREVIOUS);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect_nothing();
     put("a", "1");
     put("b", "1");
     delete_key("a");
     put("a", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watcher, "+a=1(0)@3 -a(1)@5 +a=2@6");
     expect_nothing();
-    assert_int_equal(watch_live_revision(hub), 6);
-    watch_remove(hub, watcher);
+    assert_int_equal(watch_live_revision(registry), 6);
+    watch_remove(registry, watcher);
 }
 
 static void keys_ranges_and_their_ends(void **state)
@@ -155,26 +155,26 @@ static void keys_ranges_and_their_ends(void **state)
     store_begin(store);
     store_put(store, bytes_of("\0", 1), TEXT("1"), 0, NULL);
     store_end(store);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(a_to_b, "+a=1@2 +az=1@3");
     expect(b_to_c, "+b=1@4");
     expect(from_b, "+b=1@4 +c=1@5");
     struct watch_delivery delivery;
-    assert_true(watch_next(hub, &delivery));
+    assert_true(watch_next(registry, &delivery));
     assert_ptr_equal(delivery.watcher, byte_zero);
     assert_int_equal(delivery.event_count, 1);
     expect_nothing();
     struct watcher *all[] = {byte_zero, from_b, a_to_b, b_to_c};
-    for (size_t i = 0; i < ARRAY_COUNT(all); i++) watch_remove(hub, all[i]);
+    for (size_t i = 0; i < ARRAY_COUNT(all); i++) watch_remove(registry, all[i]);
 
     static const char *const empty[][2] = {{"b", "b"}, {"b", "a"}, {"b", "abc"}, {"bb", "b"}};
     for (size_t i = 0; i < ARRAY_COUNT(empty); i++) {
         struct watch_options options = {TEXT(empty[i][0]), TEXT(empty[i][1]), 0, 0, &owner, NULL};
         struct watcher *watcher = NULL;
-        assert_int_equal(watch_add(hub, &options, &watcher), ERR_BAD_REQUEST);
+        assert_int_equal(watch_add(registry, &options, &watcher), ERR_BAD_REQUEST);
         assert_null(watcher);
     }
-    assert_int_equal(watch_watcher_count(hub), 0);
+    assert_int_equal(watch_watcher_count(registry), 0);
     assert_int_equal(owner.watcher_count, 0);
 }
 
@@ -186,15 +186,15 @@ static void filters_leave_out(void **state)
     struct watcher *neither = watch_of(&owner, TEXT("a"), TEXT("b"), 0, WATCH_NO_PUT | WATCH_NO_DELETE);
     put("a", "1");
     delete_key("a");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(puts, "+a=1@2");
     expect(deletes, "-a@3");
     expect_nothing();
     /* A watcher without matching events has caught up, too. */
     assert_true(watcher_is_synced(neither));
-    watch_remove(hub, puts);
-    watch_remove(hub, deletes);
-    watch_remove(hub, neither);
+    watch_remove(registry, puts);
+    watch_remove(registry, deletes);
+    watch_remove(registry, neither);
 }
 
 static void watchers_of_the_same_share_their_events(void **state)
@@ -205,11 +205,12 @@ static void watchers_of_the_same_share_their_events(void **state)
     struct watcher *second = watch_of(&other, TEXT("a"), TEXT("b"), 0, 0);
     put("a", "1");
     put("a", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     struct watch_delivery of_first;
     struct watch_delivery of_second;
     struct watch_delivery of_previous;
-    assert_true(watch_next(hub, &of_first) && watch_next(hub, &of_second) && watch_next(hub, &of_previous));
+    assert_true(watch_next(registry, &of_first) && watch_next(registry, &of_second) &&
+                watch_next(registry, &of_previous));
     assert_ptr_equal(of_first.watcher, first);
     assert_ptr_equal(of_second.watcher, second);
     assert_ptr_equal(of_previous.watcher, with_previous);
@@ -220,11 +221,11 @@ static void watchers_of_the_same_share_their_events(void **state)
     assert_int_equal(of_first.batch, of_previous.batch);
     assert_int_not_equal(of_first.group, of_previous.group);
     assert_memory_equal(of_first.events, of_previous.events, 2 * sizeof(uint32_t));
-    assert_int_equal(watch_event_count(hub), 2);
+    assert_int_equal(watch_event_count(registry), 2);
     expect_nothing();
-    watch_remove(hub, first);
-    watch_remove(hub, second);
-    watch_remove(hub, with_previous);
+    watch_remove(registry, first);
+    watch_remove(registry, second);
+    watch_remove(registry, with_previous);
 }
 
 /* ---- starting in the past and in the future ---- */
@@ -237,15 +238,15 @@ static void walks_meet_and_go_on_as_one(void **state)
     struct watcher *late = watch_of(&other, TEXT("a"), TEXT(""), 5, 0);
     struct watcher *live = watch_of(&other, TEXT("a"), TEXT(""), 0, 0);
     assert_false(watch_owner_is_synced(&owner));
-    assert_int_equal(watch_behind_count(hub), 2);
+    assert_int_equal(watch_behind_count(registry), 2);
     put("a", "y");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(live, "+a=y@8");
     /* The first watcher reaches the second one's position, and both continue together. Both share the batch of events,
        but have different lists. */
     struct watch_delivery of_late;
     struct watch_delivery of_early;
-    assert_true(watch_next(hub, &of_early) && watch_next(hub, &of_late));
+    assert_true(watch_next(registry, &of_early) && watch_next(registry, &of_late));
     assert_ptr_equal(of_early.watcher, early);
     assert_ptr_equal(of_late.watcher, late);
     assert_int_equal(of_early.event_count, 7);
@@ -253,13 +254,13 @@ static void walks_meet_and_go_on_as_one(void **state)
     assert_int_equal(of_early.batch, of_late.batch);
     assert_int_not_equal(of_early.group, of_late.group);
     assert_ptr_equal(of_early.events + 3, of_late.events);
-    assert_int_equal(watch_event(hub, of_late.events[0])->record->mod_revision, 5);
+    assert_int_equal(watch_event(registry, of_late.events[0])->record->mod_revision, 5);
     assert_false(watch_owner_is_synced(&owner));
     expect_nothing();
     assert_true(watch_owner_is_synced(&owner) && watch_owner_is_synced(&other));
-    watch_remove(hub, early);
-    watch_remove(hub, late);
-    watch_remove(hub, live);
+    watch_remove(registry, early);
+    watch_remove(registry, late);
+    watch_remove(registry, live);
 }
 
 static void the_compacted_revision_itself_can_be_watched(void **state)
@@ -282,16 +283,16 @@ static void the_compacted_revision_itself_can_be_watched(void **state)
         struct watcher *at = watch_all(4);
         struct watcher *below = watch_all(3);
         struct watcher *lowest = watch_all(1);
-        watch_turn_begin(hub);
+        watch_iteration_begin(registry);
         expect(lowest, "compacted 4");
         expect(below, "compacted 4");
         expect(at, "+a=2@4 -b@4 +a=3(2)@5");
         expect_nothing();
         assert_true(watch_owner_is_synced(&owner));
         assert_false(watcher_is_synced(below));
-        watch_remove(hub, at);
-        watch_remove(hub, below);
-        watch_remove(hub, lowest);
+        watch_remove(registry, at);
+        watch_remove(registry, below);
+        watch_remove(registry, lowest);
     }
 }
 
@@ -314,13 +315,13 @@ static void it_can_be_watched_after_a_snapshot(void **state)
     buffer_free(&payload);
     store_free(store);
     store = loaded;
-    watch_hub_store_replaced(hub, store);
+    watch_registry_store_replaced(registry, store);
     assert_false(store_compact_step(store, 1));
     struct watcher *watcher = watch_all(3);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watcher, "-a@3 +b=1@4");
     expect_nothing();
-    watch_remove(hub, watcher);
+    watch_remove(registry, watcher);
     /* The next compaction frees it. */
     compact(4);
     assert_int_equal(store_key_count(store), 1);
@@ -335,11 +336,11 @@ static void one_that_starts_ahead_waits(void **state)
     struct watcher *now = watch_all(0);
     assert_true(watch_owner_is_synced(&owner));
     put("a", "1");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(now, "+a=1@2");
     expect_nothing();
     for (int i = 3; i <= 6; i++) put("a", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(now, "+a=2(1)@3");
     expect(now, "+a=2(2)@4");
     expect(at4, "+a=2(2)@4");
@@ -347,9 +348,9 @@ static void one_that_starts_ahead_waits(void **state)
     expect(at4, "+a=2(2)@5 +a=2(2)@6");
     expect(at5, "+a=2(2)@5 +a=2(2)@6");
     expect_nothing();
-    watch_remove(hub, at5);
-    watch_remove(hub, at4);
-    watch_remove(hub, now);
+    watch_remove(registry, at5);
+    watch_remove(registry, at4);
+    watch_remove(registry, now);
 }
 
 static void no_live_event_is_lost_to_a_compaction(void **state)
@@ -358,14 +359,14 @@ static void no_live_event_is_lost_to_a_compaction(void **state)
     put("a", "1");
     struct watcher *watcher = watch_all(0);
     struct watcher *ahead = watch_all(5);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect_nothing();
     put("a", "2");
     delete_key("a");
     put("a", "3");
     put("a", "4");
     compact(6);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watcher, "+a=2(1)@3 -a(2)@4");
     expect(watcher, "+a=3@5 +a=4(3)@6");
     expect(ahead, "+a=3@5 +a=4(3)@6");
@@ -374,8 +375,8 @@ static void no_live_event_is_lost_to_a_compaction(void **state)
     uint64_t before = store_memory_bytes(store);
     while (store_compact_step(store, 10)) continue;
     assert_true(store_memory_bytes(store) < before);
-    watch_remove(hub, watcher);
-    watch_remove(hub, ahead);
+    watch_remove(registry, watcher);
+    watch_remove(registry, ahead);
 }
 
 /* ---- back-pressure ---- */
@@ -387,44 +388,44 @@ static void a_paused_owner_gets_it_later(void **state)
     struct watcher *quick = watch_of(&other, TEXT(""), TO_LAST, 0, WATCH_PREVIOUS);
     put("a", "1");
     watch_owner_pause(&owner);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(quick, "+a=1@2");
     expect_nothing();
     put("a", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(quick, "+a=2(1)@3");
     expect_nothing();
     assert_false(watch_owner_is_synced(&owner));
     assert_true(watch_owner_is_synced(&other));
-    assert_false(watch_has_work(hub));
-    watch_owner_resume(hub, &owner);
-    assert_true(watch_has_work(hub));
+    assert_false(watch_has_work(registry));
+    watch_owner_resume(registry, &owner);
+    assert_true(watch_has_work(registry));
     put("a", "3");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(quick, "+a=3(2)@4");
     expect(slow, "+a=1@2 +a=2(1)@3 +a=3(2)@4");
     expect_nothing();
     assert_true(watch_owner_is_synced(&owner));
     /* If nothing happened during its pause, a watcher stays live. */
     watch_owner_pause(&owner);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect_nothing();
     assert_true(watch_owner_is_synced(&owner));
-    watch_owner_resume(hub, &owner);
+    watch_owner_resume(registry, &owner);
     /* The history is compacted before the watcher resumes. */
     watch_owner_pause(&owner);
     put("a", "4");
     put("a", "5");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(quick, "+a=4(3)@5 +a=5(4)@6");
     expect_nothing();
     compact(6);
-    watch_owner_resume(hub, &owner);
-    watch_turn_begin(hub);
+    watch_owner_resume(registry, &owner);
+    watch_iteration_begin(registry);
     expect(slow, "compacted 6");
     expect_nothing();
-    watch_remove(hub, slow);
-    watch_remove(hub, quick);
+    watch_remove(registry, slow);
+    watch_remove(registry, quick);
 }
 
 static void a_pause_counts_at_once(void **state)
@@ -433,18 +434,18 @@ static void a_pause_counts_at_once(void **state)
     struct watcher *first = watch_all(0);
     struct watcher *second = watch_all(0);
     put("a", "1");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(first, "+a=1@2");
     watch_owner_pause(&owner);
     expect_nothing();
     assert_true(watcher_is_synced(first));
     assert_false(watcher_is_synced(second));
-    watch_owner_resume(hub, &owner);
-    watch_turn_begin(hub);
+    watch_owner_resume(registry, &owner);
+    watch_iteration_begin(registry);
     expect(second, "+a=1@2");
     expect_nothing();
-    watch_remove(hub, first);
-    watch_remove(hub, second);
+    watch_remove(registry, first);
+    watch_remove(registry, second);
 }
 
 static void a_turn_broken_off_goes_on(void **state)
@@ -452,26 +453,26 @@ static void a_turn_broken_off_goes_on(void **state)
     (void)state;
     for (int i = 0; i < 300; i++) put("a", "x");
     struct watcher *watcher = watch_of(&owner, TEXT("a"), TEXT(""), 2, 0);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     struct watch_delivery delivery;
-    assert_true(watch_next(hub, &delivery));
-    assert_int_equal(delivery.event_count, WATCH_SLICE_RECORDS_MIN);
+    assert_true(watch_next(registry, &delivery));
+    assert_int_equal(delivery.event_count, WATCH_CATCH_UP_RECORDS_MIN);
     /* The events stay valid, whatever happens to the store. */
     put("a", "y");
     put("a", "z");
     compact(store_current_revision(store));
     for (uint32_t i = 0; i < delivery.event_count; i++) {
-        assert_int_equal(watch_event(hub, delivery.events[i])->record->mod_revision, 2 + i);
+        assert_int_equal(watch_event(registry, delivery.events[i])->record->mod_revision, 2 + i);
     }
     expect(watcher, "compacted 303");
     expect_nothing();
-    watch_remove(hub, watcher);
+    watch_remove(registry, watcher);
 
     /* A watcher that had caught up just before new changes doesn't become live either, if these changes are
        compacted. */
     put("a", "1");
     watcher = watch_of(&owner, TEXT("a"), TEXT(""), 304, 0);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watcher, "+a=1@304");
     put("a", "2");
     put("a", "3");
@@ -479,7 +480,7 @@ static void a_turn_broken_off_goes_on(void **state)
     compact(307);
     expect(watcher, "compacted 307");
     expect_nothing();
-    watch_remove(hub, watcher);
+    watch_remove(registry, watcher);
 }
 
 static void watchers_go_amid_a_turn(void **state)
@@ -488,21 +489,21 @@ static void watchers_go_amid_a_turn(void **state)
     struct watcher *watchers[4];
     for (size_t i = 0; i < 4; i++) watchers[i] = watch_all(0);
     put("a", "1");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watchers[0], "+a=1@2");
-    watch_remove(hub, watchers[0]);
-    watch_remove(hub, watchers[1]);
+    watch_remove(registry, watchers[0]);
+    watch_remove(registry, watchers[1]);
     struct watcher *late = watch_all(0);
     expect(watchers[2], "+a=1@2");
-    watch_remove(hub, watchers[3]);
+    watch_remove(registry, watchers[3]);
     expect_nothing();
     put("a", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watchers[2], "+a=2(1)@3");
     expect(late, "+a=2(1)@3");
-    watch_remove(hub, watchers[2]);
-    watch_remove(hub, late);
-    assert_int_equal(watch_watcher_count(hub), 0);
+    watch_remove(registry, watchers[2]);
+    watch_remove(registry, late);
+    assert_int_equal(watch_watcher_count(registry), 0);
     /* The hub itself cleans up the rest of the turn. */
 }
 
@@ -514,29 +515,29 @@ static void an_older_store_brings_nothing_again(void **state)
     struct watcher *watcher = watch_all(0);
     struct watcher *ahead = watch_all(9);
     for (int i = 2; i <= 5; i++) put("a", "x");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watcher, "+a=x@2 +a=x(x)@3 +a=x(x)@4 +a=x(x)@5");
     expect_nothing();
     store_free(store);
     store = store_new();
     put("b", "1");
-    watch_hub_store_replaced(hub, store);
-    watch_verify(hub);
+    watch_registry_store_replaced(registry, store);
+    watch_verify(registry);
     for (int i = 3; i <= 5; i++) put("b", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect_nothing();
     put("b", "3");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watcher, "+b=3(2)@6");
     expect_nothing();
     for (int i = 7; i <= 9; i++) put("b", "4");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect(watcher, "+b=4(3)@7 +b=4(4)@8");
     expect(watcher, "+b=4(4)@9");
     expect(ahead, "+b=4(4)@9");
     expect_nothing();
-    watch_remove(hub, watcher);
-    watch_remove(hub, ahead);
+    watch_remove(registry, watcher);
+    watch_remove(registry, ahead);
 }
 
 static void a_store_without_the_history_cancels(void **state)
@@ -545,19 +546,19 @@ static void a_store_without_the_history_cancels(void **state)
     put("a", "1");
     struct watcher *live = watch_all(0);
     struct watcher *ahead = watch_all(5);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     expect_nothing();
     store_free(store);
     store = store_new();
     for (int i = 2; i <= 6; i++) put("a", "x");
     compact(5);
-    watch_hub_store_replaced(hub, store);
-    watch_turn_begin(hub);
+    watch_registry_store_replaced(registry, store);
+    watch_iteration_begin(registry);
     expect(live, "compacted 5");
     expect(ahead, "+a=x@5 +a=x(x)@6");
     expect_nothing();
-    watch_remove(hub, live);
-    watch_remove(hub, ahead);
+    watch_remove(registry, live);
+    watch_remove(registry, ahead);
 }
 
 /* ---- limits ---- */
@@ -568,10 +569,10 @@ static void a_batch_has_limits_but_a_revision_is_whole(void **state)
     struct watcher *watcher = watch_all(0);
     struct watch_delivery delivery;
     for (uint32_t i = 0; i < WATCH_BATCH_EVENTS_MAX + 1; i++) put("a", "x");
-    watch_turn_begin(hub);
-    assert_true(watch_next(hub, &delivery));
+    watch_iteration_begin(registry);
+    assert_true(watch_next(registry, &delivery));
     assert_int_equal(delivery.event_count, WATCH_BATCH_EVENTS_MAX);
-    assert_true(watch_next(hub, &delivery));
+    assert_true(watch_next(registry, &delivery));
     assert_int_equal(delivery.event_count, 1);
     expect_nothing();
 
@@ -583,14 +584,14 @@ static void a_batch_has_limits_but_a_revision_is_whole(void **state)
     }
     store_end(store);
     put("a", "y");
-    watch_turn_begin(hub);
-    assert_true(watch_next(hub, &delivery));
+    watch_iteration_begin(registry);
+    assert_true(watch_next(registry, &delivery));
     assert_int_equal(delivery.event_count, 5 * WATCH_BATCH_EVENTS_MAX);
-    assert_true(watch_next(hub, &delivery));
+    assert_true(watch_next(registry, &delivery));
     assert_int_equal(delivery.event_count, 1);
     expect_nothing();
     /* The memory for the large delivery is freed. */
-    assert_true(watch_memory_bytes(hub) < 100000);
+    assert_true(watch_memory_bytes(registry) < 100000);
 
     /* The limit on bytes: each event counts together with its previous value. */
     uint8_t *value = mem_alloc_zero(300000);
@@ -600,14 +601,14 @@ static void a_batch_has_limits_but_a_revision_is_whole(void **state)
         store_end(store);
     }
     mem_free(value);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     static const uint32_t counts[] = {3, 2};
     for (size_t i = 0; i < ARRAY_COUNT(counts); i++) {
-        assert_true(watch_next(hub, &delivery));
+        assert_true(watch_next(registry, &delivery));
         assert_int_equal(delivery.event_count, counts[i]);
     }
     expect_nothing();
-    watch_remove(hub, watcher);
+    watch_remove(registry, watcher);
 }
 
 static void those_behind_take_turns_within_a_budget(void **state)
@@ -623,25 +624,25 @@ static void those_behind_take_turns_within_a_budget(void **state)
     do {
         uint32_t before = got_a + got_b;
         struct watch_delivery delivery;
-        watch_turn_begin(hub);
-        while (watch_next(hub, &delivery)) {
+        watch_iteration_begin(registry);
+        while (watch_next(registry, &delivery)) {
             *(delivery.watcher == a ? &got_a : &got_b) += delivery.event_count;
-            assert_true(delivery.event_count <= WATCH_SLICE_RECORDS_MIN);
+            assert_true(delivery.event_count <= WATCH_CATCH_UP_RECORDS_MIN);
         }
         /* Both watchers share the turn's budget, and neither waits for the other. */
         if (turns == 0) {
             assert_int_equal(got_a, got_b);
-            assert_true(watch_has_work(hub));
+            assert_true(watch_has_work(registry));
         }
-        assert_true(got_a + got_b - before <= WATCH_TURN_RECORDS_MAX);
+        assert_true(got_a + got_b - before <= WATCH_ITERATION_RECORDS_MAX);
         turns++;
-    } while (watch_has_work(hub));
+    } while (watch_has_work(registry));
     assert_int_equal(got_a, RECORDS / 2);
     assert_int_equal(got_b, (RECORDS - 2998) / 2);
     /* The second watcher's part of the history was read once for each of them, because they never met. */
-    assert_in_range(turns, (2 * RECORDS - 3000) / WATCH_TURN_RECORDS_MAX, 12);
-    watch_remove(hub, a);
-    watch_remove(hub, b);
+    assert_in_range(turns, (2 * RECORDS - 3000) / WATCH_ITERATION_RECORDS_MAX, 12);
+    watch_remove(registry, a);
+    watch_remove(registry, b);
 }
 
 static void many_behind_share_one_walk(void **state)
@@ -656,17 +657,17 @@ static void many_behind_share_one_walk(void **state)
     uint64_t events = 0;
     struct watch_delivery delivery;
     do {
-        watch_turn_begin(hub);
-        while (watch_next(hub, &delivery)) {
+        watch_iteration_begin(registry);
+        while (watch_next(registry, &delivery)) {
             batches += delivery.batch != batch;
             batch = delivery.batch;
             events += delivery.event_count;
         }
-    } while (watch_has_work(hub));
+    } while (watch_has_work(registry));
     assert_int_equal(events, (uint64_t)WATCHERS * RECORDS - (uint64_t)WATCHERS * (WATCHERS - 1) / 2);
     /* The history was read only once. */
-    assert_int_equal(batches, (RECORDS + WATCH_SLICE_RECORDS_MIN - 1) / WATCH_SLICE_RECORDS_MIN);
-    for (uint32_t i = 0; i < WATCHERS; i++) watch_remove(hub, watchers[i]);
+    assert_int_equal(batches, (RECORDS + WATCH_CATCH_UP_RECORDS_MIN - 1) / WATCH_CATCH_UP_RECORDS_MIN);
+    for (uint32_t i = 0; i < WATCHERS; i++) watch_remove(registry, watchers[i]);
 }
 
 static void a_watcher_takes_less_than_300_bytes(void **state)
@@ -674,7 +675,7 @@ static void a_watcher_takes_less_than_300_bytes(void **state)
     (void)state;
     enum { WATCHERS = 100000 };
     struct watcher **watchers = mem_alloc(WATCHERS * sizeof(struct watcher *));
-    uint64_t empty = watch_memory_bytes(hub);
+    uint64_t empty = watch_memory_bytes(registry);
     char key[65];
     memset(key, 'k', sizeof key);
     key[64] = 0;
@@ -682,17 +683,17 @@ static void a_watcher_takes_less_than_300_bytes(void **state)
         for (uint32_t at = 63, rest = i; rest > 0; at--, rest /= 10) key[at] = (char)('0' + rest % 10);
         watchers[i] = watch_of(&owner, TEXT(key), TEXT(""), 0, 0);
     }
-    assert_true((watch_memory_bytes(hub) - empty) / WATCHERS <= 300);
-    watch_verify(hub);
+    assert_true((watch_memory_bytes(registry) - empty) / WATCHERS <= 300);
+    watch_verify(registry);
     /* The lookup finds only the last watcher. */
     put(key, "v");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     struct watch_delivery delivery;
-    assert_true(watch_next(hub, &delivery));
+    assert_true(watch_next(registry, &delivery));
     assert_ptr_equal(delivery.watcher, watchers[WATCHERS - 1]);
     expect_nothing();
-    for (uint32_t i = 0; i < WATCHERS; i++) watch_remove(hub, watchers[i]);
-    assert_true(watch_memory_bytes(hub) < empty + 10000);
+    for (uint32_t i = 0; i < WATCHERS; i++) watch_remove(registry, watchers[i]);
+    assert_true(watch_memory_bytes(registry) < empty + 10000);
     mem_free(watchers);
 }
 
@@ -716,13 +717,13 @@ static struct watch_delivery next_piece(void)
 {
     struct watch_delivery delivery;
     for (int turns = 0; turns < 100; turns++) {
-        watch_verify(hub);
+        watch_verify(registry);
         uint64_t begun = work_done();
-        bool has_piece = watch_next(hub, &delivery);
+        bool has_piece = watch_next(registry, &delivery);
         assert_true(work_done() - begun < 2 * WORK_STEP_MAX);
         if (has_piece) return delivery;
-        assert_true(watch_has_work(hub));
-        watch_turn_begin(hub);
+        assert_true(watch_has_work(registry));
+        watch_iteration_begin(registry);
     }
     fail();
     return delivery;
@@ -739,7 +740,7 @@ static void take_all(const struct watcher *watcher, uint32_t from)
         for (uint32_t i = 0; i < piece.event_count; i++, seen++) {
             char key[16];
             snprintf(key, sizeof key, "k%05u", seen);
-            assert_true(bytes_equal(store_record_key(watch_event(hub, piece.events[i])->record), TEXT(key)));
+            assert_true(bytes_equal(store_record_key(watch_event(registry, piece.events[i])->record), TEXT(key)));
         }
         is_last = piece.is_last;
         assert_int_equal(is_last, seen == MANY);
@@ -754,12 +755,12 @@ static void many_events_take_turns_and_come_in_pieces(void **state)
     put("a", "1");
     change_many();
     store_revision revision = put("a", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     struct watch_delivery delivery;
-    assert_false(watch_next(hub, &delivery)); /* the events are still being gathered */
+    assert_false(watch_next(registry, &delivery)); /* the events are still being gathered */
     struct watcher *behind = watch_of(&owner, TEXT("k"), TO_LAST, revision - 1, 0);
     struct watcher *next = watch_of(&owner, TEXT("a"), TEXT(""), 0, 0);
-    watch_verify(hub);
+    watch_verify(registry);
     delivery = next_piece();
     assert_ptr_equal(delivery.watcher, live);
     assert_int_equal(delivery.event_count, WATCH_PIECE_EVENTS_MAX);
@@ -768,10 +769,10 @@ static void many_events_take_turns_and_come_in_pieces(void **state)
     assert_int_equal(delivery.events_before, WATCH_PIECE_EVENTS_MAX);
     watch_owner_pause(&owner);
     take_all(other_live, 0);
-    watch_owner_resume(hub, &owner);
+    watch_owner_resume(registry, &owner);
     put("a", "3");
-    watch_turn_begin(hub);
-    while (watch_next(hub, &delivery)) assert_ptr_equal(delivery.watcher, next);
+    watch_iteration_begin(registry);
+    while (watch_next(registry, &delivery)) assert_ptr_equal(delivery.watcher, next);
     uint32_t got_live = 0, got_behind = 0;
     while (got_live < 1 + MANY + 2 || got_behind < MANY) {
         delivery = next_piece();
@@ -779,10 +780,10 @@ static void many_events_take_turns_and_come_in_pieces(void **state)
         *(delivery.watcher == live ? &got_live : &got_behind) += delivery.event_count;
     }
     expect_nothing();
-    watch_remove(hub, live);
-    watch_remove(hub, other_live);
-    watch_remove(hub, behind);
-    watch_remove(hub, next);
+    watch_remove(registry, live);
+    watch_remove(registry, other_live);
+    watch_remove(registry, behind);
+    watch_remove(registry, next);
 }
 
 /* The history is compacted while it is read for a watcher. */
@@ -792,13 +793,13 @@ static void what_is_being_gathered_is_held(void **state)
     change_many();
     put("a", "1");
     struct watcher *behind = watch_of(&owner, TEXT("k"), TO_LAST, 2, WATCH_PREVIOUS);
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     struct watch_delivery delivery;
-    assert_false(watch_next(hub, &delivery));
+    assert_false(watch_next(registry, &delivery));
     put("a", "2");
     compact(store_current_revision(store));
     take_all(behind, 0);
-    watch_remove(hub, behind);
+    watch_remove(registry, behind);
 }
 
 /* The only watcher of these events is removed while they are gathered, and while they are delivered. */
@@ -809,14 +810,14 @@ static void who_gets_many_events_goes(void **state)
     for (int pieces = 0; pieces < 3; pieces++) {
         struct watcher *watcher = watch_all(0);
         change_many();
-        watch_turn_begin(hub);
-        assert_false(watch_next(hub, &delivery));
+        watch_iteration_begin(registry);
+        assert_false(watch_next(registry, &delivery));
         for (int i = 0; i < pieces; i++) next_piece();
-        watch_remove(hub, watcher);
-        watch_turn_begin(hub);
-        for (int i = 0; watch_has_work(hub) && i < 100; i++) assert_false(watch_next(hub, &delivery));
+        watch_remove(registry, watcher);
+        watch_iteration_begin(registry);
+        for (int i = 0; watch_has_work(registry) && i < 100; i++) assert_false(watch_next(registry, &delivery));
         expect_nothing();
-        assert_true(watch_memory_bytes(hub) < 100000);
+        assert_true(watch_memory_bytes(registry) < 100000);
     }
 }
 
@@ -827,19 +828,19 @@ static void all_go_while_it_is_gathered(void **state)
     struct watcher *live = watch_all(0), *ahead = watch_all(1000);
     change_many();
     put("a", "2");
-    watch_turn_begin(hub);
+    watch_iteration_begin(registry);
     struct watch_delivery delivery;
-    assert_false(watch_next(hub, &delivery));
-    watch_remove(hub, live);
-    watch_remove(hub, ahead);
+    assert_false(watch_next(registry, &delivery));
+    watch_remove(registry, live);
+    watch_remove(registry, ahead);
     compact(store_current_revision(store));
-    for (int turns = 0; turns < 100 && watch_has_work(hub); turns++) {
-        watch_turn_begin(hub);
-        assert_false(watch_next(hub, &delivery));
-        watch_verify(hub);
+    for (int turns = 0; turns < 100 && watch_has_work(registry); turns++) {
+        watch_iteration_begin(registry);
+        assert_false(watch_next(registry, &delivery));
+        watch_verify(registry);
     }
-    assert_false(watch_has_work(hub));
-    assert_false(watch_holds_compacted(hub));
+    assert_false(watch_has_work(registry));
+    assert_false(watch_holds_compacted(registry));
 }
 
 /* The store is replaced while watchers have some events of a large change. All events come again from the new store. */
@@ -856,9 +857,9 @@ static void a_store_is_replaced_amid_many_events(void **state)
         store_snapshot_begin(store, &writer);
         while (!writer.done) store_snapshot_next(store, &writer, 1 << 20, &payload);
         store_snapshot_end(store, &writer);
-        watch_turn_begin(hub);
+        watch_iteration_begin(registry);
         struct watch_delivery delivery;
-        assert_false(watch_next(hub, &delivery));
+        assert_false(watch_next(registry, &delivery));
         for (int i = 0; i < pieces; i++) next_piece();
         store_revision compacted = store_compacted_revision(store);
         store_free(store);
@@ -867,8 +868,8 @@ static void a_store_is_replaced_amid_many_events(void **state)
         assert_int_equal(store_loader_feed(loader, buffer_bytes(&payload)), ERR_OK);
         assert_int_equal(store_loader_finish(loader), ERR_OK);
         buffer_free(&payload);
-        watch_hub_store_replaced(hub, store);
-        watch_verify(hub);
+        watch_registry_store_replaced(registry, store);
+        watch_verify(registry);
         uint32_t got_live = 0, got_behind = 0;
         while (got_live < MANY || got_behind < MANY) {
             struct watch_delivery piece = next_piece();
@@ -876,10 +877,10 @@ static void a_store_is_replaced_amid_many_events(void **state)
             assert_int_equal(piece.events_before, *got);
             *got += piece.event_count;
         }
-        watch_remove(hub, live);
-        watch_remove(hub, behind);
-        watch_turn_begin(hub);
-        while (watch_next(hub, &delivery)) continue;
+        watch_remove(registry, live);
+        watch_remove(registry, behind);
+        watch_iteration_begin(registry);
+        while (watch_next(registry, &delivery)) continue;
         compact(revision);
     }
 }

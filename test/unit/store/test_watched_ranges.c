@@ -62,7 +62,7 @@ static void check_match(const struct watch_index *index, const struct naive *all
 static void change(struct watch_index *index, struct naive *naive, struct random *random)
 {
     if (naive->target) {
-        watch_index_drop(index, naive->target);
+        watch_index_release(index, naive->target);
         naive->target = NULL;
         return;
     }
@@ -75,7 +75,7 @@ static void change(struct watch_index *index, struct naive *naive, struct random
     naive->key_bytes = key.size;
     naive->end_bytes = end.size;
     naive->classes = (unsigned)random_below(random, WATCH_CLASS_COUNT);
-    naive->target = watch_index_take(index, key, end, naive->classes);
+    naive->target = watch_index_acquire(index, key, end, naive->classes);
 }
 
 static void it_finds_what_comparing_finds(void **state)
@@ -117,9 +117,9 @@ static void prefixes_in_order(void **state)
     for (uint32_t i = 0; i < COUNT; i++) {
         put_u32(key, __builtin_bswap32(i));
         put_u32(end, __builtin_bswap32(i + 1));
-        targets[i] = watch_index_take(&index, bytes_of(key, 4), bytes_of(end, 4), 0);
+        targets[i] = watch_index_acquire(&index, bytes_of(key, 4), bytes_of(end, 4), 0);
         /* The same range returns the same target. */
-        assert_ptr_equal(watch_index_take(&index, bytes_of(key, 4), bytes_of(end, 4), 0), targets[i]);
+        assert_ptr_equal(watch_index_acquire(&index, bytes_of(key, 4), bytes_of(end, 4), 0), targets[i]);
     }
     watch_index_verify(&index);
     struct watch_matches matches = {.targets = NULL};
@@ -131,8 +131,8 @@ static void prefixes_in_order(void **state)
         assert_ptr_equal(matches.targets[0], targets[i]);
     }
     for (uint32_t i = 0; i < COUNT; i++) {
-        watch_index_drop(&index, targets[i]);
-        watch_index_drop(&index, targets[i]);
+        watch_index_release(&index, targets[i]);
+        watch_index_release(&index, targets[i]);
     }
     mem_free(matches.targets);
     watch_index_free(&index);

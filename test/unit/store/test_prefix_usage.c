@@ -1,4 +1,4 @@
-#include "store/folder_usage.h"
+#include "store/prefix_usage.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,13 +1,13 @@
 /*
- * folder_usage.h - what fills the store: counts keys, bytes and changes below a prefix, and finds the largest items there.
+ * prefix_usage.h - what fills the store: counts keys, bytes and changes below a prefix, and finds the largest items there.
  * An item is a folder, or a key that is in no folder.
  *
  * A scan walks the index once, in slices, and writes pay nothing for it. The keys of a folder follow each other, so a
  * scan remembers only the largest items so far. A scan pins no revision and holds no pointer into the store: each key
  * counts as it was when the scan came by.
  */
-#ifndef CORACLE_STORE_FOLDER_USAGE_H
-#define CORACLE_STORE_FOLDER_USAGE_H
+#ifndef CORACLE_STORE_PREFIX_USAGE_H
+#define CORACLE_STORE_PREFIX_USAGE_H
 
 #include "store/store.h"
 
@@ -23,7 +23,7 @@ struct usage {
 
 struct usage_item {
     struct buffer name; /* with the prefix; a folder's name ends with the separator */
-    bool is_folder;
+    bool is_prefix;
     struct usage usage;
 };
 
@@ -31,8 +31,8 @@ struct usage_scan {
     /* The caller sets these fields, and zeroes the others. The scan owns the buffers. */
     struct buffer prefix, separator; /* without a separator there are no folders */
     store_revision since;
-    uint32_t limit;    /* of `largest`; at least 1 */
-    bool only_folders; /* for `largest` */
+    uint32_t limit;     /* of `largest`; at least 1 */
+    bool only_prefixes; /* for `largest` */
 
     /* The result. Items are ordered by their bytes with history, and equal ones by name. */
     struct usage total;
@@ -55,6 +55,6 @@ size_t usage_scan_memory_bytes(const struct usage_scan *scan);
 
 /* Returns the part of `key` that names its folder, up to the first separator after `prefix_bytes`. Returns an empty text
    if the key is in no folder. */
-struct bytes folder_of_key(struct bytes key, size_t prefix_bytes, struct bytes separator);
+struct bytes usage_child_prefix(struct bytes key, size_t prefix_bytes, struct bytes separator);
 
 #endif

@@ -15,7 +15,6 @@ import base64
 import collections
 import contextlib
 import dataclasses
-import contextlib
 import fcntl
 import json
 import multiprocessing

@@ -22,7 +22,7 @@ void call_reject(struct call_run *run, enum ctl_exit code, const char *format, .
     run->problem_code = code;
 }
 
-bool call_begin(struct call_run *run, bool signals)
+bool call_connect(struct call_run *run, bool signals)
 {
     bool good = run->problem.size == 0;
     if (good && run->session == NULL) run->session = remote_connect(&run->remote, signals);
@@ -40,9 +40,9 @@ const char *call_ctl_error(const struct call_run *run)
     const char *text = session_error_text(run->session);
     if (session_signal(run->session) != 0) return "interrupted";
     if (session_is_untrusted(run->session)) return text;
-    bool answered =
+    bool responded =
         error != ERR_NETWORK && (error != ERR_TIMEOUT || strncmp(text, from_server, strlen(from_server)) == 0);
-    return answered ? text : "context deadline exceeded";
+    return responded ? text : "context deadline exceeded";
 }
 
 int call_fail(struct call_run *run)
@@ -57,7 +57,7 @@ int call_fail(struct call_run *run)
     return run->exit_code = session_error(session) == ERR_BAD_PASSWORD ? CTL_UNREACHABLE : code;
 }
 
-void *call_try(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
+void *call_try_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
     void *response = session_ask(run->session, method, request, 0);
     /* All types of answers begin with the header. Some of etcd's answers have none, which only their JSON shows. */
@@ -68,10 +68,10 @@ void *call_try(struct call_run *run, enum client_method method, const ProtobufCM
     return response;
 }
 
-void *call_ask(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
+void *call_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
-    if (!call_begin(run, false)) return NULL;
-    void *response = call_try(run, method, request);
+    if (!call_connect(run, false)) return NULL;
+    void *response = call_try_request(run, method, request);
     run->exit_code = response != NULL ? CLI_OK : call_fail(run);
     return response;
 }
@@ -79,7 +79,7 @@ void *call_ask(struct call_run *run, enum client_method method, const ProtobufCM
 /* ---- answers ---- */
 
 /* Returns true if etcdctl doesn't have this format for the answer. */
-static bool is_unsupported(enum client_method method, enum call_format format)
+static bool ctl_lacks_format(enum client_method method, enum call_format format)
 {
     switch (method) {
     case ETCD_MEMBER_ADD:
@@ -102,7 +102,7 @@ bool call_prints_text(const struct call_run *run)
     return run->as_etcdctl ? run->format == CALL_SIMPLE : remote_format(&run->remote) != REMOTE_ETCD_JSON;
 }
 
-bool call_print_answer(struct call_run *run, enum client_method method, const ProtobufCMessage *response)
+bool call_print_response(struct call_run *run, enum client_method method, const ProtobufCMessage *response)
 {
     struct buffer out = {0};
     if (call_prints_text(run)) return false;
@@ -115,7 +115,7 @@ bool call_print_answer(struct call_run *run, enum client_method method, const Pr
             run->exit_code = cli_fail(CLI_FAILED, "the server's response can't be printed as JSON");
         }
         buffer_free(&packed);
-    } else if (is_unsupported(method, run->format)) {
+    } else if (ctl_lacks_format(method, run->format)) {
         run->exit_code = cli_fail(CTL_BAD_FORMAT, "%s not supported as output format", call_format_names[run->format]);
     } else if (run->format == CALL_PROTOBUF) {
         client_pack(response, &out);
@@ -135,16 +135,16 @@ struct key_style call_key_style(const struct call_run *run)
     return (struct key_style){.json = run->remote.json, .hex = run->hex, .ctl = run->as_etcdctl};
 }
 
-void *call_ask_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
+void *call_request_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
-    void *response = call_ask(run, method, request);
-    return response == NULL || call_print_answer(run, method, response) ? NULL : response;
+    void *response = call_request(run, method, request);
+    return response == NULL || call_print_response(run, method, response) ? NULL : response;
 }
 
 /* ---- the run ---- */
 
 /* Returns the call's request, with what the arguments say. */
-static ProtobufCMessage *make_request(struct call_run *run)
+static ProtobufCMessage *call_build_request(struct call_run *run)
 {
     const struct call *call = run->call;
     ProtobufCMessage *request = arena_alloc(&run->arena, call->request->sizeof_message);
@@ -156,12 +156,12 @@ static ProtobufCMessage *make_request(struct call_run *run)
     return request;
 }
 
-int call_carry_out(struct call_run *run)
+int call_execute(struct call_run *run)
 {
     const struct call *call = run->call;
     if (call->run != NULL) return call->run(run);
-    run->request = make_request(run);
-    const void *response = call_ask_text(run, call->method, run->request);
+    run->request = call_build_request(run);
+    const void *response = call_request_text(run, call->method, run->request);
     if (response == NULL) return run->exit_code;
     struct buffer out = {0};
     if (call->print != NULL) {
@@ -176,7 +176,7 @@ int call_carry_out(struct call_run *run)
     return run->exit_code;
 }
 
-int call_end(struct call_run *run)
+int call_finish(struct call_run *run)
 {
     session_free(run->session);
     arena_free(&run->arena);

@@ -5,8 +5,8 @@
  * Most calls send one request: their rows say how the arguments fill it, and what is printed. Calls that need several
  * requests, or a stream, have a function `run`, which uses the steps below:
  *
- *     answer = call_ask(run, ETCD_RANGE, &request.base);
- *     if (answer != NULL && !call_print_answer(run, ETCD_RANGE, answer)) … print it as text …
+ *     answer = call_request(run, ETCD_RANGE, &request.base);
+ *     if (answer != NULL && !call_print_response(run, ETCD_RANGE, answer)) … print it as text …
  *     return run->exit_code;
  */
 #ifndef CORACLE_CLI_CALL_H
@@ -106,22 +106,22 @@ extern const struct call history_calls[], undo_calls[], usage_calls[], recover_c
 extern const struct call ctl_node_calls[], ctl_member_calls[], ctl_mirror_calls[];
 
 /* Does what the arguments say. Returns the program's exit code. */
-int call_carry_out(struct call_run *run);
+int call_execute(struct call_run *run);
 /* Frees everything, and returns the program's exit code. */
-int call_end(struct call_run *run);
+int call_finish(struct call_run *run);
 
 /* Notes what is wrong with the arguments. `code` is etcdctl's exit code for it. */
 void call_reject(struct call_run *run, enum ctl_exit code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Opens the session; call_ask does it by itself. `signals` is passed to remote_connect. Returns false after printing what is
+/* Opens the session; call_request does it by itself. `signals` is passed to remote_connect. Returns false after printing what is
    wrong with the arguments. */
-bool call_begin(struct call_run *run, bool signals);
+bool call_connect(struct call_run *run, bool signals);
 /* Returns the answer, which is valid until the next one, or NULL if there is none; session_error says why. The session
    must be open. */
-void *call_try(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
+void *call_try_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
 /* Opens the session if necessary, and returns the answer, or NULL after printing why there is none. `request` may be NULL
    if there is a problem. */
-void *call_ask(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
+void *call_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
 /* Prints why the last request failed, and returns the exit code. */
 int call_fail(struct call_run *run);
 /* Returns etcdctl's text for that reason. */
@@ -130,10 +130,10 @@ const char *call_ctl_error(const struct call_run *run);
 bool call_prints_text(const struct call_run *run);
 /* Prints the last answer if a format for programs was asked for, and notes the exit code. Returns false if the answer is
    to be printed as text. `answer` is what etcdctl prints: it may be a summary of several answers. */
-bool call_print_answer(struct call_run *run, enum client_method method, const ProtobufCMessage *response);
+bool call_print_response(struct call_run *run, enum client_method method, const ProtobufCMessage *response);
 /* Returns how the program prints keys and values. */
 struct key_style call_key_style(const struct call_run *run);
 /* Asks and prints: returns NULL if there is no text left to print. */
-void *call_ask_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
+void *call_request_text(struct call_run *run, enum client_method method, const ProtobufCMessage *request);
 
 #endif

@@ -34,7 +34,7 @@ static size_t add_flags(struct option_row *rows, size_t count, struct call_flags
 }
 
 /* Checks the number of arguments as etcdctl does, whose exit code differs from that for a wrong flag. */
-static bool check_count(struct call_run *run, const char *usage, size_t least, size_t most)
+static bool check_argument_count(struct call_run *run, const char *usage, size_t least, size_t most)
 {
     if (run->call->ignores_more && run->argument_count > most) run->argument_count = most;
     if (run->argument_count >= least && run->argument_count <= most) return true;
@@ -79,7 +79,7 @@ bool call_read_arguments(struct call_run *run, const struct call *call, struct c
     run->arguments = arena_alloc(&run->arena, ((size_t)count + 1) * sizeof *run->arguments);
     enum options_outcome outcome = cli_read_options(&table, count, words, run->arguments, &run->argument_count);
     run->exit_code = run->as_etcdctl && outcome == OPTIONS_BAD ? CTL_FAILED : cli_exit_of_options(outcome);
-    bool good = outcome == OPTIONS_OK && (!run->as_etcdctl || check_count(run, table.usage, least, most));
+    bool good = outcome == OPTIONS_OK && (!run->as_etcdctl || check_argument_count(run, table.usage, least, most));
     buffer_free(&full_usage);
     buffer_free(&summary);
     return good;

@@ -14,7 +14,7 @@ static const struct call *const tables[] = {key_calls,    txn_calls,    watch_ca
 #define GROUP_CALLS_MAX 16u
 #define FLAGS_MAX 32u
 
-static const struct group {
+static const struct call_group {
     const char *name, *summary, *about;
 } groups[] = {
     {"lease", "leases, which delete their keys when they end: grant, revoke, keepalive, ttl, list",
@@ -36,7 +36,7 @@ static const struct group {
      "needs a user: `coracle user --help`, `coracle role --help`.\n"},
 };
 
-static bool has_name(const char *usage, const char *name)
+static bool usage_has_name(const char *usage, const char *name)
 {
     size_t size = call_name_bytes(usage);
     return strlen(name) == size && memcmp(usage, name, size) == 0;
@@ -48,14 +48,14 @@ static const struct call *find_call(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(tables); i++) {
         for (const struct call *call = tables[i]; call->usage != NULL; call++) {
-            if (has_name(call->usage, name) || has_name(call_usage(call, true), name)) return call;
+            if (usage_has_name(call->usage, name) || usage_has_name(call_usage(call, true), name)) return call;
         }
     }
     return NULL;
 }
 
 /* Copies the flags' values, which are static, to `kept` or back. */
-static void copy_values(struct call_flags flags, uint64_t *kept, bool back)
+static void copy_flag_values(struct call_flags flags, uint64_t *kept, bool back)
 {
     for (size_t i = 0; i < flags.count; i++) {
         size_t size = flags.rows[i].kind == OPTION_SWITCH ? sizeof(bool) : sizeof *kept;
@@ -80,16 +80,16 @@ static int run_call(const struct call *call, int argument_count, char **argument
     /* Flags get their defaults back, so that one process can run several commands, as tests do. */
     uint64_t kept[2][FLAGS_MAX];
     CHECK(call->flags.count <= FLAGS_MAX && call->own_flags.count <= FLAGS_MAX);
-    copy_values(call->flags, kept[0], false);
-    copy_values(call->own_flags, kept[1], false);
-    if (call_read_arguments(&run, call, flags, argument_count, arguments)) run.exit_code = call_carry_out(&run);
-    copy_values(call->flags, kept[0], true);
-    copy_values(call->own_flags, kept[1], true);
-    return call_end(&run);
+    copy_flag_values(call->flags, kept[0], false);
+    copy_flag_values(call->own_flags, kept[1], false);
+    if (call_read_arguments(&run, call, flags, argument_count, arguments)) run.exit_code = call_execute(&run);
+    copy_flag_values(call->flags, kept[0], true);
+    copy_flag_values(call->own_flags, kept[1], true);
+    return call_finish(&run);
 }
 
 /* Runs the call that the first argument names, or prints those that there are. */
-static int run_group(const struct group *group, int argument_count, char **arguments)
+static int run_group(const struct call_group *group, int argument_count, char **arguments)
 {
     struct cli_subcommand rows[GROUP_CALLS_MAX];
     char names[GROUP_CALLS_MAX][32];
@@ -111,7 +111,7 @@ static int run_group(const struct group *group, int argument_count, char **argum
     return cli_run_subcommand(group->name, group->about, rows, row_count, argument_count, arguments);
 }
 
-static const struct group *find_group(const char *name)
+static const struct call_group *find_group(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(groups); i++) {
         if (strcmp(groups[i].name, name) == 0) return &groups[i];
@@ -121,13 +121,13 @@ static const struct group *find_group(const char *name)
 
 const char *call_summary(const char *command)
 {
-    const struct group *group = find_group(command);
+    const struct call_group *group = find_group(command);
     return group != NULL ? group->summary : find_call(command)->summary;
 }
 
 int call_command(const char *command, int argument_count, char **arguments)
 {
-    const struct group *group = find_group(command);
+    const struct call_group *group = find_group(command);
     return group != NULL ? run_group(group, argument_count, arguments)
                          : run_call(find_call(command), argument_count, arguments);
 }

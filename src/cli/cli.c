@@ -19,7 +19,7 @@ const char *cli_version(void)
     return version_string();
 }
 
-char *cli_program_path(void)
+char *cli_executable_path(void)
 {
     char path[PATH_MAX + 1];
     ssize_t size = readlink("/proc/self/exe", path, PATH_MAX);

@@ -43,7 +43,7 @@ const char *cli_version(void);
 
 /* Returns the path of the running program, for starting it again; owned by the caller. Returns "coracle" if the system
    doesn't tell the path. */
-char *cli_program_path(void);
+char *cli_executable_path(void);
 
 /* Calls options_read, and prints the help or all problems. If the outcome isn't OPTIONS_OK, the command ends with
    cli_exit_of_options. */

@@ -6,7 +6,7 @@
 #include "cli/cli.h"
 #include "cli/password.h"
 
-static const char *variable(const char *name)
+static const char *getenv_nonempty(const char *name)
 {
     const char *value = getenv(name);
     return value != NULL && value[0] != '\0' ? value : NULL;
@@ -15,30 +15,31 @@ static const char *variable(const char *name)
 struct credentials_options credentials_options_default(void)
 {
     struct credentials_options options = {0};
-    options.from[CREDENTIALS_CORACLE].user = variable("CORACLE_USER");
-    options.from[CREDENTIALS_CORACLE].password = variable("CORACLE_PASSWORD");
-    options.from[CREDENTIALS_CORACLE].password_file = variable("CORACLE_PASSWORD_FILE");
-    options.from[CREDENTIALS_CORACLE].token = variable("CORACLE_AUTH_JWT_TOKEN");
-    options.from[CREDENTIALS_ETCDCTL].user = variable("ETCDCTL_USER");
-    options.from[CREDENTIALS_ETCDCTL].password = variable("ETCDCTL_PASSWORD");
-    options.from[CREDENTIALS_ETCDCTL].password_file = variable("ETCDCTL_PASSWORD_FILE");
-    options.from[CREDENTIALS_ETCDCTL].token = variable("ETCDCTL_AUTH_JWT_TOKEN");
+    options.from[CREDENTIALS_CORACLE].user = getenv_nonempty("CORACLE_USER");
+    options.from[CREDENTIALS_CORACLE].password = getenv_nonempty("CORACLE_PASSWORD");
+    options.from[CREDENTIALS_CORACLE].password_file = getenv_nonempty("CORACLE_PASSWORD_FILE");
+    options.from[CREDENTIALS_CORACLE].token = getenv_nonempty("CORACLE_AUTH_JWT_TOKEN");
+    options.from[CREDENTIALS_ETCDCTL].user = getenv_nonempty("ETCDCTL_USER");
+    options.from[CREDENTIALS_ETCDCTL].password = getenv_nonempty("ETCDCTL_PASSWORD");
+    options.from[CREDENTIALS_ETCDCTL].password_file = getenv_nonempty("ETCDCTL_PASSWORD_FILE");
+    options.from[CREDENTIALS_ETCDCTL].token = getenv_nonempty("ETCDCTL_AUTH_JWT_TOKEN");
     return options;
 }
 
 /* The beginnings of the names in messages. */
 static const char *const prefixes[] = {"--", "CORACLE_", "ETCDCTL_"};
 
-static const char *name_of(int source, const char *flag, const char *variable_end)
+static const char *credential_source_name(int source, const char *flag, const char *variable_end)
 {
     return source == CREDENTIALS_FLAGS ? flag : variable_end;
 }
 
-static bool contradict(int source, const char *flag, const char *variable_end, const char *other_flag,
-                       const char *other_end, struct buffer *problem)
+static bool reject_conflicting_credentials(int source, const char *flag, const char *variable_end,
+                                           const char *other_flag, const char *other_end, struct buffer *problem)
 {
     buffer_append_format(problem, "give only one of %s%s and %s%s", prefixes[source],
-                         name_of(source, flag, variable_end), prefixes[source], name_of(source, other_flag, other_end));
+                         credential_source_name(source, flag, variable_end), prefixes[source],
+                         credential_source_name(source, other_flag, other_end));
     return false;
 }
 
@@ -55,7 +56,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
     const char *user = who < CREDENTIALS_SOURCE_COUNT ? options->from[who].user : NULL;
     const char *token = who < CREDENTIALS_SOURCE_COUNT ? options->from[who].token : NULL;
     if (user != NULL && token != NULL)
-        return contradict(who, "user", "USER", "auth-jwt-token", "AUTH_JWT_TOKEN", problem);
+        return reject_conflicting_credentials(who, "user", "USER", "auth-jwt-token", "AUTH_JWT_TOKEN", problem);
     if (secret == CREDENTIALS_FLAGS && user == NULL) {
         buffer_append_string(problem, "--password and --password-file belong to --user, which is missing");
         return false;
@@ -74,7 +75,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
         if (who == CREDENTIALS_FLAGS) out->exposed = "--user";
         if (out->user.size > 0) return true;
         buffer_append_format(problem, "%s%s: there is no name before the colon", prefixes[who],
-                             name_of(who, "user", "USER"));
+                             credential_source_name(who, "user", "USER"));
         return false;
     }
     if (secret == CREDENTIALS_SOURCE_COUNT) return true;
@@ -82,7 +83,7 @@ bool credentials_choose(const struct credentials_options *options, struct creden
     out->password_file = options->from[secret].password_file;
     if (secret == CREDENTIALS_FLAGS && out->password != NULL) out->exposed = "--password";
     if (out->password == NULL || out->password_file == NULL) return true;
-    return contradict(secret, "password", "PASSWORD", "password-file", "PASSWORD_FILE", problem);
+    return reject_conflicting_credentials(secret, "password", "PASSWORD", "password-file", "PASSWORD_FILE", problem);
 }
 
 bool credentials_find(const struct credentials_options *options, struct credentials *out)
@@ -119,7 +120,7 @@ bool credentials_find(const struct credentials_options *options, struct credenti
     if (choice.password == NULL && kept.password.size == 0) {
         good = choice.password_file != NULL
                    ? password_read(choice.password_file, &kept.password)
-                   : password_ask(out->user, false, "--password-file or CORACLE_PASSWORD", &kept.password);
+                   : password_prompt(out->user, false, "--password-file or CORACLE_PASSWORD", &kept.password);
         if (!good) buffer_clear(&kept.password);
     }
     if (choice.password_file != NULL && strcmp(choice.password_file, "-") != 0)

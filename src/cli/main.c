@@ -74,7 +74,7 @@ static const struct cli_subcommand commands[] = {
     {"help", help_command, "show the list of commands, or a command's help: help COMMAND"},
 };
 
-static const struct cli_subcommand *find_command(const char *name)
+static const struct cli_subcommand *find_top_level_command(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(commands); i++) {
         if (commands[i].name[0] != '\0' && strcmp(commands[i].name, name) == 0) return &commands[i];
@@ -93,7 +93,7 @@ static const struct {
     {"snapshot", "`coracle backup` saves the data and checks a backup, and `coracle restore` makes new nodes from it"},
 };
 
-static int fail_unknown(const char *name)
+static int fail_unknown_command(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(elsewhere); i++) {
         if (strcmp(elsewhere[i].name, name) != 0) continue;
@@ -128,10 +128,10 @@ static int version_command(int argument_count, char **arguments)
 }
 
 /* Runs the command that the first word names, with the other words. */
-static int run_command(int word_count, char **words)
+static int run_top_level_command(int word_count, char **words)
 {
-    const struct cli_subcommand *command = find_command(words[0]);
-    if (command == NULL) return fail_unknown(words[0]);
+    const struct cli_subcommand *command = find_top_level_command(words[0]);
+    if (command == NULL) return fail_unknown_command(words[0]);
     if (command->run == NULL) return call_command(command->name, word_count - 1, words + 1);
     return command->run(word_count - 1, words + 1);
 }
@@ -142,7 +142,7 @@ static int help_command(int argument_count, char **arguments)
     if (argument_count > 0 && arguments[0][0] != '-') {
         bool has_parts = argument_count > 1 && arguments[1][0] != '-';
         char *words[] = {arguments[0], has_parts ? arguments[1] : help_flag, help_flag};
-        return run_command(has_parts ? 3 : 2, words);
+        return run_top_level_command(has_parts ? 3 : 2, words);
     }
     bool all = argument_count > 0 && strcmp(arguments[0], "--all") == 0;
     puts("Usage: coracle COMMAND [arguments]\n\n"
@@ -171,12 +171,12 @@ static const char *find_late_command(int argument_count, char **arguments)
 {
     for (int i = 2; i < argument_count && strcmp(arguments[i], "--") != 0; i++) {
         bool may_be_value = arguments[i - 1][0] == '-' && strchr(arguments[i - 1], '=') == NULL;
-        if (!may_be_value && find_command(arguments[i]) != NULL) return arguments[i];
+        if (!may_be_value && find_top_level_command(arguments[i]) != NULL) return arguments[i];
     }
     return NULL;
 }
 
-static int run(int argument_count, char **arguments)
+static int dispatch_arguments(int argument_count, char **arguments)
 {
     const char *slash = strrchr(arguments[0], '/'), *name = slash != NULL ? slash + 1 : arguments[0];
     if (strcmp(name, "etcdctl") == 0) return etcdctl_command(argument_count - 1, arguments + 1);
@@ -200,7 +200,7 @@ static int run(int argument_count, char **arguments)
     bool serves = strncmp(first, "--", 2) == 0 || strcmp(first, "serve") == 0 || strcmp(first, "etcd") == 0;
     if (serves) os_prefer_huge_pages(arguments);
     if (strncmp(first, "--", 2) == 0) return serve_command(argument_count - 1, arguments + 1);
-    return run_command(argument_count - 1, arguments + 1);
+    return run_top_level_command(argument_count - 1, arguments + 1);
 }
 
 /* Opens /dev/null for each standard stream that is closed. Otherwise the next file or connection would take its
@@ -220,6 +220,6 @@ int main(int argument_count, char **arguments)
     if (getrandom(&seed, sizeof seed, GRND_NONBLOCK) != sizeof seed) seed = 0; /* jansson then reads /dev/urandom */
     json_parse_init(seed);
     os_tls_prepare();
-    int exit_code = run(argument_count, arguments);
+    int exit_code = dispatch_arguments(argument_count, arguments);
     return cli_flush() || exit_code != CLI_OK ? exit_code : CLI_FAILED;
 }

@@ -25,7 +25,7 @@ static const int signals[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
 
 /* Reads one line, without its end. Returns false if the terminal was closed, or if a signal came. Signals arrive only
    while this function waits. */
-static bool read_line(int terminal, const sigset_t *waiting_mask, struct buffer *out)
+static bool read_terminal_line(int terminal, const sigset_t *waiting_mask, struct buffer *out)
 {
     buffer_clear(out);
     for (char c;;) {
@@ -57,7 +57,7 @@ static bool read_without_echo(int terminal, const char *prompt, struct buffer *o
     silent.c_cc[VSUSP] = _POSIX_VDISABLE; /* otherwise Ctrl-Z would leave the shell a terminal without echo */
     tcsetattr(terminal, TCSAFLUSH, &silent);
     dprintf(terminal, "%s", prompt);
-    bool good = read_line(terminal, &waiting_mask, out);
+    bool good = read_terminal_line(terminal, &waiting_mask, out);
     dprintf(terminal, "\n");
     tcsetattr(terminal, TCSAFLUSH, &before);
     for (size_t i = 0; i < ARRAY_COUNT(signals); i++) sigaction(signals[i], &old[i], NULL);
@@ -66,7 +66,7 @@ static bool read_without_echo(int terminal, const char *prompt, struct buffer *o
     return good;
 }
 
-static bool ask_for_new(int terminal, const char *user, struct buffer *out)
+static bool prompt_for_new_password(int terminal, const char *user, struct buffer *out)
 {
     char prompt[512];
     struct buffer again = {0};
@@ -83,7 +83,7 @@ static bool ask_for_new(int terminal, const char *user, struct buffer *out)
     return good;
 }
 
-bool password_ask(const char *user, bool is_new, const char *instead, struct buffer *out)
+bool password_prompt(const char *user, bool is_new, const char *instead, struct buffer *out)
 {
     int terminal = open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC);
     if (terminal < 0) {
@@ -92,7 +92,7 @@ bool password_ask(const char *user, bool is_new, const char *instead, struct buf
     }
     char prompt[512];
     snprintf(prompt, sizeof prompt, "Password of %s: ", user);
-    bool good = is_new ? ask_for_new(terminal, user, out) : read_without_echo(terminal, prompt, out);
+    bool good = is_new ? prompt_for_new_password(terminal, user, out) : read_without_echo(terminal, prompt, out);
     if (!good && !is_new) cli_fail(CLI_USAGE, "no password was given for %s", user);
     close(terminal);
     buffer_append_byte(out, '\0');

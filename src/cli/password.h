@@ -15,7 +15,7 @@
 
 /* Asks on the terminal, even if stdin is something else. A new password has to be typed twice. `instead` names other
    ways to give the password, for the error message if there is no terminal. */
-bool password_ask(const char *user, bool is_new, const char *instead, struct buffer *out);
+bool password_prompt(const char *user, bool is_new, const char *instead, struct buffer *out);
 /* Reads the first line of a file. The path "-" means stdin. */
 bool password_read(const char *path, struct buffer *out);
 

@@ -11,16 +11,16 @@
 struct program {
     struct session *session;
     struct os_process *process;
-    bool over;      /* the program has ended; the session wakes then */
+    bool exited;    /* the program has ended; the session wakes then */
     bool signalled; /* a signal was passed on */
     int exit_code;
 };
 
 /* `variables` are added to our environment. Both lists end with NULL. Returns false after printing why the program
    can't be run. */
-bool program_start(struct program *program, struct session *session, char **command, char *const *variables);
+bool subprocess_start(struct program *program, struct session *session, char **command, char *const *variables);
 /* Passes on the signal that the session received, if there is one, and clears it there. */
-void program_pass_signal(struct program *program);
+void subprocess_forward_signal(struct program *program);
 /* Called after the program has ended. */
 void program_free(struct program *program);
 

@@ -61,7 +61,7 @@ static const char *format_quantity(enum progress_unit unit, double amount, char 
 }
 
 /* Each field begins with its separator, and is empty if its value is unknown. */
-struct fields {
+struct progress_fields {
     char percent[FIELD_BYTES], amount[FIELD_BYTES], rate[FIELD_BYTES], time_left[FIELD_BYTES];
 };
 
@@ -76,13 +76,13 @@ static void format_time_left(double seconds, char out[static FIELD_BYTES])
     }
 }
 
-static struct fields format_fields(enum progress_unit unit, double done, double total, double rate)
+static struct progress_fields format_fields(enum progress_unit unit, double done, double total, double rate)
 {
     static const char *const nouns[] = {[PROGRESS_BYTES] = "",
                                         [PROGRESS_KEYS] = " keys",
                                         [PROGRESS_REVISIONS] = " revs",
                                         [PROGRESS_ENTRIES] = " entries"};
-    struct fields fields = {.percent = ""};
+    struct progress_fields fields = {.percent = ""};
     char first[CLI_SIZE_TEXT_BYTES], second[CLI_SIZE_TEXT_BYTES];
     if (rate >= 0) snprintf(fields.rate, FIELD_BYTES, "  %s%s/s", format_quantity(unit, rate, first), nouns[unit]);
     if (total == 0) {
@@ -97,7 +97,7 @@ static struct fields format_fields(enum progress_unit unit, double done, double 
     return fields;
 }
 
-static size_t fields_columns(const struct fields *fields)
+static size_t fields_columns(const struct progress_fields *fields)
 {
     return strlen(fields->percent) + strlen(fields->amount) + strlen(fields->rate) + strlen(fields->time_left);
 }
@@ -114,7 +114,7 @@ void progress_render(const struct progress *progress, double rate, size_t column
 {
     /* A total may be an estimate that turns out too low. */
     double done = (double)progress->done, total = progress->total == 0 ? 0 : MAX((double)progress->total, done);
-    struct fields fields = format_fields(progress->unit, done, total, rate);
+    struct progress_fields fields = format_fields(progress->unit, done, total, rate);
     size_t start = out->size, phase_columns = strlen(progress->phase);
     size_t beside_bar = phase_columns + strlen(" []") + MAX(fields_columns(&fields), NUMBERS_COLUMNS);
 

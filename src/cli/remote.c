@@ -8,7 +8,7 @@
 #include "os/tls.h"
 
 /* Returns the first of CORACLE_<name> and ETCDCTL_<name> that isn't empty, or NULL. */
-static const char *variable(const char *name)
+static const char *getenv_connection_setting(const char *name)
 {
     static const char *const prefixes[] = {"CORACLE_", "ETCDCTL_"};
     for (size_t i = 0; i < ARRAY_COUNT(prefixes); i++) {
@@ -22,14 +22,15 @@ static const char *variable(const char *name)
 
 struct remote_options remote_options_default(void)
 {
-    const char *endpoints = variable("ENDPOINTS"), *trusts = variable("INSECURE_SKIP_TLS_VERIFY");
+    const char *endpoints = getenv_connection_setting("ENDPOINTS"),
+               *trusts = getenv_connection_setting("INSECURE_SKIP_TLS_VERIFY");
     return (struct remote_options){
         .endpoints = endpoints != NULL ? endpoints : REMOTE_DEFAULT_ENDPOINTS,
         .credentials = credentials_options_default(),
         .timeout_ms = REMOTE_TIMEOUT_MS,
-        .tls = {.authorities = variable("CACERT"),
-                .certificate = variable("CERT"),
-                .key = variable("KEY"),
+        .tls = {.ca_file = getenv_connection_setting("CACERT"),
+                .certificate = getenv_connection_setting("CERT"),
+                .key = getenv_connection_setting("KEY"),
                 .skips_verification = trusts != NULL && (strcmp(trusts, "true") == 0 || strcmp(trusts, "1") == 0)}};
 }
 
@@ -39,7 +40,7 @@ bool remote_is_secured(const struct remote_options *options)
     if (client_endpoints_have_scheme(options->endpoints, "https://")) return true;
     if (client_endpoints_have_scheme(options->endpoints, "http://")) return false;
     if (client_endpoints_have_scheme(options->endpoints, "unix://")) return false;
-    return options->secured || tls->authorities != NULL || tls->certificate != NULL || tls->skips_verification;
+    return options->secured || tls->ca_file != NULL || tls->certificate != NULL || tls->skips_verification;
 }
 
 void remote_keep_scheme(struct remote_options *options)
@@ -48,7 +49,7 @@ void remote_keep_scheme(struct remote_options *options)
     if (!options->secured) options->tls = (struct remote_tls){0};
 }
 
-bool remote_may_ask(const struct remote_options *options, const char *address)
+bool remote_may_query(const struct remote_options *options, const char *address)
 {
     struct remote_options there = *options;
     there.endpoints = address;
@@ -86,7 +87,7 @@ static struct os_tls_settings tls_settings(const struct remote_tls *given, const
     return (struct os_tls_settings){
         .certificate_file = given->certificate,
         .key_file = given->key != NULL ? given->key : given->certificate, /* one file may have both */
-        .authorities_file = given->authorities,
+        .authorities_file = given->ca_file,
         .skips_verification = given->skips_verification,
         .protocols = protocol,
     };

@@ -13,7 +13,7 @@ struct os_tls;
 
 /* A file is NULL if it isn't given. */
 struct remote_tls {
-    const char *authorities; /* authorities that sign the nodes' certificates */
+    const char *ca_file; /* authorities that sign the nodes' certificates */
     const char *certificate, *key;
     bool skips_verification;
 };
@@ -37,7 +37,7 @@ struct remote_options {
              "Nodes to ask. If one is down, the next one is tried. The default port is 7777.", .is_common = true),     \
         CREDENTIALS_ROWS(&(options)->credentials), REMOTE_TLS_ROWS(&(options)->tls)
 #define REMOTE_TLS_ROWS(tls)                                                                                           \
-    OPT_TEXT("cacert", &(tls)->authorities, "PATH",                                                                    \
+    OPT_TEXT("cacert", &(tls)->ca_file, "PATH",                                                                        \
              "Use TLS, and accept nodes whose certificate is signed by an authority in this file.",                    \
              .is_common = true),                                                                                       \
         OPT_TEXT("cert", &(tls)->certificate, "PATH", "Use TLS, and present this client certificate.",                 \
@@ -87,7 +87,7 @@ void remote_keep_scheme(struct remote_options *options);
 /* Returns true if a command may also ask the node at `address`, which another node reported. A secret must not leave by
    a way that the user didn't choose. So if the endpoints use TLS, the address must do so, too. After a Unix socket, it
    must do so if there is a user or a token. */
-bool remote_may_ask(const struct remote_options *options, const char *address);
+bool remote_may_query(const struct remote_options *options, const char *address);
 
 /* Reads the endpoints into `out`, which has room for CLIENT_ENDPOINTS_MAX, and returns their number. Returns 0 after
    printing what is wrong with them: then the command exits with CLI_USAGE. */

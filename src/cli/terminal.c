@@ -23,7 +23,7 @@ static struct terminal outputs[] = {{.fd = STDOUT_FILENO}, {.fd = STDERR_FILENO}
 static bool shows_output; /* stdout is a terminal */
 
 /* Returns false if the terminal doesn't take all of it. Safe in a signal handler. */
-static bool write_all(int fd, struct bytes bytes)
+static bool terminal_write_all(int fd, struct bytes bytes)
 {
     for (size_t written = 0; written < bytes.size;) {
         ssize_t count = write(fd, bytes.data + written, bytes.size - written);
@@ -52,7 +52,7 @@ static struct {
 static void status_interrupted(int signal_number)
 {
     int saved_errno = errno;
-    write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
+    terminal_write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
     for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
         if (status_signals[i] == signal_number) sigaction(signal_number, &status.replaced[i], NULL);
     }
@@ -74,7 +74,7 @@ static void status_erase(void)
 {
     if (!status.is_shown) return;
     status.is_shown = false;
-    write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
+    terminal_write_all(STDERR_FILENO, bytes_of_string(ERASE_LINE));
     for (size_t i = 0; i < ARRAY_COUNT(status_signals); i++) {
         struct sigaction current;
         sigaction(status_signals[i], NULL, &current);
@@ -102,7 +102,7 @@ void terminal_show_status(struct bytes text)
     pthread_mutex_lock(&status.lock);
     if (!status.is_shown) status_catch_signals();
     status.is_shown = true;
-    write_all(STDERR_FILENO, buffer_bytes(&line));
+    terminal_write_all(STDERR_FILENO, buffer_bytes(&line));
     pthread_mutex_unlock(&status.lock);
     buffer_free(&line);
 }
@@ -118,7 +118,7 @@ void terminal_clear_status(void)
 
 /* Returns true if the byte can be written as it is. The characters U+0080 to U+009F are control characters, too. They
    and overlong forms begin with 0xc2, 0xe0 or 0xf0, and have a low second byte. */
-static bool is_text(struct terminal *terminal, uint8_t byte)
+static bool terminal_is_printable(struct terminal *terminal, uint8_t byte)
 {
     if (terminal->missing > 0 && byte >= terminal->lowest && byte < 0xc0) {
         terminal->missing--;
@@ -136,7 +136,7 @@ static ssize_t terminal_write(void *user, const char *text, size_t size)
     struct buffer out = {0};
     for (size_t i = 0; i < size; i++) {
         uint8_t byte = (uint8_t)text[i];
-        if (is_text(terminal, byte)) {
+        if (terminal_is_printable(terminal, byte)) {
             buffer_append_byte(&out, byte);
         } else {
             buffer_append_format(&out, "\\x%02x", byte);
@@ -145,13 +145,13 @@ static ssize_t terminal_write(void *user, const char *text, size_t size)
 
     pthread_mutex_lock(&status.lock);
     status_erase();
-    bool good = write_all(terminal->fd, buffer_bytes(&out));
+    bool good = terminal_write_all(terminal->fd, buffer_bytes(&out));
     pthread_mutex_unlock(&status.lock);
     buffer_free(&out);
     return good ? (ssize_t)size : 0;
 }
 
-static FILE *protect(struct terminal *terminal, int buffering)
+static FILE *open_sanitizing_stream(struct terminal *terminal, int buffering)
 {
     FILE *stream = fopencookie(terminal, "w", (cookie_io_functions_t){.write = terminal_write});
     CHECK(stream != NULL && setvbuf(stream, NULL, buffering, 0) == 0);
@@ -161,8 +161,8 @@ static FILE *protect(struct terminal *terminal, int buffering)
 void terminal_protect(void)
 {
     shows_output = isatty(STDOUT_FILENO);
-    if (shows_output) stdout = protect(&outputs[0], _IOLBF);
-    if (isatty(STDERR_FILENO)) stderr = protect(&outputs[1], _IONBF);
+    if (shows_output) stdout = open_sanitizing_stream(&outputs[0], _IOLBF);
+    if (isatty(STDERR_FILENO)) stderr = open_sanitizing_stream(&outputs[1], _IONBF);
 }
 
 void terminal_append_name(struct buffer *out, struct bytes name)

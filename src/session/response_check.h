@@ -4,7 +4,7 @@
  * The server may be buggy, another product, or hostile. Every response of a session passes through here, so commands
  * can rely on these rules without checking them again:
  *
- *     headers    Responses to Range, Txn, HashKV and Watch (unless canceled) have one. call_try covers the others.
+ *     headers    Responses to Range, Txn, HashKV and Watch (unless canceled) have one. call_try_request covers the others.
  *     revisions  Adding 1 to a revision doesn't overflow.
  *     keys       A returned key isn't empty, and lies in the requested range. Keys that were requested in ascending
  *                order are, and a page that announces more isn't empty, so paging makes progress.

@@ -26,7 +26,7 @@ static void append_spans(const struct archive_spans *spans, struct buffer *out)
     }
 }
 
-static void print_json(const struct archive *archive, const struct archive_check *check)
+static void print_check_json(const struct archive *archive, const struct archive_check *check)
 {
     struct buffer out = {0};
     json_append_format(
@@ -63,7 +63,7 @@ static void print_spans(const struct archive *archive, const struct archive_span
     }
 }
 
-static void print_text(const struct archive *archive, const struct archive_check *check)
+static void print_check_text(const struct archive *archive, const struct archive_check *check)
 {
     const struct change_head *newest = &archive->newest;
     printf("%s: %" PRIu64 " intact file%s, %.1f MB, %zu full cop%s\n", archive->place, check->file_count,
@@ -102,7 +102,7 @@ int archive_check_command(const char *place, const char *key_file, bool json)
     struct archive_check check;
     enum error error = archive_check_run(archive, &check);
     if (error == ERR_OK) {
-        (json ? print_json : print_text)(archive, &check);
+        (json ? print_check_json : print_check_text)(archive, &check);
     } else {
         cli_fail_with(json, error, "%s", archive->text);
     }

@@ -31,8 +31,8 @@ static struct option_row *join_rows(const struct option_row *rows, size_t *count
 }
 
 /* The archiver's flags are accepted and ignored: its service and the drill's share one list of flags. */
-static int check_command(int argument_count, char **arguments, const struct option_row *archiver_rows,
-                         size_t archiver_row_count)
+static int parse_archive_check(int argument_count, char **arguments, const struct option_row *archiver_rows,
+                               size_t archiver_row_count)
 {
     const char *place = NULL, *key_file = NULL;
     bool is_drill = false;
@@ -119,7 +119,7 @@ int archive_command(int argument_count, char **arguments)
         REMOTE_TIMEOUT_ROW(&remote),
     };
     if (argument_count > 0 && strcmp(arguments[0], "check") == 0)
-        return check_command(argument_count - 1, arguments + 1, rows, ARRAY_COUNT(rows));
+        return parse_archive_check(argument_count - 1, arguments + 1, rows, ARRAY_COUNT(rows));
     const struct option_table table = {
         .usage = "coracle archive TARGET [flags]",
         .description =

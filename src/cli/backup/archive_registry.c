@@ -7,7 +7,7 @@
 
 #define BACKUPS_PATH "/v1/backups"
 
-static void append_age(struct buffer *out, const json_t *age)
+static void append_relative_time(struct buffer *out, const json_t *age)
 {
     int64_t seconds = json_integer_value(age);
     if (!json_is_integer(age)) {
@@ -23,26 +23,26 @@ static void append_age(struct buffer *out, const json_t *age)
     }
 }
 
-static void append_problem(struct buffer *out, const json_t *object)
+static void append_problem_suffix(struct buffer *out, const json_t *object)
 {
     const char *problem = json_get_text(object, "problem");
     buffer_append_format(out, "%s%s\n", problem[0] != '\0' ? ": " : "", problem);
 }
 
-static void append_archive(struct buffer *out, const json_t *archive)
+static void append_archive_status(struct buffer *out, const json_t *archive)
 {
     buffer_append_format(out, "%s\n  state  %s", json_get_text(archive, "target"), json_get_text(archive, "state"));
     const json_t *age = json_object_get(archive, "safe_age_seconds"), *drill = json_object_get(archive, "drill");
     if (age != NULL) {
         buffer_append_string(out, ", last safe ");
-        append_age(out, age);
+        append_relative_time(out, age);
     }
-    append_problem(out, archive);
+    append_problem_suffix(out, archive);
 
     if (drill == NULL) return;
     buffer_append_format(out, "  drill  %s ", json_get_flag(drill, "passed") ? "passed" : "failed");
-    append_age(out, json_object_get(drill, "age_seconds"));
-    append_problem(out, drill);
+    append_relative_time(out, json_object_get(drill, "age_seconds"));
+    append_problem_suffix(out, drill);
 }
 
 static void print_backups(const json_t *root, bool json)
@@ -53,16 +53,16 @@ static void print_backups(const json_t *root, bool json)
         json_append_value(&out, root, " ");
     } else {
         if (json_array_size(archives) == 0) buffer_append_string(&out, "archives: none\n");
-        for (size_t i = 0; i < json_array_size(archives); i++) append_archive(&out, json_array_get(archives, i));
+        for (size_t i = 0; i < json_array_size(archives); i++) append_archive_status(&out, json_array_get(archives, i));
         buffer_append_string(&out, backup != NULL ? "last backup: " : "last backup: none");
-        if (backup != NULL) append_age(&out, json_object_get(backup, "age_seconds"));
+        if (backup != NULL) append_relative_time(&out, json_object_get(backup, "age_seconds"));
     }
     buffer_append_byte(&out, '\n');
     cli_print_and_free(&out);
 }
 
 /* Prints the response, or why there is none, and frees the session and the arena. Returns the exit code. */
-static int finish(struct session *session, struct arena *arena, const json_t *root, bool json)
+static int print_backups_and_disconnect(struct session *session, struct arena *arena, const json_t *root, bool json)
 {
     int exit_code = root != NULL ? CLI_OK : remote_fail(session, NULL);
     if (root != NULL) print_backups(root, json);
@@ -91,12 +91,13 @@ int archive_list_command(int argument_count, char **arguments)
     if (session == NULL) return CLI_USAGE;
 
     struct arena arena = {0};
-    return finish(session, &arena, session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
+    return print_backups_and_disconnect(
+        session, &arena, session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
 }
 
 /* `target` is a name from the list, also without its S3 server if that is unambiguous, or a target as its archiver on this
    machine was given it. */
-static const json_t *forget_target(struct session *session, struct arena *arena, const char *target)
+static const json_t *request_forget_target(struct session *session, struct arena *arena, const char *target)
 {
     const json_t *root = session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", arena);
     if (root == NULL) return NULL;
@@ -159,6 +160,6 @@ int archive_forget_command(int argument_count, char **arguments)
     struct arena arena = {0};
     const json_t *root =
         is_last_backup ? session_ask_json(session, "DELETE", BACKUPS_PATH "?last_backup=true", "", "archives", &arena)
-                       : forget_target(session, &arena, target);
-    return finish(session, &arena, root, remote.json);
+                       : request_forget_target(session, &arena, target);
+    return print_backups_and_disconnect(session, &arena, root, remote.json);
 }

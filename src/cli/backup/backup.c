@@ -28,14 +28,14 @@
 #define ATTEMPTS 5
 
 /* The settings of a node that say where its files are. */
-enum place { DATA_DIR, SETTINGS_FILE, LOG, LOG_METADATA, RAFT_STATE, SNAPSHOTS, PLACE_COUNT };
-static const char *const place_names[PLACE_COUNT] = {"data-dir",          "config-file",     "log-entry-path",
-                                                     "log-metadata-path", "raft-state-path", "snapshot-path"};
+enum node_path { DATA_DIR, SETTINGS_FILE, LOG, LOG_METADATA, RAFT_STATE, SNAPSHOTS, NODE_PATH_COUNT };
+static const char *const path_flag_names[NODE_PATH_COUNT] = {"data-dir",          "config-file",     "log-entry-path",
+                                                             "log-metadata-path", "raft-state-path", "snapshot-path"};
 
 struct backup {
     struct call_run *run;
     const char *path, *format;
-    const char *places[PLACE_COUNT]; /* NULL if not given */
+    const char *paths[NODE_PATH_COUNT]; /* NULL if not given */
     bool only_check, is_corrupt;
     struct config config;   /* of the node whose files are read */
     bool has_only_snapshot; /* later writes are missing */
@@ -47,7 +47,7 @@ struct backup {
 
 /* ---- what is in a file ---- */
 
-static void print_json(const struct backup *backup, const struct snapshot_summary *summary)
+static void print_backup_json(const struct backup *backup, const struct snapshot_summary *summary)
 {
     const struct snapshot_header *header = &summary->header;
     const struct node_data_report *report = &backup->report;
@@ -89,7 +89,7 @@ static void print_losses(const struct node_data_report *report)
 }
 
 /* Checks the whole file, and prints what is in it, or what is wrong. Returns the command's exit code. */
-static int check(const struct backup *backup)
+static int check_backup_file(const struct backup *backup)
 {
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
@@ -98,7 +98,7 @@ static int check(const struct backup *backup)
         snapshot_file_read_observed(backup->path, NULL, NULL, cli_observer(), "checking", &summary, text);
     if (error != ERR_OK) return cli_fail_with(json, error, "%s", text);
     if (json) {
-        print_json(backup, &summary);
+        print_backup_json(backup, &summary);
         return CLI_OK;
     }
     printf("%s: good, %" PRIu64 " bytes in %" PRIu64 " chunk%s\n", backup->path, summary.size_bytes,
@@ -120,7 +120,7 @@ static int check(const struct backup *backup)
 
 /* ---- from a node's files ---- */
 
-static bool backup_take_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool backup_append_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     struct backup *backup = user;
     buffer_clear(&backup->encoded);
@@ -140,7 +140,8 @@ static enum error read_newest_snapshot(struct backup *backup, char text[static E
                              reason);
             return ERR_NO_FILE;
         }
-        error = snapshot_file_read_observed(path, backup_take_chunk, backup, cli_observer(), "saving", &summary, text);
+        error =
+            snapshot_file_read_observed(path, backup_append_chunk, backup, cli_observer(), "saving", &summary, text);
         mem_free(path);
     }
     return error;
@@ -160,7 +161,7 @@ static int write_files(void *user, struct new_file *file)
     char text[ERROR_TEXT_BYTES];
     backup->file = file;
     enum error error = backup->has_only_snapshot ? read_newest_snapshot(backup, text)
-                                                 : node_data_read(&backup->config, backup_take_chunk, backup,
+                                                 : node_data_read(&backup->config, backup_append_chunk, backup,
                                                                   cli_observer(), &backup->report, text);
     if (error == ERR_WITNESS) return reject_witness(file->json, text);
     if (error != ERR_OK) return text[0] == '\0' ? CLI_FAILED : cli_fail_with(file->json, error, "%s", text);
@@ -200,18 +201,18 @@ static int write_as_etcd(void *user, struct new_file *file)
 }
 
 /* Finds the node's files by the rules of the settings. The node's other settings aren't needed. */
-static bool find_files(struct backup *backup)
+static bool load_node_paths(struct backup *backup)
 {
-    char *arguments[PLACE_COUNT + 1], *no_environment[] = {NULL};
+    char *arguments[NODE_PATH_COUNT + 1], *no_environment[] = {NULL};
     int argument_count = 0;
-    for (unsigned i = 0; i < PLACE_COUNT; i++) {
+    for (unsigned i = 0; i < NODE_PATH_COUNT; i++) {
         struct buffer argument = {0};
-        if (backup->places[i] == NULL) continue;
-        buffer_append_format(&argument, "--%s=%s", place_names[i], backup->places[i]);
+        if (backup->paths[i] == NULL) continue;
+        buffer_append_format(&argument, "--%s=%s", path_flag_names[i], backup->paths[i]);
         buffer_append_byte(&argument, '\0');
         arguments[argument_count++] = (char *)argument.data;
     }
-    if (backup->places[SETTINGS_FILE] == NULL) arguments[argument_count++] = mem_copy_string("--id=any");
+    if (backup->paths[SETTINGS_FILE] == NULL) arguments[argument_count++] = mem_copy_string("--id=any");
     struct buffer problems = {0};
     bool good = config_load(&backup->config, argument_count, arguments, no_environment, &problems);
     cli_print_error(buffer_bytes(&problems));
@@ -227,7 +228,7 @@ static int save_files(struct backup *backup, bool as_etcd)
     int lock = open(backup->config.lock_file, O_RDONLY | O_CLOEXEC);
     bool runs = lock >= 0 && flock(lock, LOCK_SH | LOCK_NB) != 0;
     bool knows_log =
-        backup->places[DATA_DIR] != NULL || backup->places[SETTINGS_FILE] != NULL || backup->places[LOG] != NULL;
+        backup->paths[DATA_DIR] != NULL || backup->paths[SETTINGS_FILE] != NULL || backup->paths[LOG] != NULL;
     int exit_code;
     backup->has_only_snapshot = runs || !knows_log;
     if (runs && backup->is_corrupt) {
@@ -238,9 +239,9 @@ static int save_files(struct backup *backup, bool as_etcd)
             reject_witness(json, "these are the files of a witness, whose snapshot may be very old. Stop it, and give "
                                  "--data-dir: then its log is saved, too");
     } else {
-        exit_code = new_file_make(backup->path, json, write_files, backup);
+        exit_code = new_file_create(backup->path, json, write_files, backup);
     }
-    if (exit_code == CLI_OK && as_etcd) exit_code = new_file_make(backup->path, json, write_as_etcd, backup);
+    if (exit_code == CLI_OK && as_etcd) exit_code = new_file_create(backup->path, json, write_as_etcd, backup);
     if (lock >= 0) close(lock);
     return exit_code;
 }
@@ -251,36 +252,36 @@ static int save_cluster(struct backup *backup, bool as_etcd)
 {
     struct call_run *run = backup->run;
     char version[SNAPSHOT_VERSION_BYTES];
-    if (!call_begin(run, true)) return run->exit_code;
+    if (!call_connect(run, true)) return run->exit_code;
     if (!session_can_serve(run->session)) return remote_fail(run->session, "nothing was saved");
     return snapshot_save(run->session, run->remote.json, backup->path, as_etcd, version);
 }
 
-static int save(struct backup *backup)
+static int backup_dispatch(struct backup *backup)
 {
     bool to_stdout = new_file_is_stdout(backup->path), as_etcd = strcmp(backup->format, "etcd") == 0;
     bool from_files = false;
-    for (unsigned i = 0; i < PLACE_COUNT; i++) from_files |= backup->places[i] != NULL;
+    for (unsigned i = 0; i < NODE_PATH_COUNT; i++) from_files |= backup->paths[i] != NULL;
     if (to_stdout) backup->run->remote.json = false; /* failures go to stderr */
     if (!as_etcd && strcmp(backup->format, "coracle") != 0)
         return cli_fail(CLI_USAGE, "--format: \"%s\" is neither coracle nor etcd", backup->format);
     if (backup->is_corrupt && !from_files) return cli_fail(CLI_USAGE, "say where the node's files are: --data-dir=DIR");
     if (to_stdout && (backup->only_check || backup->is_corrupt || (from_files && as_etcd)))
         return cli_fail(CLI_USAGE, "give the name of a file");
-    if (backup->only_check) return check(backup);
-    if (from_files && !find_files(backup)) return CLI_USAGE;
+    if (backup->only_check) return check_backup_file(backup);
+    if (from_files && !load_node_paths(backup)) return CLI_USAGE;
     int exit_code = from_files ? save_files(backup, as_etcd) : save_cluster(backup, as_etcd);
-    return exit_code == CLI_OK && !to_stdout ? check(backup) : exit_code;
+    return exit_code == CLI_OK && !to_stdout ? check_backup_file(backup) : exit_code;
 }
 
 static struct backup given = {.format = "coracle"};
 
-static int backup(struct call_run *run)
+static int run_backup(struct call_run *run)
 {
     struct backup backup = given;
     backup.run = run;
     backup.path = run->arguments[0];
-    int exit_code = save(&backup);
+    int exit_code = backup_dispatch(&backup);
     buffer_free(&backup.encoded);
     buffer_free(&backup.report.missing);
     config_free(&backup.config);
@@ -288,15 +289,15 @@ static int backup(struct call_run *run)
 }
 
 static const struct option_row backup_flags[] = {
-    OPT_TEXT("data-dir", &given.places[DATA_DIR], "DIR",
+    OPT_TEXT("data-dir", &given.paths[DATA_DIR], "DIR",
              "Save the files of a node on this machine, also if the cluster doesn't answer. If the node is "
              "stopped, FILE gets everything. If it runs, FILE gets its newest snapshot, without later writes."),
-    OPT_TEXT("config-file", &given.places[SETTINGS_FILE], "PATH",
+    OPT_TEXT("config-file", &given.paths[SETTINGS_FILE], "PATH",
              "The node's settings, which say where its files are, in place of --data-dir."),
-    OPT_TEXT("log-entry-path", &given.places[LOG], "DIR", NULL),
-    OPT_TEXT("log-metadata-path", &given.places[LOG_METADATA], "PATH", NULL),
-    OPT_TEXT("raft-state-path", &given.places[RAFT_STATE], "PATH", NULL),
-    OPT_TEXT("snapshot-path", &given.places[SNAPSHOTS], "DIR", NULL),
+    OPT_TEXT("log-entry-path", &given.paths[LOG], "DIR", NULL),
+    OPT_TEXT("log-metadata-path", &given.paths[LOG_METADATA], "PATH", NULL),
+    OPT_TEXT("raft-state-path", &given.paths[RAFT_STATE], "PATH", NULL),
+    OPT_TEXT("snapshot-path", &given.paths[SNAPSHOTS], "DIR", NULL),
     OPT_SWITCH("damaged", &given.is_corrupt,
                "Save what can still be read of damaged files, and list what is missing. The node must be stopped. In "
                "a cluster, a node repairs itself from the others."),
@@ -318,6 +319,6 @@ const struct call backup_calls[] = {
                  "  coracle backup saved.snap --data-dir=/var/lib/coracle --damaged\n",
      .flags = CALL_FLAGS(backup_flags),
      .own_json = true,
-     .run = backup},
+     .run = run_backup},
     {0},
 };

@@ -26,7 +26,7 @@
 
 static bool values_only;
 
-struct side {
+struct compared_cluster {
     const char *name;
     struct session *session;
     store_revision revision; /* its last one, or the one at which a mirror is compared */
@@ -34,14 +34,14 @@ struct side {
 
 struct comparison {
     struct call_run *run;
-    struct side sides[2];
+    struct compared_cluster sides[2];
     store_revision revision; /* the last one in common */
     bool is_mirror;          /* the second is a mirror of the first */
     uint64_t keys, changes, leases, differences;
-    uint64_t ended_keys, ended_leases; /* on one side only */
+    uint64_t expired_keys, expired_leases; /* on one side only */
 };
 
-static void note_difference(struct comparison *comparison, const char *kind, struct bytes name, const char *what)
+static void report_difference(struct comparison *comparison, const char *kind, struct bytes name, const char *what)
 {
     if (comparison->differences++ >= PRINTED_MAX || comparison->run->remote.json) return;
     struct buffer line = {0};
@@ -52,7 +52,7 @@ static void note_difference(struct comparison *comparison, const char *kind, str
     buffer_free(&line);
 }
 
-static bool failed(struct comparison *comparison, const struct side *side)
+static bool compare_fail(struct comparison *comparison, const struct compared_cluster *side)
 {
     comparison->run->exit_code = remote_fail(side->session, side->name);
     return false;
@@ -77,7 +77,7 @@ static const char *difference_of(const Mvccpb__KeyValue *a, const Mvccpb__KeyVal
 
 static bool compare_keys(struct comparison *comparison)
 {
-    struct side *sides = comparison->sides;
+    struct compared_cluster *sides = comparison->sides;
     bool is_mirror = comparison->is_mirror;
     struct key_pages first =
         key_pages_of(sides[0].session, bytes_of(NULL, 0), is_mirror ? sides[0].revision : comparison->revision);
@@ -92,7 +92,7 @@ static bool compare_keys(struct comparison *comparison)
                                  : is_mirror ? difference_of_values(a, b)
                                              : difference_of(a, b);
         if (difference != NULL)
-            note_difference(comparison, "key", proto_bytes(a != NULL ? a->key : b->key), difference);
+            report_difference(comparison, "key", proto_bytes(a != NULL ? a->key : b->key), difference);
         comparison->keys++;
     }
     observer_progress_end(cli_observer());
@@ -100,7 +100,7 @@ static bool compare_keys(struct comparison *comparison)
     if (values_only) sides[1].revision = second.revision;
     key_pages_free(&first);
     key_pages_free(&second);
-    return (!first.failed && !second.failed) || failed(comparison, &sides[second.failed]);
+    return (!first.failed && !second.failed) || compare_fail(comparison, &sides[second.failed]);
 }
 
 /* ---- a mirror ---- */
@@ -109,7 +109,7 @@ static bool compare_keys(struct comparison *comparison)
    before the comparison began, as long as it makes progress. */
 static bool wait_for_mirror(struct comparison *comparison)
 {
-    struct side *sides = comparison->sides;
+    struct compared_cluster *sides = comparison->sides;
     struct session *session = sides[0].session;
     struct mirror_status status = {0};
     const struct mirror_position *position = &status.position;
@@ -119,7 +119,7 @@ static bool wait_for_mirror(struct comparison *comparison)
         store_revision written_at = status.written_at;
         time_ns asked_at = session_now(session);
         struct session *silent = mirror_status_read(session, sides[1].session, &status);
-        if (silent != NULL) return failed(comparison, &sides[silent != session]);
+        if (silent != NULL) return compare_fail(comparison, &sides[silent != session]);
         if (status.written_at == 0 || position->source_id != status.source_id) return true;
         if (wanted == 0) wanted = status.source_revision;
         if (mirror_position_is_exact(position) && position->from >= wanted) break;
@@ -142,14 +142,14 @@ static bool wait_for_mirror(struct comparison *comparison)
 
 /* ---- history: the changes since the last compaction, one by one ---- */
 
-struct changes {
+struct change_stream {
     struct session_stream *stream;
     const Etcdserverpb__WatchResponse *message;
     size_t next;
     store_revision last, end; /* the revision of the last change that came, and of the last one that is wanted */
 };
 
-static struct changes watch(struct side *side, store_revision after, store_revision end)
+static struct change_stream open_change_stream(struct compared_cluster *side, store_revision after, store_revision end)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
@@ -158,12 +158,13 @@ static struct changes watch(struct side *side, store_revision after, store_revis
     create.prev_kv = true;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     request.create_request = &create;
-    return (struct changes){
+    return (struct change_stream){
         .stream = session_stream_open(side->session, ETCD_WATCH, &request.base), .last = after, .end = end};
 }
 
 /* Prints why the server ended a watch. Returns false. */
-static bool watch_ended(struct comparison *comparison, const struct side *side, const Etcdserverpb__WatchResponse *end)
+static bool compare_fail_watch(struct comparison *comparison, const struct compared_cluster *side,
+                               const Etcdserverpb__WatchResponse *end)
 {
     if (end->compact_revision != 0) {
         comparison->run->exit_code =
@@ -172,20 +173,20 @@ static bool watch_ended(struct comparison *comparison, const struct side *side, 
         return false;
     }
     session_rejected(side->session, ETCD_WATCH, NULL, end->cancel_reason);
-    return failed(comparison, side);
+    return compare_fail(comparison, side);
 }
 
 /* Stores the next change in *out, or NULL after the last one. Returns false if it can't be read. */
-static bool next_change(struct comparison *comparison, struct side *side, struct changes *changes,
-                        const Mvccpb__Event **out)
+static bool read_next_change(struct comparison *comparison, struct compared_cluster *side,
+                             struct change_stream *changes, const Mvccpb__Event **out)
 {
     *out = NULL;
     while (changes->message == NULL || changes->next == changes->message->n_events) {
         if (changes->last >= changes->end) return true;
         changes->next = 0;
         changes->message = session_stream_next_in_time(changes->stream);
-        if (changes->message == NULL) return failed(comparison, side);
-        if (changes->message->canceled) return watch_ended(comparison, side, changes->message);
+        if (changes->message == NULL) return compare_fail(comparison, side);
+        if (changes->message->canceled) return compare_fail_watch(comparison, side, changes->message);
     }
     const Mvccpb__Event *event = changes->message->events[changes->next];
     changes->last = event->kv->mod_revision;
@@ -213,15 +214,16 @@ static store_revision earlier_revision(const Mvccpb__Event *a, const Mvccpb__Eve
    before. */
 static bool find_common_revision(struct comparison *comparison, store_revision floor)
 {
-    struct side *sides = comparison->sides;
+    struct compared_cluster *sides = comparison->sides;
     store_revision end = sides[0].revision < sides[1].revision ? sides[0].revision : sides[1].revision;
-    struct changes changes[2] = {watch(&sides[0], floor, end), watch(&sides[1], floor, end)};
+    struct change_stream changes[2] = {open_change_stream(&sides[0], floor, end),
+                                       open_change_stream(&sides[1], floor, end)};
     bool good;
     comparison->revision = end;
     for (;;) {
         const Mvccpb__Event *a, *b;
-        good =
-            next_change(comparison, &sides[0], &changes[0], &a) && next_change(comparison, &sides[1], &changes[1], &b);
+        good = read_next_change(comparison, &sides[0], &changes[0], &a) &&
+               read_next_change(comparison, &sides[1], &changes[1], &b);
         if (!good || (a == NULL && b == NULL)) break;
         if (a == NULL || b == NULL || !is_same_change(a, b)) {
             comparison->revision = earlier_revision(a, b) - 1;
@@ -236,18 +238,18 @@ static bool find_common_revision(struct comparison *comparison, store_revision f
     return good;
 }
 
-static bool check_later_changes(struct comparison *comparison, struct side *side)
+static bool check_later_changes(struct comparison *comparison, struct compared_cluster *side)
 {
     if (side->revision == comparison->revision) return true;
-    struct changes changes = watch(side, comparison->revision, side->revision);
+    struct change_stream changes = open_change_stream(side, comparison->revision, side->revision);
     const Mvccpb__Event *event;
     bool good;
-    while ((good = next_change(comparison, side, &changes, &event)) && event != NULL) {
+    while ((good = read_next_change(comparison, side, &changes, &event)) && event != NULL) {
         if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE && event->prev_kv != NULL && event->prev_kv->lease != 0) {
-            comparison->ended_keys++;
+            comparison->expired_keys++;
         } else {
-            note_difference(comparison, "key", proto_bytes(event->kv->key),
-                            side == comparison->sides ? "changed in the first only" : "changed in the second only");
+            report_difference(comparison, "key", proto_bytes(event->kv->key),
+                              side == comparison->sides ? "changed in the first only" : "changed in the second only");
         }
     }
     session_stream_free(changes.stream);
@@ -256,17 +258,17 @@ static bool check_later_changes(struct comparison *comparison, struct side *side
 
 static bool compare_history(struct comparison *comparison)
 {
-    struct side *sides = comparison->sides;
+    struct compared_cluster *sides = comparison->sides;
     store_revision floor = 1; /* no change has this revision */
     for (unsigned i = 0; i < 2; i++) {
         Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
         Etcdserverpb__HashKVRequest hash = ETCDSERVERPB__HASH_KVREQUEST__INIT;
         range.key = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1};
         const Etcdserverpb__RangeResponse *now = session_ask(sides[i].session, ETCD_RANGE, &range.base, 0);
-        if (now == NULL) return failed(comparison, &sides[i]);
+        if (now == NULL) return compare_fail(comparison, &sides[i]);
         sides[i].revision = now->header->revision;
         const Etcdserverpb__HashKVResponse *hashed = session_ask(sides[i].session, ETCD_HASH_KV, &hash.base, 0);
-        if (hashed == NULL) return failed(comparison, &sides[i]);
+        if (hashed == NULL) return compare_fail(comparison, &sides[i]);
         if (hashed->compact_revision > floor) floor = hashed->compact_revision;
     }
     for (unsigned i = 0; i < 2; i++) {
@@ -284,26 +286,26 @@ static bool compare_history(struct comparison *comparison)
 
 /* ---- leases ---- */
 
-static int by_number(const void *a, const void *b)
+static int compare_lease_ids(const void *a, const void *b)
 {
     int64_t left = *(const int64_t *)a, right = *(const int64_t *)b;
     return left < right ? -1 : left > right;
 }
 
-struct numbers {
+struct lease_ids {
     int64_t *items;
     size_t count;
 };
 
-static bool list_leases(struct comparison *comparison, struct side *side, struct numbers *out)
+static bool list_leases(struct comparison *comparison, struct compared_cluster *side, struct lease_ids *out)
 {
     Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     const Etcdserverpb__LeaseLeasesResponse *response = session_ask(side->session, ETCD_LEASE_LEASES, &request.base, 0);
-    if (response == NULL) return failed(comparison, side);
+    if (response == NULL) return compare_fail(comparison, side);
     out->count = response->n_leases;
     out->items = mem_alloc((out->count + 1) * sizeof out->items[0]);
     for (size_t i = 0; i < out->count; i++) out->items[i] = response->leases[i]->id;
-    qsort(out->items, out->count, sizeof out->items[0], by_number);
+    qsort(out->items, out->count, sizeof out->items[0], compare_lease_ids);
     return true;
 }
 
@@ -311,15 +313,15 @@ static bool list_leases(struct comparison *comparison, struct side *side, struct
    difference. The comparison of the keys tells more. */
 static bool compare_leases(struct comparison *comparison)
 {
-    struct numbers leases[2] = {{0}};
+    struct lease_ids leases[2] = {{0}};
     bool good = list_leases(comparison, &comparison->sides[0], &leases[0]) &&
                 list_leases(comparison, &comparison->sides[1], &leases[1]);
     for (size_t a = 0, b = 0; good && (a < leases[0].count || b < leases[1].count);) {
         int order = a == leases[0].count   ? 1
                     : b == leases[1].count ? -1
-                                           : by_number(&leases[0].items[a], &leases[1].items[b]);
+                                           : compare_lease_ids(&leases[0].items[a], &leases[1].items[b]);
         comparison->leases += order == 0;
-        comparison->ended_leases += order != 0;
+        comparison->expired_leases += order != 0;
         a += order <= 0;
         b += order >= 0;
     }
@@ -331,7 +333,7 @@ static bool compare_leases(struct comparison *comparison)
 /* ---- users and roles ---- */
 
 /* These two functions write the rights of a user or a role as text, for the comparison. */
-static bool describe_user(struct side *side, const char *name, struct buffer *out)
+static bool describe_user(struct compared_cluster *side, const char *name, struct buffer *out)
 {
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
     request.name = (char *)name;
@@ -341,7 +343,7 @@ static bool describe_user(struct side *side, const char *name, struct buffer *ou
     return response != NULL;
 }
 
-static bool describe_role(struct side *side, const char *name, struct buffer *out)
+static bool describe_role(struct compared_cluster *side, const char *name, struct buffer *out)
 {
     Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
     request.role = (char *)name;
@@ -355,43 +357,44 @@ static bool describe_role(struct side *side, const char *name, struct buffer *ou
     return response != NULL;
 }
 
-struct names {
+struct sorted_names {
     char **items;
     size_t count;
 };
 
-static int by_name(const void *a, const void *b)
+static int compare_name_pointers(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static struct names copy_names(char **items, size_t count)
+static struct sorted_names copy_names(char **items, size_t count)
 {
-    struct names names = {.items = mem_alloc((count + 1) * sizeof names.items[0]), .count = count};
+    struct sorted_names names = {.items = mem_alloc((count + 1) * sizeof names.items[0]), .count = count};
     for (size_t i = 0; i < count; i++) names.items[i] = mem_copy_string(items[i]);
-    qsort(names.items, count, sizeof names.items[0], by_name);
+    qsort(names.items, count, sizeof names.items[0], compare_name_pointers);
     return names;
 }
 
-static void free_names(struct names *names)
+static void free_names(struct sorted_names *names)
 {
     for (size_t i = 0; i < names->count; i++) mem_free(names->items[i]);
     mem_free(names->items);
 }
 
-static bool list_names(struct comparison *comparison, struct side *side, bool users, struct names *out)
+static bool list_users_or_roles(struct comparison *comparison, struct compared_cluster *side, bool users,
+                                struct sorted_names *out)
 {
     Etcdserverpb__AuthUserListRequest user_request = ETCDSERVERPB__AUTH_USER_LIST_REQUEST__INIT;
     Etcdserverpb__AuthRoleListRequest role_request = ETCDSERVERPB__AUTH_ROLE_LIST_REQUEST__INIT;
     if (users) {
         const Etcdserverpb__AuthUserListResponse *response =
             session_ask(side->session, ETCD_USER_LIST, &user_request.base, 0);
-        if (response == NULL) return failed(comparison, side);
+        if (response == NULL) return compare_fail(comparison, side);
         *out = copy_names(response->users, response->n_users);
     } else {
         const Etcdserverpb__AuthRoleListResponse *response =
             session_ask(side->session, ETCD_ROLE_LIST, &role_request.base, 0);
-        if (response == NULL) return failed(comparison, side);
+        if (response == NULL) return compare_fail(comparison, side);
         *out = copy_names(response->roles, response->n_roles);
     }
     return true;
@@ -403,31 +406,32 @@ static bool compare_permissions(struct comparison *comparison, bool users, const
     struct buffer texts[2] = {{0}};
     bool good = true;
     for (unsigned i = 0; i < 2 && good; i++) {
-        struct side *side = &comparison->sides[i];
+        struct compared_cluster *side = &comparison->sides[i];
         good = users ? describe_user(side, name, &texts[i]) : describe_role(side, name, &texts[i]);
-        if (!good) failed(comparison, side);
+        if (!good) compare_fail(comparison, side);
     }
     bool same = bytes_equal(buffer_bytes(&texts[0]), buffer_bytes(&texts[1]));
-    if (good && !same) note_difference(comparison, users ? "user" : "role", bytes_of_string(name), "the rights differ");
+    if (good && !same)
+        report_difference(comparison, users ? "user" : "role", bytes_of_string(name), "the rights differ");
     buffer_free(&texts[0]);
     buffer_free(&texts[1]);
     return good;
 }
 
 /* Compares all users, or all roles. */
-static bool compare_names(struct comparison *comparison, bool users)
+static bool compare_users_or_roles(struct comparison *comparison, bool users)
 {
-    struct names names[2] = {{0}};
-    bool good = list_names(comparison, &comparison->sides[0], users, &names[0]) &&
-                list_names(comparison, &comparison->sides[1], users, &names[1]);
+    struct sorted_names names[2] = {{0}};
+    bool good = list_users_or_roles(comparison, &comparison->sides[0], users, &names[0]) &&
+                list_users_or_roles(comparison, &comparison->sides[1], users, &names[1]);
     for (size_t a = 0, b = 0; good && (a < names[0].count || b < names[1].count);) {
         int order = a == names[0].count ? 1 : b == names[1].count ? -1 : strcmp(names[0].items[a], names[1].items[b]);
         const char *name = order <= 0 ? names[0].items[a] : names[1].items[b];
         if (order == 0) {
             good = compare_permissions(comparison, users, name);
         } else {
-            note_difference(comparison, users ? "user" : "role", bytes_of_string(name),
-                            order < 0 ? "only in the first" : "only in the second");
+            report_difference(comparison, users ? "user" : "role", bytes_of_string(name),
+                              order < 0 ? "only in the first" : "only in the second");
         }
         a += order <= 0;
         b += order >= 0;
@@ -439,9 +443,9 @@ static bool compare_names(struct comparison *comparison, bool users)
 
 /* ---- the command ---- */
 
-static void print_outcome(struct comparison *comparison)
+static void print_comparison(struct comparison *comparison)
 {
-    const struct side *sides = comparison->sides;
+    const struct compared_cluster *sides = comparison->sides;
     if (comparison->run->remote.json) {
         printf("{\"equal\": %s, \"differences\": %" PRIu64 ", \"keys\": %" PRIu64 ", \"leases\": %" PRIu64
                ", \"revisions\": [%" PRId64 ", %" PRId64 "]}\n",
@@ -466,10 +470,10 @@ static void print_outcome(struct comparison *comparison)
                comparison->differences, cli_plural(comparison->differences), comparison->revision, sides[0].revision,
                sides[1].revision);
     }
-    if (!comparison->run->remote.json && comparison->ended_keys + comparison->ended_leases > 0) {
+    if (!comparison->run->remote.json && comparison->expired_keys + comparison->expired_leases > 0) {
         printf("leases in one cluster only: %" PRIu64 "; keys deleted with them: %" PRIu64 "; "
                "these don't count as differences, because each cluster ends leases at its own time\n",
-               comparison->ended_leases, comparison->ended_keys);
+               comparison->expired_leases, comparison->expired_keys);
     }
 }
 
@@ -478,10 +482,10 @@ static bool compare_all(struct comparison *comparison)
     if (!wait_for_mirror(comparison)) return false;
     if (comparison->is_mirror) return compare_keys(comparison);
     return (values_only || compare_history(comparison)) && compare_keys(comparison) && compare_leases(comparison) &&
-           compare_names(comparison, true) && compare_names(comparison, false);
+           compare_users_or_roles(comparison, true) && compare_users_or_roles(comparison, false);
 }
 
-static int compare(struct call_run *run)
+static int run_compare(struct call_run *run)
 {
     struct comparison all = {.run = run}, *comparison = &all;
     struct remote_options remotes[2] = {run->remote, run->remote};
@@ -495,7 +499,7 @@ static int compare(struct call_run *run)
     if (!good) {
         run->exit_code = CLI_USAGE;
     } else if (compare_all(comparison)) {
-        print_outcome(comparison);
+        print_comparison(comparison);
         if (comparison->differences > 0) run->exit_code = CLI_FAILED;
     }
     observer_progress_end(cli_observer());
@@ -527,6 +531,6 @@ const struct call compare_calls[] = {
      .examples = "  coracle compare 10.0.0.4:7777 --endpoints=10.0.0.1:2379\n",
      .flags = CALL_FLAGS(compare_flags),
      .own_json = true,
-     .run = compare},
+     .run = run_compare},
     {0},
 };

@@ -48,7 +48,7 @@ static bool map_snapshot(const char *path, struct bytes *out)
     return true;
 }
 
-static int print_file(const struct debug_print_options *options, const char *path)
+static int debug_print_file(const struct debug_print_options *options, const char *path)
 {
     struct buffer content = {0}, out = {0};
     struct bytes file = {0};
@@ -102,5 +102,5 @@ int debug_command(int argument_count, char **arguments)
     }
     const char *name = strrchr(positional[1], '/');
     log_segment_name_parse(name == NULL ? positional[1] : name + 1, &options.file);
-    return print_file(&options, positional[1]);
+    return debug_print_file(&options, positional[1]);
 }

@@ -26,14 +26,14 @@ struct debug_print {
 
 /* ---- Lines ---- */
 
-static void line_begin(struct debug_print *print, const char *name)
+static void debug_line_begin(struct debug_print *print, const char *name)
 {
     buffer_append_string(print->out, print->options.json ? "{\"line\":\"" : "");
     buffer_append_string(print->out, name);
     buffer_append_string(print->out, print->options.json ? "\"" : "");
 }
 
-static void line_end(struct debug_print *print)
+static void debug_line_end(struct debug_print *print)
 {
     buffer_append_string(print->out, print->options.json ? "}\n" : "\n");
 }
@@ -103,10 +103,10 @@ static void field_text(struct debug_print *print, const char *name, const char *
 
 static void print_failure(struct debug_print *print, uint64_t offset, const char *what)
 {
-    line_begin(print, "damage");
+    debug_line_begin(print, "damage");
     field_number(print, "offset", offset);
     field_text(print, "what", what);
-    line_end(print);
+    debug_line_end(print);
     print->bad = true;
 }
 
@@ -131,7 +131,7 @@ static void print_segment_header(struct debug_print *print, const uint8_t *block
     struct log_file file = print->options.file;
     enum error error = log_segment_header_decode(block, &header);
     if (error == ERR_OK && log_segment_header_is_old(&header, header.log_id, file)) error = ERR_NO_FILE;
-    line_begin(print, "segment");
+    debug_line_begin(print, "segment");
     if (error == ERR_OK) {
         field_number(print, "number", header.file.number);
         field_hex(print, "log_id", header.log_id);
@@ -154,21 +154,21 @@ static void print_segment_header(struct debug_print *print, const uint8_t *block
         field_text(print, "header", state);
         print->bad = print->bad || error != ERR_NO_FILE;
     }
-    line_end(print);
+    debug_line_end(print);
     if (print->options.log_id == 0 && error != ERR_BAD_VERSION) print->options.log_id = header.log_id;
 }
 
 static void print_incomplete(struct debug_print *print, uint64_t offset, const struct log_block_header *header,
                              const char *reason)
 {
-    line_begin(print, "bad_batch");
+    debug_line_begin(print, "bad_batch");
     field_number(print, "offset", offset);
     field_number(print, "number", header->batch_number);
     field_number(print, "blocks", header->count);
     field_number(print, "last_index", header->last_index);
     field_number(print, "last_term", header->last_term);
     field_text(print, "reason", reason);
-    line_end(print);
+    debug_line_end(print);
     print->bad = true;
 }
 
@@ -179,7 +179,7 @@ static void print_key(struct debug_print *print, struct bytes key)
 }
 
 /* Prints the entry's command, as fields of its line. */
-static void print_command(struct debug_print *print, const struct entry *entry)
+static void print_entry_command(struct debug_print *print, const struct entry *entry)
 {
     struct arena arena = {0};
     struct command command;
@@ -232,7 +232,7 @@ static void print_batch(struct debug_print *print, uint64_t offset, const struct
         log_batch_free(&batch);
         return;
     }
-    line_begin(print, "batch");
+    debug_line_begin(print, "batch");
     field_number(print, "offset", offset);
     field_number(print, "number", header->batch_number);
     field_number(print, "blocks", header->count);
@@ -241,17 +241,17 @@ static void print_batch(struct debug_print *print, uint64_t offset, const struct
     field_number(print, "last_term", batch.last_term);
     field_number(print, "commit", batch.commit);
     field_number(print, "records", content.size - LOG_BATCH_HEADER_BYTES);
-    line_end(print);
+    debug_line_end(print);
     for (uint32_t i = 0; print->options.entries && i < batch.entry_count; i++) {
         const struct entry *entry = batch.entries[i];
-        line_begin(print, "entry");
+        debug_line_begin(print, "entry");
         field_number(print, "index", entry_index(entry));
         field_number(print, "term", entry_term(entry));
         field_text(print, "type", entry_type_name(entry_type_of(entry)));
         field_number(print, "payload", entry_payload_bytes(entry).size);
-        if (entry_type_of(entry) == ENTRY_COMMAND) print_command(print, entry);
+        if (entry_type_of(entry) == ENTRY_COMMAND) print_entry_command(print, entry);
         field_chain(print, "chain", entry_chain(entry));
-        line_end(print);
+        debug_line_end(print);
     }
     log_batch_free(&batch);
 }
@@ -293,16 +293,17 @@ static uint32_t print_batch_at(struct debug_print *print, struct bytes file, uin
 }
 
 /* Prints how many blocks from `first` on are in the same state, none of them good. Returns the next block. */
-static uint32_t print_run(struct debug_print *print, struct bytes file, uint32_t first, enum log_block_state state)
+static uint32_t print_block_run(struct debug_print *print, struct bytes file, uint32_t first,
+                                enum log_block_state state)
 {
     uint32_t count = (uint32_t)(file.size / LOG_BLOCK_BYTES), at = first + 1;
     struct log_block_header header;
     while (at < count && read_block(print, file, at, &header) == state) at++;
-    line_begin(print, "blocks");
+    debug_line_begin(print, "blocks");
     field_number(print, "offset", (uint64_t)first * LOG_BLOCK_BYTES);
     field_number(print, "count", at - first);
     field_text(print, "state", log_block_state_name(state));
-    line_end(print);
+    debug_line_end(print);
     if (state != LOG_BLOCK_UNTOUCHED) print->bad = true;
     return at;
 }
@@ -323,14 +324,14 @@ static void print_log(struct debug_print *print, struct bytes file)
         } else if (at < HEADER_BLOCKS && state == LOG_BLOCK_UNTOUCHED) {
             at++; /* the header's padding */
         } else {
-            at = print_run(print, file, at, state);
+            at = print_block_run(print, file, at, state);
         }
     }
     if (file.size % LOG_BLOCK_BYTES > 0) {
-        line_begin(print, "odd_bytes");
+        debug_line_begin(print, "odd_bytes");
         field_number(print, "offset", (uint64_t)count * LOG_BLOCK_BYTES);
         field_number(print, "count", file.size % LOG_BLOCK_BYTES);
-        line_end(print);
+        debug_line_end(print);
         print->bad = true;
     }
     /* A file of another kind may have the mark by chance. */
@@ -382,7 +383,7 @@ static void field_urls(struct debug_print *print, const char *name, const struct
 
 static void print_snapshot_header(struct debug_print *print, const struct snapshot_header *header)
 {
-    line_begin(print, "snapshot");
+    debug_line_begin(print, "snapshot");
     field_hex(print, "snapshot_id", header->snapshot_id);
     field_hex(print, "cluster_id", header->cluster_id);
     field_number(print, "index", header->index);
@@ -391,17 +392,17 @@ static void print_snapshot_header(struct debug_print *print, const struct snapsh
     field_number(print, "revision", (uint64_t)header->position);
     field_number(print, "compacted_revision", (uint64_t)header->floor);
     field_hex(print, "apply_hash", header->apply_hash);
-    line_end(print);
+    debug_line_end(print);
     for (uint32_t i = 0; i < header->members.count; i++) {
         const struct configured_member *member = &header->members.items[i];
-        line_begin(print, "member");
+        debug_line_begin(print, "member");
         field_hex(print, "id", member->id);
         field_text(print, "node_id", member->node_id);
         field_urls(print, "peer_urls", &member->peer_urls);
         field_urls(print, "client_urls", &member->client_urls);
         field_bool(print, "learner", member->role == MEMBER_LEARNER);
         if (member->witness) field_bool(print, "witness", true);
-        line_end(print);
+        debug_line_end(print);
     }
 }
 
@@ -413,11 +414,11 @@ static void print_snapshot(struct debug_print *print, struct bytes file)
     snapshot_reader_feed(reader, file);
     while ((error = snapshot_reader_next(reader, &chunk)) == ERR_OK) {
         if (chunk.type == SNAPSHOT_CHUNK_HEADER) print_snapshot_header(print, snapshot_reader_header(reader));
-        line_begin(print, "chunk");
+        debug_line_begin(print, "chunk");
         field_number(print, "offset", chunk.offset);
         field_text(print, "type", chunk_type_name(chunk.type));
         field_number(print, "payload", chunk.payload.size);
-        line_end(print);
+        debug_line_end(print);
     }
     uint64_t offset = snapshot_reader_offset(reader);
     if (error != ERR_NOT_READY) {
@@ -434,7 +435,7 @@ static void print_snapshot(struct debug_print *print, struct bytes file)
 /* ---- Two slots ---- */
 
 /* Prints each member as "node@host:port". */
-static void print_members(struct debug_print *print, const struct raft_state *state)
+static void print_state_members(struct debug_print *print, const struct raft_state *state)
 {
     if (state->members.count == 0) return;
     struct buffer members = {0};
@@ -461,7 +462,7 @@ static void print_raft_state(struct debug_print *print, const struct raft_state 
     field_number(print, "incarnation", state->incarnation);
     field_number(print, "no_vote_before_term", state->no_vote_before_term);
     field_bool(print, "recovering", state->recovering);
-    print_members(print, state);
+    print_state_members(print, state);
 }
 
 /* Returns false if not even the slot's kind is known. */
@@ -489,13 +490,13 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
         error = raft_state_decode(slot, &content.raft_state, &generation, corruption);
     }
 
-    line_begin(print, "slot");
+    debug_line_begin(print, "slot");
     field_number(print, "offset", offset);
     if (error != ERR_OK) {
         field_text(print, "kind", kind);
         field_text(print, "state", error == ERR_NO_FILE ? "empty" : error_code(error));
         print->bad = true;
-        line_end(print);
+        debug_line_end(print);
         return magic == LOG_METADATA_MAGIC || magic == SNAPSHOT_METADATA_MAGIC || magic == RAFT_STATE_MAGIC;
     }
     field_text(print, "kind", kind);
@@ -509,7 +510,7 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
         if (identity->member != 0) {
             field_text(print, "node_id", identity->node_id);
             field_hex(print, "cluster_id", identity->cluster_id);
-            print_members(print, identity);
+            print_state_members(print, identity);
         }
     } else if (magic == SNAPSHOT_METADATA_MAGIC) {
         field_number(print, "epoch", content.snapshot_metadata.epoch);
@@ -520,7 +521,7 @@ static bool print_slot(struct debug_print *print, size_t offset, struct bytes sl
     } else {
         print_raft_state(print, &content.raft_state);
     }
-    line_end(print);
+    debug_line_end(print);
     return true;
 }
 

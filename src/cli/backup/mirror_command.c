@@ -50,7 +50,7 @@ static int run_mirror(struct call_run *run)
 {
     struct remote_options there = run->remote;
     there.endpoints = run->arguments[0];
-    if (!call_begin(run, false)) return CLI_USAGE;
+    if (!call_connect(run, false)) return CLI_USAGE;
     struct session *destination = remote_connect(&there, false);
     if (destination == NULL) return CLI_USAGE;
 

@@ -19,14 +19,14 @@ bool new_file_is_stdout(const char *path)
     return strcmp(path, "-") == 0;
 }
 
-static enum error fail(struct disk *disk, enum error error, const char *path, const char *what)
+static enum error new_file_fail(struct disk *disk, enum error error, const char *path, const char *what)
 {
     snprintf(disk->error_text, sizeof disk->error_text, "%.400s: %s", path, what);
     return error;
 }
 
 /* Finds the path of the new file, with links resolved. The caller frees it, also after an error. */
-static enum error find_place(struct disk *disk, const char *path, char **out)
+static enum error resolve_final_path(struct disk *disk, const char *path, char **out)
 {
     struct stat status;
     if (lstat(path, &status) != 0 && errno == ENOENT) {
@@ -36,12 +36,13 @@ static enum error find_place(struct disk *disk, const char *path, char **out)
     char *resolved = realpath(path, NULL);
     if (resolved == NULL || stat(resolved, &status) != 0) {
         free(resolved);
-        return fail(disk, ERR_IO, path, strerror(errno));
+        return new_file_fail(disk, ERR_IO, path, strerror(errno));
     }
     *out = mem_copy_string(resolved);
     free(resolved);
     if (S_ISREG(status.st_mode)) return ERR_OK;
-    return fail(disk, ERR_EXISTS, path, "exists, but isn't a file that could be replaced; \"-\" writes to stdout");
+    return new_file_fail(disk, ERR_EXISTS, path,
+                         "exists, but isn't a file that could be replaced; \"-\" writes to stdout");
 }
 
 static char *volatile unfinished; /* the path of the temporary file, for new_file_interrupted */
@@ -64,39 +65,40 @@ static void replace_handler(void (*old)(int signal_number), void (*new)(int sign
 }
 
 /* Opens a file beside `place`. Its name is unique, because another command may be writing the same file. */
-static enum error open_temporary(struct new_file *file, const char *place)
+static enum error open_temporary(struct new_file *file, const char *final_path)
 {
     uint32_t number = 0;
     if (getrandom(&number, sizeof number, 0) != sizeof number) number = (uint32_t)getpid();
     struct buffer path = {0};
-    buffer_append_format(&path, "%s.%08x.tmp", place, number);
+    buffer_append_format(&path, "%s.%08x.tmp", final_path, number);
     buffer_append_byte(&path, '\0');
     unfinished = (char *)path.data;
     replace_handler(SIG_DFL, new_file_interrupted);
     return disk_open(file->disk, unfinished, DISK_WRITE | DISK_CREATE | DISK_EXCLUSIVE, &file->file);
 }
 
-static enum error finish(struct new_file *file, const char *place)
+static enum error new_file_commit(struct new_file *file, const char *final_path)
 {
-    if (place == NULL) return fflush(stdout) == 0 ? ERR_OK : fail(file->disk, ERR_IO, "stdout", strerror(errno));
-    char *directory = path_directory(place);
+    if (final_path == NULL)
+        return fflush(stdout) == 0 ? ERR_OK : new_file_fail(file->disk, ERR_IO, "stdout", strerror(errno));
+    char *directory = path_directory(final_path);
     enum error error = disk_sync(file->disk, file->file);
-    if (error == ERR_OK) error = disk_rename(file->disk, unfinished, place);
+    if (error == ERR_OK) error = disk_rename(file->disk, unfinished, final_path);
     if (error == ERR_OK) error = disk_sync_directory(file->disk, directory);
     mem_free(directory);
     return error;
 }
 
-int new_file_make(const char *path, bool json, new_file_writer *write, void *user)
+int new_file_create(const char *path, bool json, new_file_writer *write, void *user)
 {
     struct os_disk disk;
     struct new_file file = {.disk = &disk.port, .json = json};
-    char *place = NULL;
+    char *final_path = NULL;
     os_disk_init(&disk);
-    enum error error = new_file_is_stdout(path) ? ERR_OK : find_place(&disk.port, path, &place);
-    if (error == ERR_OK && place != NULL) error = open_temporary(&file, place);
+    enum error error = new_file_is_stdout(path) ? ERR_OK : resolve_final_path(&disk.port, path, &final_path);
+    if (error == ERR_OK && final_path != NULL) error = open_temporary(&file, final_path);
     int exit_code = error == ERR_OK ? write(user, &file) : CLI_OK;
-    if (error == ERR_OK && exit_code == CLI_OK) error = finish(&file, place);
+    if (error == ERR_OK && exit_code == CLI_OK) error = new_file_commit(&file, final_path);
     if (error != ERR_OK) exit_code = cli_fail_with(json, error, "%s", disk.port.error_text);
     if (file.file != NULL) {
         disk_close(&disk.port, file.file);
@@ -105,7 +107,7 @@ int new_file_make(const char *path, bool json, new_file_writer *write, void *use
     replace_handler(new_file_interrupted, SIG_DFL);
     mem_free(unfinished);
     unfinished = NULL;
-    mem_free(place);
+    mem_free(final_path);
     os_disk_destroy(&disk);
     return exit_code;
 }
@@ -116,7 +118,7 @@ bool new_file_append(struct new_file *file, struct bytes bytes)
     if (file->file != NULL) {
         error = disk_write(file->disk, file->file, file->size_bytes, bytes.data, bytes.size);
     } else if (fwrite(bytes.data, 1, bytes.size, stdout) != bytes.size) {
-        error = fail(file->disk, ERR_IO, "stdout", strerror(errno));
+        error = new_file_fail(file->disk, ERR_IO, "stdout", strerror(errno));
     }
     if (error != ERR_OK) cli_fail_with(file->json, error, "%s", file->disk->error_text);
     file->size_bytes += bytes.size;

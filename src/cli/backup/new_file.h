@@ -26,7 +26,7 @@ typedef int new_file_writer(void *user, struct new_file *file);
 
 /* Makes the file with the content from `write`. Returns the command's exit code, after printing the reason of a
    failure. */
-int new_file_make(const char *path, bool json, new_file_writer *write, void *user);
+int new_file_create(const char *path, bool json, new_file_writer *write, void *user);
 /* Returns false after printing why the file can't be written. */
 bool new_file_append(struct new_file *file, struct bytes bytes);
 

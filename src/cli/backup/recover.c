@@ -31,7 +31,7 @@ static struct {
     bool run;
 } given;
 
-struct recovery {
+struct recover_run {
     struct remote_options remote;
     bool is_local;
     struct local_cluster local;
@@ -40,16 +40,16 @@ struct recovery {
     struct survey survey;
     struct recovery_source source;
     enum verdict verdict;
-    struct buffer says; /* sentences, each on a line */
-    struct steps steps;
+    struct buffer explanation; /* sentences, each on a line */
+    struct recovery_plan steps;
 };
 
-#define SAY(recovery, ...) buffer_append_format(&(recovery)->says, __VA_ARGS__)
+#define EXPLAIN(recovery, ...) buffer_append_format(&(recovery)->explanation, __VA_ARGS__)
 
 /* ---- looking ---- */
 
 /* Reads the files of the node with this setting. Returns false after printing what is wrong with it. */
-static bool look_at_node(struct recovery *recovery, const char *flag, struct bytes value)
+static bool inspect_node_files(struct recover_run *recovery, const char *flag, struct bytes value)
 {
     struct buffer argument = {0}, problems = {0};
     struct config config;
@@ -72,31 +72,31 @@ static bool look_at_node(struct recovery *recovery, const char *flag, struct byt
 }
 
 /* Returns the next item of a list with commas, and moves on. *list is NULL after the last one. */
-static struct bytes next_item(const char **list)
+static struct bytes next_comma_item(const char **list)
 {
     const char *begin = *list, *end = strchrnul(begin, ',');
     *list = *end == '\0' ? NULL : end + 1;
     return bytes_of(begin, (size_t)(end - begin));
 }
 
-static bool look_at_machines(struct recovery *recovery)
+static bool inspect_hosts(struct recover_run *recovery)
 {
     const char *settings = given.config_file;
     if (settings == NULL && given.data_dirs == NULL && access(PACKAGE_SETTINGS, R_OK) == 0) settings = PACKAGE_SETTINGS;
-    if (settings != NULL && !look_at_node(recovery, "config-file", bytes_of_string(settings))) return false;
+    if (settings != NULL && !inspect_node_files(recovery, "config-file", bytes_of_string(settings))) return false;
     for (const char *list = given.data_dirs; list != NULL;) {
-        if (!look_at_node(recovery, "data-dir", next_item(&list))) return false;
+        if (!inspect_node_files(recovery, "data-dir", next_comma_item(&list))) return false;
     }
-    return survey_ask(&recovery->survey, &recovery->remote, &recovery->listed);
+    return survey_query(&recovery->survey, &recovery->remote, &recovery->listed);
 }
 
 /* Only the files are read, since another cluster may answer at the same ports. A node without data is gone. */
-static bool look_at_local_cluster(struct recovery *recovery)
+static bool inspect_local_cluster(struct recover_run *recovery)
 {
     struct local_cluster *local = &recovery->local;
     struct survey *survey = &recovery->survey;
     for (uint32_t i = 0; i < local->members.count; i++) {
-        if (!look_at_node(recovery, "config-file", bytes_of_string(local->nodes[i].config_file))) return false;
+        if (!inspect_node_files(recovery, "config-file", bytes_of_string(local->nodes[i].config_file))) return false;
     }
     if (survey->members.count == 0) survey->members = local->members;
     for (uint32_t i = 0; i < survey->members.count; i++) {
@@ -110,7 +110,7 @@ static bool look_at_local_cluster(struct recovery *recovery)
 static bool is_named_gone(const char *name)
 {
     for (const char *list = given.gone; list != NULL;) {
-        if (bytes_equal(next_item(&list), bytes_of_string(name))) return true;
+        if (bytes_equal(next_comma_item(&list), bytes_of_string(name))) return true;
     }
     return false;
 }
@@ -130,37 +130,37 @@ static uint64_t choose_cluster(const struct survey *survey)
 }
 
 /* Returns false after printing what is wrong with the flags. */
-static bool survey_cluster(struct recovery *recovery)
+static bool survey_cluster(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
-    bool (*look)(struct recovery *) = recovery->is_local ? look_at_local_cluster : look_at_machines;
-    if (!look(recovery)) return false;
+    bool (*inspect)(struct recover_run *) = recovery->is_local ? inspect_local_cluster : inspect_hosts;
+    if (!inspect(recovery)) return false;
 
     uint64_t chosen = survey->is_mixed ? choose_cluster(survey) : 0;
     if (chosen != 0) {
         survey_free(survey);
         memset(survey, 0, sizeof *survey);
         survey->cluster_id = chosen;
-        if (!look(recovery)) return false;
+        if (!inspect(recovery)) return false;
         survey->is_mixed = choose_cluster(survey) != chosen; /* asking its members may have found more */
     }
     if (survey->members.count == 0 && given.gone != NULL) survey->members = recovery->listed;
-    survey_note_wiped(survey);
+    survey_mark_wiped(survey);
     return true;
 }
 
 /* Returns false after printing that a name isn't a member's. */
-static bool note_gone(struct recovery *recovery)
+static bool apply_gone_flag(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
     for (const char *list = given.gone; list != NULL;) {
-        struct bytes name = next_item(&list);
+        struct bytes name = next_comma_item(&list);
         bool found = false;
         for (uint32_t i = 0; i < survey->members.count; i++) {
             if (!bytes_equal(name, bytes_of_string(survey->members.items[i].node_id))) continue;
             struct sighting *sighting = survey_member(survey, i);
             found = true;
-            sighting->is_gone = !sighting->responses; /* a node that answers isn't gone, whatever anybody says */
+            sighting->is_gone = !sighting->responded; /* a node that answers isn't gone, whatever anybody says */
         }
         if (found) continue;
         cli_fail(CLI_USAGE, "--gone: the cluster has no member \"%.*s\"", (int)name.size, (const char *)name.data);
@@ -171,13 +171,13 @@ static bool note_gone(struct recovery *recovery)
 
 /* ---- judging ---- */
 
-static void say_names(struct recovery *recovery, member_set set, const char *separator)
+static void explain_names(struct recover_run *recovery, member_set set, const char *separator)
 {
     const struct configuration *members = &recovery->survey.members;
     const char *before = "";
     for (uint32_t i = 0; i < members->count; i++) {
         if ((set >> i & 1) == 0) continue;
-        SAY(recovery, "%s%s", before, members->items[i].node_id);
+        EXPLAIN(recovery, "%s%s", before, members->items[i].node_id);
         before = separator;
     }
 }
@@ -202,33 +202,36 @@ static uint32_t choose_source(struct survey *survey)
 }
 
 /* `intact` are the members that were seen, and have lost nothing. */
-static void say_losses(struct recovery *recovery, uint32_t position, member_set intact)
+static void explain_losses(struct recover_run *recovery, uint32_t position, member_set intact)
 {
     struct survey *survey = &recovery->survey;
     const struct sighting *source = survey_member(survey, position);
     const char *name = survey->members.items[position].node_id;
-    SAY(recovery, "%s has the newest data%s: up to entry %" PRIu64 " of term %" PRIu64 ".\n", name,
-        sighting_is_newer(&survey->newest, source) ? " that can be used" : "", source->last_index, source->last_term);
+    EXPLAIN(recovery, "%s has the newest data%s: up to entry %" PRIu64 " of term %" PRIu64 ".\n", name,
+            sighting_is_newer(&survey->newest, source) ? " that can be used" : "", source->last_index,
+            source->last_term);
     bool has_all = !source->corrupt && !sighting_is_newer(&survey->newest, source);
     if (has_all && !configuration_is_quorum(&survey->members, ~intact)) {
-        SAY(recovery, "No acknowledged write is lost: each one reached one of the members that are left.\n");
+        EXPLAIN(recovery, "No acknowledged write is lost: each one reached one of the members that are left.\n");
         return;
     }
     if (survey->newest.commit_index > source->last_index) {
-        SAY(recovery, "Lost for certain: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
-            source->last_index + 1, survey->newest.commit_index);
+        EXPLAIN(recovery, "Lost for certain: entries %" PRIu64 " to %" PRIu64 ", which were committed.\n",
+                source->last_index + 1, survey->newest.commit_index);
     }
-    if (source->corrupt) SAY(recovery, "Some of its files are damaged. `coracle backup` will list what they lack.\n");
+    if (source->corrupt)
+        EXPLAIN(recovery, "Some of its files are damaged. `coracle backup` will list what they lack.\n");
     if (source->recovering && !source->corrupt) {
-        SAY(recovery, "It was catching up after a loss of its own, so a backup or an archive (--from) may be newer.\n");
+        EXPLAIN(recovery,
+                "It was catching up after a loss of its own, so a backup or an archive (--from) may be newer.\n");
     }
-    SAY(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
-    if (source->revision > 0) SAY(recovery, " (revision %" PRIu64 " or later)", source->revision);
-    SAY(recovery, ". Nobody who is left can tell whether there were any.\n");
-    SAY(recovery, "Restart clients that watch keys or hold locks afterwards: they may remember such writes.\n");
+    EXPLAIN(recovery, "May be lost: writes that the others acknowledged after entry %" PRIu64, source->last_index);
+    if (source->revision > 0) EXPLAIN(recovery, " (revision %" PRIu64 " or later)", source->revision);
+    EXPLAIN(recovery, ". Nobody who is left can tell whether there were any.\n");
+    EXPLAIN(recovery, "Restart clients that watch keys or hold locks afterwards: they may remember such writes.\n");
 }
 
-static void say_witness(struct recovery *recovery)
+static void explain_witness(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
     bool has_data_member = false;
@@ -239,14 +242,16 @@ static void say_witness(struct recovery *recovery)
         const struct sighting *one = survey_member(survey, i);
         const char *name = survey->members.items[i].node_id;
         if (!survey->members.items[i].witness || !sighting_is_seen(one)) continue;
-        if (!has_data_member) SAY(recovery, "All data members are gone, and the witness %s can't go on alone.\n", name);
+        if (!has_data_member)
+            EXPLAIN(recovery, "All data members are gone, and the witness %s can't go on alone.\n", name);
         if (one->lacks_state && one->directory == NULL) {
-            SAY(recovery, "The witness has dropped a part of its log. Its files may still have that part: run this on "
-                          "its machine to find out.\n");
+            EXPLAIN(recovery,
+                    "The witness has dropped a part of its log. Its files may still have that part: run this on "
+                    "its machine to find out.\n");
         } else if (one->lacks_state) {
-            SAY(recovery, "The witness has dropped a part of its log, so its files don't hold the data.\n");
+            EXPLAIN(recovery, "The witness has dropped a part of its log, so its files don't hold the data.\n");
         } else if (i == recovery->steps.source) {
-            SAY(recovery, "The witness's files still hold all data, from which a data member can be restored.\n");
+            EXPLAIN(recovery, "The witness's files still hold all data, from which a data member can be restored.\n");
         }
     }
 }
@@ -264,7 +269,7 @@ static bool is_cluster_empty(struct survey *survey)
     return is_empty;
 }
 
-static enum verdict judge(struct recovery *recovery)
+static enum verdict assess_recovery(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
     const struct configuration *members = &survey->members;
@@ -281,80 +286,82 @@ static enum verdict judge(struct recovery *recovery)
         }
         if (!one->is_gone && !is_seen) unseen |= 1u << i;
         if (!one->is_gone && !one->recovering && !one->diverged) could_vote |= 1u << i;
-        if (!one->is_gone && !one->responses) stopped |= 1u << i;
-        if (one->responses && one->recovering) recovering |= 1u << i;
+        if (!one->is_gone && !one->responded) stopped |= 1u << i;
+        if (one->responded && one->recovering) recovering |= 1u << i;
     }
     if (is_cluster_empty(survey)) {
-        SAY(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
+        EXPLAIN(recovery, "This cluster has never had a key, as if all its nodes had restarted without data.\n");
         if (given.from != NULL) {
-            SAY(recovery, "The data come from %s.\n", given.from);
+            EXPLAIN(recovery, "The data come from %s.\n", given.from);
             return HAS_PLAN;
         }
-        SAY(recovery, "To fill it from a backup or an archive, add --from.\n");
+        EXPLAIN(recovery, "To fill it from a backup or an archive, add --from.\n");
     }
     /* Recovering members may elect a leader, again and again, but it can't commit anything with them. */
     if (survey->has_quorum && configuration_is_quorum(members, ~recovering)) {
-        SAY(recovery, "The cluster has a leader and a majority, so there is nothing to recover.\n"
-                      "`coracle doctor` says what else it needs.\n");
+        EXPLAIN(recovery, "The cluster has a leader and a majority, so there is nothing to recover.\n"
+                          "`coracle doctor` says what else it needs.\n");
         return HAS_QUORUM;
     }
     if (configuration_is_quorum(members, could_vote)) {
         if (recovery->is_local) {
-            SAY(recovery, "A majority still has its data. `coracle cluster start` brings the cluster back, and nothing "
-                          "is lost.\nTo give up nodes all the same, name them with --gone.\n");
+            EXPLAIN(recovery,
+                    "A majority still has its data. `coracle cluster start` brings the cluster back, and nothing "
+                    "is lost.\nTo give up nodes all the same, name them with --gone.\n");
         } else if (stopped == 0) {
-            SAY(recovery, "A majority runs and has its data. If it elects no leader, the members can't reach each "
-                          "other: see `coracle doctor`.\n");
+            EXPLAIN(recovery, "A majority runs and has its data. If it elects no leader, the members can't reach each "
+                              "other: see `coracle doctor`.\n");
         } else {
-            SAY(recovery, "A majority could still come back. Start ");
-            say_names(recovery, stopped, ", ");
-            SAY(recovery,
-                " with the data: then the cluster goes on by itself, and nothing is lost.\n"
-                "If members are gone for good, make sure that they can't start again, and name them: --gone=");
-            say_names(recovery, gone | (unseen != 0 ? unseen : stopped), ",");
-            SAY(recovery, "\n");
+            EXPLAIN(recovery, "A majority could still come back. Start ");
+            explain_names(recovery, stopped, ", ");
+            EXPLAIN(recovery,
+                    " with the data: then the cluster goes on by itself, and nothing is lost.\n"
+                    "If members are gone for good, make sure that they can't start again, and name them: --gone=");
+            explain_names(recovery, gone | (unseen != 0 ? unseen : stopped), ",");
+            EXPLAIN(recovery, "\n");
         }
         return CAN_COME_BACK;
     }
     if (unseen != 0) {
-        SAY(recovery, "The majority is lost, but the newest data may be on a member that wasn't seen: ");
-        say_names(recovery, unseen, ", ");
-        SAY(recovery, ".\nStart each of them, or give its directory with --data-dir, or add it to --gone.\n");
+        EXPLAIN(recovery, "The majority is lost, but the newest data may be on a member that wasn't seen: ");
+        explain_names(recovery, unseen, ", ");
+        EXPLAIN(recovery, ".\nStart each of them, or give its directory with --data-dir, or add it to --gone.\n");
         return NOT_ALL_SEEN;
     }
     uint32_t source = recovery->steps.source = choose_source(survey);
-    SAY(recovery, "The majority is lost.\n");
-    say_witness(recovery);
+    EXPLAIN(recovery, "The majority is lost.\n");
+    explain_witness(recovery);
     if (given.from != NULL) {
-        SAY(recovery, "The data come from %s. Every write that it doesn't have is lost.\n", given.from);
+        EXPLAIN(recovery, "The data come from %s. Every write that it doesn't have is lost.\n", given.from);
         if (source != MEMBERS_MAX)
-            SAY(recovery, "Without --from, the data of %s go on, which may be newer.\n",
-                members->items[source].node_id);
+            EXPLAIN(recovery, "Without --from, the data of %s go on, which may be newer.\n",
+                    members->items[source].node_id);
         return HAS_PLAN;
     }
     if (source == MEMBERS_MAX) {
-        SAY(recovery, "No member that is left has the data. Name a backup or an archive: --from=FILE, --from=DIRECTORY "
-                      "or --from=s3://BUCKET/PREFIX.\n");
+        EXPLAIN(recovery,
+                "No member that is left has the data. Name a backup or an archive: --from=FILE, --from=DIRECTORY "
+                "or --from=s3://BUCKET/PREFIX.\n");
         return NEEDS_BACKUP;
     }
     /* A running node reports its log only up to the first damage, and a node with a damaged log can't go on alone. */
     const struct sighting *newest = survey_member(survey, source);
-    if (newest->responses && newest->recovering) {
-        SAY(recovery,
-            "%s has the newest data, but it is recovering: its files may be damaged, and may hold more than it "
-            "reports.\n%s, so that the files can be read.\n",
-            members->items[source].node_id,
-            recovery->is_local ? "Run `coracle cluster down`, and then this command again"
-                               : "Stop this node, and run this command again on its machine");
+    if (newest->responded && newest->recovering) {
+        EXPLAIN(recovery,
+                "%s has the newest data, but it is recovering: its files may be damaged, and may hold more than it "
+                "reports.\n%s, so that the files can be read.\n",
+                members->items[source].node_id,
+                recovery->is_local ? "Run `coracle cluster down`, and then this command again"
+                                   : "Stop this node, and run this command again on its machine");
         return NOT_ALL_SEEN;
     }
-    say_losses(recovery, source, intact);
+    explain_losses(recovery, source, intact);
     return HAS_PLAN;
 }
 
 /* ---- printing ---- */
 
-static const char *state_of(const struct sighting *one)
+static const char *sighting_state_name(const struct sighting *one)
 {
     if (one->is_gone) return "gone";
     if (one->is_wiped) return "wiped";
@@ -370,7 +377,7 @@ static const char *role_of(const struct configured_member *member)
     return member->role == MEMBER_VOTER ? "voter" : "learner";
 }
 
-static void print_members(struct survey *survey)
+static void print_survey_table(struct survey *survey)
 {
     int width = (int)strlen("NODE");
     for (uint32_t i = 0; i < survey->members.count; i++) {
@@ -381,17 +388,17 @@ static void print_members(struct survey *survey)
     for (uint32_t i = 0; i < survey->members.count; i++) {
         const struct configured_member *member = &survey->members.items[i];
         const struct sighting *one = survey_member(survey, i);
-        printf("%-*s  %-7s  %-10s  ", width, member->node_id, role_of(member), state_of(one));
+        printf("%-*s  %-7s  %-10s  ", width, member->node_id, role_of(member), sighting_state_name(one));
         if (sighting_is_seen(one)) {
             printf("%6" PRIu64 "  %10" PRIu64 "  %s\n", one->last_term, one->last_index,
-                   one->responses ? "it answers" : one->directory);
+                   one->responded ? "it answers" : one->directory);
         } else {
             printf("%6s  %10s  no%s%s\n", "-", "-", one->note[0] != '\0' ? ": " : "", one->note);
         }
     }
 }
 
-static void print_commands(const struct step *step, FILE *out)
+static void print_step_commands(const struct recovery_step *step, FILE *out)
 {
     for (size_t at = 0; at < step->commands.size; at++) {
         if (at == 0 || step->commands.data[at - 1] == '\n') fputs("    ", out);
@@ -399,10 +406,10 @@ static void print_commands(const struct step *step, FILE *out)
     }
 }
 
-static void print_text(struct recovery *recovery)
+static void print_recovery_text(struct recover_run *recovery)
 {
-    print_members(&recovery->survey);
-    printf("\n%.*s", (int)recovery->says.size, (const char *)recovery->says.data);
+    print_survey_table(&recovery->survey);
+    printf("\n%.*s", (int)recovery->explanation.size, (const char *)recovery->explanation.data);
     if (recovery->verdict != HAS_PLAN) return;
     if (!recovery->is_local) {
         puts("\nThe commands are for root, and for the package's service. If something else starts your nodes, use it\n"
@@ -410,28 +417,28 @@ static void print_text(struct recovery *recovery)
              "command. If the cluster has users, `coracle member add` needs the user root.");
     }
     for (uint32_t i = 0; i < recovery->steps.count; i++) {
-        const struct step *step = &recovery->steps.items[i];
+        const struct recovery_step *step = &recovery->steps.items[i];
         printf("\n%u. %s%s: %s\n", i + 1, step->machine != NULL ? "On " : "Here",
                step->machine != NULL ? step->machine : "", (const char *)step->what.data);
-        print_commands(step, stdout);
+        print_step_commands(step, stdout);
     }
     if (!given.run) printf("\nNothing was changed.%s\n", recovery->is_local ? " Add --run to run these commands." : "");
 }
 
-static void print_json(struct recovery *recovery, bool has_run)
+static void print_recovery_json(struct recover_run *recovery, bool has_run)
 {
     struct survey *survey = &recovery->survey;
     struct buffer out = {0};
     bool has_source = recovery->verdict == HAS_PLAN && given.from == NULL;
     json_append_format(&out, "{'verdict':%s,'source':%s,'has_run':%hhd,'sentences':", verdict_names[recovery->verdict],
                        has_source ? survey->members.items[recovery->steps.source].node_id : NULL, has_run);
-    json_append_lines(&out, buffer_bytes(&recovery->says));
+    json_append_lines(&out, buffer_bytes(&recovery->explanation));
     json_append_format(&out, ",'members':[");
     for (uint32_t i = 0; i < survey->members.count; i++) {
         const struct configured_member *member = &survey->members.items[i];
         const struct sighting *one = survey_member(survey, i);
         json_append_format(&out, ",{'node_id':%s,'role':%s,'state':%s,'answers':%hhd,'directory':%s", member->node_id,
-                           role_of(member), state_of(one), one->responses, one->directory);
+                           role_of(member), sighting_state_name(one), one->responded, one->directory);
         if (sighting_is_seen(one)) {
             json_append_format(&out, ",'last_term':%" PRIu64 ",'last_index':%" PRIu64, one->last_term, one->last_index);
         } else if (one->note[0] != '\0') {
@@ -441,7 +448,7 @@ static void print_json(struct recovery *recovery, bool has_run)
     }
     json_append_format(&out, "],'steps':[");
     for (uint32_t i = 0; i < recovery->steps.count; i++) {
-        const struct step *step = &recovery->steps.items[i];
+        const struct recovery_step *step = &recovery->steps.items[i];
         json_append_format(&out, ",{'machine':%s,'what':%s,'commands':", step->machine, (const char *)step->what.data);
         json_append_lines(&out, buffer_bytes(&step->commands));
         buffer_append_byte(&out, '}');
@@ -453,10 +460,10 @@ static void print_json(struct recovery *recovery, bool has_run)
 /* ---- running ---- */
 
 /* Runs the very text that was printed, with this program as `coracle`. Returns false if a command fails. */
-static bool run_step(const struct step *step, bool json)
+static bool run_step(const struct recovery_step *step, bool json)
 {
     struct buffer script = {0};
-    char *program = cli_program_path();
+    char *program = cli_executable_path();
     int status = -1;
     buffer_append_format(&script, "coracle() { command \"$0\" \"$@\"; }\n%s%c", (const char *)step->commands.data, 0);
     fflush(NULL);
@@ -473,10 +480,10 @@ static bool run_step(const struct step *step, bool json)
     return status == 0;
 }
 
-static int run_steps(const struct steps *steps, bool json)
+static int run_steps(const struct recovery_plan *steps, bool json)
 {
     for (uint32_t i = 0; i < steps->count; i++) {
-        const struct step *step = &steps->items[i];
+        const struct recovery_step *step = &steps->items[i];
         if (step->commands.size == 0) {
             fprintf(json ? stderr : stdout, "\nStep %u is left to you: %s\n", i + 1, (const char *)step->what.data);
             continue;
@@ -494,7 +501,7 @@ static int run_steps(const struct steps *steps, bool json)
                  "step %u has failed. No data were deleted: remove the cause, and run the rest by hand. To go back to "
                  "the old data, run:",
                  i + 1);
-        print_commands(&steps->rollback, stderr);
+        print_step_commands(&steps->rollback, stderr);
         return CLI_FAILED;
     }
     return CLI_OK;
@@ -516,21 +523,22 @@ static const char *local_directory(const struct remote_options *remote)
 }
 
 /* Returns false after printing what would make the plan fail. */
-static bool check_inputs(struct recovery *recovery)
+static bool check_inputs(struct recover_run *recovery)
 {
     struct recovery_source *source = &recovery->source;
     struct survey *survey = &recovery->survey;
     const struct local_cluster *local = &recovery->local;
     if (given.from != NULL) {
         if (!preflight_read_backup(given.from, given.key_file, (store_revision)given.revision, source)) return false;
-        SAY(recovery, "It was read and checked, up to revision %" PRId64 ".\n", source->revision);
+        EXPLAIN(recovery, "It was read and checked, up to revision %" PRId64 ".\n", source->revision);
         bool is_foreign =
             source->cluster_id != 0 && survey->cluster_id != 0 && source->cluster_id != survey->cluster_id;
         if (is_foreign && !is_cluster_empty(survey)) {
-            SAY(recovery,
-                "Warning: it is of cluster %016" PRIx64 ", but this is %016" PRIx64 ". That is right only if it was "
-                "made before this cluster was last restored.\n",
-                source->cluster_id, survey->cluster_id);
+            EXPLAIN(recovery,
+                    "Warning: it is of cluster %016" PRIx64 ", but this is %016" PRIx64
+                    ". That is right only if it was "
+                    "made before this cluster was last restored.\n",
+                    source->cluster_id, survey->cluster_id);
         }
     } else if (recovery->is_local) {
         const char *directory = survey_member(survey, recovery->steps.source)->directory;
@@ -543,7 +551,7 @@ static bool check_inputs(struct recovery *recovery)
     return preflight_check_local_cluster(local, source) && (!given.run || local_cluster_ports_are_free(local));
 }
 
-static const char *data_dir_of_others(struct recovery *recovery)
+static const char *data_dir_of_others(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
     for (uint32_t i = 0; recovery->data_dir == NULL && i < survey->members.count; i++) {
@@ -553,10 +561,10 @@ static const char *data_dir_of_others(struct recovery *recovery)
     return recovery->data_dir != NULL ? recovery->data_dir : PACKAGE_DATA;
 }
 
-static int guide(struct recovery *recovery)
+static int plan_recovery(struct recover_run *recovery)
 {
     struct survey *survey = &recovery->survey;
-    struct steps *steps = &recovery->steps;
+    struct recovery_plan *steps = &recovery->steps;
     bool json = recovery->remote.json;
     if (given.run && !recovery->is_local)
         return cli_fail(CLI_USAGE, "--run is for a cluster of `coracle cluster`: name it with --cluster-dir");
@@ -580,8 +588,8 @@ static int guide(struct recovery *recovery)
                              "Then go on with its steps; otherwise name only those of one cluster, "
                              "or add the nodes that have restarted without data to --gone");
     }
-    if (!note_gone(recovery)) return CLI_USAGE;
-    recovery->verdict = judge(recovery);
+    if (!apply_gone_flag(recovery)) return CLI_USAGE;
+    recovery->verdict = assess_recovery(recovery);
     if (recovery->verdict == HAS_PLAN) {
         if (!check_inputs(recovery))
             return cli_fail_with(json, ERR_CONFIG, "there is no plan, and nothing was changed");
@@ -589,29 +597,29 @@ static int guide(struct recovery *recovery)
         steps->backup = given.from != NULL ? &recovery->source : NULL;
         steps->data_dir = data_dir_of_others(recovery);
         steps->remote = &recovery->remote;
-        if (recovery->is_local) steps_for_local_cluster(steps, &recovery->local);
-        if (!recovery->is_local) steps_for_machines(steps);
+        if (recovery->is_local) recovery_plan_for_local_cluster(steps, &recovery->local);
+        if (!recovery->is_local) recovery_plan_for_hosts(steps);
     }
     int exit_code = recovery->verdict == HAS_PLAN || recovery->verdict == HAS_QUORUM ? CLI_OK : CLI_FAILED;
     bool runs = given.run && recovery->verdict == HAS_PLAN;
-    if (!json) print_text(recovery);
+    if (!json) print_recovery_text(recovery);
     if (runs) exit_code = run_steps(steps, json);
-    if (json) print_json(recovery, runs && exit_code == CLI_OK);
+    if (json) print_recovery_json(recovery, runs && exit_code == CLI_OK);
     return exit_code;
 }
 
-static int recover(struct call_run *run)
+static int run_recover(struct call_run *run)
 {
-    struct recovery *recovery = mem_alloc_zero(sizeof *recovery);
+    struct recover_run *recovery = mem_alloc_zero(sizeof *recovery);
     const char *directory = local_directory(&run->remote);
     recovery->remote = run->remote;
     recovery->is_local = directory != NULL && local_cluster_open(directory, &recovery->local);
-    int exit_code = directory != NULL && !recovery->is_local ? CLI_FAILED : guide(recovery);
+    int exit_code = directory != NULL && !recovery->is_local ? CLI_FAILED : plan_recovery(recovery);
     if (recovery->is_local) local_cluster_close(&recovery->local);
-    steps_free(&recovery->steps);
+    recovery_plan_free(&recovery->steps);
     survey_free(&recovery->survey);
     recovery_source_free(&recovery->source);
-    buffer_free(&recovery->says);
+    buffer_free(&recovery->explanation);
     mem_free(recovery->data_dir);
     mem_free(recovery);
     return exit_code;
@@ -649,6 +657,6 @@ const struct call recover_calls[] = {
                  "  coracle recover --cluster-dir=local-cluster --run\n",
      .flags = CALL_FLAGS(recover_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
-     .run = recover},
+     .run = run_recover},
     {0},
 };

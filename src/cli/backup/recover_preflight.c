@@ -50,7 +50,7 @@ static char *absolute_path(const char *path)
     return absolute;
 }
 
-static bool read_archive(struct recovery_source *source, store_revision revision)
+static bool preflight_read_archive(struct recovery_source *source, store_revision revision)
 {
     struct archive_state *state =
         cli_archive_load(source->path, source->key_file, (struct archive_moment){.revision = revision});
@@ -66,7 +66,7 @@ static bool read_archive(struct recovery_source *source, store_revision revision
     return error == ERR_OK;
 }
 
-static bool read_file(struct recovery_source *source)
+static bool preflight_read_snapshot_file(struct recovery_source *source)
 {
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
@@ -95,7 +95,7 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
         return false;
     }
 
-    bool good = out->is_archive ? read_archive(out, revision) : read_file(out);
+    bool good = out->is_archive ? preflight_read_archive(out, revision) : preflight_read_snapshot_file(out);
     out->saved_bytes = 0;
     return good;
 }

@@ -20,30 +20,30 @@
 #define STEPS_MAX (3 * MEMBERS_MAX + 4)
 
 /* Both texts end with a zero byte, which `size` doesn't count. */
-struct step {
+struct recovery_step {
     const char *machine; /* a member's name, borrowed; NULL for the machine on which the command runs */
     struct buffer what;
     struct buffer commands; /* lines for a shell, each ended by '\n'; may be empty */
 };
 
 /* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
-struct steps {
+struct recovery_plan {
     struct survey *survey;
     uint32_t source;                      /* position of the member whose data go on, unless there is a `backup` */
     const struct recovery_source *backup; /* a file or an archive, or NULL */
     const char *data_dir;                 /* of the nodes whose directories weren't seen */
     const struct remote_options *remote;  /* how the operator reaches nodes */
 
-    struct step items[STEPS_MAX];
+    struct recovery_step items[STEPS_MAX];
     uint32_t count;
     /* For a local cluster: the first step that moves data, and the commands that take it back, however far it got. */
     uint32_t first_move;
-    struct step rollback;
+    struct recovery_step rollback;
     char stamp[32]; /* makes the names of new files and old directories unique */
 };
 
-void steps_for_machines(struct steps *steps);
-void steps_for_local_cluster(struct steps *steps, const struct local_cluster *cluster);
-void steps_free(struct steps *steps);
+void recovery_plan_for_hosts(struct recovery_plan *steps);
+void recovery_plan_for_local_cluster(struct recovery_plan *steps, const struct local_cluster *cluster);
+void recovery_plan_free(struct recovery_plan *steps);
 
 #endif

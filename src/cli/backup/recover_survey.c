@@ -36,7 +36,7 @@ struct sighting *survey_member(struct survey *survey, uint32_t position)
 
 /* Names end up in commands that the operator pastes into root's shell. A member with an invalid name, which 0.4 let in,
    goes by its id. */
-static void sanitize_members(struct configuration *members)
+static void survey_sanitize_members(struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
         struct configured_member *member = &members->items[i];
@@ -46,7 +46,7 @@ static void sanitize_members(struct configuration *members)
     }
 }
 
-static void note_node(struct survey *survey, const char *name, uint64_t cluster_id, bool is_empty)
+static void survey_record_node(struct survey *survey, const char *name, uint64_t cluster_id, bool is_empty)
 {
     MEM_GROW(survey->nodes, survey->node_count, survey->node_capacity);
     struct found_node *node = &survey->nodes[survey->node_count++];
@@ -55,8 +55,8 @@ static void note_node(struct survey *survey, const char *name, uint64_t cluster_
 }
 
 /* Notes a member's log, and its list of members if this log is the newest. Returns NULL if it isn't of use. */
-static struct sighting *note_log(struct survey *survey, uint64_t cluster_id, const struct sighting *found,
-                                 const struct configuration *members)
+static struct sighting *survey_record_log(struct survey *survey, uint64_t cluster_id, const struct sighting *found,
+                                          const struct configuration *members)
 {
     if (survey->cluster_id == 0) survey->cluster_id = cluster_id;
     if (survey->cluster_id != cluster_id) {
@@ -65,7 +65,7 @@ static struct sighting *note_log(struct survey *survey, uint64_t cluster_id, con
     }
     if (members->count > 0 && (survey->members.count == 0 || !sighting_is_newer(&survey->lister, found))) {
         survey->members = *members;
-        sanitize_members(&survey->members);
+        survey_sanitize_members(&survey->members);
         survey->lister = *found;
     }
     if (sighting_is_newer(found, &survey->newest)) survey->newest = *found;
@@ -94,12 +94,13 @@ void survey_read_files(struct survey *survey, const struct config *config)
     if ((error != ERR_OK && !report.lacks_state) || identity->cluster_id == 0 || identity->removed) {
         buffer_append_format(&survey->problems, "%s has no data of a member\n", directory);
         /* Files that can't be read may still have data. */
-        if (error == ERR_NO_FILE && identity->node_id[0] != '\0') note_node(survey, identity->node_id, 0, true);
+        if (error == ERR_NO_FILE && identity->node_id[0] != '\0')
+            survey_record_node(survey, identity->node_id, 0, true);
         return;
     }
     found.is_empty = found.revision <= 1 && !found.corrupt && !found.lacks_state;
-    note_node(survey, identity->node_id, identity->cluster_id, found.is_empty);
-    struct sighting *sighting = note_log(survey, identity->cluster_id, &found, &identity->members);
+    survey_record_node(survey, identity->node_id, identity->cluster_id, found.is_empty);
+    struct sighting *sighting = survey_record_log(survey, identity->cluster_id, &found, &identity->members);
     if (sighting == NULL || (sighting->directory != NULL && !sighting_is_newer(&found, sighting))) return;
     mem_free(sighting->directory);
     *sighting = found;
@@ -108,32 +109,32 @@ void survey_read_files(struct survey *survey, const struct config *config)
 
 /* ---- nodes ---- */
 
-static uint64_t read_id(const json_t *object, const char *name)
+static uint64_t survey_parse_id(const json_t *object, const char *name)
 {
     return strtoull(json_get_text(object, name), NULL, 16);
 }
 
-static void read_address(const json_t *row, const char *name, struct member_urls *out)
+static void survey_parse_address(const json_t *row, const char *name, struct member_urls *out)
 {
     out->count = member_url_parse(bytes_of_string(json_get_text(row, name)), &out->items[0]) ? 1 : 0;
     if (out->count == 0) out->items[0] = (struct member_url){0};
 }
 
 /* Returns the members that the node reaches. */
-static member_set read_members(const json_t *root, struct configuration *out)
+static member_set survey_parse_members(const json_t *root, struct configuration *out)
 {
     const json_t *rows = json_object_get(root, "members"), *row;
     member_set reached = 0;
     while (out->count < MEMBERS_MAX && (row = json_array_get(rows, out->count)) != NULL) {
         if (json_get_flag(row, "reachable")) reached |= 1u << out->count;
         struct configured_member *member = &out->items[out->count++];
-        member->id = read_id(row, "member_id");
+        member->id = survey_parse_id(row, "member_id");
         member->witness = json_get_flag(row, "witness");
-        member->replaces = read_id(row, "replaces");
+        member->replaces = survey_parse_id(row, "replaces");
         member->role = json_get_flag(row, "learner") || json_get_flag(row, "joining") ? MEMBER_LEARNER : MEMBER_VOTER;
         snprintf(member->node_id, sizeof member->node_id, "%s", json_get_text(row, "node_id"));
-        read_address(row, "rpc_address", &member->peer_urls);
-        read_address(row, "api_address", &member->client_urls);
+        survey_parse_address(row, "rpc_address", &member->peer_urls);
+        survey_parse_address(row, "api_address", &member->client_urls);
         member->client_urls.items[0].https = json_get_flag(row, "api_tls");
     }
     return reached;
@@ -141,10 +142,10 @@ static member_set read_members(const json_t *root, struct configuration *out)
 
 /* The files of a running node change while they are read, so its own word counts. But only the files tell exactly how far a
    witness's log reaches back. */
-static void note_answer(struct survey *survey, uint64_t cluster_id, struct sighting found,
-                        const struct configuration *members, bool has_quorum)
+static void survey_record_response(struct survey *survey, uint64_t cluster_id, struct sighting found,
+                                   const struct configuration *members, bool has_quorum)
 {
-    struct sighting *sighting = note_log(survey, cluster_id, &found, members);
+    struct sighting *sighting = survey_record_log(survey, cluster_id, &found, members);
     if (sighting == NULL) return;
     survey->has_quorum |= has_quorum;
     bool is_witness = configuration_is_witness(&survey->members, found.member);
@@ -157,14 +158,14 @@ static void note_answer(struct survey *survey, uint64_t cluster_id, struct sight
 }
 
 /* Returns NULL, or the reason why the answer tells nothing. */
-static const char *read_answer(struct survey *survey, const json_t *root)
+static const char *survey_parse_status(struct survey *survey, const json_t *root)
 {
     struct configuration members = {.count = 0};
-    member_set reached = read_members(root, &members);
-    if (members.count == 0 || read_id(root, "cluster_id") == 0) return "it isn't a member of a cluster yet";
+    member_set reached = survey_parse_members(root, &members);
+    if (members.count == 0 || survey_parse_id(root, "cluster_id") == 0) return "it isn't a member of a cluster yet";
     if (json_object_get(root, "last_term") == NULL) return TOO_OLD;
-    struct sighting found = {.member = read_id(root, "member_id"),
-                             .responses = true,
+    struct sighting found = {.member = survey_parse_id(root, "member_id"),
+                             .responded = true,
                              .recovering = json_get_flag(root, "recovering"),
                              .diverged = json_get_flag(root, "diverged"),
                              .last_term = (raft_term)json_get_integer(root, "last_term"),
@@ -173,17 +174,17 @@ static const char *read_answer(struct survey *survey, const json_t *root)
                              .revision = (uint64_t)json_get_integer(root, "revision")};
     found.lacks_state =
         (raft_index)json_get_integer(root, "first_index") > (raft_index)json_get_integer(root, "snapshot_index") + 1;
-    bool has_quorum = read_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
+    bool has_quorum = survey_parse_id(root, "leader_id") != 0 && configuration_is_quorum(&members, reached);
     /* Without a leader, a node may not have applied its log. A witness applies nothing. */
     found.is_empty = found.revision == 1 && has_quorum && !configuration_is_witness(&members, found.member);
     const struct configured_member *self = configuration_find(&members, found.member);
-    note_node(survey, self != NULL ? self->node_id : "", read_id(root, "cluster_id"), found.is_empty);
-    note_answer(survey, read_id(root, "cluster_id"), found, &members, has_quorum);
+    survey_record_node(survey, self != NULL ? self->node_id : "", survey_parse_id(root, "cluster_id"), found.is_empty);
+    survey_record_response(survey, survey_parse_id(root, "cluster_id"), found, &members, has_quorum);
     return NULL;
 }
 
 /* Returns the number after `name`, with which a line begins, or 0. */
-static uint64_t read_metric(const char *text, const char *name, int base)
+static uint64_t survey_parse_metric(const char *text, const char *name, int base)
 {
     const char *line = strstr(text, name);
     return line != NULL ? strtoull(line + strlen(name), NULL, base) : 0;
@@ -201,15 +202,16 @@ static bool has_own_address(const struct configuration *members, const struct co
 }
 
 /* Does the same for the metrics of the node at this member's address. */
-static const char *read_metrics(struct survey *survey, const char *text, member_id member)
+static const char *survey_parse_metrics(struct survey *survey, const char *text, member_id member)
 {
     const struct configured_member *listed = configuration_find(&survey->members, member);
     bool has_no_log = strstr(text, "\ncoracle_build_info{") != NULL && strstr(text, "\netcd_server_id{") == NULL;
     if (has_no_log && listed != NULL && has_own_address(&survey->members, listed)) {
-        note_node(survey, listed->node_id, 0, true);
+        survey_record_node(survey, listed->node_id, 0, true);
         return "its node has no data, and waits for the others";
     }
-    if (read_metric(text, "\netcd_server_id{server_id=\"", 16) != member) return "the node there isn't this member";
+    if (survey_parse_metric(text, "\netcd_server_id{server_id=\"", 16) != member)
+        return "the node there isn't this member";
     /* Ids follow from names, so they don't tell clusters apart. */
     for (size_t i = 0; listed != NULL && i < survey->node_count; i++) {
         const struct found_node *node = &survey->nodes[i];
@@ -218,31 +220,32 @@ static const char *read_metrics(struct survey *survey, const char *text, member_
     }
     if (strstr(text, "\ncoracle_raft_last_term ") == NULL) return TOO_OLD;
     struct sighting found = {.member = member,
-                             .responses = true,
-                             .recovering = read_metric(text, "\ncoracle_raft_recovering ", 10) != 0,
-                             .diverged = read_metric(text, "\ncoracle_diverged ", 10) != 0,
-                             .last_term = read_metric(text, "\ncoracle_raft_last_term ", 10),
-                             .last_index = read_metric(text, "\ncoracle_raft_last_index ", 10),
-                             .commit_index = read_metric(text, "\netcd_server_proposals_committed_total ", 10)};
-    found.lacks_state = read_metric(text, "\ncoracle_raft_first_index ", 10) >
-                        read_metric(text, "\ncoracle_raft_snapshot_index ", 10) + 1;
-    bool has_leader = read_metric(text, "\netcd_server_has_leader ", 10) != 0;
-    note_answer(survey, survey->cluster_id, found, &(struct configuration){.count = 0}, has_leader);
+                             .responded = true,
+                             .recovering = survey_parse_metric(text, "\ncoracle_raft_recovering ", 10) != 0,
+                             .diverged = survey_parse_metric(text, "\ncoracle_diverged ", 10) != 0,
+                             .last_term = survey_parse_metric(text, "\ncoracle_raft_last_term ", 10),
+                             .last_index = survey_parse_metric(text, "\ncoracle_raft_last_index ", 10),
+                             .commit_index = survey_parse_metric(text, "\netcd_server_proposals_committed_total ", 10)};
+    found.lacks_state = survey_parse_metric(text, "\ncoracle_raft_first_index ", 10) >
+                        survey_parse_metric(text, "\ncoracle_raft_snapshot_index ", 10) + 1;
+    bool has_leader = survey_parse_metric(text, "\netcd_server_has_leader ", 10) != 0;
+    survey_record_response(survey, survey->cluster_id, found, &(struct configuration){.count = 0}, has_leader);
     return NULL;
 }
 
 /* Asks the endpoints. `members` has the member of each one, or is NULL if they aren't known. */
-static bool ask(struct survey *survey, const struct remote_options *options, const char *path, const member_id *members)
+static bool survey_query_endpoints(struct survey *survey, const struct remote_options *options, const char *path,
+                                   const member_id *members)
 {
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(options, path, responses);
+    uint32_t count = query_nodes(options, path, responses);
     for (uint32_t i = 0; i < count; i++) {
         struct arena arena = {0};
         const char *why = responses[i].text;
         if (responses[i].error == ERR_OK && members != NULL && strcmp(path, METRICS_PATH) == 0) {
-            why = read_metrics(survey, responses[i].text, members[i]);
+            why = survey_parse_metrics(survey, responses[i].text, members[i]);
         } else if (responses[i].error == ERR_OK) {
-            why = read_answer(survey, response_parse_json(responses[i].text, &arena));
+            why = survey_parse_status(survey, response_parse_json(responses[i].text, &arena));
         }
         struct sighting *sighting = members != NULL ? sighting_of(survey, members[i], MEMBERS_MAX) : NULL;
         if (why != NULL && sighting != NULL) snprintf(sighting->note, sizeof sighting->note, "%s", why);
@@ -266,7 +269,7 @@ static void add_client_urls(struct configuration *members, const struct configur
     }
 }
 
-static bool ask_the_silent(struct survey *survey, const struct remote_options *options, const char *path)
+static bool survey_query_remaining(struct survey *survey, const struct remote_options *options, const char *path)
 {
     struct buffer endpoints = {0};
     member_id members[MEMBERS_MAX];
@@ -276,8 +279,8 @@ static bool ask_the_silent(struct survey *survey, const struct remote_options *o
         const struct sighting *sighting = sighting_of(survey, survey->members.items[i].id, MEMBERS_MAX);
         char address[ADDRESS_TEXT_BYTES];
         address_format(address, sizeof address, url->host, url->port);
-        if (sighting == NULL || sighting->responses || url->port == 0 || url->host[0] == '\0') continue;
-        if (!remote_may_ask(options, address)) continue;
+        if (sighting == NULL || sighting->responded || url->port == 0 || url->host[0] == '\0') continue;
+        if (!remote_may_query(options, address)) continue;
         buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", address);
         members[count++] = sighting->member;
     }
@@ -285,21 +288,21 @@ static bool ask_the_silent(struct survey *survey, const struct remote_options *o
     struct remote_options to_members = *options;
     remote_keep_scheme(&to_members);
     to_members.endpoints = (const char *)endpoints.data;
-    bool good = count == 0 || ask(survey, &to_members, path, members);
+    bool good = count == 0 || survey_query_endpoints(survey, &to_members, path, members);
     buffer_free(&endpoints);
     return good;
 }
 
-bool survey_ask(struct survey *survey, const struct remote_options *options, const struct configuration *listed)
+bool survey_query(struct survey *survey, const struct remote_options *options, const struct configuration *listed)
 {
-    if (!ask(survey, options, NODE_VIEW_PATH, NULL)) return false;
+    if (!survey_query_endpoints(survey, options, NODE_VIEW_PATH, NULL)) return false;
     add_client_urls(&survey->members, listed);
-    if (!ask_the_silent(survey, options, NODE_VIEW_PATH)) return false;
+    if (!survey_query_remaining(survey, options, NODE_VIEW_PATH)) return false;
     add_client_urls(&survey->members, listed);
-    return ask_the_silent(survey, options, METRICS_PATH);
+    return survey_query_remaining(survey, options, METRICS_PATH);
 }
 
-void survey_note_wiped(struct survey *survey)
+void survey_mark_wiped(struct survey *survey)
 {
     for (uint32_t i = 0; i < survey->members.count; i++) {
         struct sighting *sighting = survey_member(survey, i);

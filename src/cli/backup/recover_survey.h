@@ -23,7 +23,7 @@
 /* The survey's findings about one member. */
 struct sighting {
     member_id member;
-    bool responses;  /* its node runs, and has told what it has */
+    bool responded;  /* its node runs, and has told what it has */
     char *directory; /* its --data-dir, if its files were read; owned */
     bool recovering; /* it has lost something, and doesn't vote */
     bool corrupt;    /* some of its files can't be read */
@@ -64,16 +64,16 @@ struct survey {
 void survey_read_files(struct survey *survey, const struct config *config);
 /* Asks the endpoints, and then the other members. `listed` has the addresses for clients of members whose own ones aren't
    known, and may be empty. Returns false after printing what is wrong with the options. */
-bool survey_ask(struct survey *survey, const struct remote_options *options, const struct configuration *listed);
+bool survey_query(struct survey *survey, const struct remote_options *options, const struct configuration *listed);
 /* Call it last. Sets is_wiped for the members whose nodes were only found without data, or in another cluster. */
-void survey_note_wiped(struct survey *survey);
+void survey_mark_wiped(struct survey *survey);
 /* Returns what is known of the member at this position of `members`, which may be nothing. */
 struct sighting *survey_member(struct survey *survey, uint32_t position);
 void survey_free(struct survey *survey);
 
 static inline bool sighting_is_seen(const struct sighting *sighting)
 {
-    return sighting->responses || sighting->directory != NULL;
+    return sighting->responded || sighting->directory != NULL;
 }
 static inline bool sighting_is_newer(const struct sighting *a, const struct sighting *b)
 {

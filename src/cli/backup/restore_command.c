@@ -84,7 +84,7 @@ struct archive_flags {
     const char *at, *revision, *timeline, *key_file;
 };
 
-static void read_moment(const struct archive_flags *flags, struct archive_moment *out, struct buffer *problems)
+static void parse_restore_point(const struct archive_flags *flags, struct archive_moment *out, struct buffer *problems)
 {
     uint64_t revision = 0;
     if (flags->at != NULL && flags->revision != NULL) {
@@ -133,7 +133,7 @@ static int restore_archive(const char *place, const char *key_file, struct archi
 }
 
 /* Removes a flag and its value from the arguments. Returns the value, or NULL if the flag isn't there. */
-static const char *take_value(const char *name, int *argument_count, char **arguments)
+static const char *extract_flag_value(const char *name, int *argument_count, char **arguments)
 {
     const char *value = NULL;
     size_t size = strlen(name);
@@ -152,7 +152,7 @@ static const char *take_value(const char *name, int *argument_count, char **argu
 }
 
 /* Removes a switch from the arguments. The others are flags of serve. */
-static bool take_switch(const char *name, int *argument_count, char **arguments)
+static bool extract_switch(const char *name, int *argument_count, char **arguments)
 {
     int kept = 0;
     for (int i = 0; i < *argument_count; i++) {
@@ -181,22 +181,22 @@ int restore_command(int argument_count, char **arguments)
     struct buffer problems = {0};
     char listen_host[ADDRESS_BYTES_MAX + 1];
     unsigned what = RESTORE_STATE;
-    if (take_switch("--keep-revisions", &argument_count, arguments)) what |= RESTORE_HISTORY;
-    if (take_switch("--without-users", &argument_count, arguments)) what |= RESTORE_WITHOUT_USERS;
+    if (extract_switch("--keep-revisions", &argument_count, arguments)) what |= RESTORE_HISTORY;
+    if (extract_switch("--without-users", &argument_count, arguments)) what |= RESTORE_WITHOUT_USERS;
     struct archive_flags flags;
     struct archive_moment moment = {0};
-    flags.at = take_value("--at", &argument_count, arguments);
-    flags.revision = take_value("--revision", &argument_count, arguments);
-    flags.timeline = take_value("--timeline", &argument_count, arguments);
-    flags.key_file = take_value("--archive-key-file", &argument_count, arguments);
+    flags.at = extract_flag_value("--at", &argument_count, arguments);
+    flags.revision = extract_flag_value("--revision", &argument_count, arguments);
+    flags.timeline = extract_flag_value("--timeline", &argument_count, arguments);
+    flags.key_file = extract_flag_value("--archive-key-file", &argument_count, arguments);
     bool is_archive = flags.at != NULL || flags.revision != NULL || flags.timeline != NULL || flags.key_file != NULL ||
                       (argument_count > 0 && archive_is_at(arguments[0]));
     bool has_certificate = false; /* then --key-file is the node's */
     for (int i = 0; i < argument_count; i++) has_certificate |= strncmp(arguments[i], "--cert-file", 11) == 0;
     if (is_archive && flags.key_file == NULL && !has_certificate) {
-        flags.key_file = take_value("--key-file", &argument_count, arguments);
+        flags.key_file = extract_flag_value("--key-file", &argument_count, arguments);
     }
-    read_moment(&flags, &moment, &problems);
+    parse_restore_point(&flags, &moment, &problems);
     bool has_file = argument_count > 0 && arguments[0][0] != '-';
     config_load(&config, argument_count - has_file, arguments + has_file, environ, &problems);
     if (!config.help && !has_file) {

@@ -5,7 +5,7 @@
 #include "cli/progress.h"
 #include "cli/remote.h"
 
-struct save {
+struct snapshot_saver {
     struct session *session;
     struct snapshot_download download;
 };
@@ -17,7 +17,7 @@ static bool append_piece(void *user, struct bytes piece)
 
 static int download_into(void *user, struct new_file *file)
 {
-    struct save *save = user;
+    struct snapshot_saver *save = user;
     save->download.user = file;
     enum error error = snapshot_download(save->session, &save->download);
     if (error == ERR_OK) return CLI_OK;
@@ -38,11 +38,11 @@ static void report_backup(struct session *session)
 int snapshot_save(struct session *session, bool json, const char *path, bool as_etcd,
                   char version[static SNAPSHOT_VERSION_BYTES])
 {
-    struct save save = {
+    struct snapshot_saver save = {
         .session = session,
         .download = {.as_etcd = as_etcd, .observer = cli_observer(), .write = append_piece},
     };
-    int exit_code = new_file_make(path, json, download_into, &save);
+    int exit_code = new_file_create(path, json, download_into, &save);
     if (exit_code == CLI_OK) report_backup(session);
     memcpy(version, save.download.version, SNAPSHOT_VERSION_BYTES);
     return exit_code;

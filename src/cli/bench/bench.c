@@ -31,16 +31,16 @@ struct bench_options {
 #define CLEAN_KEYS_MAX 128u
 
 /* The resources that a node has used, from its metrics. A value below 0 is unknown. */
-struct usage {
+struct process_usage {
     double cpu_s, resident_bytes;
 };
 
 /* The nodes, the target first. */
-struct nodes {
+struct bench_nodes {
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
     char names[CLIENT_ENDPOINTS_MAX][NODE_ID_BYTES_MAX + 1];
     uint32_t count;
-    struct usage before[CLIENT_ENDPOINTS_MAX], after[CLIENT_ENDPOINTS_MAX];
+    struct process_usage before[CLIENT_ENDPOINTS_MAX], after[CLIENT_ENDPOINTS_MAX];
     double watchers_bytes[CLIENT_ENDPOINTS_MAX]; /* memory that a node took for watchers */
 };
 
@@ -61,7 +61,7 @@ static bool operation_parse(const char *name, enum bench_operation *out)
 
 /* ---- the nodes ---- */
 
-static void add_node(struct nodes *nodes, const char *name, const char *address)
+static void add_node(struct bench_nodes *nodes, const char *name, const char *address)
 {
     struct buffer ignored = {0};
     struct client_endpoint parsed[CLIENT_ENDPOINTS_MAX];
@@ -75,7 +75,7 @@ static void add_node(struct nodes *nodes, const char *name, const char *address)
 }
 
 /* Takes the endpoints as they were given. */
-static int take_nodes(const struct bench_options *options, struct nodes *out)
+static int use_given_endpoints(const struct bench_options *options, struct bench_nodes *out)
 {
     struct buffer problem = {0};
     out->count = client_endpoints_parse(options->remote.endpoints, CLIENT_PORT_DEFAULT, out->endpoints, &problem);
@@ -90,11 +90,11 @@ static int take_nodes(const struct bench_options *options, struct nodes *out)
 }
 
 /* Finds the members. The leader comes first, and the others after it. */
-static int find_nodes(const struct bench_options *options, struct nodes *out)
+static int find_nodes(const struct bench_options *options, struct bench_nodes *out)
 {
     struct session *session = remote_connect(&options->remote, false);
     if (session == NULL) return CLI_USAGE;
-    const char *response = node_view_ask(session), *endpoint = session_endpoint(session);
+    const char *response = node_view_query(session), *endpoint = session_endpoint(session);
     struct node_view view;
     int exit_code = CLI_OK;
     if (response == NULL || !node_view_read(response, &view)) {
@@ -103,15 +103,15 @@ static int find_nodes(const struct bench_options *options, struct nodes *out)
         for (uint32_t i = 0; i < view.member_count; i++) {
             const struct member_view *member = &view.members[i];
             /* The address that just worked is better than the one that the cluster reports. */
-            bool answered = strcmp(member->node_id, view.node_id) == 0;
-            if (!member->leads || member->is_witness || !(answered || node_view_may_ask(&options->remote, member)))
+            bool responded = strcmp(member->node_id, view.node_id) == 0;
+            if (!member->leads || member->is_witness || !(responded || node_view_may_query(&options->remote, member)))
                 continue;
-            add_node(out, member->node_id, answered ? endpoint : member->api_address);
+            add_node(out, member->node_id, responded ? endpoint : member->api_address);
         }
         if (out->count == 0) exit_code = cli_fail(CLI_FAILED, "%s knows no leader", endpoint);
         for (uint32_t i = 0; i < view.member_count; i++) {
             const struct member_view *member = &view.members[i];
-            if (member->leads || member->is_witness || !node_view_may_ask(&options->remote, member)) continue;
+            if (member->leads || member->is_witness || !node_view_may_query(&options->remote, member)) continue;
             add_node(out, member->node_id, member->api_address);
         }
     }
@@ -120,13 +120,13 @@ static int find_nodes(const struct bench_options *options, struct nodes *out)
 }
 
 /* Returns -1 if the metric is missing. */
-static double read_metric(const struct node_response *response, const char *line_begin)
+static double bench_parse_metric(const struct node_response *response, const char *line_begin)
 {
     const char *at = response->error == ERR_OK ? strstr(response->text, line_begin) : NULL;
     return at != NULL ? strtod(at + strlen(line_begin), NULL) : -1;
 }
 
-static void read_usage(const struct bench_options *options, const struct nodes *nodes, struct usage *out)
+static void read_usage(const struct bench_options *options, const struct bench_nodes *nodes, struct process_usage *out)
 {
     struct buffer endpoints = {0};
     for (uint32_t i = 0; i < nodes->count; i++) {
@@ -138,10 +138,10 @@ static void read_usage(const struct bench_options *options, const struct nodes *
     struct remote_options remote = options->remote;
     remote.endpoints = (const char *)endpoints.data;
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(&remote, "/metrics", responses);
+    uint32_t count = query_nodes(&remote, "/metrics", responses);
     for (uint32_t i = 0; i < count; i++) {
-        out[i].cpu_s = read_metric(&responses[i], "\nprocess_cpu_seconds_total ");
-        out[i].resident_bytes = read_metric(&responses[i], "\nprocess_resident_memory_bytes ");
+        out[i].cpu_s = bench_parse_metric(&responses[i], "\nprocess_cpu_seconds_total ");
+        out[i].resident_bytes = bench_parse_metric(&responses[i], "\nprocess_resident_memory_bytes ");
     }
     node_responses_free(responses, count);
     buffer_free(&endpoints);
@@ -150,7 +150,7 @@ static void read_usage(const struct bench_options *options, const struct nodes *
 /* ---- the report ---- */
 
 /* Returns the microseconds of CPU time for each good answer. A value below 0 is unknown. */
-static double node_cpu_us(const struct nodes *nodes, uint32_t i, const struct bench_load_result *result)
+static double node_cpu_us(const struct bench_nodes *nodes, uint32_t i, const struct bench_load_result *result)
 {
     double before = nodes->before[i].cpu_s, after = nodes->after[i].cpu_s;
     return before < 0 || after < before || result->good == 0 ? -1 : (after - before) * 1e6 / (double)result->good;
@@ -166,7 +166,7 @@ static double percentile_us(const struct bench_load_result *result, uint32_t per
     return (double)histogram_percentile(&result->latency, per_million) / 1e3;
 }
 
-static void print_watchers(const struct bench_options *options, const struct nodes *nodes,
+static void print_watchers(const struct bench_options *options, const struct bench_nodes *nodes,
                            const struct bench_load_result *result)
 {
     printf("  %.0f puts/s   %" PRIu64 " watcher%s, created after %.3f s", per_second(result->puts, result),
@@ -177,8 +177,8 @@ static void print_watchers(const struct bench_options *options, const struct nod
     printf("\n");
 }
 
-static void print_text(const struct bench_options *options, enum bench_operation operation, const struct nodes *nodes,
-                       const struct bench_load_result *result)
+static void bench_print_text(const struct bench_options *options, enum bench_operation operation,
+                             const struct bench_nodes *nodes, const struct bench_load_result *result)
 {
     printf("%s: %" PRIu64 " in %.2f s on %" PRIu64 " x %" PRIu64 " connections to %s%s\n", operation_names[operation],
            result->good, (double)result->elapsed / 1e9, options->connections, options->outstanding, nodes->names[0],
@@ -208,7 +208,7 @@ static void print_text(const struct bench_options *options, enum bench_operation
 }
 
 /* Appends the figures of all nodes as an object. A negative figure isn't known. */
-static void append_nodes(const struct nodes *nodes, const double stats[], struct buffer *out)
+static void append_node_stats(const struct bench_nodes *nodes, const double stats[], struct buffer *out)
 {
     buffer_append_byte(out, '{');
     for (uint32_t i = 0; i < nodes->count; i++) {
@@ -218,8 +218,8 @@ static void append_nodes(const struct nodes *nodes, const double stats[], struct
     buffer_append_byte(out, '}');
 }
 
-static void print_json(const struct bench_options *options, enum bench_operation operation, const struct nodes *nodes,
-                       const struct bench_load_result *result)
+static void bench_print_json(const struct bench_options *options, enum bench_operation operation,
+                             const struct bench_nodes *nodes, const struct bench_load_result *result)
 {
     struct buffer out = {0};
     double cpu_us[CLIENT_ENDPOINTS_MAX];
@@ -239,7 +239,7 @@ static void print_json(const struct bench_options *options, enum bench_operation
                        percentile_us(result, 900000), percentile_us(result, 990000), percentile_us(result, 999000),
                        (double)result->latency.max_ns / 1e3,
                        result->good > 0 ? (double)result->cpu / 1e3 / (double)result->good : 0.0);
-    append_nodes(nodes, cpu_us, &out);
+    append_node_stats(nodes, cpu_us, &out);
     if (operation == BENCH_VERIFY) json_append_format(&out, ", 'bad': %" PRIu64, result->bad);
     if (operation == BENCH_WATCH) {
         json_append_format(&out,
@@ -247,7 +247,7 @@ static void print_json(const struct bench_options *options, enum bench_operation
                            "'past_seconds': %.9g, 'node_bytes': ",
                            options->watchers, per_second(result->puts, result), (double)result->watchers_made / 1e9,
                            (double)result->past_seen / 1e9);
-        append_nodes(nodes, nodes->watchers_bytes, &out);
+        append_node_stats(nodes, nodes->watchers_bytes, &out);
         buffer_append_byte(&out, '}');
     }
     buffer_append_string(&out, "}\n");
@@ -258,16 +258,16 @@ static void print_json(const struct bench_options *options, enum bench_operation
 
 struct preparation {
     const struct bench_options *options;
-    struct nodes *nodes;
+    struct bench_nodes *nodes;
 };
 
 /* Called when connections and watchers are ready. The memory used so far is theirs. From now on, the usage is that of
    requests and events. */
-static void note_prepared(void *user)
+static void bench_on_prepared(void *user)
 {
     const struct preparation *preparation = user;
-    struct nodes *nodes = preparation->nodes;
-    struct usage now[CLIENT_ENDPOINTS_MAX];
+    struct bench_nodes *nodes = preparation->nodes;
+    struct process_usage now[CLIENT_ENDPOINTS_MAX];
     read_usage(preparation->options, nodes, now);
     for (uint32_t i = 0; i < nodes->count; i++) {
         nodes->watchers_bytes[i] = now[i].resident_bytes - nodes->before[i].resident_bytes;
@@ -275,7 +275,7 @@ static void note_prepared(void *user)
     }
 }
 
-static int run_operation(const struct bench_options *options, enum bench_operation operation, struct nodes *nodes,
+static int run_operation(const struct bench_options *options, enum bench_operation operation, struct bench_nodes *nodes,
                          struct bench_content *content)
 {
     static struct bench_load_result result;
@@ -295,7 +295,7 @@ static int run_operation(const struct bench_options *options, enum bench_operati
         .rate = options->rate,
         .read_percent = (uint32_t)options->read_percent,
         .watchers = operation == BENCH_WATCH ? options->watchers : 0,
-        .prepared = note_prepared,
+        .prepared = bench_on_prepared,
         .user = &preparation,
         .seed = options->seed + (uint64_t)operation,
         .progress = !options->quiet && isatty(STDERR_FILENO),
@@ -310,9 +310,9 @@ static int run_operation(const struct bench_options *options, enum bench_operati
     os_tls_free(tls);
     read_usage(options, nodes, nodes->after);
     if (options->remote.json) {
-        print_json(options, operation, nodes, &result);
+        bench_print_json(options, operation, nodes, &result);
     } else {
-        print_text(options, operation, nodes, &result);
+        bench_print_text(options, operation, nodes, &result);
     }
     fflush(stdout);
     if (!done)
@@ -348,7 +348,7 @@ static bool delete_keys(struct session *session, const struct bench_content *con
 }
 
 /* Deletes the keys that this run has put, and no others, and revokes its leases. */
-static int clean_up(const struct bench_options *options, const struct bench_content *content)
+static int bench_clean_up(const struct bench_options *options, const struct bench_content *content)
 {
     struct remote_options remote = options->remote;
     remote.json = false; /* stdout is for the report */
@@ -368,7 +368,7 @@ static int clean_up(const struct bench_options *options, const struct bench_cont
 }
 
 /* All connections share one token, since each login costs the cluster a hash of the password. */
-static int take_token(const struct bench_options *options, struct buffer *out)
+static int fetch_auth_token(const struct bench_options *options, struct buffer *out)
 {
     struct session *session = remote_connect(&options->remote, false);
     if (session == NULL) return CLI_USAGE;
@@ -380,15 +380,15 @@ static int take_token(const struct bench_options *options, struct buffer *out)
     return exit_code;
 }
 
-static int run_all(struct bench_options *options, enum bench_operation operation)
+static int bench_run_phases(struct bench_options *options, enum bench_operation operation)
 {
     struct buffer token = {0};
-    struct nodes nodes = {0};
+    struct bench_nodes nodes = {0};
     struct bench_content content;
     uint32_t run = 0;
     bool leader = strcmp(options->target, "leader") == 0;
-    int exit_code = leader ? find_nodes(options, &nodes) : take_nodes(options, &nodes);
-    if (exit_code == CLI_OK) exit_code = take_token(options, &token);
+    int exit_code = leader ? find_nodes(options, &nodes) : use_given_endpoints(options, &nodes);
+    if (exit_code == CLI_OK) exit_code = fetch_auth_token(options, &token);
     if (exit_code != CLI_OK) {
         buffer_free(&token);
         return exit_code;
@@ -399,7 +399,7 @@ static int run_all(struct bench_options *options, enum bench_operation operation
     if (options->fill) exit_code = run_operation(options, BENCH_FILL, &nodes, &content);
     if (exit_code == CLI_OK) exit_code = run_operation(options, operation, &nodes, &content);
     if (exit_code == CLI_OK && options->verify) exit_code = run_operation(options, BENCH_VERIFY, &nodes, &content);
-    int cleaned = options->keep ? CLI_OK : clean_up(options, &content);
+    int cleaned = options->keep ? CLI_OK : bench_clean_up(options, &content);
     if (exit_code == CLI_OK) exit_code = cleaned;
     bench_content_free(&content);
     buffer_free(&token);
@@ -505,5 +505,5 @@ int bench_command(int argument_count, char **arguments)
                                    "under way needs its own key");
     }
     remote_keep_scheme(&options.remote);
-    return run_all(&options, operation);
+    return bench_run_phases(&options, operation);
 }

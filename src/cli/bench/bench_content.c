@@ -40,7 +40,7 @@ void bench_key(uint64_t number, char *out)
 
 /* Writes the text that follows from a key, a run and a generation. There are 64 letters, so each one takes six bits of
    the generator. */
-static void write_value(uint64_t number, uint32_t run, uint32_t generation, char *out, uint32_t size)
+static void generate_value(uint64_t number, uint32_t run, uint32_t generation, char *out, uint32_t size)
 {
     static const char letters[64] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     struct random random;
@@ -59,7 +59,7 @@ void bench_content_next_value(struct bench_content *content, uint64_t number, ch
 {
     uint32_t *newest = &content->generations[number];
     ++*newest;
-    write_value(number, content->run, *newest & ~UNKNOWN_BIT, out, content->value_bytes);
+    generate_value(number, content->run, *newest & ~UNKNOWN_BIT, out, content->value_bytes);
 }
 
 void bench_content_shared_value(struct bench_content *content, uint64_t number, uint32_t generation, char *out)
@@ -67,7 +67,7 @@ void bench_content_shared_value(struct bench_content *content, uint64_t number, 
     uint32_t newest = content->generations[number] & ~UNKNOWN_BIT;
     CHECK(generation > 0 && generation <= BENCH_GENERATION_MAX);
     content->generations[number] = (generation > newest ? generation : newest) | UNKNOWN_BIT;
-    write_value(number, content->run, generation, out, content->value_bytes);
+    generate_value(number, content->run, generation, out, content->value_bytes);
 }
 
 uint32_t bench_content_generation(const struct bench_content *content, struct bytes value)
@@ -92,13 +92,13 @@ static bool is_value_of(uint64_t number, struct bytes value, uint32_t *run, uint
 {
     if (value.size > UINT32_MAX || !read_stamp(value, run, generation)) return false;
     char *expected = mem_alloc(value.size);
-    write_value(number, *run, *generation, expected, (uint32_t)value.size);
+    generate_value(number, *run, *generation, expected, (uint32_t)value.size);
     bool same = memcmp(expected, value.data, value.size) == 0;
     mem_free(expected);
     return same;
 }
 
-enum bench_verdict bench_content_judge(const struct bench_content *content, uint64_t number, struct bytes value)
+enum bench_verdict bench_content_verify(const struct bench_content *content, uint64_t number, struct bytes value)
 {
     uint32_t newest = content->generations[number] & ~UNKNOWN_BIT;
     bool unknown = (content->generations[number] & UNKNOWN_BIT) != 0;

@@ -59,7 +59,7 @@ bool bench_content_is_written(const struct bench_content *content, uint64_t numb
 
 /* Judges the value that was read. `value.data` is NULL if the key wasn't there. The value may be from another run if
    this run didn't write the key. */
-enum bench_verdict bench_content_judge(const struct bench_content *content, uint64_t number, struct bytes value);
+enum bench_verdict bench_content_verify(const struct bench_content *content, uint64_t number, struct bytes value);
 
 const char *bench_verdict_name(enum bench_verdict verdict);
 

@@ -4,7 +4,7 @@
 
 #define LEASE_TTL_S 600u
 
-static void bench_grpc_on_ask(struct load *load, struct lane *lane)
+static void bench_grpc_on_request(struct bench_load *load, struct lane *lane)
 {
     const struct bench_load_options *options = load_options(load);
     struct bench_connection *connection = lane->connection;
@@ -36,7 +36,7 @@ static void bench_grpc_on_ask(struct load *load, struct lane *lane)
     }
 }
 
-static void on_watched(struct load *load, const struct load_response *response)
+static void on_watched(struct bench_load *load, const struct load_response *response)
 {
     if (response->status != 0) {
         bench_watcher_lost(load);
@@ -47,17 +47,17 @@ static void on_watched(struct load *load, const struct load_response *response)
     }
 }
 
-static void bench_grpc_on_answered(void *user, struct load_caller *caller, const struct load_response *response)
+static void bench_grpc_on_response(void *user, struct load_caller *caller, const struct load_response *response)
 {
     struct bench_connection *connection = user;
-    struct load *load = connection->load;
+    struct bench_load *load = connection->load;
     if (caller == &connection->watching) {
         on_watched(load, response);
         return;
     }
     struct lane *lane = CONTAINER_OF(caller, struct lane, caller);
     if (response->status != 0) {
-        if (lane->state == LANE_WAITING) bench_rejected(load, lane, response->status);
+        if (lane->state == LANE_WAITING) bench_on_rejection(load, lane, response->status);
         return;
     }
     if (load_options(load)->operation == BENCH_TXN) {
@@ -73,7 +73,7 @@ static void bench_grpc_on_answered(void *user, struct load_caller *caller, const
         if (*first == 0 || response->revision < *first) *first = response->revision;
     }
     /* An answer about a lease has no value, but doesn't count as a missing key. */
-    bench_answered(load, lane, caller->lease != 0 ? bytes_of("", 0) : response->value);
+    bench_on_response(load, lane, caller->lease != 0 ? bytes_of("", 0) : response->value);
 }
 
 static void create_watchers(struct bench_connection *connection, const struct bench_content *content)
@@ -85,13 +85,13 @@ static void create_watchers(struct bench_connection *connection, const struct be
     }
 }
 
-static void bench_grpc_on_open(struct load *load, struct bench_connection *connection)
+static void bench_grpc_on_open(struct bench_load *load, struct bench_connection *connection)
 {
     const struct client_endpoint *endpoint = &load_options(load)->endpoints[connection->endpoint];
-    char authority[CLIENT_ENDPOINT_TEXT_BYTES];
-    client_endpoint_authority(endpoint, authority);
-    connection->calls = load_calls_new(authority, load_options(load)->security != NULL, load_options(load)->token,
-                                       bench_grpc_on_answered, connection);
+    char host_port[CLIENT_ENDPOINT_TEXT_BYTES];
+    client_endpoint_authority(endpoint, host_port);
+    connection->calls = load_calls_new(host_port, load_options(load)->security != NULL, load_options(load)->token,
+                                       bench_grpc_on_response, connection);
     create_watchers(connection, load_options(load)->content);
 }
 
@@ -101,7 +101,7 @@ static void bench_grpc_on_close(struct bench_connection *connection)
     connection->calls = NULL;
 }
 
-static bool bench_grpc_on_receive(struct load *load, struct bench_connection *connection, struct bytes bytes)
+static bool bench_grpc_on_receive(struct bench_load *load, struct bench_connection *connection, struct bytes bytes)
 {
     (void)load;
     return load_calls_feed(connection->calls, bytes);
@@ -112,9 +112,9 @@ static void bench_grpc_on_gather(struct bench_connection *connection)
     load_calls_out(connection->calls, &connection->out);
 }
 
-const struct bench_protocol bench_grpc = {.greets = true,
+const struct bench_protocol bench_grpc = {.server_sends_first = true,
                                           .open = bench_grpc_on_open,
                                           .close = bench_grpc_on_close,
-                                          .ask = bench_grpc_on_ask,
+                                          .request = bench_grpc_on_request,
                                           .receive = bench_grpc_on_receive,
                                           .gather = bench_grpc_on_gather};

@@ -10,7 +10,7 @@
 
 /* ---- requests ---- */
 
-static void bench_http1_on_open(struct load *load, struct bench_connection *connection)
+static void bench_http1_on_open(struct bench_load *load, struct bench_connection *connection)
 {
     const struct client_endpoint *endpoint = &load_options(load)->endpoints[connection->endpoint];
     uint32_t value_bytes = load_options(load)->content->value_bytes;
@@ -40,7 +40,7 @@ static void bench_http1_on_close(struct bench_connection *connection)
     buffer_clear(&connection->received);
 }
 
-static void bench_http1_on_ask(struct load *load, struct lane *lane)
+static void bench_http1_on_request(struct bench_load *load, struct lane *lane)
 {
     struct bench_content *content = load_options(load)->content;
     struct bench_connection *connection = lane->connection;
@@ -58,7 +58,7 @@ static void bench_http1_on_ask(struct load *load, struct lane *lane)
 
 /* ---- answers ---- */
 
-struct response {
+struct bench_http1_response {
     int status;
     size_t head_bytes, body_bytes;
     bool close;
@@ -73,12 +73,12 @@ static uint64_t parse_decimal(const uint8_t *at, const uint8_t *end)
 }
 
 /* Returns 1 if the answer is complete, 0 if more bytes are needed, and -1 if the bytes aren't an answer. */
-static int read_answer(struct bytes bytes, struct response *out)
+static int bench_parse_response(struct bytes bytes, struct bench_http1_response *out)
 {
     const uint8_t *end = bytes.size > 0 ? memmem(bytes.data, bytes.size, "\r\n\r\n", 4) : NULL;
     if (end == NULL) return bytes.size > HEAD_BYTES_MAX ? -1 : 0;
     if (bytes.size < 12 || memcmp(bytes.data, "HTTP/1.1 ", 9) != 0) return -1;
-    *out = (struct response){.status = (int)parse_decimal(bytes.data + 9, bytes.data + 12)};
+    *out = (struct bench_http1_response){.status = (int)parse_decimal(bytes.data + 9, bytes.data + 12)};
     out->head_bytes = (size_t)(end - bytes.data) + 4;
     for (const uint8_t *line = bytes.data; line < end;) {
         const uint8_t *line_end = memchr(line, '\n', (size_t)(end + 2 - line));
@@ -94,7 +94,7 @@ static int read_answer(struct bytes bytes, struct response *out)
 }
 
 /* Returns the text between "v":" and the next quote. Our values need no escapes, so a value with escapes isn't ours. */
-static struct bytes value_in(struct bytes body)
+static struct bytes extract_json_value(struct bytes body)
 {
     static const char before[] = "\"v\":\"";
     const uint8_t *at = body.size > 0 ? memmem(body.data, body.size, before, sizeof before - 1) : NULL;
@@ -104,21 +104,21 @@ static struct bytes value_in(struct bytes body)
     return end != NULL ? bytes_of(at, (size_t)(end - at)) : bytes_of("", 0);
 }
 
-static bool bench_http1_on_receive(struct load *load, struct bench_connection *connection, struct bytes bytes)
+static bool bench_http1_on_receive(struct bench_load *load, struct bench_connection *connection, struct bytes bytes)
 {
     struct buffer *received = &connection->received;
     buffer_append(received, bytes.data, bytes.size);
-    struct response response;
-    int complete = read_answer(buffer_bytes(received), &response);
+    struct bench_http1_response response;
+    int complete = bench_parse_response(buffer_bytes(received), &response);
     if (complete <= 0) return complete == 0;
     struct lane *lane = connection->lanes;
     struct bytes body = bytes_of(received->data + response.head_bytes, response.body_bytes);
     if (response.status == 200) {
-        bench_answered(load, lane, lane->is_put ? body : value_in(body));
+        bench_on_response(load, lane, lane->is_put ? body : extract_json_value(body));
     } else if (response.status == 404 && !lane->is_put) {
-        bench_answered(load, lane, bytes_of(NULL, 0));
+        bench_on_response(load, lane, bytes_of(NULL, 0));
     } else {
-        bench_rejected(load, lane, response.status);
+        bench_on_rejection(load, lane, response.status);
     }
     buffer_clear(received);
     return !response.close;
@@ -126,5 +126,5 @@ static bool bench_http1_on_receive(struct load *load, struct bench_connection *c
 
 const struct bench_protocol bench_http1 = {.open = bench_http1_on_open,
                                            .close = bench_http1_on_close,
-                                           .ask = bench_http1_on_ask,
+                                           .request = bench_http1_on_request,
                                            .receive = bench_http1_on_receive};

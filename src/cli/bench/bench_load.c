@@ -30,7 +30,7 @@
 #define SILENCE_MAX (30 * TIME_NS_PER_S)
 #define PROGRESS_INTERVAL (1 * TIME_NS_PER_S)
 
-struct load {
+struct bench_load {
     const struct bench_load_options *options;
     struct bench_load_result *result;
     struct sockaddr_storage addresses[CLIENT_ENDPOINTS_MAX];
@@ -38,7 +38,7 @@ struct load {
     struct bench_connection *connections;
     struct lane *lanes;
     uint32_t lane_count;
-    uint32_t resting_count, done_count;
+    uint32_t backoff_count, done_count;
     uint32_t ready_count, closed_count; /* connections */
     struct lane *free_lanes;
     int epoll;
@@ -70,20 +70,20 @@ static time_ns cpu_now(void)
            ((time_ns)usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1000;
 }
 
-const struct bench_load_options *load_options(const struct load *load)
+const struct bench_load_options *load_options(const struct bench_load *load)
 {
     return load->options;
 }
 
 /* ---- lanes ---- */
 
-static bool is_each_key_once(const struct load *load)
+static bool is_each_key_once(const struct bench_load *load)
 {
     return load->options->operation == BENCH_FILL || load->options->operation == BENCH_VERIFY;
 }
 
 /* Returns a random key of the lane. Its keys are every lane_count-th one, from the lane's number on. */
-static uint64_t random_key(struct load *load, const struct lane *lane)
+static uint64_t random_key(struct bench_load *load, const struct lane *lane)
 {
     uint64_t stride = load->lane_count;
     CHECK(lane->number < load->options->content->key_count);
@@ -92,7 +92,7 @@ static uint64_t random_key(struct load *load, const struct lane *lane)
 }
 
 /* Chooses any key. Other lanes may have a put of the same key under way. */
-static void choose_watched(struct load *load, struct lane *lane)
+static void choose_watched(struct bench_load *load, struct lane *lane)
 {
     uint64_t watchers = load->options->watchers, keys = load->options->content->key_count;
     lane->is_put = true;
@@ -103,13 +103,13 @@ static void choose_watched(struct load *load, struct lane *lane)
 }
 
 /* Returns true if no new requests may begin. Repeated requests may. */
-static bool is_over(const struct load *load)
+static bool bench_is_finished(const struct bench_load *load)
 {
     return load->ending || (load->options->count > 0 && load->begun >= load->options->count);
 }
 
 /* Chooses the lane's next request. Returns false if there is none, and the lane is done. */
-static bool choose_request(struct load *load, struct lane *lane)
+static bool choose_request(struct bench_load *load, struct lane *lane)
 {
     const struct bench_load_options *options = load->options;
     if (lane->again) {
@@ -123,7 +123,7 @@ static bool choose_request(struct load *load, struct lane *lane)
         lane->is_put = options->operation == BENCH_FILL;
         return true;
     }
-    if (is_over(load)) return false;
+    if (bench_is_finished(load)) return false;
     load->begun++;
     if (options->operation == BENCH_WATCH) {
         choose_watched(load, lane);
@@ -137,33 +137,33 @@ static bool choose_request(struct load *load, struct lane *lane)
 
 /* ---- what is due ---- */
 
-static void rest(struct load *load, struct lane *lane, time_ns pause)
+static void lane_back_off(struct bench_load *load, struct lane *lane, time_ns pause)
 {
-    lane->state = LANE_RESTING;
-    lane->rest_until = load->now + pause;
-    load->resting_count++;
+    lane->state = LANE_BACKING_OFF;
+    lane->resume_at = load->now + pause;
+    load->backoff_count++;
 }
 
-static time_ns next_due(const struct load *load)
+static time_ns next_request_due(const struct bench_load *load)
 {
     if (load->options->rate == 0) return load->start;
     return load->start + (time_ns)((double)load->begun * (double)TIME_NS_PER_S / (double)load->options->rate);
 }
 
 /* Adds the lane to the list of lanes that get the next requests that are due, at the end of a turn. */
-static void set_free(struct load *load, struct lane *lane)
+static void lane_set_free(struct bench_load *load, struct lane *lane)
 {
     lane->state = LANE_FREE;
     lane->next_free = load->free_lanes;
     load->free_lanes = lane;
 }
 
-static void begin_request(struct load *load, struct lane *lane)
+static void lane_start_request(struct bench_load *load, struct lane *lane)
 {
     bool has_rate = load->options->rate > 0 && !lane->again;
-    time_ns due = has_rate ? next_due(load) : load->now;
-    if (due > load->now && !is_over(load)) {
-        set_free(load, lane);
+    time_ns due = has_rate ? next_request_due(load) : load->now;
+    if (due > load->now && !bench_is_finished(load)) {
+        lane_set_free(load, lane);
         return;
     }
     if (!choose_request(load, lane)) {
@@ -173,13 +173,13 @@ static void begin_request(struct load *load, struct lane *lane)
     }
     lane->state = LANE_WAITING;
     lane->started = due;
-    load->options->protocol->ask(load, lane);
+    load->options->protocol->request(load, lane);
 }
 
-static void judge(struct load *load, const struct lane *lane, struct bytes value)
+static void verify_value(struct bench_load *load, const struct lane *lane, struct bytes value)
 {
     struct bench_load_result *result = load->result;
-    enum bench_verdict verdict = bench_content_judge(load->options->content, lane->key, value);
+    enum bench_verdict verdict = bench_content_verify(load->options->content, lane->key, value);
     if (verdict == BENCH_GOOD) return;
     if (result->bad < BENCH_BAD_SHOWN) {
         result->bad_shown[result->bad].number = lane->key;
@@ -190,7 +190,7 @@ static void judge(struct load *load, const struct lane *lane, struct bytes value
 
 /* ---- watchers ---- */
 
-void bench_watcher_created(struct load *load)
+void bench_watcher_created(struct bench_load *load)
 {
     load->last_good = load->now;
     load->watchers_due--;
@@ -198,15 +198,15 @@ void bench_watcher_created(struct load *load)
 }
 
 /* Counts the answer of the lane's put, or one of the put's events. */
-static void put_seen(struct load *load, struct lane *lane)
+static void put_seen(struct bench_load *load, struct lane *lane)
 {
     load->last_good = load->now;
     if (--lane->unseen > 0) return;
     load->result->puts++;
-    set_free(load, lane); /* the next request can't begin here, since another connection is being served */
+    lane_set_free(load, lane); /* the next request can't begin here, since another connection is being served */
 }
 
-void bench_event(struct load *load, struct bytes value)
+void bench_event(struct bench_load *load, struct bytes value)
 {
     struct bench_load_result *result = load->result;
     uint32_t put = bench_content_generation(load->options->content, value);
@@ -224,14 +224,14 @@ void bench_event(struct load *load, struct bytes value)
     put_seen(load, lane);
 }
 
-void bench_watcher_lost(struct load *load)
+void bench_watcher_lost(struct bench_load *load)
 {
     load->watcher_lost = true;
 }
 
 /* ---- answers ---- */
 
-void bench_answered(struct load *load, struct lane *lane, struct bytes value)
+void bench_on_response(struct bench_load *load, struct lane *lane, struct bytes value)
 {
     struct bench_load_result *result = load->result;
     if (load->options->operation == BENCH_WATCH) {
@@ -242,27 +242,28 @@ void bench_answered(struct load *load, struct lane *lane, struct bytes value)
     result->missing += !lane->is_put && value.data == NULL;
     histogram_add(&result->latency, (uint64_t)(load->now - lane->started));
     load->last_good = load->now;
-    if (load->options->operation == BENCH_VERIFY) judge(load, lane, value);
-    begin_request(load, lane);
+    if (load->options->operation == BENCH_VERIFY) verify_value(load, lane, value);
+    lane_start_request(load, lane);
 }
 
-void bench_rejected(struct load *load, struct lane *lane, int status)
+void bench_on_rejection(struct bench_load *load, struct lane *lane, int status)
 {
     if (load->result->failed++ == 0) load->result->first_failed_status = status;
     if (lane->is_put) bench_content_unknown(load->options->content, lane->key);
     lane->again = is_each_key_once(load);
-    rest(load, lane, FAILURE_PAUSE);
+    lane_back_off(load, lane, FAILURE_PAUSE);
 }
 
 /* ---- connections ---- */
 
-static void watch(struct load *load, struct bench_connection *connection, uint32_t events, int operation)
+static void set_epoll_interest(struct bench_load *load, struct bench_connection *connection, uint32_t events,
+                               int operation)
 {
     struct epoll_event event = {.events = events, .data.ptr = connection};
     CHECK(epoll_ctl(load->epoll, operation, connection->link.fd, &event) == 0);
 }
 
-static void drop(struct load *load, struct bench_connection *connection)
+static void bench_disconnect(struct bench_load *load, struct bench_connection *connection)
 {
     if (connection->link.fd < 0) return;
     connection->link.operations->close(&connection->link);
@@ -275,10 +276,10 @@ static void drop(struct load *load, struct bench_connection *connection)
 }
 
 /* The connection failed, perhaps with requests under way. */
-static void connection_broke(struct load *load, struct bench_connection *connection)
+static void connection_broke(struct bench_load *load, struct bench_connection *connection)
 {
     if (!connection->connecting && connection->end_watcher > connection->first_watcher) load->watcher_lost = true;
-    drop(load, connection);
+    bench_disconnect(load, connection);
     connection->endpoint = (connection->endpoint + 1) % load->options->endpoint_count;
     connection->retry_at = load->now + RECONNECT_PAUSE;
     for (uint32_t i = 0; i < load->options->lanes; i++) {
@@ -287,11 +288,11 @@ static void connection_broke(struct load *load, struct bench_connection *connect
         load->result->broken++;
         if (lane->is_put) bench_content_unknown(load->options->content, lane->key);
         lane->again = is_each_key_once(load);
-        rest(load, lane, RECONNECT_PAUSE);
+        lane_back_off(load, lane, RECONNECT_PAUSE);
     }
 }
 
-static void connect_endpoint(struct load *load, struct bench_connection *connection)
+static void connect_endpoint(struct bench_load *load, struct bench_connection *connection)
 {
     const struct sockaddr *address = (const struct sockaddr *)&load->addresses[connection->endpoint];
     connection->link = connection_plain(socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
@@ -309,11 +310,11 @@ static void connect_endpoint(struct load *load, struct bench_connection *connect
         return;
     }
     connection->waits_to_send = false;
-    watch(load, connection, EPOLLOUT, EPOLL_CTL_ADD);
+    set_epoll_interest(load, connection, EPOLLOUT, EPOLL_CTL_ADD);
 }
 
 /* Sends everything that the connection's lanes requested in this turn, in one call. */
-static void send_requests(struct load *load, struct bench_connection *connection)
+static void send_requests(struct bench_load *load, struct bench_connection *connection)
 {
     if (connection->link.fd < 0 || connection->connecting) return;
     bool partial = false;
@@ -335,12 +336,12 @@ static void send_requests(struct load *load, struct bench_connection *connection
         connection->sent = 0;
     }
     if (partial != connection->waits_to_send) {
-        watch(load, connection, partial ? EPOLLIN | EPOLLOUT : EPOLLIN, EPOLL_CTL_MOD);
+        set_epoll_interest(load, connection, partial ? EPOLLIN | EPOLLOUT : EPOLLIN, EPOLL_CTL_MOD);
         connection->waits_to_send = partial;
     }
 }
 
-static void secure(struct load *load, struct bench_connection *connection)
+static void bench_start_tls(struct bench_load *load, struct bench_connection *connection)
 {
     struct connection_security *security = load->options->security;
     const char *host = load->options->endpoints[connection->endpoint].host;
@@ -348,24 +349,24 @@ static void secure(struct load *load, struct bench_connection *connection)
     connection->secured = true;
 }
 
-static void set_ready(struct load *load, struct bench_connection *connection)
+static void set_ready(struct bench_load *load, struct bench_connection *connection)
 {
     load->ready_count += !connection->ready;
     connection->ready = true;
 }
 
 /* Continues the handshake. Returns true when it is over. */
-static bool continue_handshake(struct load *load, struct bench_connection *connection)
+static bool continue_handshake(struct bench_load *load, struct bench_connection *connection)
 {
-    if (!connection->secured) secure(load, connection);
+    if (!connection->secured) bench_start_tls(load, connection);
     switch (connection->link.operations->handshake(&connection->link)) {
     case CONNECTION_READY:
         return true;
     case CONNECTION_WAITS_TO_READ:
-        watch(load, connection, EPOLLIN, EPOLL_CTL_MOD);
+        set_epoll_interest(load, connection, EPOLLIN, EPOLL_CTL_MOD);
         return false;
     case CONNECTION_WAITS_TO_WRITE:
-        watch(load, connection, EPOLLOUT, EPOLL_CTL_MOD);
+        set_epoll_interest(load, connection, EPOLLOUT, EPOLL_CTL_MOD);
         return false;
     default:
         connection_broke(load, connection);
@@ -373,7 +374,7 @@ static bool continue_handshake(struct load *load, struct bench_connection *conne
     }
 }
 
-static void connected(struct load *load, struct bench_connection *connection)
+static void bench_on_connected(struct bench_load *load, struct bench_connection *connection)
 {
     int failure = 0;
     socklen_t size = sizeof failure;
@@ -384,13 +385,13 @@ static void connected(struct load *load, struct bench_connection *connection)
     }
     if (load->options->security != NULL && !continue_handshake(load, connection)) return;
     connection->connecting = false;
-    if (!load->options->protocol->greets) set_ready(load, connection);
-    watch(load, connection, EPOLLIN, EPOLL_CTL_MOD);
+    if (!load->options->protocol->server_sends_first) set_ready(load, connection);
+    set_epoll_interest(load, connection, EPOLLIN, EPOLL_CTL_MOD);
     load->options->protocol->open(load, connection);
     send_requests(load, connection);
 }
 
-static void receive(struct load *load, struct bench_connection *connection)
+static void bench_receive(struct bench_load *load, struct bench_connection *connection)
 {
     ssize_t got = connection->link.operations->receive(&connection->link, load->received, RECEIVE_BYTES);
     if (got < 0 && (errno == EAGAIN || errno == EINTR)) return;
@@ -406,29 +407,30 @@ static bool is_open(const struct bench_connection *connection)
     return connection->link.fd >= 0 && !connection->connecting;
 }
 
-static void handle_event(struct load *load, struct bench_connection *connection, uint32_t events)
+static void handle_event(struct bench_load *load, struct bench_connection *connection, uint32_t events)
 {
     if (connection->link.fd < 0) return; /* closed by an event before this one */
     if (connection->connecting) {
-        connected(load, connection);
+        bench_on_connected(load, connection);
         events = 0;
     }
-    if (events & (EPOLLIN | EPOLLHUP | EPOLLERR)) receive(load, connection);
-    while (is_open(connection) && connection->link.operations->pending(&connection->link)) receive(load, connection);
+    if (events & (EPOLLIN | EPOLLHUP | EPOLLERR)) bench_receive(load, connection);
+    while (is_open(connection) && connection->link.operations->pending(&connection->link))
+        bench_receive(load, connection);
     send_requests(load, connection);
 }
 
-static void begin_due(struct load *load)
+static void start_due_requests(struct bench_load *load)
 {
     struct lane *begun = NULL;
-    while (load->free_lanes != NULL && (next_due(load) <= load->now || is_over(load))) {
+    while (load->free_lanes != NULL && (next_request_due(load) <= load->now || bench_is_finished(load))) {
         struct lane *lane = load->free_lanes;
         load->free_lanes = lane->next_free;
         if (!is_open(lane->connection) && !load->ending) {
-            rest(load, lane, 0);
+            lane_back_off(load, lane, 0);
             continue;
         }
-        begin_request(load, lane);
+        lane_start_request(load, lane);
         lane->next_free = begun;
         begun = lane;
     }
@@ -439,25 +441,25 @@ static void begin_due(struct load *load)
     }
 }
 
-static void wake_resting(struct load *load)
+static void resume_after_backoff(struct bench_load *load)
 {
     for (uint32_t i = 0; i < load->options->connection_count && load->closed_count > 0 && !load->ending; i++) {
         struct bench_connection *connection = &load->connections[i];
         if (connection->link.fd < 0 && load->now >= connection->retry_at) connect_endpoint(load, connection);
     }
-    for (uint32_t i = 0; i < load->lane_count && load->resting_count > 0 && !load->preparing; i++) {
+    for (uint32_t i = 0; i < load->lane_count && load->backoff_count > 0 && !load->preparing; i++) {
         struct lane *lane = &load->lanes[i];
-        if (lane->state != LANE_RESTING || lane->rest_until > load->now) continue;
+        if (lane->state != LANE_BACKING_OFF || lane->resume_at > load->now) continue;
         if (!is_open(lane->connection) && !load->ending) continue;
-        load->resting_count--;
-        begin_request(load, lane);
+        load->backoff_count--;
+        lane_start_request(load, lane);
         send_requests(load, lane->connection);
     }
 }
 
 /* ---- the whole ---- */
 
-static bool resolve(struct load *load)
+static bool resolve_endpoints(struct bench_load *load)
 {
     for (uint32_t i = 0; i < load->options->endpoint_count; i++) {
         const struct client_endpoint *endpoint = &load->options->endpoints[i];
@@ -484,12 +486,12 @@ static bool resolve(struct load *load)
     return true;
 }
 
-struct progress {
+struct bench_progress {
     time_ns next;
     uint64_t good;
 };
 
-static void show_progress(const struct load *load, struct progress *progress)
+static void show_progress(const struct bench_load *load, struct bench_progress *progress)
 {
     if (!load->options->progress || load->now < progress->next) return;
     if (load->preparing) {
@@ -511,18 +513,18 @@ static void show_progress(const struct load *load, struct progress *progress)
     progress->next = load->now + PROGRESS_INTERVAL;
 }
 
-static void start_clock(struct load *load)
+static void start_clock(struct bench_load *load)
 {
     load->cpu_start = cpu_now();
     load->now = load->start = load->last_good = clock_now();
 }
 
 /* Waits at most until the next request is due. For that, epoll_wait's milliseconds would be too coarse. */
-static int wait_for_events(const struct load *load, struct epoll_event *events)
+static int wait_for_events(const struct bench_load *load, struct epoll_event *events)
 {
-    int timeout_ms = load->resting_count > 0 || load->closed_count > 0 ? 2 : 100;
+    int timeout_ms = load->backoff_count > 0 || load->closed_count > 0 ? 2 : 100;
     if (load->free_lanes == NULL) return epoll_wait(load->epoll, events, EVENTS_MAX, timeout_ms);
-    time_ns left = next_due(load) - clock_now();
+    time_ns left = next_request_due(load) - clock_now();
     time_ns most = timeout_ms * TIME_NS_PER_MS;
     struct timespec timeout = {.tv_nsec = left < 0 ? 0 : left < most ? left : most};
     struct pollfd polled = {.fd = load->epoll, .events = POLLIN};
@@ -531,7 +533,7 @@ static int wait_for_events(const struct load *load, struct epoll_event *events)
 }
 
 /* Returns false if all lanes are done, or if the run has to end. */
-static bool turn(struct load *load)
+static bool bench_iterate(struct bench_load *load)
 {
     const struct bench_load_options *options = load->options;
     struct epoll_event events[EVENTS_MAX];
@@ -547,12 +549,12 @@ static bool turn(struct load *load)
         start_clock(load);
         load->preparing = false;
     }
-    begin_due(load);
-    if (load->resting_count > 0 || load->closed_count > 0) wake_resting(load);
+    start_due_requests(load);
+    if (load->backoff_count > 0 || load->closed_count > 0) resume_after_backoff(load);
     return load->done_count < load->lane_count;
 }
 
-static void start_connections(struct load *load)
+static void start_connections(struct bench_load *load)
 {
     const struct bench_load_options *options = load->options;
     load->connections = mem_alloc_zero(options->connection_count * sizeof *load->connections);
@@ -561,7 +563,7 @@ static void start_connections(struct load *load)
         struct lane *lane = &load->lanes[i];
         *lane =
             (struct lane){.connection = &load->connections[i / options->lanes], .number = i, .next_key = i, .put = i};
-        rest(load, lane, 0);
+        lane_back_off(load, lane, 0);
     }
     load->closed_count = options->connection_count;
     for (uint32_t i = 0; i < options->connection_count; i++) {
@@ -576,7 +578,7 @@ static void start_connections(struct load *load)
     }
 }
 
-static void free_connections(struct load *load)
+static void free_connections(struct bench_load *load)
 {
     for (uint32_t i = 0; i < load->lane_count; i++) {
         const struct lane *lane = &load->lanes[i];
@@ -586,7 +588,7 @@ static void free_connections(struct load *load)
     }
     for (uint32_t i = 0; i < load->options->connection_count; i++) {
         struct bench_connection *connection = &load->connections[i];
-        drop(load, connection);
+        bench_disconnect(load, connection);
         buffer_free(&connection->out);
         buffer_free(&connection->put);
         buffer_free(&connection->get);
@@ -598,13 +600,13 @@ static void free_connections(struct load *load)
 
 bool bench_load_run(const struct bench_load_options *options, struct bench_load_result *out)
 {
-    struct load load = {.options = options, .result = out};
+    struct bench_load load = {.options = options, .result = out};
     *out = (struct bench_load_result){0};
     load.lane_count = options->connection_count * options->lanes;
     CHECK(load.lane_count > 0);
     CHECK((options->operation == BENCH_WATCH) == (options->watchers > 0));
     CHECK(options->endpoint_count > 0 && options->endpoint_count <= CLIENT_ENDPOINTS_MAX);
-    if (!resolve(&load)) return false;
+    if (!resolve_endpoints(&load)) return false;
     load.epoll = epoll_create1(EPOLL_CLOEXEC);
     CHECK(load.epoll >= 0);
     load.received = mem_alloc(RECEIVE_BYTES);
@@ -620,9 +622,9 @@ bool bench_load_run(const struct bench_load_options *options, struct bench_load_
     load.watchers_due = options->watchers;
     load.past_due = options->content->first_revision > 0 ? options->watchers : 0;
     start_clock(&load);
-    struct progress progress = {.next = load.start + PROGRESS_INTERVAL};
+    struct bench_progress progress = {.next = load.start + PROGRESS_INTERVAL};
     start_connections(&load);
-    while (turn(&load)) show_progress(&load, &progress);
+    while (bench_iterate(&load)) show_progress(&load, &progress);
     out->elapsed = clock_now() - load.start;
     out->cpu = cpu_now() - load.cpu_start;
     if (options->progress) dprintf(STDERR_FILENO, "\r\033[K");

@@ -15,13 +15,13 @@
 #include "client/load_calls.h"
 #include "os/connection.h"
 
-enum lane_state { LANE_WAITING, LANE_RESTING, LANE_FREE, LANE_DONE };
+enum lane_state { LANE_WAITING, LANE_BACKING_OFF, LANE_FREE, LANE_DONE };
 
 struct lane {
     struct bench_connection *connection;
     uint32_t number;
     enum lane_state state;
-    time_ns rest_until;     /* for LANE_RESTING */
+    time_ns resume_at;      /* for LANE_BACKING_OFF */
     struct lane *next_free; /* for LANE_FREE: the next lane in the list of lanes that wait until a request is due */
     time_ns started;        /* when the request under way began, or when it was due */
     bool is_put;
@@ -54,38 +54,39 @@ struct bench_connection {
     struct buffer get; /* the same for gets */
     struct buffer received;
     /* gRPC */
-    struct load *load;
+    struct bench_load *load;
     struct load_calls *calls;
     struct load_caller watching; /* receives the watchers' stream */
     uint64_t first_watcher, end_watcher;
 };
 
-struct load;
+struct bench_load;
 
 struct bench_protocol {
-    bool greets; /* the server sends something before the first answer, so the client can tell when it is ready */
+    bool
+        server_sends_first; /* the server sends something before the first answer, so the client can tell when it is ready */
     /* Called when the socket is open. */
-    void (*open)(struct load *load, struct bench_connection *connection);
+    void (*open)(struct bench_load *load, struct bench_connection *connection);
     /* Called when the connection is gone. bench_load.c informs the lanes. */
     void (*close)(struct bench_connection *connection);
     /* Begins the lane's request, as lane->is_put and lane->key say. */
-    void (*ask)(struct load *load, struct lane *lane);
+    void (*request)(struct bench_load *load, struct lane *lane);
     /* Takes bytes that arrived. Returns false if they aren't valid answers, or if the connection is to be closed. */
-    bool (*receive)(struct load *load, struct bench_connection *connection, struct bytes bytes);
+    bool (*receive)(struct bench_load *load, struct bench_connection *connection, struct bytes bytes);
     /* Moves the bytes to send into connection->out. NULL if they are there already. */
     void (*gather)(struct bench_connection *connection);
 };
 
-const struct bench_load_options *load_options(const struct load *load);
+const struct bench_load_options *load_options(const struct bench_load *load);
 
-/* bench_answered: the lane's request got 2xx or OK, and the lane begins its next one. `value` is what a get found; its
-   data is NULL if the key wasn't there. bench_rejected: the request was refused with `status`, and the lane rests. */
-void bench_answered(struct load *load, struct lane *lane, struct bytes value);
-void bench_rejected(struct load *load, struct lane *lane, int status);
+/* bench_on_response: the lane's request got 2xx or OK, and the lane begins its next one. `value` is what a get found; its
+   data is NULL if the key wasn't there. bench_on_rejection: the request was refused with `status`, and the lane rests. */
+void bench_on_response(struct bench_load *load, struct lane *lane, struct bytes value);
+void bench_on_rejection(struct bench_load *load, struct lane *lane, int status);
 
 /* For watch: a watcher was created; a watcher received an event; a watcher was lost, which ends the run. */
-void bench_watcher_created(struct load *load);
-void bench_event(struct load *load, struct bytes value);
-void bench_watcher_lost(struct load *load);
+void bench_watcher_created(struct bench_load *load);
+void bench_event(struct bench_load *load, struct bytes value);
+void bench_watcher_lost(struct bench_load *load);
 
 #endif

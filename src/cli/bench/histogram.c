@@ -2,7 +2,7 @@
 
 #define SUB_COUNT (1u << HISTOGRAM_SUB_BITS)
 
-static unsigned bucket_of(uint64_t value)
+static unsigned histogram_bucket_of(uint64_t value)
 {
     if (value < SUB_COUNT) return (unsigned)value;
     unsigned shift = 63u - (unsigned)__builtin_clzll(value) - HISTOGRAM_SUB_BITS;
@@ -20,7 +20,7 @@ static uint64_t bucket_top(unsigned bucket)
 
 void histogram_add(struct histogram *histogram, uint64_t duration_ns)
 {
-    histogram->buckets[bucket_of(duration_ns)]++;
+    histogram->buckets[histogram_bucket_of(duration_ns)]++;
     histogram->count++;
     histogram->sum_ns += duration_ns;
     if (duration_ns > histogram->max_ns) histogram->max_ns = duration_ns;

@@ -15,8 +15,8 @@ struct node_response {
 /* Sends GET `path` to each endpoint of the options. Stores the answers in the same order, and returns their number.
    Returns 0 after printing what is wrong with the endpoints, the user or the certificates: then the command exits with
    CLI_USAGE. */
-uint32_t ask_nodes(const struct remote_options *options, const char *path,
-                   struct node_response out[CLIENT_ENDPOINTS_MAX]);
+uint32_t query_nodes(const struct remote_options *options, const char *path,
+                     struct node_response out[CLIENT_ENDPOINTS_MAX]);
 /* Frees the texts. Answers that are all zeros are allowed. */
 void node_responses_free(struct node_response *responses, uint32_t count);
 

@@ -23,7 +23,7 @@
 #define TAR_CHECKSUM 148
 #define TAR_CHECKSUM_BYTES 8
 
-static bool append_file(struct new_file *tar, const char *directory, const char *name, struct bytes content)
+static bool tar_append_file(struct new_file *tar, const char *directory, const char *name, struct bytes content)
 {
     static const uint8_t zeros[TAR_BLOCK];
     char header[TAR_BLOCK] = {0};
@@ -42,7 +42,7 @@ static bool append_file(struct new_file *tar, const char *directory, const char 
            new_file_append(tar, bytes_of(zeros, rest));
 }
 
-static bool append_end(struct new_file *tar)
+static bool tar_append_end(struct new_file *tar)
 {
     static const uint8_t zeros[2 * TAR_BLOCK];
     return new_file_append(tar, bytes_of(zeros, sizeof zeros));
@@ -51,11 +51,11 @@ static bool append_end(struct new_file *tar)
 /* ---- what the nodes say ---- */
 
 /* Appends the addresses of the other members that `options` let us ask. */
-static void append_members(const struct remote_options *options, struct buffer *endpoints)
+static void append_member_endpoints(const struct remote_options *options, struct buffer *endpoints)
 {
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
     struct node_view view = {0};
-    uint32_t count = ask_nodes(options, NODE_VIEW_PATH, responses);
+    uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
     for (uint32_t i = 0; i < count && view.member_count == 0; i++) {
         if (responses[i].error == ERR_OK) node_view_read(responses[i].text, &view);
     }
@@ -64,14 +64,14 @@ static void append_members(const struct remote_options *options, struct buffer *
         const struct member_view *member = &view.members[i];
         bool is_known =
             strcmp(member->node_id, view.node_id) == 0 || strstr(options->endpoints, member->api_address) != NULL;
-        if (is_known || !node_view_may_ask(options, member)) continue;
+        if (is_known || !node_view_may_query(options, member)) continue;
         buffer_append_format(endpoints, ",%s", member->api_address);
         count++;
     }
 }
 
 /* Leaves out the metrics that name folders, since these names are parts of keys. */
-static void append_without_folders(const char *response, struct buffer *out)
+static void append_without_prefix_metrics(const char *response, struct buffer *out)
 {
     while (response[0] != '\0') {
         size_t size = strcspn(response, "\n");
@@ -82,58 +82,58 @@ static void append_without_folders(const char *response, struct buffer *out)
 }
 
 /* Adds what each node answers to `path`, or why it doesn't. */
-static bool append_answers(struct new_file *tar, const struct remote_options *options, const char *path,
-                           const char *name)
+static bool bundle_append_responses(struct new_file *tar, const struct remote_options *options, const char *path,
+                                    const char *name)
 {
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(options, path, responses);
+    uint32_t count = query_nodes(options, path, responses);
     bool good = true;
     for (uint32_t i = 0; i < count && good; i++) {
         const char *slash = strrchr(responses[i].endpoint, '/');
         struct buffer text = {0};
         if (responses[i].error != ERR_OK) buffer_append_format(&text, "%s: ", error_text(responses[i].error));
-        append_without_folders(responses[i].text, &text);
-        good = append_file(tar, slash != NULL ? slash + 1 : responses[i].endpoint, name, buffer_bytes(&text));
+        append_without_prefix_metrics(responses[i].text, &text);
+        good = tar_append_file(tar, slash != NULL ? slash + 1 : responses[i].endpoint, name, buffer_bytes(&text));
         buffer_free(&text);
     }
     node_responses_free(responses, count);
     return good;
 }
 
-static bool append_nodes(struct new_file *tar, const struct remote_options *given)
+static bool bundle_append_nodes(struct new_file *tar, const struct remote_options *given)
 {
     struct remote_options options = *given;
     struct buffer endpoints = {0};
     buffer_append_string(&endpoints, given->endpoints);
-    append_members(given, &endpoints);
+    append_member_endpoints(given, &endpoints);
     buffer_append_byte(&endpoints, '\0');
     remote_keep_scheme(&options);
     options.endpoints = (const char *)endpoints.data;
-    bool good = append_answers(tar, &options, NODE_VIEW_PATH, "cluster.json") &&
-                append_answers(tar, &options, "/v1/findings", "findings.json") &&
-                append_answers(tar, &options, "/readyz?verbose", "readyz.txt") &&
-                append_answers(tar, &options, "/metrics", "metrics.txt");
+    bool good = bundle_append_responses(tar, &options, NODE_VIEW_PATH, "cluster.json") &&
+                bundle_append_responses(tar, &options, "/v1/findings", "findings.json") &&
+                bundle_append_responses(tar, &options, "/readyz?verbose", "readyz.txt") &&
+                bundle_append_responses(tar, &options, "/metrics", "metrics.txt");
     buffer_free(&endpoints);
     return good;
 }
 
 /* ---- what this machine knows ---- */
 
-static bool append_versions(struct new_file *tar)
+static bool bundle_append_versions(struct new_file *tar)
 {
     struct utsname system;
     struct buffer text = {0};
     uname(&system);
     buffer_append_format(&text, "coracle %s\n%s %s %s\n", cli_version(), system.sysname, system.release,
                          system.machine);
-    bool good = append_file(tar, "", "versions.txt", buffer_bytes(&text));
+    bool good = tar_append_file(tar, "", "versions.txt", buffer_bytes(&text));
     buffer_free(&text);
     return good;
 }
 
 /* Adds the settings that aren't defaults. config.given has no secrets. The problems are left out, since they quote what
    stands in the file. */
-static bool append_settings(struct new_file *tar, const char *path)
+static bool bundle_append_settings(struct new_file *tar, const char *path)
 {
     struct config config;
     struct buffer argument = {0}, problems = {0};
@@ -142,7 +142,7 @@ static bool append_settings(struct new_file *tar, const char *path)
     char *arguments[] = {(char *)argument.data}, *no_environment[] = {NULL};
     bool valid = config_load(&config, 1, arguments, no_environment, &problems);
     if (!valid) buffer_append_string(&config.given, "(`coracle serve --check` finds problems in this file)\n");
-    bool good = append_file(tar, "", "settings.txt", buffer_bytes(&config.given));
+    bool good = tar_append_file(tar, "", "settings.txt", buffer_bytes(&config.given));
     config_free(&config);
     buffer_free(&problems);
     buffer_free(&argument);
@@ -162,7 +162,7 @@ void bug_report_append_log_line(const char *line, struct buffer *out)
     }
 }
 
-static bool append_log(struct new_file *tar, FILE *log)
+static bool bundle_append_log(struct new_file *tar, FILE *log)
 {
     struct buffer text = {0};
     char *line = NULL;
@@ -170,12 +170,12 @@ static bool append_log(struct new_file *tar, FILE *log)
     while (getline(&line, &capacity, log) >= 0) bug_report_append_log_line(line, &text);
     free(line);
     /* Many machines have no journal. */
-    bool good = text.size == 0 || append_file(tar, "", "server.log", buffer_bytes(&text));
+    bool good = text.size == 0 || tar_append_file(tar, "", "server.log", buffer_bytes(&text));
     buffer_free(&text);
     return good;
 }
 
-static bool append_log_file(struct new_file *tar, const char *path)
+static bool bundle_append_log_file(struct new_file *tar, const char *path)
 {
     FILE *log = fopen(path, "re");
     if (log == NULL) {
@@ -186,16 +186,16 @@ static bool append_log_file(struct new_file *tar, const char *path)
     if (fseek(log, -LOG_BYTES, SEEK_END) == 0) {
         for (int byte = 0; byte != '\n' && byte != EOF;) byte = fgetc(log);
     }
-    bool good = append_log(tar, log);
+    bool good = bundle_append_log(tar, log);
     fclose(log);
     return good;
 }
 
-static bool append_journal(struct new_file *tar)
+static bool bundle_append_journal(struct new_file *tar)
 {
     FILE *log = popen(JOURNAL, "re");
     if (log == NULL) return true;
-    bool good = append_log(tar, log);
+    bool good = bundle_append_log(tar, log);
     pclose(log);
     return good;
 }
@@ -205,16 +205,17 @@ static bool append_journal(struct new_file *tar)
 static int write_report(void *user, struct new_file *tar)
 {
     const struct bug_report *report = user;
-    bool good = append_versions(tar) && append_nodes(tar, report->remote) &&
-                (report->config_file == NULL || append_settings(tar, report->config_file)) &&
-                (report->log_file != NULL ? append_log_file(tar, report->log_file) : append_journal(tar)) &&
-                append_end(tar);
+    bool good =
+        bundle_append_versions(tar) && bundle_append_nodes(tar, report->remote) &&
+        (report->config_file == NULL || bundle_append_settings(tar, report->config_file)) &&
+        (report->log_file != NULL ? bundle_append_log_file(tar, report->log_file) : bundle_append_journal(tar)) &&
+        tar_append_end(tar);
     return good ? CLI_OK : CLI_FAILED;
 }
 
 int bug_report_write(const struct bug_report *report, const char *path)
 {
-    int exit_code = new_file_make(path, report->remote->json, write_report, (void *)report);
+    int exit_code = new_file_create(path, report->remote->json, write_report, (void *)report);
     if (exit_code == CLI_OK && !new_file_is_stdout(path)) {
         printf("wrote %s; `tar tf %s` lists what it has. Keys, values and secrets were left out.\n", path, path);
     }

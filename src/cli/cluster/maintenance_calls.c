@@ -25,7 +25,7 @@ struct node_hash {
 
 /* Prints the hash of the node to which the session belongs. With `follow`, the revision is the newest one of another node,
    which this node may have to wait for. Returns an exit code. */
-static int ask_hash(struct call_run *run, struct node_hash *node, bool follow, bool has_others)
+static int query_node_hash(struct call_run *run, struct node_hash *node, bool follow, bool has_others)
 {
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     struct session *session = run->session;
@@ -44,13 +44,13 @@ static int ask_hash(struct call_run *run, struct node_hash *node, bool follow, b
     node->hash = response->hash;
     node->revision = response->hash_revision != 0 ? response->hash_revision : response->header->revision;
     node->compacted = response->compact_revision;
-    if (call_print_answer(run, ETCD_HASH_KV, &response->base)) return CLI_OK;
+    if (call_print_response(run, ETCD_HASH_KV, &response->base)) return CLI_OK;
     printf("%s  %08" PRIx32 "  at revision %" PRId64 ", ", node->endpoint, node->hash, node->revision);
     printf(node->compacted > 0 ? "compacted at %" PRId64 "\n" : "never compacted\n", node->compacted);
     return CLI_OK;
 }
 
-static int hashkv(struct call_run *run)
+static int run_hashkv(struct call_run *run)
 {
     struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
     uint32_t endpoint_count = remote_endpoints(&run->remote, endpoints);
@@ -63,7 +63,7 @@ static int hashkv(struct call_run *run)
         client_endpoint_text(&endpoints[i], node.endpoint);
         run->remote.endpoints = node.endpoint;
         run->session = remote_connect(&run->remote, false);
-        int exit_code = run->session != NULL ? ask_hash(run, &node, follow, endpoint_count > 1) : CLI_USAGE;
+        int exit_code = run->session != NULL ? query_node_hash(run, &node, follow, endpoint_count > 1) : CLI_USAGE;
         session_free(run->session);
         run->session = NULL;
         if (exit_code != CLI_OK) {
@@ -97,10 +97,10 @@ static void print_alarms(struct call_run *run, const void *response, struct buff
 }
 
 /* Disarms the alarms one by one, and prints those that it disarmed. */
-static int disarm(struct call_run *run)
+static int run_alarm_disarm(struct call_run *run)
 {
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    const Etcdserverpb__AlarmResponse *list = call_ask(run, ETCD_ALARM, &request.base);
+    const Etcdserverpb__AlarmResponse *list = call_request(run, ETCD_ALARM, &request.base);
     if (list == NULL) return run->exit_code;
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__AlarmResponse disarmed = ETCDSERVERPB__ALARM_RESPONSE__INIT;
@@ -113,13 +113,13 @@ static int disarm(struct call_run *run)
     for (size_t i = 0; i < count; i++) {
         request.memberid = alarms[i].memberid;
         request.alarm = alarms[i].alarm;
-        list = call_ask(run, ETCD_ALARM, &request.base);
+        list = call_request(run, ETCD_ALARM, &request.base);
         if (list == NULL) return run->exit_code;
         if (list->n_alarms > 0) disarmed.alarms[disarmed.n_alarms++] = &alarms[i];
     }
     if (run->format == CALL_FIELDS) disarmed.header = &header; /* etcdctl prints a header of zeros there */
     struct buffer out = {0};
-    if (!call_print_answer(run, ETCD_ALARM, &disarmed.base)) print_alarms(run, &disarmed, &out);
+    if (!call_print_response(run, ETCD_ALARM, &disarmed.base)) print_alarms(run, &disarmed, &out);
     cli_print_and_free(&out);
     return run->exit_code;
 }
@@ -128,7 +128,7 @@ static int disarm(struct call_run *run)
 
 /* Finds a member by its name, or by its id in hexadecimal, as in etcdctl. Returns 0 after printing the members'
    names. */
-static uint64_t find_member(const Etcdserverpb__MemberListResponse *list, const char *wanted)
+static uint64_t find_transferee(const Etcdserverpb__MemberListResponse *list, const char *wanted)
 {
     struct buffer names = {0};
     char *end;
@@ -148,16 +148,16 @@ static uint64_t find_member(const Etcdserverpb__MemberListResponse *list, const 
 }
 
 /* Hands leadership to a member. Only the leader can do that, so it has to be among the endpoints. */
-static int move_leader(struct call_run *run)
+static int run_move_leader(struct call_run *run)
 {
     const char *wanted = run->arguments[0];
     Etcdserverpb__MemberListRequest list_request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
-    const Etcdserverpb__MemberListResponse *list = call_ask(run, ETCD_MEMBER_LIST, &list_request.base);
+    const Etcdserverpb__MemberListResponse *list = call_request(run, ETCD_MEMBER_LIST, &list_request.base);
     if (list == NULL) return run->exit_code;
-    request.targetid = find_member(list, wanted);
+    request.targetid = find_transferee(list, wanted);
     if (request.targetid == 0) return CLI_NOT_FOUND;
-    const void *response = call_try(run, ETCD_MOVE_LEADER, &request.base);
+    const void *response = call_try_request(run, ETCD_MOVE_LEADER, &request.base);
     if (response == NULL && session_error(run->session) == ERR_NO_LEADER) {
         return remote_fail_with(run->session, ERR_NO_LEADER,
                                 "only the leader can hand leadership over, and the endpoints don't include it");
@@ -167,7 +167,7 @@ static int move_leader(struct call_run *run)
                                 "a witness or a learner can't lead; name a member that has the data and votes");
     }
     if (response == NULL) return call_fail(run);
-    if (!call_print_answer(run, ETCD_MOVE_LEADER, response)) printf("%s leads\n", wanted);
+    if (!call_print_response(run, ETCD_MOVE_LEADER, response)) printf("%s leads\n", wanted);
     return run->exit_code;
 }
 
@@ -184,7 +184,7 @@ const struct call node_calls[] = {
                     "revision, and were compacted at the same revision. Exit code 1: the hashes differ.\n",
      .examples = "  coracle hashkv --endpoints=10.0.0.1:7777,10.0.0.2:7777,10.0.0.3:7777\n",
      .own_flags = CALL_FLAGS(hashkv_flags),
-     .run = hashkv},
+     .run = run_hashkv},
     {.usage = "move-leader NODE",
      .summary = "hand leadership to another node",
      .description =
@@ -192,7 +192,7 @@ const struct call node_calls[] = {
          "endpoints have to include the leader. A node that is stopped with SIGTERM hands over by itself.\n"
          "If the old leader has a higher --priority, it takes over again after ten minutes, or a restart.\n",
      .examples = "  coracle move-leader node-2\n",
-     .run = move_leader},
+     .run = run_move_leader},
     {0},
 };
 
@@ -209,6 +209,6 @@ const struct call alarm_calls[] = {
          "Disarms the alarms that don't end by themselves, such as NOSPACE of a store above its quota, and\n"
          "prints them. Delete keys first, or raise --quota-bytes on all nodes. The alarm of a full disk ends\n"
          "by itself when there is space again.\n",
-     .run = disarm},
+     .run = run_alarm_disarm},
     {0},
 };

@@ -27,10 +27,10 @@ static const char *with;
 
 /* Sends a request, whose answer has the members. `body` is a JSON object, or NULL. Returns the answer, which lives in
    `arena`, or NULL after printing why there is none. */
-static const json_t *ask(struct call_run *run, struct arena *arena, const char *method, const char *path,
-                         const struct buffer *body)
+static const json_t *send_members_request(struct call_run *run, struct arena *arena, const char *method,
+                                          const char *path, const struct buffer *body)
 {
-    if (!call_begin(run, false)) return NULL;
+    if (!call_connect(run, false)) return NULL;
     const char *text = body != NULL ? (const char *)body->data : "";
     const json_t *root = session_ask_json(run->session, method, path, text, "members", arena);
     run->exit_code = root != NULL ? CLI_OK : remote_fail(run->session, NULL);
@@ -53,7 +53,7 @@ static const char *path_of_member(struct call_run *run, const char *rest)
 
 /* Appends addresses such as "10.0.0.4:6666,10.0.0.5:6666" as a field of a JSON object, and notes a problem if the text has
    something else. */
-static void append_urls(struct call_run *run, const char *urls, struct buffer *body)
+static void append_peer_urls_json(struct call_run *run, const char *urls, struct buffer *body)
 {
     buffer_append_string(body, "\"peer_urls\":[");
     for (const char *at = urls, *end; at != NULL; at = *end == ',' ? end + 1 : NULL) {
@@ -73,13 +73,13 @@ static void append_urls(struct call_run *run, const char *urls, struct buffer *b
 /* ---- members as text ---- */
 
 /* Returns NULL behind the last member. */
-static const json_t *member_at(const json_t *root, size_t index)
+static const json_t *member_json_at(const json_t *root, size_t index)
 {
     return json_array_get(json_object_get(root, "members"), index);
 }
 
 /* Returns the member's state, in one or two words. */
-static const char *state_of(const json_t *member)
+static const char *member_state_name(const json_t *member)
 {
     if (json_get_text(member, "node_id")[0] == 0) return "not started";
     if (json_get_flag(member, "joining")) return "catching up";
@@ -88,11 +88,11 @@ static const char *state_of(const json_t *member)
     return json_get_flag(member, "is_leader") ? "leader" : "voter";
 }
 
-static void print_members(const json_t *root)
+static void print_member_table(const json_t *root)
 {
     const json_t *member;
     int name = 4, peer = 12;
-    for (size_t i = 0; (member = member_at(root, i)) != NULL; i++) {
+    for (size_t i = 0; (member = member_json_at(root, i)) != NULL; i++) {
         int name_size = (int)strlen(json_get_text(member, "node_id")),
             peer_size = (int)strlen(json_get_text(member, "rpc_address"));
         if (name_size > name) name = name_size;
@@ -100,17 +100,17 @@ static void print_members(const json_t *root)
     }
     printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", "ID", name, "NAME", "STATE", "REACHABLE", peer, "PEER ADDRESS",
            "CLIENT ADDRESS");
-    for (size_t i = 0; (member = member_at(root, i)) != NULL; i++) {
+    for (size_t i = 0; (member = member_json_at(root, i)) != NULL; i++) {
         const char *node_id = json_get_text(member, "node_id");
         bool reachable = json_get_flag(member, "reachable");
         printf("%-16s  %-*s  %-11s  %-9s  %-*s  %s\n", json_get_text(member, "member_id"), name,
-               node_id[0] ? node_id : "-", state_of(member), reachable ? "yes" : "no", peer,
+               node_id[0] ? node_id : "-", member_state_name(member), reachable ? "yes" : "no", peer,
                json_get_text(member, "rpc_address"), json_get_text(member, "api_address"));
     }
 }
 
 /* Prints the answer, with the token that was made for it, if there is one. */
-static void print_json(const json_t *root, const char *token)
+static void print_members_json(const json_t *root, const char *token)
 {
     struct buffer out = {0};
     json_append_value(&out, root, " ");
@@ -124,43 +124,44 @@ static void print_json(const json_t *root, const char *token)
 
 /* ---- list, remove, update, promote ---- */
 
-static int list(struct call_run *run)
+static int run_member_list(struct call_run *run)
 {
-    const json_t *root = ask(run, &run->arena, "GET", MEMBERS_PATH, NULL);
-    if (root != NULL && run->remote.json) print_json(root, "");
-    if (root != NULL && !run->remote.json) print_members(root);
+    const json_t *root = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (root != NULL && run->remote.json) print_members_json(root, "");
+    if (root != NULL && !run->remote.json) print_member_table(root);
     return run->exit_code;
 }
 
 /* Sends the request, and prints `done` and a text of the answer, or the answer as JSON. */
-static int change(struct call_run *run, const char *method, const char *path, const struct buffer *body,
-                  const char *done, const char *field)
+static int send_member_change(struct call_run *run, const char *method, const char *path, const struct buffer *body,
+                              const char *done, const char *field)
 {
-    const json_t *root = ask(run, &run->arena, method, path, body);
-    if (root != NULL && run->remote.json) print_json(root, "");
+    const json_t *root = send_members_request(run, &run->arena, method, path, body);
+    if (root != NULL && run->remote.json) print_members_json(root, "");
     if (root != NULL && !run->remote.json) printf("%s %s\n", done, json_get_text(root, field));
     return run->exit_code;
 }
 
-static int remove_member(struct call_run *run)
+static int run_member_remove(struct call_run *run)
 {
-    return change(run, "DELETE", path_of_member(run, force ? "?force=true" : ""), NULL, "removed", "member_id");
+    return send_member_change(run, "DELETE", path_of_member(run, force ? "?force=true" : ""), NULL, "removed",
+                              "member_id");
 }
 
-static int update(struct call_run *run)
+static int run_member_update(struct call_run *run)
 {
     struct buffer body = {0};
     buffer_append_byte(&body, '{');
-    append_urls(run, run->arguments[1], &body);
+    append_peer_urls_json(run, run->arguments[1], &body);
     buffer_append(&body, "}", 2);
-    change(run, "PUT", path_of_member(run, ""), &body, "changed", "member_id");
+    send_member_change(run, "PUT", path_of_member(run, ""), &body, "changed", "member_id");
     buffer_free(&body);
     return run->exit_code;
 }
 
-static int promote(struct call_run *run)
+static int run_member_promote(struct call_run *run)
 {
-    return change(run, "POST", path_of_member(run, "/promote"), NULL, "promoted", "member_id");
+    return send_member_change(run, "POST", path_of_member(run, "/promote"), NULL, "promoted", "member_id");
 }
 
 /* ---- add ---- */
@@ -170,11 +171,11 @@ static int promote(struct call_run *run)
 
 /* Makes a token for a new node of these members, and adds its public key to the body. The token itself isn't sent.
    Returns false if no member has a key id. */
-static bool add_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
+static bool generate_join_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
 {
     struct join_credential credential = {.key = os_key_make()};
     const json_t *member;
-    for (size_t i = 0; (member = member_at(now, i)) != NULL; i++)
+    for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++)
         join_token_add_member(&credential, bytes_of_string(json_get_text(member, "key_id")));
     if (credential.member_count == 0) return false;
     join_token_format(&credential, token);
@@ -193,7 +194,7 @@ static bool add_token(const json_t *now, struct buffer *body, char token[static 
 static const char *address_to_join(const json_t *now)
 {
     const json_t *member;
-    for (size_t i = 0; (member = member_at(now, i)) != NULL; i++) {
+    for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++) {
         const char *address = json_get_text(member, "rpc_address");
         bool is_usable = json_get_flag(member, "reachable") && json_get_text(member, "key_id")[0] != '\0';
         if (is_usable && terminal_is_plain_for_shell(address, "[]")) return address;
@@ -205,7 +206,7 @@ static const char *address_to_join(const json_t *now)
 static void explain_lost_token(const json_t *member)
 {
     const char *id = json_get_text(member, "member_id");
-    if (strcmp(state_of(member), "not started") != 0 || !terminal_is_plain_for_shell(id, "")) return;
+    if (strcmp(member_state_name(member), "not started") != 0 || !terminal_is_plain_for_shell(id, "")) return;
     fprintf(stderr,
             "the node of the new member %s hasn't started; if its join token is lost, run `coracle member remove %s`, "
             "and then this command again\n",
@@ -224,24 +225,25 @@ static bool has_address(const char *urls, const char *address)
 
 /* Adds a member with these addresses, and prints how to start its node. `now` has the present members. `body` is a JSON
    object without its closing brace. */
-static int add_member(struct call_run *run, const char *urls, const json_t *now, struct buffer *body)
+static int add_member_with_token(struct call_run *run, const char *urls, const json_t *now, struct buffer *body)
 {
     char token[JOIN_TOKEN_TEXT_BYTES];
-    if (!add_token(now, body, token)) {
+    if (!generate_join_token(now, body, token)) {
         return run->exit_code = cli_fail(CLI_FAILED, "can't make a join token, since the node reports no member's key; "
                                                      "use the same release of `coracle` as the cluster");
     }
     if (witness) buffer_append_string(body, ",\"witness\":true");
     buffer_append(body, "}", 2);
-    const json_t *root = ask(run, &run->arena, "POST", MEMBERS_PATH, body), *member;
+    const json_t *root = send_members_request(run, &run->arena, "POST", MEMBERS_PATH, body), *member;
     if (root == NULL) {
-        for (size_t i = 0; session_error(run->session) == ERR_URL_TAKEN && (member = member_at(now, i)) != NULL; i++) {
+        for (size_t i = 0; session_error(run->session) == ERR_URL_TAKEN && (member = member_json_at(now, i)) != NULL;
+             i++) {
             if (has_address(urls, json_get_text(member, "rpc_address"))) explain_lost_token(member);
         }
         return run->exit_code;
     }
     if (run->remote.json) {
-        print_json(root, token);
+        print_members_json(root, token);
     } else {
         printf("added %s; start its node within an hour, with %s--join=%s --join-token=%s\n",
                json_get_text(root, "member_id"), witness ? "--witness " : "", address_to_join(now), token);
@@ -250,15 +252,15 @@ static int add_member(struct call_run *run, const char *urls, const json_t *now,
     return run->exit_code;
 }
 
-static int add(struct call_run *run)
+static int run_member_add(struct call_run *run)
 {
     struct buffer body = {0};
     buffer_append_byte(&body, '{');
-    append_urls(run, run->arguments[0], &body);
+    append_peer_urls_json(run, run->arguments[0], &body);
     if (learner) buffer_append_string(&body, ",\"learner\":true");
     if (force) buffer_append_string(&body, ",\"force\":true");
-    const json_t *now = ask(run, &run->arena, "GET", MEMBERS_PATH, NULL);
-    if (now != NULL) add_member(run, run->arguments[0], now, &body);
+    const json_t *now = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    if (now != NULL) add_member_with_token(run, run->arguments[0], now, &body);
     buffer_free(&body);
     return run->exit_code;
 }
@@ -267,47 +269,48 @@ static int add(struct call_run *run)
 
 /* Returns the member with this name or id or, with `successor`, the member that takes its place. The result is
    borrowed. */
-static const json_t *find_member(const json_t *root, const char *member, bool successor)
+static const json_t *find_member_json(const json_t *root, const char *member, bool successor)
 {
     const json_t *row;
     const char *id = NULL;
-    for (size_t i = 0; (row = member_at(root, i)) != NULL; i++) {
+    for (size_t i = 0; (row = member_json_at(root, i)) != NULL; i++) {
         bool named = strcmp(json_get_text(row, "node_id"), member) == 0 && json_object_get(row, "replaces") == NULL;
         if (!named && strcmp(json_get_text(row, "member_id"), member) != 0) continue;
         if (!successor) return row;
         id = json_get_text(row, "member_id");
     }
     if (id == NULL) return NULL;
-    for (size_t i = 0; (row = member_at(root, i)) != NULL; i++) {
+    for (size_t i = 0; (row = member_json_at(root, i)) != NULL; i++) {
         if (strcmp(json_get_text(row, "replaces"), id) == 0) return row;
     }
     return NULL;
 }
 
 /* Prints the progress whenever it changes. Returns true if the old member has left. */
-static bool report(const json_t *root, const char *old_id, const char **said)
+static bool report_replacement_progress(const json_t *root, const char *old_id, const char **said)
 {
-    const json_t *successor = find_member(root, old_id, true);
-    const char *step = find_member(root, old_id, false) == NULL ? "done: the old member has left"
-                       : successor == NULL                      ? "waiting"
-                       : strcmp(state_of(successor), "not started") == 0
+    const json_t *successor = find_member_json(root, old_id, true);
+    const char *step = find_member_json(root, old_id, false) == NULL ? "done: the old member has left"
+                       : successor == NULL                           ? "waiting"
+                       : strcmp(member_state_name(successor), "not started") == 0
                            ? "waiting for the new node: start it with --join and its --join-token"
-                       : strcmp(state_of(successor), "catching up") == 0 ? "the new member catches up"
-                                                                         : "the new member votes; the old one leaves";
+                       : strcmp(member_state_name(successor), "catching up") == 0
+                           ? "the new member catches up"
+                           : "the new member votes; the old one leaves";
     if (*said == NULL || strcmp(*said, step) != 0) fprintf(stderr, "%s\n", step);
     *said = step;
     return strncmp(step, "done", 4) == 0;
 }
 
 /* Waits until the old member has left. */
-static int follow(struct call_run *run, const char *old_id)
+static int wait_for_replacement(struct call_run *run, const char *old_id)
 {
     struct arena arena = {0};
     const char *said = NULL;
     for (bool done = false; !done && (run->exit_code == CLI_OK || run->exit_code == CLI_UNAVAILABLE);) {
-        const json_t *root = ask(run, &arena, "GET", MEMBERS_PATH, NULL);
-        done = root != NULL && report(root, old_id, &said);
-        if (done && run->remote.json) print_json(root, "");
+        const json_t *root = send_members_request(run, &arena, "GET", MEMBERS_PATH, NULL);
+        done = root != NULL && report_replacement_progress(root, old_id, &said);
+        if (done && run->remote.json) print_members_json(root, "");
         if (!done) usleep(500 * 1000);
         arena_reset(&arena);
     }
@@ -315,13 +318,13 @@ static int follow(struct call_run *run, const char *old_id)
     return run->exit_code;
 }
 
-static int replace(struct call_run *run)
+static int run_member_replace(struct call_run *run)
 {
     const char *member = run->arguments[0];
-    const json_t *root = ask(run, &run->arena, "GET", MEMBERS_PATH, NULL);
+    const json_t *root = send_members_request(run, &run->arena, "GET", MEMBERS_PATH, NULL);
     if (root == NULL) return run->exit_code;
-    const char *old_id = json_get_text(find_member(root, member, false), "member_id");
-    const json_t *successor = find_member(root, member, true);
+    const char *old_id = json_get_text(find_member_json(root, member, false), "member_id");
+    const json_t *successor = find_member_json(root, member, true);
     bool begun = successor != NULL && (with == NULL || strcmp(json_get_text(successor, "rpc_address"), with) == 0);
     begun = begun && json_get_flag(successor, "witness") == witness;
     if (old_id[0] == '\0')
@@ -331,17 +334,17 @@ static int replace(struct call_run *run)
     } else {
         struct buffer body = {0};
         buffer_append_byte(&body, '{');
-        if (with != NULL) append_urls(run, with, &body);
+        if (with != NULL) append_peer_urls_json(run, with, &body);
         json_append_format(&body, ",'replaces':%s", old_id);
-        add_member(run, with != NULL ? with : "", root, &body);
+        add_member_with_token(run, with != NULL ? with : "", root, &body);
         buffer_free(&body);
     }
-    return run->exit_code != CLI_OK || detach ? run->exit_code : follow(run, old_id);
+    return run->exit_code != CLI_OK || detach ? run->exit_code : wait_for_replacement(run, old_id);
 }
 
 /* ---- upgrades ---- */
 
-static int finish_upgrade(struct call_run *run)
+static int run_upgrade_finish(struct call_run *run)
 {
     /* The release of this program counts, since the node that answers may run the old one. */
     char release[RELEASE_TEXT_BYTES];
@@ -349,7 +352,7 @@ static int finish_upgrade(struct call_run *run)
     release_format(release_of(cli_version()), release);
     json_append_format(&body, "{'release':%s}", release);
     buffer_append_byte(&body, '\0');
-    change(run, "POST", "/v1/cluster/upgrade", &body, "the cluster is at release", "cluster_release");
+    send_member_change(run, "POST", "/v1/cluster/upgrade", &body, "the cluster is at release", "cluster_release");
     buffer_free(&body);
     return run->exit_code;
 }
@@ -381,7 +384,7 @@ const struct call member_calls[] = {
      .summary = "list the members",
      .description = "Prints the members, and whether the node that answers can reach them.\n",
      .rest_timeout_ms = TIMEOUT_MS,
-     .run = list},
+     .run = run_member_list},
     {.usage = "member add HOST:PORT",
      .summary = "add a member before its node is started",
      .description =
@@ -393,7 +396,7 @@ const struct call member_calls[] = {
                  "  coracle serve --id=node-4 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.4)\n",
      .flags = CALL_FLAGS(add_flags),
      .rest_timeout_ms = TIMEOUT_MS,
-     .run = add},
+     .run = run_member_add},
     {.usage = "member remove MEMBER",
      .summary = "remove a member for good",
      .description =
@@ -402,7 +405,7 @@ const struct call member_calls[] = {
      .examples = "  coracle member remove node-3\n",
      .flags = CALL_FLAGS(remove_flags),
      .rest_timeout_ms = TIMEOUT_MS,
-     .run = remove_member},
+     .run = run_member_remove},
     {.usage = "member update MEMBER HOST:PORT",
      .summary = "change a member's address for the other members",
      .description =
@@ -410,12 +413,12 @@ const struct call member_calls[] = {
          "by itself.\n",
      .examples = "  coracle member update node-3 10.0.0.9:6666\n",
      .rest_timeout_ms = TIMEOUT_MS,
-     .run = update},
+     .run = run_member_update},
     {.usage = "member promote MEMBER",
      .summary = "give a learner its vote",
      .description = "Gives a learner a vote. It has to have caught up with the leader.\n",
      .rest_timeout_ms = TIMEOUT_MS,
-     .run = promote},
+     .run = run_member_promote},
     {.usage = "member replace MEMBER",
      .summary = "replace a member by a new node",
      .description =
@@ -426,7 +429,7 @@ const struct call member_calls[] = {
                  "  coracle serve --id=node-3 --join=10.0.0.1:6666 --join-token=…      (on 10.0.0.9)\n",
      .flags = CALL_FLAGS(replace_flags),
      .rest_timeout_ms = TIMEOUT_MS,
-     .run = replace},
+     .run = run_member_replace},
     {.usage = "upgrade finish",
      .summary = "let the cluster use what is new in this release",
      .description =
@@ -436,6 +439,6 @@ const struct call member_calls[] = {
          "All nodes have to be up, and run the new release: see `coracle status`.\n",
      .examples = "  coracle upgrade finish\n",
      .rest_timeout_ms = TIMEOUT_MS,
-     .run = finish_upgrade},
+     .run = run_upgrade_finish},
     {0},
 };

@@ -7,18 +7,18 @@
 #include "session/response_check.h"
 
 /* Returns NULL if the text isn't a node's report. */
-static const json_t *parse(const char *text, struct arena *arena)
+static const json_t *node_view_parse(const char *text, struct arena *arena)
 {
     const json_t *root = response_parse_json(text, arena);
     return json_is_array(json_object_get(root, "members")) ? root : NULL;
 }
 
-static void read_text(const json_t *object, const char *name, char *out, size_t capacity)
+static void view_copy_text(const json_t *object, const char *name, char *out, size_t capacity)
 {
     snprintf(out, capacity, "%s", json_get_text(object, name));
 }
 
-static uint64_t read_number(const json_t *object, const char *name)
+static uint64_t view_get_number(const json_t *object, const char *name)
 {
     return (uint64_t)json_get_integer(object, name);
 }
@@ -32,42 +32,42 @@ static bool has_alarm(const json_t *root, const char *name)
     return false;
 }
 
-static void read_member(const json_t *row, struct member_view *out)
+static void view_parse_member(const json_t *row, struct member_view *out)
 {
-    read_text(row, "node_id", out->node_id, sizeof out->node_id);
-    read_text(row, "api_address", out->api_address, sizeof out->api_address);
+    view_copy_text(row, "node_id", out->node_id, sizeof out->node_id);
+    view_copy_text(row, "api_address", out->api_address, sizeof out->api_address);
     out->api_tls = json_get_flag(row, "api_tls");
     out->reachable = json_get_flag(row, "reachable");
     out->leads = json_get_flag(row, "is_leader");
     out->learns = json_get_flag(row, "learner") || json_get_flag(row, "joining");
     out->is_witness = json_get_flag(row, "witness");
     out->match_known = json_object_get(row, "match_index") != NULL;
-    out->match_index = read_number(row, "match_index");
+    out->match_index = view_get_number(row, "match_index");
     out->behind_known = json_object_get(row, "entries_behind") != NULL;
-    out->entries_behind = read_number(row, "entries_behind");
+    out->entries_behind = view_get_number(row, "entries_behind");
     out->priority_known = json_object_get(row, "priority") != NULL;
-    out->priority = read_number(row, "priority");
+    out->priority = view_get_number(row, "priority");
 }
 
 bool node_view_read(const char *text, struct node_view *out)
 {
     struct arena arena = {0};
-    const json_t *root = parse(text, &arena);
+    const json_t *root = node_view_parse(text, &arena);
     *out = (struct node_view){0};
     if (root == NULL) {
         arena_free(&arena);
         return false;
     }
-    read_text(root, "cluster_id", out->cluster_id, sizeof out->cluster_id);
-    read_text(root, "version", out->version, sizeof out->version);
-    read_text(root, "cluster_release", out->cluster_release, sizeof out->cluster_release);
-    read_text(root, "node_id", out->node_id, sizeof out->node_id);
-    read_text(root, "role", out->role, sizeof out->role);
-    read_text(root, "apply_hash", out->apply_hash, sizeof out->apply_hash);
-    out->term = read_number(root, "term");
-    out->commit_index = read_number(root, "commit_index");
-    out->applied_index = read_number(root, "applied_index");
-    out->revision = read_number(root, "revision");
+    view_copy_text(root, "cluster_id", out->cluster_id, sizeof out->cluster_id);
+    view_copy_text(root, "version", out->version, sizeof out->version);
+    view_copy_text(root, "cluster_release", out->cluster_release, sizeof out->cluster_release);
+    view_copy_text(root, "node_id", out->node_id, sizeof out->node_id);
+    view_copy_text(root, "role", out->role, sizeof out->role);
+    view_copy_text(root, "apply_hash", out->apply_hash, sizeof out->apply_hash);
+    out->term = view_get_number(root, "term");
+    out->commit_index = view_get_number(root, "commit_index");
+    out->applied_index = view_get_number(root, "applied_index");
+    out->revision = view_get_number(root, "revision");
     out->is_witness = json_get_flag(root, "witness");
     out->recovering = json_get_flag(root, "recovering");
     out->catching_up = json_get_flag(root, "catching_up");
@@ -79,14 +79,14 @@ bool node_view_read(const char *text, struct node_view *out)
     const json_t *rows = json_object_get(root, "members"), *row;
     while (out->member_count < MEMBERS_MAX && (row = json_array_get(rows, out->member_count)) != NULL) {
         struct member_view *member = &out->members[out->member_count++];
-        read_member(row, member);
+        view_parse_member(row, member);
         if (member->leads) memcpy(out->leader, member->node_id, sizeof out->leader);
     }
     arena_free(&arena);
     return true;
 }
 
-const char *node_view_ask(struct session *session)
+const char *node_view_query(struct session *session)
 {
     struct node_view view;
     const char *text = session_ask_rest(session, "GET", NODE_VIEW_PATH, "");
@@ -98,7 +98,7 @@ const char *node_view_ask(struct session *session)
 bool node_view_json(const char *text, const char *endpoint, struct buffer *out)
 {
     struct arena arena = {0};
-    const json_t *root = parse(text, &arena);
+    const json_t *root = node_view_parse(text, &arena);
     if (root != NULL) {
         json_append_value(out, root, " ");
         out->size--; /* the brace */
@@ -120,10 +120,10 @@ const char *node_view_health(const struct node_view *view)
     return "ok";
 }
 
-bool node_view_may_ask(const struct remote_options *options, const struct member_view *member)
+bool node_view_may_query(const struct remote_options *options, const struct member_view *member)
 {
     /* Callers join addresses with commas, and expect one response for each. */
     if (member->api_address[0] == '\0' || strchr(member->api_address, ',') != NULL) return false;
     if (member->api_tls && !remote_is_secured(options)) return false;
-    return remote_may_ask(options, member->api_address);
+    return remote_may_query(options, member->api_address);
 }

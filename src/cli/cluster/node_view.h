@@ -42,7 +42,7 @@ struct node_view {
 #define NODE_VIEW_PATH "/v1/cluster"
 
 /* Asks for the answer, as session_ask_rest does. A witness's answer is returned only if no other endpoint gives one. */
-const char *node_view_ask(struct session *session);
+const char *node_view_query(struct session *session);
 
 /* Returns false if the text isn't such an answer. */
 bool node_view_read(const char *text, struct node_view *out);
@@ -54,7 +54,7 @@ bool node_view_json(const char *text, const char *endpoint, struct buffer *out);
 /* Returns "ok", or a word for what is wrong with the node. The text is static. */
 const char *node_view_health(const struct node_view *view);
 
-/* Returns true if a command may ask this member, too, with the credentials for its endpoints (see remote_may_ask). */
-bool node_view_may_ask(const struct remote_options *options, const struct member_view *member);
+/* Returns true if a command may ask this member, too, with the credentials for its endpoints (see remote_may_query). */
+bool node_view_may_query(const struct remote_options *options, const struct member_view *member);
 
 #endif

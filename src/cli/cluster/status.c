@@ -20,8 +20,8 @@
  * Asks the members about themselves, all at once, at their addresses in `view`. `view` is the answer of one of them,
  * and `out` has the same order. A node_id of "" means that the member can't or mustn't be asked from here.
  */
-static void ask_members(const struct remote_options *options, const struct node_view *view,
-                        struct node_view out[MEMBERS_MAX])
+static void query_member_views(const struct remote_options *options, const struct node_view *view,
+                               struct node_view out[MEMBERS_MAX])
 {
     struct remote_options to_members = *options;
     remote_keep_scheme(&to_members);
@@ -29,9 +29,9 @@ static void ask_members(const struct remote_options *options, const struct node_
     uint32_t members[MEMBERS_MAX], count = 0;
     for (uint32_t i = 0; i < view->member_count; i++) {
         out[i] = (struct node_view){0};
-        bool answered = strcmp(view->members[i].node_id, view->node_id) == 0;
-        if (answered) out[i] = *view;
-        if (answered || !node_view_may_ask(options, &view->members[i])) continue;
+        bool responded = strcmp(view->members[i].node_id, view->node_id) == 0;
+        if (responded) out[i] = *view;
+        if (responded || !node_view_may_query(options, &view->members[i])) continue;
         buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", view->members[i].api_address);
         members[count++] = i;
     }
@@ -39,7 +39,7 @@ static void ask_members(const struct remote_options *options, const struct node_
     to_members.endpoints = (const char *)endpoints.data;
     if (to_members.timeout_ms > MEMBERS_TIMEOUT_MS) to_members.timeout_ms = MEMBERS_TIMEOUT_MS;
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    if (count > 0) count = ask_nodes(&to_members, NODE_VIEW_PATH, responses);
+    if (count > 0) count = query_nodes(&to_members, NODE_VIEW_PATH, responses);
     for (uint32_t i = 0; i < count; i++) {
         struct node_view *member = &out[members[i]];
         bool good = responses[i].error == ERR_OK && node_view_read(responses[i].text, member);
@@ -52,34 +52,34 @@ static void ask_members(const struct remote_options *options, const struct node_
     buffer_free(&endpoints);
 }
 
-static int wider(int width, const char *text)
+static int widen_column(int width, const char *text)
 {
     int size = (int)strlen(text);
     return size > width ? size : width;
 }
 
-static const char *version_of(const struct node_view said[MEMBERS_MAX], const char *node_id)
+static const char *version_of(const struct node_view views[MEMBERS_MAX], const char *node_id)
 {
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (strcmp(said[i].node_id, node_id) == 0 && said[i].version[0] != '\0') return said[i].version;
+        if (strcmp(views[i].node_id, node_id) == 0 && views[i].version[0] != '\0') return views[i].version;
     }
     return "-";
 }
 
 /* Prints the members. Only the leader knows how far behind the others are, so this isn't shown without its answer. */
-static void print_members(const struct node_view *view, const struct node_view said[MEMBERS_MAX])
+static void print_status_table(const struct node_view *view, const struct node_view views[MEMBERS_MAX])
 {
     int node = (int)strlen("NODE");
     int api = (int)strlen("API");
     int version = (int)strlen("VERSION");
     bool has_priorities = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (strcmp(said[i].role, "leader") == 0) view = &said[i];
+        if (strcmp(views[i].role, "leader") == 0) view = &views[i];
     }
     for (uint32_t i = 0; i < view->member_count; i++) {
-        node = wider(node, view->members[i].node_id);
-        api = wider(api, view->members[i].api_address);
-        version = wider(version, version_of(said, view->members[i].node_id));
+        node = widen_column(node, view->members[i].node_id);
+        api = widen_column(api, view->members[i].api_address);
+        version = widen_column(version, version_of(views, view->members[i].node_id));
         has_priorities |= view->members[i].priority > 0;
     }
     printf("\n%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, "NODE", api, "API", version, "VERSION", "ROLE", "REACHABLE",
@@ -96,7 +96,7 @@ static void print_members(const struct node_view *view, const struct node_view s
         char priority[32] = "-         ";
         if (member->priority_known) snprintf(priority, sizeof priority, "%-8" PRIu64 "  ", member->priority);
         printf("%-*s  %-*s  %-*s  %-8s  %-9s  %s%s\n", node, member->node_id, api,
-               member->api_address[0] != 0 ? member->api_address : "-", version, version_of(said, member->node_id),
+               member->api_address[0] != 0 ? member->api_address : "-", version, version_of(views, member->node_id),
                member->is_witness ? "witness"
                : member->leads    ? "leader"
                : member->learns   ? "learner"
@@ -105,7 +105,7 @@ static void print_members(const struct node_view *view, const struct node_view s
     }
 }
 
-static int print_status(const struct remote_options *options, const char *response, const char *endpoint)
+static int print_cluster_status(const struct remote_options *options, const char *response, const char *endpoint)
 {
     struct node_view view;
     if (!node_view_read(response, &view)) {
@@ -132,23 +132,23 @@ static int print_status(const struct remote_options *options, const char *respon
         printf("revision  %" PRIu64 "\n", view.revision);
     }
     if (view.is_exposed) printf("warning   other machines can connect to this node without TLS\n");
-    struct node_view said[MEMBERS_MAX] = {0};
-    ask_members(options, &view, said);
-    print_members(&view, said);
+    struct node_view views[MEMBERS_MAX] = {0};
+    query_member_views(options, &view, views);
+    print_status_table(&view, views);
     for (uint32_t i = 0; i < view.member_count; i++) {
-        const char *health = node_view_health(&said[i]);
-        bool is_other = said[i].node_id[0] != '\0' && strcmp(said[i].node_id, view.node_id) != 0;
-        if (is_other && strcmp(health, "ok") != 0) printf("warning   %s: %s\n", said[i].node_id, health);
+        const char *health = node_view_health(&views[i]);
+        bool is_other = views[i].node_id[0] != '\0' && strcmp(views[i].node_id, view.node_id) != 0;
+        if (is_other && strcmp(health, "ok") != 0) printf("warning   %s: %s\n", views[i].node_id, health);
     }
     return exit_code;
 }
 
-static int status(struct call_run *run)
+static int run_status(struct call_run *run)
 {
-    if (!call_begin(run, false)) return run->exit_code;
-    const char *response = node_view_ask(run->session);
+    if (!call_connect(run, false)) return run->exit_code;
+    const char *response = node_view_query(run->session);
     if (response == NULL) return remote_fail(run->session, NULL);
-    return print_status(&run->remote, response, session_endpoint(run->session));
+    return print_cluster_status(&run->remote, response, session_endpoint(run->session));
 }
 
 const struct call status_calls[] = {
@@ -162,6 +162,6 @@ const struct call status_calls[] = {
      .examples = "  coracle status\n"
                  "  coracle status --endpoints=10.0.0.1:7777,10.0.0.2:7777 --json\n",
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
-     .run = status},
+     .run = run_status},
     {0},
 };

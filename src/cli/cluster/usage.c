@@ -19,7 +19,7 @@ static uint64_t limit = 20;
 enum { KEYS, BYTES, BYTES_WITH_HISTORY, CHANGES, COLUMN_COUNT };
 static const char *const fields[COLUMN_COUNT] = {"keys", "bytes", "bytes_with_history", "changes"};
 
-static void append_stats(const int64_t stats[static COLUMN_COUNT], struct buffer *out)
+static void append_usage_columns(const int64_t stats[static COLUMN_COUNT], struct buffer *out)
 {
     char bytes[CLI_SIZE_TEXT_BYTES], with_history[CLI_SIZE_TEXT_BYTES];
     buffer_append_format(out, "%10" PRId64 "  %8s  %12s  %9" PRId64 "  ", stats[KEYS], cli_size(stats[BYTES], bytes),
@@ -27,7 +27,7 @@ static void append_stats(const int64_t stats[static COLUMN_COUNT], struct buffer
 }
 
 /* Names with anything unusual are quoted, so that none can pass for another line of the table. */
-static void append_name(const json_t *item, struct buffer *out)
+static void append_usage_name(const json_t *item, struct buffer *out)
 {
     const json_t *key = json_object_get(item, "k");
     struct buffer name = {0};
@@ -43,7 +43,7 @@ static void append_name(const json_t *item, struct buffer *out)
     buffer_free(&name);
 }
 
-static void print_table(const json_t *response)
+static void print_usage_table(const json_t *response)
 {
     struct buffer out = {0};
     int64_t total[COLUMN_COUNT], rest[COLUMN_COUNT], stats[COLUMN_COUNT];
@@ -58,24 +58,24 @@ static void print_table(const json_t *response)
             stats[i] = json_get_integer(item, fields[i]);
             rest[i] = (int64_t)((uint64_t)rest[i] - (uint64_t)stats[i]);
         }
-        append_stats(stats, &out);
-        append_name(item, &out);
+        append_usage_columns(stats, &out);
+        append_usage_name(item, &out);
         buffer_append_byte(&out, '\n');
     }
     if (all > listed) {
-        append_stats(rest, &out);
+        append_usage_columns(rest, &out);
         buffer_append_format(&out, "(%" PRId64 " more)\n", all - listed);
     }
-    append_stats(total, &out);
+    append_usage_columns(total, &out);
     int64_t seconds = json_get_integer(response, "changes_seconds");
     buffer_append_format(&out, "(in all)\n\nChanges are those of the last %" PRId64 " %s.\n",
                          seconds < 120 ? seconds : seconds / 60, seconds < 120 ? "s" : "minutes");
     cli_print_and_free(&out);
 }
 
-static int show_usage(struct call_run *run)
+static int run_usage(struct call_run *run)
 {
-    if (!call_begin(run, false)) return run->exit_code;
+    if (!call_connect(run, false)) return run->exit_code;
     struct buffer path = {0};
     buffer_append_format(&path, "/v1/usage?limit=%" PRIu64 "&separator=", limit);
     buffer_append_for_url(&path, bytes_of_string(separator));
@@ -91,7 +91,7 @@ static int show_usage(struct call_run *run)
         buffer_append_byte(&out, '\n');
         cli_print_and_free(&out);
     } else {
-        print_table(response);
+        print_usage_table(response);
     }
     return CLI_OK;
 }
@@ -115,6 +115,6 @@ const struct call usage_calls[] = {
                  "  coracle usage sessions: --separator=:\n",
      .flags = CALL_FLAGS(usage_flags),
      .rest_timeout_ms = USAGE_TIMEOUT_MS,
-     .run = show_usage},
+     .run = run_usage},
     {0},
 };

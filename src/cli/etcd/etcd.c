@@ -31,18 +31,18 @@
 /* ---- settings ---- */
 
 /* Returns true if the flag has an effect with the addresses that this node listens on. */
-static bool has_condition(const struct etcd_flag *flag, const struct join_listen *listen)
+static bool flag_condition_holds(const struct etcd_flag *flag, const struct join_listen *listen)
 {
     if (flag->condition == CLIENTS_HTTPS) return etcd_has_https(&listen->clients) || etcd_has_https(&listen->checks);
     return flag->condition != PEERS_HTTPS || etcd_has_https(&listen->peers);
 }
 
-struct arguments {
+struct serve_arguments {
     char *items[ETCD_FLAG_COUNT + 4];
     int count;
 };
 
-static void hand_on(struct arguments *arguments, const char *flag, const char *value)
+static void forward_flag(struct serve_arguments *arguments, const char *flag, const char *value)
 {
     struct buffer text = {0};
     buffer_append_format(&text, "--%s=%s", flag, value);
@@ -52,8 +52,8 @@ static void hand_on(struct arguments *arguments, const char *flag, const char *v
 
 /* Translates the few values that etcd writes differently, or that mean something else there. Returns NULL for the
    default. */
-static const char *translated(struct etcd_given *given, enum etcd_flag_number flag, const char *value,
-                              char room[static 24])
+static const char *translate_flag_value(struct etcd_given *given, enum etcd_flag_number flag, const char *value,
+                                        char scratch[static 24])
 {
     uint64_t number;
     if (flag == FLAG_QUOTA && strcmp(value, "0") == 0) return NULL;
@@ -61,8 +61,8 @@ static const char *translated(struct etcd_given *given, enum etcd_flag_number fl
     unsigned long long learners = settings_table[SETTING_MAX_LEARNERS].high;
     if (flag == FLAG_LEARNERS && options_read_number(value, &number) && number > learners) {
         buffer_append_format(&given->warnings, "--max-learners: there can be at most %llu\n", learners);
-        snprintf(room, 24, "%llu", learners);
-        return room;
+        snprintf(scratch, 24, "%llu", learners);
+        return scratch;
     }
     if (flag == FLAG_STREAMS && options_read_number(value, &number) && number > 1000000) return "1000000";
     if (flag == FLAG_LOG_LEVEL && (strcmp(value, "panic") == 0 || strcmp(value, "fatal") == 0)) return "error";
@@ -75,24 +75,25 @@ static const char *translated(struct etcd_given *given, enum etcd_flag_number fl
         return NULL;
     }
     if (flag == FLAG_SLOW_CALL && number == 0) number = 1; /* in etcd, 0 means all calls; here it means none */
-    snprintf(room, 24, "%llu", (unsigned long long)number);
-    return room;
+    snprintf(scratch, 24, "%llu", (unsigned long long)number);
+    return scratch;
 }
 
-static void make_arguments(struct etcd_given *given, const struct join_listen *listen, struct arguments *out)
+static void build_serve_arguments(struct etcd_given *given, const struct join_listen *listen,
+                                  struct serve_arguments *out)
 {
     struct buffer needless = {0}; /* names */
     char *directory = etcd_data_directory(given);
-    hand_on(out, "id", etcd_value_or(given, FLAG_NAME, "default"));
-    hand_on(out, "data-dir", directory);
+    forward_flag(out, "id", etcd_value_or(given, FLAG_NAME, "default"));
+    forward_flag(out, "data-dir", directory);
     mem_free(directory);
-    if (given->values[FLAG_LOG_FORMAT] == NULL) hand_on(out, "log-format", "etcd");
-    hand_on(out, "join-mode", "static"); /* so that settings for other commands in the environment don't count */
+    if (given->values[FLAG_LOG_FORMAT] == NULL) forward_flag(out, "log-format", "etcd");
+    forward_flag(out, "join-mode", "static"); /* so that settings for other commands in the environment don't count */
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         const char *value = given->values[i];
         bool is_off = value != NULL && etcd_flags[i].is_switch && strcmp(value, "false") == 0;
-        bool matters = has_condition(&etcd_flags[i], listen);
-        if (value == NULL || (is_off && (etcd_flags[i].effect != HANDED_ON || !matters))) continue;
+        bool matters = flag_condition_holds(&etcd_flags[i], listen);
+        if (value == NULL || (is_off && (etcd_flags[i].effect != FORWARDED || !matters))) continue;
         if (!matters) {
             bool of_clients = etcd_flags[i].condition == CLIENTS_HTTPS;
             etcd_warn_of_no_effect(given, i,
@@ -100,9 +101,10 @@ static void make_arguments(struct etcd_given *given, const struct join_listen *l
                                               : "--listen-peer-urls has no https:// address");
             continue;
         }
-        char room[24];
-        if (etcd_flags[i].effect == HANDED_ON) value = translated(given, (enum etcd_flag_number)i, value, room);
-        if (etcd_flags[i].effect == HANDED_ON && value != NULL) hand_on(out, etcd_flags[i].text, value);
+        char scratch[24];
+        if (etcd_flags[i].effect == FORWARDED)
+            value = translate_flag_value(given, (enum etcd_flag_number)i, value, scratch);
+        if (etcd_flags[i].effect == FORWARDED && value != NULL) forward_flag(out, etcd_flags[i].text, value);
         bool rejects = etcd_flags[i].effect == REJECTED && !etcd_cluster_is_known(given);
         if (etcd_flags[i].effect == IGNORED || (etcd_flags[i].effect == REJECTED && !rejects)) {
             buffer_append_format(&needless, "%s%s", needless.size > 0 ? ", " : "", etcd_flags[i].name);
@@ -129,13 +131,13 @@ static void list_given(const struct etcd_given *given, struct config *config)
 
 /* ---- the command ---- */
 
-static int explain(void)
+static int explain_etcd_flags(void)
 {
     static const char *const effects[] = {"obeyed", "obeyed", "no effect", "refused"};
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
-        bool handed_on = etcd_flags[i].effect == HANDED_ON;
+        bool forwarded = etcd_flags[i].effect == FORWARDED;
         printf("--%-38s %-10s %s%s\n", etcd_flags[i].name, effects[etcd_flags[i].effect],
-               handed_on ? "as coracle serve --" : "", etcd_flags[i].text);
+               forwarded ? "as coracle serve --" : "", etcd_flags[i].text);
     }
     return CLI_OK;
 }
@@ -190,13 +192,13 @@ static void check_features(struct etcd_given *given)
 }
 
 /* Returns the flag whose value is passed on to this flag of `coracle serve`, or ETCD_FLAG_COUNT if there is none. */
-static unsigned find_handed_on(struct bytes serve_flag)
+static unsigned find_forwarded_flag(struct bytes serve_flag)
 {
     unsigned flag = 0;
     for (; flag < ETCD_FLAG_COUNT; flag++) {
         const char *name = flag == FLAG_NAME                      ? "id"
                            : flag == FLAG_DATA_DIR                ? "data-dir"
-                           : etcd_flags[flag].effect == HANDED_ON ? etcd_flags[flag].text
+                           : etcd_flags[flag].effect == FORWARDED ? etcd_flags[flag].text
                                                                   : "";
         if (bytes_equal(bytes_of_string(name), serve_flag)) break;
     }
@@ -211,7 +213,7 @@ static void append_with_origins(const struct etcd_given *given, const char *line
     const char *found;
     while ((found = strstr(lines, before)) != NULL) {
         const char *name = found + strlen(before), *end = strchrnul(name, ')');
-        unsigned flag = find_handed_on(bytes_of(name, (size_t)(end - name)));
+        unsigned flag = find_forwarded_flag(bytes_of(name, (size_t)(end - name)));
         buffer_append(out, lines, (size_t)(found - lines) + strlen("from "));
         if (flag < ETCD_FLAG_COUNT) etcd_append_origin(given, flag, out);
         if (flag == ETCD_FLAG_COUNT) buffer_append(out, name - 2, (size_t)(end - name) + 2);
@@ -224,11 +226,11 @@ static void append_with_origins(const struct etcd_given *given, const char *line
    to all places. */
 static bool redirect_log(struct etcd_given *given)
 {
-    const char *places = etcd_value_or(given, FLAG_LOG_OUTPUTS, "default");
-    struct bytes place = {0};
-    etcd_next_part(&places, &place);
-    char *path = mem_alloc(place.size + 1);
-    snprintf(path, place.size + 1, "%s", (const char *)place.data);
+    const char *outputs = etcd_value_or(given, FLAG_LOG_OUTPUTS, "default");
+    struct bytes output = {0};
+    etcd_next_part(&outputs, &output);
+    char *path = mem_alloc(output.size + 1);
+    snprintf(path, output.size + 1, "%s", (const char *)output.data);
     bool good = true;
     if (strcmp(path, "stdout") == 0) {
         good = dup2(STDOUT_FILENO, STDERR_FILENO) >= 0;
@@ -244,7 +246,7 @@ static bool redirect_log(struct etcd_given *given)
 }
 
 /* Runs the node. With a backup, only makes the node's data from it. */
-static int run(struct etcd_given *given, const char *backup, bool keeps_history)
+static int etcd_run_or_restore(struct etcd_given *given, const char *backup, bool keeps_history)
 {
     etcd_given_complete(given);
     check_features(given);
@@ -253,12 +255,12 @@ static int run(struct etcd_given *given, const char *backup, bool keeps_history)
         buffer_append_string(&given->warnings, " names several places: the log goes to the first of them\n");
     }
     struct buffer problems = {0};
-    struct arguments arguments = {0};
+    struct serve_arguments arguments = {0};
     struct configuration members = {0};
     struct join_listen listen = {0};
     struct config config;
     etcd_cluster_read(given, &members, &listen);
-    make_arguments(given, &listen, &arguments);
+    build_serve_arguments(given, &listen, &arguments);
     config_load(&config, arguments.count, arguments.items, environ, &problems);
     if (config.values[SETTING_CONSOLE].source == CONFIG_DEFAULT) {
         config_derive_number(&config, SETTING_CONSOLE, false, "an etcd has none");
@@ -341,7 +343,9 @@ int etcd_command(int argument_count, char **arguments)
     enum options_outcome outcome = cli_read_options(&table, argument_count, changed, NULL, NULL);
     int exit_code = cli_exit_of_options(outcome);
     if (outcome == OPTIONS_OK)
-        exit_code = version ? print_version() : explain_flags ? explain() : run(&given, NULL, false);
+        exit_code = version         ? print_version()
+                    : explain_flags ? explain_etcd_flags()
+                                    : etcd_run_or_restore(&given, NULL, false);
     etcd_given_free(&given);
     for (int i = 0; i < argument_count; i++) mem_free(changed[i]);
     mem_free(changed);
@@ -393,7 +397,7 @@ int etcd_restore_command(int argument_count, char **arguments)
         fprintf(stderr, "Error: %s\n", text);
         exit_code = CLI_FAILED;
     } else if (outcome == OPTIONS_OK) {
-        exit_code = run(&given, backup, bump == 0);
+        exit_code = etcd_run_or_restore(&given, backup, bump == 0);
     }
     etcd_given_free(&given);
     return exit_code;

@@ -64,7 +64,8 @@ static bool parse_url(enum etcd_flag_number flag, struct bytes text, struct memb
     return good;
 }
 
-static void read_url(struct etcd_given *given, enum etcd_flag_number flag, struct bytes text, struct member_urls *out)
+static void add_flag_url(struct etcd_given *given, enum etcd_flag_number flag, struct bytes text,
+                         struct member_urls *out)
 {
     struct member_url url;
     bool socket = member_socket_parse(text, &url);
@@ -82,19 +83,19 @@ static void read_url(struct etcd_given *given, enum etcd_flag_number flag, struc
     }
 }
 
-static void read_urls(struct etcd_given *given, enum etcd_flag_number flag, const char *otherwise,
-                      struct member_urls *out)
+static void add_flag_urls(struct etcd_given *given, enum etcd_flag_number flag, const char *otherwise,
+                          struct member_urls *out)
 {
     const char *text = etcd_value_or(given, flag, otherwise);
     struct bytes part;
-    while (etcd_next_part(&text, &part)) read_url(given, flag, part, out);
+    while (etcd_next_part(&text, &part)) add_flag_url(given, flag, part, out);
 }
 
 /* ---- members ---- */
 
 /* Returns the member with this name, after adding it if it is new. Returns NULL if there are too many members. */
-static struct configured_member *take_member(struct etcd_given *given, enum etcd_flag_number flag, struct bytes name,
-                                             struct configuration *out)
+static struct configured_member *find_or_add_initial_member(struct etcd_given *given, enum etcd_flag_number flag,
+                                                            struct bytes name, struct configuration *out)
 {
     char node_id[NODE_ID_BYTES_MAX + 1] = "";
     memcpy(node_id, name.data, name.size);
@@ -110,7 +111,7 @@ static struct configured_member *take_member(struct etcd_given *given, enum etcd
 }
 
 /* Reads "NAME=URL,NAME=URL". A member with several URLs comes several times. */
-static void read_members(struct etcd_given *given, struct configuration *out)
+static void parse_initial_cluster(struct etcd_given *given, struct configuration *out)
 {
     const char *text = given->values[FLAG_INITIAL_CLUSTER];
     struct bytes part;
@@ -122,9 +123,9 @@ static void read_members(struct etcd_given *given, struct configuration *out)
                              "a name has letters, digits, '-', '_' and '.'");
             return;
         }
-        struct configured_member *member = take_member(given, FLAG_INITIAL_CLUSTER, name, out);
+        struct configured_member *member = find_or_add_initial_member(given, FLAG_INITIAL_CLUSTER, name, out);
         if (member == NULL) return;
-        read_url(given, FLAG_INITIAL_CLUSTER, bytes_of(equals + 1, part.size - name.size - 1), &member->peer_urls);
+        add_flag_url(given, FLAG_INITIAL_CLUSTER, bytes_of(equals + 1, part.size - name.size - 1), &member->peer_urls);
     }
 }
 
@@ -141,7 +142,8 @@ static void read_srv_records(struct etcd_given *given, bool https, struct config
     if (count == 0) buffer_append_format(why, "%s%s", why->size > 0 ? "; " : "", text);
     for (size_t i = 0; i < count && i < ARRAY_COUNT(found); i++) {
         struct bytes first = bytes_of(found[i].host, strcspn(found[i].host, "."));
-        struct configured_member *member = node_id_is_valid(first) ? take_member(given, FLAG_SRV, first, out) : NULL;
+        struct configured_member *member =
+            node_id_is_valid(first) ? find_or_add_initial_member(given, FLAG_SRV, first, out) : NULL;
         if (member == NULL || member->peer_urls.count == MEMBER_URLS_MAX) continue;
         struct member_urls url = member_urls_of(found[i].host, found[i].port);
         url.items[0].https = https;
@@ -189,7 +191,7 @@ static void check_members(struct etcd_given *given, const struct configuration *
 static void check_advertised(struct etcd_given *given, const struct configured_member *self)
 {
     struct member_urls advertised = {0};
-    read_urls(given, FLAG_ADVERTISE_PEER, "", &advertised);
+    add_flag_urls(given, FLAG_ADVERTISE_PEER, "", &advertised);
     for (uint32_t i = 0; i < advertised.count; i++) {
         struct member_urls one = {.count = 1, .items = {advertised.items[i]}};
         if (member_urls_shared(&self->peer_urls, &one) != NULL) continue;
@@ -201,7 +203,7 @@ static void check_advertised(struct etcd_given *given, const struct configured_m
 
 /* Returns true if the cluster exists already. The other members are then asked to add this node, if no operator has
    done so. */
-static bool read_state(struct etcd_given *given)
+static bool parse_initial_state(struct etcd_given *given)
 {
     const char *state = etcd_value_or(given, FLAG_INITIAL_STATE, "new");
     bool existing = strcmp(state, "existing") == 0;
@@ -227,41 +229,42 @@ static enum etcd_flag_number members_flag(const struct etcd_given *given)
                                                        : FLAG_ADVERTISE_PEER;
 }
 
-static void take_self(struct etcd_given *given, const char *name, struct configuration *out)
+static void assume_single_member(struct etcd_given *given, const char *name, struct configuration *out)
 {
     *out = (struct configuration){.count = 1, .assumed = true};
     configured_member_set_name(&out->items[0], name);
-    read_urls(given, FLAG_ADVERTISE_PEER, "http://localhost:2380", &out->items[0].peer_urls);
+    add_flag_urls(given, FLAG_ADVERTISE_PEER, "http://localhost:2380", &out->items[0].peer_urls);
 }
 
 void etcd_cluster_read(struct etcd_given *given, struct configuration *members, struct join_listen *listen)
 {
     const char *name = etcd_value_or(given, FLAG_NAME, "default");
     bool name_is_valid = node_id_is_valid(bytes_of_string(name)), known = etcd_cluster_is_known(given);
-    read_urls(given, FLAG_LISTEN_PEER, "http://localhost:2380", &listen->peers);
-    read_urls(given, FLAG_LISTEN_CLIENT, "http://localhost:2379", &listen->clients);
-    read_urls(given, FLAG_LISTEN_CLIENT_HTTP, "", &listen->clients);
-    read_urls(given, FLAG_LISTEN_METRICS, "", &listen->checks);
+    add_flag_urls(given, FLAG_LISTEN_PEER, "http://localhost:2380", &listen->peers);
+    add_flag_urls(given, FLAG_LISTEN_CLIENT, "http://localhost:2379", &listen->clients);
+    add_flag_urls(given, FLAG_LISTEN_CLIENT_HTTP, "", &listen->clients);
+    add_flag_urls(given, FLAG_LISTEN_METRICS, "", &listen->checks);
     if (given->values[FLAG_INITIAL_CLUSTER] != NULL) {
-        read_members(given, members);
+        parse_initial_cluster(given, members);
         check_members(given, members);
         if (given->values[FLAG_SRV] != NULL)
             etcd_add_problem(given, FLAG_SRV, "can't be used with --initial-cluster", "give only one of them");
         /* As in etcd, the flag has no effect on a node that has data. The node may have a new name. */
-        if (known && name_is_valid && configuration_find_name(members, name) == NULL) take_self(given, name, members);
+        if (known && name_is_valid && configuration_find_name(members, name) == NULL)
+            assume_single_member(given, name, members);
     } else if (given->values[FLAG_SRV] != NULL && !known) {
         discover_members(given, members);
     } else if (name_is_valid) {
-        take_self(given, name, members);
+        assume_single_member(given, name, members);
     }
     members->assumed |= known; /* the flags of a new cluster don't change the peer URLs, either */
-    members->joins = read_state(given) && members->count > 1;
+    members->joins = parse_initial_state(given) && members->count > 1;
     const struct configured_member *found = configuration_find_name(members, name);
     if (found != NULL) {
         struct configured_member *self = &members->items[found - members->items];
         if (given->values[FLAG_INITIAL_CLUSTER] != NULL) check_advertised(given, self);
         if (given->values[FLAG_ADVERTISE_CLIENT] == NULL) self->client_urls = without_sockets(&listen->clients);
-        read_urls(given, FLAG_ADVERTISE_CLIENT, "", &self->client_urls);
+        add_flag_urls(given, FLAG_ADVERTISE_CLIENT, "", &self->client_urls);
     } else if (members->count > 0) {
         etcd_append_origin(given, FLAG_NAME, &given->problems);
         buffer_append_format(&given->problems, ": \"%.200s\" is not in --%s; add it there\n", name,
@@ -270,7 +273,8 @@ void etcd_cluster_read(struct etcd_given *given, struct configuration *members, 
 }
 
 /* A node without data joins the others that --initial-cluster names. Without these it would found its own cluster. */
-static void check_state(struct etcd_given *given, const struct config *config, const struct configuration *members)
+static void check_initial_state(struct etcd_given *given, const struct config *config,
+                                const struct configuration *members)
 {
     bool existing = strcmp(etcd_value_or(given, FLAG_INITIAL_STATE, "new"), "existing") == 0;
     bool has_data = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
@@ -280,8 +284,8 @@ static void check_state(struct etcd_given *given, const struct config *config, c
 }
 
 /* An address with https needs a certificate, and this node's own settings decide how it connects to all others. */
-static void check_encryption(struct etcd_given *given, const struct config *config, const struct configuration *members,
-                             const struct join_listen *listen)
+static void check_https_flags(struct etcd_given *given, const struct config *config,
+                              const struct configuration *members, const struct join_listen *listen)
 {
     bool clients = encryption_is_on(config, ENCRYPTION_OF_CLIENTS),
          peers = encryption_is_on(config, ENCRYPTION_OF_MEMBERS);
@@ -308,6 +312,6 @@ static void check_encryption(struct etcd_given *given, const struct config *conf
 void etcd_cluster_check(struct etcd_given *given, const struct config *config, const struct configuration *members,
                         const struct join_listen *listen)
 {
-    check_state(given, config, members);
-    check_encryption(given, config, members, listen);
+    check_initial_state(given, config, members);
+    check_https_flags(given, config, members, listen);
 }

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/types.h"
 
-struct reading {
+struct yaml_reader {
     yaml_document_t document;
     const char *path;
     struct etcd_file_value *values;
@@ -16,7 +16,7 @@ struct reading {
 };
 
 /* A key in a section is the name of a flag without its prefix. */
-static const struct section {
+static const struct yaml_section {
     const char *key, *prefix;
     const char *prefix_of_allowed; /* for the keys allowed-cn and allowed-hostname */
 } sections[] = {
@@ -26,22 +26,25 @@ static const struct section {
 };
 
 /* A place in the file, with which a problem or a warning begins. */
-struct place {
+struct yaml_location {
     size_t line;
     const char *section; /* NULL if there is none */
     const char *key;
 };
 
-static void append_place(const struct reading *reading, const struct place *place, struct buffer *out)
+static void append_yaml_location(const struct yaml_reader *reader, const struct yaml_location *location,
+                                 struct buffer *out)
 {
-    buffer_append_format(out, "%s:%zu: %s%s%.100s", reading->path, place->line,
-                         place->section != NULL ? place->section : "", place->section != NULL ? "." : "", place->key);
+    buffer_append_format(out, "%s:%zu: %s%s%.100s", reader->path, location->line,
+                         location->section != NULL ? location->section : "", location->section != NULL ? "." : "",
+                         location->key);
 }
 
-static void add_problem(struct reading *reading, const struct place *place, const char *what, const char *remedy)
+static void add_yaml_problem(struct yaml_reader *reader, const struct yaml_location *location, const char *what,
+                             const char *remedy)
 {
-    append_place(reading, place, reading->problems);
-    buffer_append_format(reading->problems, ": %s; %s\n", what, remedy);
+    append_yaml_location(reader, location, reader->problems);
+    buffer_append_format(reader->problems, ": %s; %s\n", what, remedy);
 }
 
 /* Returns the text of a scalar. Returns NULL if the node isn't a scalar, or if its text contains a zero byte. */
@@ -60,14 +63,14 @@ static bool is_null(const yaml_node_t *node)
 }
 
 /* Appends the value, or the items of a list. Returns false if the value is something else. */
-static bool append_value(struct reading *reading, const yaml_node_t *value, struct buffer *out)
+static bool append_yaml_value(struct yaml_reader *reader, const yaml_node_t *value, struct buffer *out)
 {
     const char *text = scalar_text(value);
     if (text != NULL) buffer_append_string(out, text);
     if (value->type != YAML_SEQUENCE_NODE) return text != NULL;
     const yaml_node_item_t *start = value->data.sequence.items.start;
     for (const yaml_node_item_t *item = start; item < value->data.sequence.items.top; item++) {
-        text = scalar_text(yaml_document_get_node(&reading->document, *item));
+        text = scalar_text(yaml_document_get_node(&reader->document, *item));
         if (text == NULL) return false;
         if (item != start) buffer_append_byte(out, ',');
         buffer_append_string(out, text);
@@ -84,49 +87,50 @@ static unsigned find_flag(const char *prefix, const char *key)
     return flag;
 }
 
-static void take_value(struct reading *reading, const struct place *place, unsigned flag, const yaml_node_t *value)
+static void store_yaml_value(struct yaml_reader *reader, const struct yaml_location *location, unsigned flag,
+                             const yaml_node_t *value)
 {
     struct buffer text = {0}, from = {0};
     if (is_null(value)) return;
-    if (reading->values[flag].text != NULL) {
-        add_problem(reading, place, "is given twice", "remove one");
-    } else if (!append_value(reading, value, &text)) {
-        add_problem(reading, place, "is neither a text nor a list of texts", "write KEY: VALUE");
+    if (reader->values[flag].text != NULL) {
+        add_yaml_problem(reader, location, "is given twice", "remove one");
+    } else if (!append_yaml_value(reader, value, &text)) {
+        add_yaml_problem(reader, location, "is neither a text nor a list of texts", "write KEY: VALUE");
     } else {
         if ((flag == FLAG_PROGRESS || flag == FLAG_SLOW_CALL) && text.size > 0 && text.data[text.size - 1] <= '9')
             buffer_append_string(&text, "ns");
         buffer_append_byte(&text, '\0');
-        append_place(reading, place, &from);
+        append_yaml_location(reader, location, &from);
         buffer_append_byte(&from, '\0');
-        reading->values[flag] = (struct etcd_file_value){(char *)text.data, (char *)from.data};
+        reader->values[flag] = (struct etcd_file_value){(char *)text.data, (char *)from.data};
         return;
     }
     buffer_free(&text);
 }
 
-static void read_section(struct reading *reading, const struct section *section, const yaml_node_t *node)
+static void read_section(struct yaml_reader *reader, const struct yaml_section *section, const yaml_node_t *node)
 {
     if (node->type != YAML_MAPPING_NODE) {
-        struct place place = {node->start_mark.line + 1, NULL, section->key};
+        struct yaml_location location = {node->start_mark.line + 1, NULL, section->key};
         if (!is_null(node))
-            add_problem(reading, &place, "isn't a section", "write its keys below it, further to the right");
+            add_yaml_problem(reader, &location, "isn't a section", "write its keys below it, further to the right");
         return;
     }
     for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start; pair < node->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = yaml_document_get_node(&reading->document, pair->key);
+        const yaml_node_t *key = yaml_document_get_node(&reader->document, pair->key);
         const char *name = scalar_text(key);
-        struct place place = {key->start_mark.line + 1, section->key, name != NULL ? name : "?"};
-        bool allowed = strncmp(place.key, "allowed-", strlen("allowed-")) == 0;
-        unsigned flag = find_flag(allowed ? section->prefix_of_allowed : section->prefix, place.key);
+        struct yaml_location location = {key->start_mark.line + 1, section->key, name != NULL ? name : "?"};
+        bool allowed = strncmp(location.key, "allowed-", strlen("allowed-")) == 0;
+        unsigned flag = find_flag(allowed ? section->prefix_of_allowed : section->prefix, location.key);
         if (flag < ETCD_FLAG_COUNT) {
-            take_value(reading, &place, flag, yaml_document_get_node(&reading->document, pair->value));
+            store_yaml_value(reader, &location, flag, yaml_document_get_node(&reader->document, pair->value));
         } else {
-            add_problem(reading, &place, "is not supported", "remove it");
+            add_yaml_problem(reader, &location, "is not supported", "remove it");
         }
     }
 }
 
-static const struct section *find_section(const char *key)
+static const struct yaml_section *find_section(const char *key)
 {
     for (size_t i = 0; i < ARRAY_COUNT(sections); i++) {
         if (strcmp(sections[i].key, key) == 0) return &sections[i];
@@ -134,49 +138,49 @@ static const struct section *find_section(const char *key)
     return NULL;
 }
 
-static void read_key(struct reading *reading, const yaml_node_t *key, const yaml_node_t *value)
+static void read_yaml_key(struct yaml_reader *reader, const yaml_node_t *key, const yaml_node_t *value)
 {
     const char *name = scalar_text(key);
-    struct place place = {key->start_mark.line + 1, NULL, name != NULL ? name : "?"};
-    const struct section *section = find_section(place.key);
-    unsigned flag = find_flag("", place.key);
+    struct yaml_location location = {key->start_mark.line + 1, NULL, name != NULL ? name : "?"};
+    const struct yaml_section *section = find_section(location.key);
+    unsigned flag = find_flag("", location.key);
     if (section != NULL) {
-        read_section(reading, section, value);
-    } else if (strcmp(place.key, "discovery-config") == 0) {
-        add_problem(reading, &place, "is not supported", "name the members in initial-cluster or discovery-srv");
+        read_section(reader, section, value);
+    } else if (strcmp(location.key, "discovery-config") == 0) {
+        add_yaml_problem(reader, &location, "is not supported", "name the members in initial-cluster or discovery-srv");
     } else if (flag < ETCD_FLAG_COUNT && flag != FLAG_CONFIG_FILE) {
-        take_value(reading, &place, flag, value);
+        store_yaml_value(reader, &location, flag, value);
     } else {
-        append_place(reading, &place, reading->warnings);
-        buffer_append_string(reading->warnings, " has no effect: etcd has no such key\n");
+        append_yaml_location(reader, &location, reader->warnings);
+        buffer_append_string(reader->warnings, " has no effect: etcd has no such key\n");
     }
 }
 
 bool etcd_config_file_parse(struct bytes text, const char *path, struct etcd_file_value out[static ETCD_FLAG_COUNT],
                             struct buffer *problems, struct buffer *warnings)
 {
-    struct reading reading = {.path = path, .values = out, .problems = problems, .warnings = warnings};
+    struct yaml_reader reader = {.path = path, .values = out, .problems = problems, .warnings = warnings};
     size_t problems_before = problems->size;
     yaml_parser_t parser;
     CHECK(yaml_parser_initialize(&parser) == 1);
     yaml_parser_set_input_string(&parser, text.data, text.size);
-    if (yaml_parser_load(&parser, &reading.document) == 0) {
+    if (yaml_parser_load(&parser, &reader.document) == 0) {
         CHECK(parser.error != YAML_MEMORY_ERROR);
         buffer_append_format(problems, "%s:%zu: is not valid YAML (%s); correct the file\n", path,
                              parser.problem_mark.line + 1, parser.problem);
     } else {
-        const yaml_node_t *root = yaml_document_get_root_node(&reading.document);
+        const yaml_node_t *root = yaml_document_get_root_node(&reader.document);
         if (root != NULL && root->type == YAML_MAPPING_NODE) {
             const yaml_node_pair_t *pair = root->data.mapping.pairs.start;
             for (; pair < root->data.mapping.pairs.top; pair++) {
-                read_key(&reading, yaml_document_get_node(&reading.document, pair->key),
-                         yaml_document_get_node(&reading.document, pair->value));
+                read_yaml_key(&reader, yaml_document_get_node(&reader.document, pair->key),
+                              yaml_document_get_node(&reader.document, pair->value));
             }
         } else if (root != NULL) {
             buffer_append_format(problems, "%s:%zu: has no keys; write KEY: VALUE, a line for each\n", path,
                                  root->start_mark.line + 1);
         }
-        yaml_document_delete(&reading.document);
+        yaml_document_delete(&reader.document);
     }
     yaml_parser_delete(&parser);
     return problems->size == problems_before;

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 
 enum etcd_flag_effect {
-    HANDED_ON, /* passed on to the flag of `coracle serve` that `text` names */
+    FORWARDED, /* passed on to the flag of `coracle serve` that `text` names */
     READ_HERE, /* read by `coracle etcd` itself */
     IGNORED,   /* accepted without effect; `text` says why */
     REJECTED,  /* refused for a new node; `text` says why */

@@ -34,7 +34,7 @@ static const struct {
     {NULL, own_commands},
 };
 
-static bool begins_with(const char *text, const char *prefix)
+static bool ctl_has_prefix(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;
 }
@@ -43,14 +43,14 @@ static bool begins_with(const char *text, const char *prefix)
 
 /* Finds the command whose name has `word` after `path`. Unless `whole` is set, `word` may be the beginning of a word.
    Returns NULL if there is none, or if several words begin with it. */
-static const struct call *find_command(const char *path, const char *word, bool whole)
+static const struct call *ctl_find_command(const char *path, const char *word, bool whole)
 {
     const struct call *found = NULL;
     size_t at = strlen(path), size = 0;
     for (size_t i = 0; i < ARRAY_COUNT(groups); i++) {
         for (const struct call *command = groups[i].commands; command->usage != NULL; command++) {
             const char *name = call_usage(command, true);
-            if (!begins_with(name, path) || !begins_with(name + at, word)) continue;
+            if (!ctl_has_prefix(name, path) || !ctl_has_prefix(name + at, word)) continue;
             size_t own_size = strcspn(name + at, " ");
             if (strlen(word) > own_size || (whole && strlen(word) < own_size)) continue;
             bool same =
@@ -64,7 +64,7 @@ static const struct call *find_command(const char *path, const char *word, bool 
 }
 
 /* Prints all commands whose names begin with `path`. */
-static int print_help(const char *path)
+static int ctl_print_help(const char *path)
 {
     struct buffer out = {0};
     buffer_append_format(
@@ -77,7 +77,7 @@ static int print_help(const char *path)
         bool first = true;
         for (const struct call *command = groups[i].commands; command->usage != NULL; command++) {
             const char *name = call_usage(command, true);
-            if (!begins_with(name, path) || name[0] == '_') continue;
+            if (!ctl_has_prefix(name, path) || name[0] == '_') continue;
             if (first && groups[i].title != NULL) buffer_append_format(&out, "\n%s:\n", groups[i].title);
             buffer_append_format(&out, "  %-22.*s %s\n", (int)call_name_bytes(name), name, command->summary);
             first = false;
@@ -104,7 +104,7 @@ static int print_help(const char *path)
 
 /* ---- commands about the commands ---- */
 
-static int version(struct call_run *run)
+static int ctl_version(struct call_run *run)
 {
     (void)run;
     printf("etcdctl version: %s\nAPI version: %.*s\n", ETCD_VERSION, (int)strcspn(ETCD_VERSION, ".") + 2, ETCD_VERSION);
@@ -112,7 +112,7 @@ static int version(struct call_run *run)
 }
 
 /* Prints a shell's script, which calls this program to get the words that can follow. */
-static int completion(struct call_run *run)
+static int ctl_completion(struct call_run *run)
 {
     static const char *const scripts[][2] = {
         {"bash", COMPLETION_ETCDCTL_BASH}, {"zsh", COMPLETION_ETCDCTL_ZSH}, {"fish", COMPLETION_ETCDCTL_FISH}};
@@ -133,12 +133,12 @@ static void print_flags(struct call_flags flags)
 }
 
 /* Prints the words that can follow the given ones. */
-static int complete(struct call_run *run)
+static int ctl_complete(struct call_run *run)
 {
     char path[32] = "";
     const struct call *command = NULL;
     for (char **word = run->program; word != NULL && *word != NULL && command == NULL; word++) {
-        const struct call *found = (*word)[0] != '-' ? find_command(path, *word, true) : NULL;
+        const struct call *found = (*word)[0] != '-' ? ctl_find_command(path, *word, true) : NULL;
         if (found == NULL) continue;
         size_t size = strlen(path) + strlen(*word);
         if (size == call_name_bytes(call_usage(found, true))) command = found;
@@ -149,7 +149,7 @@ static int complete(struct call_run *run)
     for (size_t i = 0; i < ARRAY_COUNT(groups) && command == NULL; i++) {
         for (const struct call *next = groups[i].commands; next->usage != NULL; next++) {
             const char *name = call_usage(next, true), *word = name + strlen(path);
-            if (!begins_with(name, path) || name[0] == '_') continue;
+            if (!ctl_has_prefix(name, path) || name[0] == '_') continue;
             size_t size = strcspn(word, " ");
             if (size != last_size || strncmp(word, last, size) != 0) printf("%.*s\n", (int)size, word);
             last = word;
@@ -165,27 +165,27 @@ static int complete(struct call_run *run)
 static const struct call own_commands[] = {
     {.usage = "completion bash|zsh|fish",
      .summary = "print a script with which the shell completes commands and flags",
-     .run = completion},
-    {.usage = "__complete", .program = "[WORD]...", .summary = "print the words that can follow", .run = complete},
+     .run = ctl_completion},
+    {.usage = "__complete", .program = "[WORD]...", .summary = "print the words that can follow", .run = ctl_complete},
     {.usage = "version",
      .summary = "print the version of etcdctl that this program replaces",
-     .run = version,
+     .run = ctl_version,
      .ignores_more = true},
     {0},
 };
 
 /* ---- arguments ---- */
 
-static int run_command(struct call_run *run, const struct call *command, int count, char **words)
+static int ctl_run_command(struct call_run *run, const struct call *command, int count, char **words)
 {
     if (!call_read_arguments(run, command, ctl_common_flags(), count, words)) return run->exit_code;
-    int exit_code = ctl_take_flags(run);
-    return exit_code == CTL_OK ? call_carry_out(run) : exit_code;
+    int exit_code = ctl_apply_flags(run);
+    return exit_code == CTL_OK ? call_execute(run) : exit_code;
 }
 
 /* Returns true if the flag's value is in the next argument. The command isn't known yet, so every flag counts as one
    with a value, except for the switches of all commands, and --cluster, the only switch of a group (`endpoint`). */
-static bool takes_next(const char *flag)
+static bool flag_consumes_next(const char *flag)
 {
     if (strchr(flag, '=') != NULL || strcmp(flag, "--help") == 0 || strcmp(flag, "-h") == 0) return false;
     if (strcmp(flag, "--cluster") == 0) return false;
@@ -201,11 +201,11 @@ static bool takes_next(const char *flag)
 }
 
 /* Removes the first argument that is neither a flag nor a flag's value from the list. Returns NULL if there is none. */
-static const char *take_word(int *count, char **words)
+static const char *ctl_extract_word(int *count, char **words)
 {
     for (int i = 0; i < *count && strcmp(words[i], "--") != 0; i++) {
         if (words[i][0] == '-') {
-            i += takes_next(words[i]);
+            i += flag_consumes_next(words[i]);
             continue;
         }
         const char *word = words[i];
@@ -220,12 +220,12 @@ static const char *take_word(int *count, char **words)
 static int find_and_run(struct call_run *run, int count, char **words)
 {
     char path[32] = "", help_flag[] = "--help", *only_help[] = {help_flag, NULL};
-    const char *word = take_word(&count, words);
+    const char *word = ctl_extract_word(&count, words);
     bool wants_help = word != NULL && strcmp(word, "help") == 0;
-    if (wants_help) word = take_word(&count, words);
-    for (; word != NULL; word = take_word(&count, words)) {
-        const struct call *command = find_command(path, word, true);
-        if (command == NULL) command = find_command(path, word, false);
+    if (wants_help) word = ctl_extract_word(&count, words);
+    for (; word != NULL; word = ctl_extract_word(&count, words)) {
+        const struct call *command = ctl_find_command(path, word, true);
+        if (command == NULL) command = ctl_find_command(path, word, false);
         if (command == NULL) {
             const char *instead =
                 strcmp(path, "snapshot ") == 0
@@ -237,11 +237,12 @@ static int find_and_run(struct call_run *run, int count, char **words)
         const char *name = call_usage(command, true);
         size_t size = strlen(path) + strcspn(name + strlen(path), " ");
         if (size == call_name_bytes(name)) {
-            return wants_help ? run_command(run, command, 1, only_help) : run_command(run, command, count, words);
+            return wants_help ? ctl_run_command(run, command, 1, only_help)
+                              : ctl_run_command(run, command, count, words);
         }
         snprintf(path, sizeof path, "%.*s ", (int)size, name);
     }
-    return print_help(path);
+    return ctl_print_help(path);
 }
 
 int etcdctl_command(int argument_count, char **arguments)
@@ -250,5 +251,5 @@ int etcdctl_command(int argument_count, char **arguments)
     cli_fail_as_etcd();
     char **words = ctl_with_variables(&run.arena, &argument_count, arguments);
     run.exit_code = find_and_run(&run, argument_count, words);
-    return call_end(&run);
+    return call_finish(&run);
 }

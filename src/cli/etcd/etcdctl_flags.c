@@ -101,15 +101,15 @@ bool ctl_use_endpoint(struct call_run *run, const char *endpoint)
     session_free(run->session);
     run->session = NULL;
     set_endpoints(&run->remote, endpoint);
-    return call_begin(run, false);
+    return call_connect(run, false);
 }
 
 /* Replaces the endpoints by those that the domain names, in the SRV records that etcd's clients use. Nodes without TLS
    count only if there are no others, and if flags don't ask for TLS. Returns false if there are none. */
-static bool discover(struct arena *arena)
+static bool ctl_discover_endpoints(struct arena *arena)
 {
     static const char *const kinds[][2] = {{"etcd-client-ssl", "https"}, {"etcd-client", "http"}};
-    bool wants_tls = !given.plain || given.tls.authorities != NULL || given.tls.certificate != NULL;
+    bool wants_tls = !given.plain || given.tls.ca_file != NULL || given.tls.certificate != NULL;
     struct buffer found = {0};
     for (size_t i = 0; i < (given.plain_services && !wants_tls ? 2 : 1) && found.size == 0; i++) {
         char name[512], why[ERROR_TEXT_BYTES];
@@ -130,7 +130,7 @@ static bool discover(struct arena *arena)
     return true;
 }
 
-int ctl_take_flags(struct call_run *run)
+int ctl_apply_flags(struct call_run *run)
 {
     struct remote_options *remote = &run->remote;
     bool has_unit = strspn(given.timeout, "0123456789.") < strlen(given.timeout);
@@ -143,7 +143,7 @@ int ctl_take_flags(struct call_run *run)
         return cli_fail(CTL_BAD_FORMAT, "--write-out: there is no \"%s\"; give simple, fields, json, table or protobuf",
                         given.format);
     }
-    if (given.domain != NULL && !discover(&run->arena)) {
+    if (given.domain != NULL && !ctl_discover_endpoints(&run->arena)) {
         return cli_fail(CTL_FAILED,
                         "--discovery-srv: the domain %s has no SRV records of nodes that may be asked; `host -t SRV "
                         "_etcd-client-ssl._tcp.%s` shows those with TLS, and _etcd-client the others",

@@ -18,7 +18,7 @@ static const char *peer_urls, *consistency = "l";
 
 /* ---- members ---- */
 
-static int member_list(struct call_run *run)
+static int ctl_member_list(struct call_run *run)
 {
     static const char *const heads[] = {"ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER"};
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
@@ -26,9 +26,9 @@ static int member_list(struct call_run *run)
     if (!request.linearizable && strcmp(consistency, "s") != 0) {
         return cli_fail(CTL_BAD_FORMAT, "--consistency: there is no \"%s\"; give l or s", consistency);
     }
-    const Etcdserverpb__MemberListResponse *list = call_ask(run, ETCD_MEMBER_LIST, &request.base);
+    const Etcdserverpb__MemberListResponse *list = call_request(run, ETCD_MEMBER_LIST, &request.base);
     if (list == NULL) return run->exit_code;
-    if (run->format != CALL_TABLE && call_print_answer(run, ETCD_MEMBER_LIST, &list->base)) return run->exit_code;
+    if (run->format != CALL_TABLE && call_print_response(run, ETCD_MEMBER_LIST, &list->base)) return run->exit_code;
     struct ctl_cells cells = {.heads = heads, .column_count = ARRAY_COUNT(heads)};
     for (size_t i = 0; i < list->n_members; i++) {
         const Etcdserverpb__Member *member = list->members[i];
@@ -51,7 +51,7 @@ static int member_list(struct call_run *run)
 }
 
 /* Returns the member that the argument names, after noting a problem if it isn't an id. */
-static uint64_t member_of(struct call_run *run)
+static uint64_t parse_member_id_argument(struct call_run *run)
 {
     const char *text = run->arguments[0];
     size_t size = strlen(text);
@@ -121,7 +121,7 @@ static void print_add(struct call_run *run, const void *message, struct buffer *
 static void fill_update(struct call_run *run, void *message)
 {
     Etcdserverpb__MemberUpdateRequest *request = message;
-    request->id = member_of(run);
+    request->id = parse_member_id_argument(run);
     request->n_peerurls = split_urls(run, &request->peerurls);
 }
 
@@ -129,15 +129,15 @@ static void fill_update(struct call_run *run, void *message)
 static void fill_id(struct call_run *run, void *message)
 {
     Etcdserverpb__MemberRemoveRequest *request = message;
-    request->id = member_of(run);
+    request->id = parse_member_id_argument(run);
 }
 
 /* All these types of answers begin with the same fields. */
 static void print_change(struct call_run *run, const void *message, struct buffer *out)
 {
     const Etcdserverpb__MemberRemoveResponse *response = message;
-    buffer_append_format(out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n", member_of(run), run->call->ctl_done,
-                         response->header->cluster_id);
+    buffer_append_format(out, "Member %16" PRIx64 " %s cluster %16" PRIx64 "\n", parse_member_id_argument(run),
+                         run->call->ctl_done, response->header->cluster_id);
 }
 
 /* ---- downgrades, snapshots ---- */
@@ -160,11 +160,11 @@ static void print_downgrade(struct call_run *run, const void *message, struct bu
 }
 
 /* Saves the snapshot without a time limit. The timeout is only for finding a node that can serve. */
-static int snapshot(struct call_run *run)
+static int ctl_snapshot_save(struct call_run *run)
 {
     const char *path = run->arguments[0];
     char server[SNAPSHOT_VERSION_BYTES];
-    if (!call_begin(run, true)) return CTL_BAD_ARGUMENTS;
+    if (!call_connect(run, true)) return CTL_BAD_ARGUMENTS;
     if (!session_can_serve(run->session)) return cli_fail(CTL_INTERRUPTED, "%s", call_ctl_error(run));
     if (snapshot_save(run->session, false, path, true, server) != CLI_OK) return CTL_INTERRUPTED;
     printf("Snapshot saved at %s\n", path);
@@ -186,7 +186,7 @@ static const struct option_row list_flags[] = {
 const struct call ctl_member_calls[] = {
     {.usage = "member list",
      .summary = "list the members",
-     .run = member_list,
+     .run = ctl_member_list,
      .ignores_more = true,
      .ctl_flags = CALL_FLAGS(list_flags)},
     {.usage = "member add NAME --peer-urls=URL",
@@ -214,7 +214,7 @@ const struct call ctl_member_calls[] = {
      .fill = fill_id,
      .print = print_change,
      .ctl_done = "promoted in"},
-    {.usage = "snapshot save FILE", .summary = "save the cluster's state to a file", .run = snapshot},
+    {.usage = "snapshot save FILE", .summary = "save the cluster's state to a file", .run = ctl_snapshot_save},
     {.usage = "downgrade validate VERSION",
      .summary = "ask whether a downgrade is possible",
      CALL_REQUEST(ETCD_DOWNGRADE, etcdserverpb__downgrade_request),

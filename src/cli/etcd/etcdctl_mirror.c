@@ -25,7 +25,7 @@ static struct {
     uint64_t revision, operations_max;
 } given = {.prefix = "", .plain = true, .operations_max = 128};
 
-struct mirror {
+struct ctl_mirror {
     struct call_run *run;
     struct session *destination;
     struct buffer key, end; /* of the range */
@@ -36,7 +36,7 @@ struct mirror {
     time_ns next_report;
 };
 
-static enum error send_txn(struct mirror *mirror, const Etcdserverpb__TxnRequest *request)
+static enum error make_mirror_send_txn(struct ctl_mirror *mirror, const Etcdserverpb__TxnRequest *request)
 {
     for (unsigned attempt = 1;; attempt++) {
         if (session_ask(mirror->destination, ETCD_TXN, &request->base, 0) != NULL) return ERR_OK;
@@ -47,12 +47,12 @@ static enum error send_txn(struct mirror *mirror, const Etcdserverpb__TxnRequest
 }
 
 /* Writes a part of the batch, in halves if it is too large for the destination. Exits after a failure. */
-static void write_operations(struct mirror *mirror, size_t first, size_t count)
+static void write_operations(struct ctl_mirror *mirror, size_t first, size_t count)
 {
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     request.success = mirror->batch.operations + first;
     request.n_success = count;
-    enum error error = send_txn(mirror, &request);
+    enum error error = make_mirror_send_txn(mirror, &request);
     if (error == ERR_TOO_LARGE && count > 1) {
         write_operations(mirror, first, count / 2);
         write_operations(mirror, first + count / 2, count - count / 2);
@@ -68,7 +68,7 @@ static void write_operations(struct mirror *mirror, size_t first, size_t count)
         always.version = -1;
         request.compare = conditions;
         request.n_compare = 1;
-        error = send_txn(mirror, &request);
+        error = make_mirror_send_txn(mirror, &request);
     }
 
     if (error == ERR_TOO_LARGE) {
@@ -81,7 +81,7 @@ static void write_operations(struct mirror *mirror, size_t first, size_t count)
     if (error != ERR_OK) exit(cli_fail(CTL_FAILED, "the destination: %s", session_error_text(mirror->destination)));
 }
 
-static void flush(struct mirror *mirror)
+static void make_mirror_flush(struct ctl_mirror *mirror)
 {
     if (mirror->batch.count > 0) write_operations(mirror, 0, mirror->batch.count);
     mirror->total += mirror->batch.count;
@@ -89,12 +89,13 @@ static void flush(struct mirror *mirror)
 }
 
 /* Copies one change. Each revision is one transaction in the destination too, unless it is too large for one. */
-static void copy(struct mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put, int64_t revision)
+static void make_mirror_copy_change(struct ctl_mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put,
+                                    int64_t revision)
 {
     struct mirror_batch *batch = &mirror->batch;
     bool is_full =
         batch->count == given.operations_max || batch->bytes + kv->key.len + kv->value.len > MIRROR_BATCH_BYTES_MAX;
-    if (revision != mirror->revision || is_full) flush(mirror);
+    if (revision != mirror->revision || is_full) make_mirror_flush(mirror);
     mirror->revision = revision;
 
     size_t prefix_bytes = strlen(given.prefix);
@@ -105,36 +106,37 @@ static void copy(struct mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put,
 }
 
 /* Copies all keys at one revision, and returns that revision. Returns 0 after printing the reason of a failure. */
-static int64_t copy_all(struct mirror *mirror)
+static int64_t make_mirror_copy_all(struct ctl_mirror *mirror)
 {
     struct key_pages pages = key_pages_of(mirror->run->session, bytes_of_string(given.prefix), 0);
     for (const Mvccpb__KeyValue *kv; (kv = key_pages_peek(&pages)) != NULL; key_pages_take(&pages)) {
-        copy(mirror, kv, true, pages.revision);
+        make_mirror_copy_change(mirror, kv, true, pages.revision);
     }
     key_pages_free(&pages);
     if (pages.failed) {
         call_fail(mirror->run);
         return 0;
     }
-    flush(mirror);
+    make_mirror_flush(mirror);
     return pages.revision;
 }
 
-static int copy_events(void *user, const Etcdserverpb__WatchResponse *response)
+static int make_mirror_copy_events(void *user, const Etcdserverpb__WatchResponse *response)
 {
-    struct mirror *mirror = user;
+    struct ctl_mirror *mirror = user;
     for (size_t i = 0; i < response->n_events; i++) {
         const Mvccpb__Event *event = response->events[i];
-        copy(mirror, event->kv, event->type == MVCCPB__EVENT__EVENT_TYPE__PUT, event->kv->mod_revision);
+        make_mirror_copy_change(mirror, event->kv, event->type == MVCCPB__EVENT__EVENT_TYPE__PUT,
+                                event->kv->mod_revision);
     }
-    flush(mirror);
+    make_mirror_flush(mirror);
     return CLI_OK;
 }
 
 /* Prints the number of written keys every REPORT_INTERVAL. */
-static time_ns report(void *user)
+static time_ns make_mirror_report(void *user)
 {
-    struct mirror *mirror = user;
+    struct ctl_mirror *mirror = user;
     time_ns now = session_now(mirror->run->session);
     if (mirror->next_report == 0) mirror->next_report = now + REPORT_INTERVAL;
     if (now >= mirror->next_report) {
@@ -145,9 +147,9 @@ static time_ns report(void *user)
     return mirror->next_report;
 }
 
-static int make_mirror(struct call_run *run)
+static int ctl_make_mirror(struct call_run *run)
 {
-    struct mirror mirror = {.run = run};
+    struct ctl_mirror mirror = {.run = run};
     struct remote_options there = {.endpoints = run->arguments[0],
                                    .timeout_ms = run->remote.timeout_ms,
                                    .tls = given.tls,
@@ -159,18 +161,18 @@ static int make_mirror(struct call_run *run)
     there.credentials.from[CREDENTIALS_ETCDCTL].user = given.user;
     there.credentials.from[CREDENTIALS_ETCDCTL].password = given.password;
     mirror.destination = remote_connect(&there, false);
-    if (mirror.destination == NULL || !call_begin(run, false)) return CTL_BAD_ARGUMENTS;
-    session_set_background_work(run->session, report, &mirror);
+    if (mirror.destination == NULL || !call_connect(run, false)) return CTL_BAD_ARGUMENTS;
+    session_set_background_work(run->session, make_mirror_report, &mirror);
 
-    struct watch watch = {.session = run->session,
-                          .create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
-                          .print = copy_events,
-                          .user = &mirror};
+    struct resumable_watch watch = {.session = run->session,
+                                    .create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
+                                    .print = make_mirror_copy_events,
+                                    .user = &mirror};
     buffer_append(&mirror.key, given.prefix, given.prefix[0] != '\0' ? strlen(given.prefix) : 1);
     range_append_prefix_end(bytes_of_string(given.prefix), &mirror.end);
     watch.create.key = proto_binary(buffer_bytes(&mirror.key));
     watch.create.range_end = proto_binary(buffer_bytes(&mirror.end));
-    watch.create.start_revision = given.revision > 1 ? (int64_t)given.revision : copy_all(&mirror) + 1;
+    watch.create.start_revision = given.revision > 1 ? (int64_t)given.revision : make_mirror_copy_all(&mirror) + 1;
     if (watch.create.start_revision > 1) watch_follow(&watch);
     session_free(mirror.destination);
     mirror_batch_free(&mirror.batch);
@@ -189,7 +191,7 @@ static const struct option_row mirror_rows[] = {
                "Copy only changes, from this revision on. 0 means to copy all keys first.", .high = INT64_MAX - 1),
     OPT_NUMBER("max-txn-ops", &given.operations_max, "N",
                "The most keys that one transaction writes to the destination.", .low = 1, .high = 65535),
-    OPT_TEXT("dest-cacert", &given.tls.authorities, "PATH", "As --cacert, for the destination."),
+    OPT_TEXT("dest-cacert", &given.tls.ca_file, "PATH", "As --cacert, for the destination."),
     OPT_TEXT("dest-cert", &given.tls.certificate, "PATH", "As --cert, for the destination."),
     OPT_TEXT("dest-key", &given.tls.key, "PATH", "As --key, for the destination."),
     OPT_SWITCH("dest-insecure-transport", &given.plain, "As --insecure-transport, for the destination."),
@@ -200,7 +202,7 @@ static const struct option_row mirror_rows[] = {
 const struct call ctl_mirror_calls[] = {
     {.usage = "make-mirror HOST:PORT",
      .summary = "copy keys to another cluster, and then each of their changes",
-     .run = make_mirror,
+     .run = ctl_make_mirror,
      .ctl_flags = CALL_FLAGS(mirror_rows)},
     {0},
 };

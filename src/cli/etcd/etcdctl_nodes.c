@@ -33,11 +33,11 @@ static bool find_endpoints(struct call_run *run, struct buffer *out)
     }
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     request.linearizable = true;
-    const Etcdserverpb__MemberListResponse *list = call_ask(run, ETCD_MEMBER_LIST, &request.base);
+    const Etcdserverpb__MemberListResponse *list = call_request(run, ETCD_MEMBER_LIST, &request.base);
     for (size_t i = 0; list != NULL && i < list->n_members; i++) {
         for (size_t j = 0; j < list->members[i]->n_clienturls; j++) {
             const char *url = list->members[i]->clienturls[j];
-            if (remote_may_ask(remote, url)) {
+            if (remote_may_query(remote, url)) {
                 buffer_append(out, url, strlen(url) + 1);
             } else {
                 run->exit_code = cli_fail(CTL_FAILED,
@@ -51,7 +51,7 @@ static bool find_endpoints(struct call_run *run, struct buffer *out)
 }
 
 /* Nodes that are asked one after the other, and their answers. */
-struct tour {
+struct endpoint_iterator {
     struct call_run *run;
     /* The endpoints to come, each ended by a zero byte. The text is in the run's arena, since the session refers to
        it. */
@@ -62,9 +62,10 @@ struct tour {
 };
 
 /* Returns false if there is nobody to ask, after printing the reason. */
-static bool tour_begin(struct tour *tour, struct call_run *run, const char *const *heads, size_t column_count)
+static bool endpoints_begin(struct endpoint_iterator *iterator, struct call_run *run, const char *const *heads,
+                            size_t column_count)
 {
-    *tour = (struct tour){.run = run, .cells = {.heads = heads, .column_count = column_count}};
+    *iterator = (struct endpoint_iterator){.run = run, .cells = {.heads = heads, .column_count = column_count}};
     if (heads != NULL && run->format == CALL_PROTOBUF) {
         run->exit_code = cli_fail(CTL_BAD_FORMAT, "protobuf not supported as output format");
         return false;
@@ -74,57 +75,60 @@ static bool tour_begin(struct tour *tour, struct call_run *run, const char *cons
     run->remote.secured = remote_is_secured(&run->remote); /* also for addresses without a scheme */
     char *copy = arena_alloc(&run->arena, endpoints.size);
     if (endpoints.size > 0) memcpy(copy, endpoints.data, endpoints.size);
-    tour->endpoints = copy;
-    tour->end = copy + endpoints.size;
+    iterator->endpoints = copy;
+    iterator->end = copy + endpoints.size;
     buffer_free(&endpoints);
     return true;
 }
 
-static bool tour_next(struct tour *tour)
+static bool endpoints_next(struct endpoint_iterator *iterator)
 {
-    if (tour->endpoints == tour->end) return false;
-    tour->endpoint = tour->endpoints;
-    tour->endpoints += strlen(tour->endpoint) + 1;
-    return ctl_use_endpoint(tour->run, tour->endpoint);
+    if (iterator->endpoints == iterator->end) return false;
+    iterator->endpoint = iterator->endpoints;
+    iterator->endpoints += strlen(iterator->endpoint) + 1;
+    return ctl_use_endpoint(iterator->run, iterator->endpoint);
 }
 
 /* Returns a node's answer, or NULL after printing the reason. */
-static void *tour_ask(struct tour *tour, enum client_method method, const ProtobufCMessage *request, const char *what)
+static void *endpoints_request(struct endpoint_iterator *iterator, enum client_method method,
+                               const ProtobufCMessage *request, const char *what)
 {
-    void *response = call_try(tour->run, method, request);
+    void *response = call_try_request(iterator->run, method, request);
     if (response != NULL) return response;
-    fprintf(stderr, "Failed to get the %s of endpoint %s (%s)\n", what, tour->endpoint, call_ctl_error(tour->run));
-    tour->run->exit_code = CTL_FAILED;
+    fprintf(stderr, "Failed to get the %s of endpoint %s (%s)\n", what, iterator->endpoint,
+            call_ctl_error(iterator->run));
+    iterator->run->exit_code = CTL_FAILED;
     return NULL;
 }
 
 /* Adds the answer to the JSON list or to the fields. Returns false if the format needs cells. */
-static bool tour_note(struct tour *tour, const char *name, const ProtobufCMessage *response)
+static bool endpoints_append_response(struct endpoint_iterator *iterator, const char *name,
+                                      const ProtobufCMessage *response)
 {
-    if (tour->run->format == CALL_FIELDS) {
-        response_text_fields(response, tour->endpoint, tour->run->hex, &tour->text);
+    if (iterator->run->format == CALL_FIELDS) {
+        response_text_fields(response, iterator->endpoint, iterator->run->hex, &iterator->text);
         return true;
     }
-    if (tour->run->format != CALL_JSON) return false;
-    buffer_append_string(&tour->text, tour->text.size == 0 ? "[{\"Endpoint\":" : ",{\"Endpoint\":");
-    response_text_quote(bytes_of_string(tour->endpoint), &tour->text);
-    buffer_append_format(&tour->text, ",\"%s\":", name);
-    response_text_json(response, false, &tour->text);
-    buffer_append_byte(&tour->text, '}');
+    if (iterator->run->format != CALL_JSON) return false;
+    buffer_append_string(&iterator->text, iterator->text.size == 0 ? "[{\"Endpoint\":" : ",{\"Endpoint\":");
+    response_text_quote(bytes_of_string(iterator->endpoint), &iterator->text);
+    buffer_append_format(&iterator->text, ",\"%s\":", name);
+    response_text_json(response, false, &iterator->text);
+    buffer_append_byte(&iterator->text, '}');
     return true;
 }
 
-static int tour_end(struct tour *tour)
+static int endpoints_finish(struct endpoint_iterator *iterator)
 {
-    if (tour->run->format == CALL_JSON) {
-        buffer_append_string(&tour->text, tour->text.size == 0 ? "null\n" : "]\n");
+    if (iterator->run->format == CALL_JSON) {
+        buffer_append_string(&iterator->text, iterator->text.size == 0 ? "null\n" : "]\n");
     }
-    cli_print_and_free(&tour->text);
-    if (tour->run->format == CALL_SIMPLE || tour->run->format == CALL_TABLE)
-        ctl_print_cells(&tour->cells, tour->run->format == CALL_TABLE);
-    buffer_free(&tour->cells.cells);
-    arena_free(&tour->cells.arena);
-    return tour->run->exit_code;
+    cli_print_and_free(&iterator->text);
+    if (iterator->run->format == CALL_SIMPLE || iterator->run->format == CALL_TABLE)
+        ctl_print_cells(&iterator->cells, iterator->run->format == CALL_TABLE);
+    buffer_free(&iterator->cells.cells);
+    arena_free(&iterator->cells.arena);
+    return iterator->run->exit_code;
 }
 
 /* ---- endpoint ---- */
@@ -152,70 +156,71 @@ static const char *name_of_alarm(const Etcdserverpb__AlarmMember *alarm)
 }
 
 /* Appends what is wrong with the node, or nothing if it is healthy. */
-static void examine(struct call_run *run, struct buffer *out)
+static void check_endpoint_health(struct call_run *run, struct buffer *out)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(bytes_of_string("health"));
     /* If the user may not read that key, a majority has answered too. */
-    if (call_try(run, ETCD_RANGE, &range.base) == NULL && session_error(run->session) != ERR_DENIED) {
+    if (call_try_request(run, ETCD_RANGE, &range.base) == NULL && session_error(run->session) != ERR_DENIED) {
         buffer_append_string(out, call_ctl_error(run));
         return;
     }
     Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    const Etcdserverpb__AlarmResponse *alarms = call_try(run, ETCD_ALARM, &request.base);
+    const Etcdserverpb__AlarmResponse *alarms = call_try_request(run, ETCD_ALARM, &request.base);
     if (alarms == NULL) buffer_append_string(out, "Unable to fetch the alarm list");
     for (size_t i = 0; alarms != NULL && i < alarms->n_alarms; i++) {
         buffer_append_format(out, "%s%s ", i == 0 ? "Active Alarm(s): " : "", name_of_alarm(alarms->alarms[i]));
     }
 }
 
-static void note_health(struct tour *tour, const char *took, const char *why)
+static void append_health(struct endpoint_iterator *iterator, const char *took, const char *why)
 {
     bool healthy = why[0] == '\0';
-    struct buffer *out = &tour->text;
-    if (tour->run->format == CALL_JSON) {
+    struct buffer *out = &iterator->text;
+    if (iterator->run->format == CALL_JSON) {
         buffer_append_format(out, "%s{\"endpoint\":\"%s\",\"health\":%s,\"took\":\"%s\"", out->size == 0 ? "[" : ",",
-                             tour->endpoint, healthy ? "true" : "false", took);
+                             iterator->endpoint, healthy ? "true" : "false", took);
         if (!healthy) {
             buffer_append_string(out, ",\"error\":");
             response_text_quote(bytes_of_string(why), out);
         }
         buffer_append_byte(out, '}');
-    } else if (tour->run->format == CALL_FIELDS) {
+    } else if (iterator->run->format == CALL_FIELDS) {
         buffer_append_format(out, "\"Endpoint\" : \"%s\"\n\"Health\" : %s\n\"Took\" : %s\n\"Error\" : %s\n\n",
-                             tour->endpoint, healthy ? "true" : "false", took, why);
-    } else if (tour->run->format == CALL_TABLE) {
-        ctl_add_cell(&tour->cells, "%s", tour->endpoint);
-        ctl_add_cell(&tour->cells, "%s", healthy ? "true" : "false");
-        ctl_add_cell(&tour->cells, "%s", took);
-        ctl_add_cell(&tour->cells, "%s", why);
+                             iterator->endpoint, healthy ? "true" : "false", took, why);
+    } else if (iterator->run->format == CALL_TABLE) {
+        ctl_add_cell(&iterator->cells, "%s", iterator->endpoint);
+        ctl_add_cell(&iterator->cells, "%s", healthy ? "true" : "false");
+        ctl_add_cell(&iterator->cells, "%s", took);
+        ctl_add_cell(&iterator->cells, "%s", why);
     } else if (healthy) {
-        buffer_append_format(out, "%s is healthy: successfully committed proposal: took = %s\n", tour->endpoint, took);
+        buffer_append_format(out, "%s is healthy: successfully committed proposal: took = %s\n", iterator->endpoint,
+                             took);
     } else {
-        fprintf(stderr, "%s is unhealthy: failed to commit proposal: %s\n", tour->endpoint, why);
+        fprintf(stderr, "%s is unhealthy: failed to commit proposal: %s\n", iterator->endpoint, why);
     }
 }
 
 static int endpoint_health(struct call_run *run)
 {
     static const char *const heads[] = {"ENDPOINT", "HEALTH", "TOOK", "ERROR"};
-    struct tour tour;
-    if (!tour_begin(&tour, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
-    while (tour_next(&tour)) {
+    struct endpoint_iterator iterator;
+    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    while (endpoints_next(&iterator)) {
         struct buffer why = {0};
         char took[32];
         time_ns begin = session_now(run->session);
-        examine(run, &why);
+        check_endpoint_health(run, &why);
         format_duration(session_now(run->session) - begin, took);
         if (why.size > 0) run->exit_code = CTL_FAILED;
         buffer_append_byte(&why, '\0');
-        note_health(&tour, took, (const char *)why.data);
+        append_health(&iterator, took, (const char *)why.data);
         buffer_free(&why);
     }
-    return tour_end(&tour) == CTL_FAILED ? cli_fail(CTL_FAILED, "unhealthy cluster") : run->exit_code;
+    return endpoints_finish(&iterator) == CTL_FAILED ? cli_fail(CTL_FAILED, "unhealthy cluster") : run->exit_code;
 }
 
-static const char *text_of(bool value)
+static const char *ctl_bool_text(bool value)
 {
     return value ? "true" : "false";
 }
@@ -235,14 +240,14 @@ static void add_status(struct ctl_cells *cells, const char *endpoint, const Etcd
     ctl_add_size(cells, status->dbsizeinuse);
     ctl_add_cell(cells, "%" PRId64 "%%", 100 - status->dbsizeinuse * 100 / size);
     ctl_add_size(cells, status->dbsizequota);
-    ctl_add_cell(cells, "%s", text_of(status->leader == status->header->member_id));
-    ctl_add_cell(cells, "%s", text_of(status->islearner));
+    ctl_add_cell(cells, "%s", ctl_bool_text(status->leader == status->header->member_id));
+    ctl_add_cell(cells, "%s", ctl_bool_text(status->islearner));
     ctl_add_cell(cells, "%" PRIu64, status->raftterm);
     ctl_add_cell(cells, "%" PRIu64, status->raftindex);
     ctl_add_cell(cells, "%" PRIu64, status->raftappliedindex);
     ctl_add_cell(cells, "%.*s", (int)errors.size, (const char *)errors.data);
     ctl_add_cell(cells, "%s", downgrade != NULL ? downgrade->targetversion : "");
-    ctl_add_cell(cells, "%s", text_of(downgrade != NULL && downgrade->enabled));
+    ctl_add_cell(cells, "%s", ctl_bool_text(downgrade != NULL && downgrade->enabled));
     buffer_free(&errors);
 }
 
@@ -266,79 +271,79 @@ static int endpoint_status(struct call_run *run)
         "DOWNGRADE TARGET VERSION",
         "DOWNGRADE ENABLED",
     };
-    struct tour tour;
+    struct endpoint_iterator iterator;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    if (!tour_begin(&tour, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
-    while (tour_next(&tour)) {
-        const Etcdserverpb__StatusResponse *status = tour_ask(&tour, ETCD_STATUS, &request.base, "status");
-        if (status != NULL && !tour_note(&tour, "Status", &status->base)) {
-            add_status(&tour.cells, tour.endpoint, status);
+    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    while (endpoints_next(&iterator)) {
+        const Etcdserverpb__StatusResponse *status = endpoints_request(&iterator, ETCD_STATUS, &request.base, "status");
+        if (status != NULL && !endpoints_append_response(&iterator, "Status", &status->base)) {
+            add_status(&iterator.cells, iterator.endpoint, status);
         }
     }
-    return tour_end(&tour);
+    return endpoints_finish(&iterator);
 }
 
 static int endpoint_hashkv(struct call_run *run)
 {
     static const char *const heads[] = {"ENDPOINT", "HASH", "HASH REVISION"};
-    struct tour tour;
+    struct endpoint_iterator iterator;
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     request.revision = (int64_t)revision;
-    if (!tour_begin(&tour, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
-    while (tour_next(&tour)) {
-        const Etcdserverpb__HashKVResponse *hash = tour_ask(&tour, ETCD_HASH_KV, &request.base, "hash");
-        if (hash == NULL || tour_note(&tour, "HashKV", &hash->base)) continue;
-        ctl_add_cell(&tour.cells, "%s", tour.endpoint);
-        ctl_add_cell(&tour.cells, "%" PRIu32, hash->hash);
-        ctl_add_cell(&tour.cells, "%" PRId64, hash->hash_revision);
+    if (!endpoints_begin(&iterator, run, heads, ARRAY_COUNT(heads))) return run->exit_code;
+    while (endpoints_next(&iterator)) {
+        const Etcdserverpb__HashKVResponse *hash = endpoints_request(&iterator, ETCD_HASH_KV, &request.base, "hash");
+        if (hash == NULL || endpoints_append_response(&iterator, "HashKV", &hash->base)) continue;
+        ctl_add_cell(&iterator.cells, "%s", iterator.endpoint);
+        ctl_add_cell(&iterator.cells, "%" PRIu32, hash->hash);
+        ctl_add_cell(&iterator.cells, "%" PRId64, hash->hash_revision);
     }
-    return tour_end(&tour);
+    return endpoints_finish(&iterator);
 }
 
-static int defrag(struct call_run *run)
+static int ctl_defrag(struct call_run *run)
 {
     Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
-    struct tour tour;
-    if (!tour_begin(&tour, run, NULL, 0)) return run->exit_code;
-    while (tour_next(&tour)) {
+    struct endpoint_iterator iterator;
+    if (!endpoints_begin(&iterator, run, NULL, 0)) return run->exit_code;
+    while (endpoints_next(&iterator)) {
         char took[32];
         time_ns begin = session_now(run->session);
-        bool done = call_try(run, ETCD_DEFRAGMENT, &request.base) != NULL;
+        bool done = call_try_request(run, ETCD_DEFRAGMENT, &request.base) != NULL;
         format_duration(session_now(run->session) - begin, took);
         if (done) {
-            printf("Finished defragmenting etcd member[%s]. took %s\n", tour.endpoint, took);
+            printf("Finished defragmenting etcd member[%s]. took %s\n", iterator.endpoint, took);
         } else {
-            fprintf(stderr, "Failed to defragment etcd member[%s]. took %s. (%s)\n", tour.endpoint, took,
+            fprintf(stderr, "Failed to defragment etcd member[%s]. took %s. (%s)\n", iterator.endpoint, took,
                     call_ctl_error(run));
             run->exit_code = CTL_FAILED;
         }
     }
     run->format = CALL_SIMPLE; /* there is no other format */
-    return tour_end(&tour);
+    return endpoints_finish(&iterator);
 }
 
 /* ---- the leader ---- */
 
 /* Only the leader can hand leadership over, so it has to be among the endpoints. */
-static int move_leader(struct call_run *run)
+static int ctl_move_leader(struct call_run *run)
 {
     Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
     Etcdserverpb__StatusRequest status_request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    struct tour tour;
+    struct endpoint_iterator iterator;
     uint64_t leader = 0;
     char *end;
     request.targetid = strtoull(run->arguments[0], &end, 16);
     if (*end != '\0') return cli_fail(CTL_BAD_ARGUMENTS, "\"%s\" isn't the id of a member", run->arguments[0]);
-    if (!tour_begin(&tour, run, NULL, 0)) return run->exit_code;
-    while (leader == 0 && tour_next(&tour)) {
-        const Etcdserverpb__StatusResponse *status = call_ask(run, ETCD_STATUS, &status_request.base);
+    if (!endpoints_begin(&iterator, run, NULL, 0)) return run->exit_code;
+    while (leader == 0 && endpoints_next(&iterator)) {
+        const Etcdserverpb__StatusResponse *status = call_request(run, ETCD_STATUS, &status_request.base);
         if (status == NULL) return run->exit_code;
         if (status->header != NULL && status->leader == status->header->member_id) leader = status->leader;
     }
     if (leader == 0) {
         return cli_fail(CTL_BAD_ARGUMENTS, "no leader endpoint given; --endpoints has to include the leader");
     }
-    if (call_ask_text(run, ETCD_MOVE_LEADER, &request.base) != NULL)
+    if (call_request_text(run, ETCD_MOVE_LEADER, &request.base) != NULL)
         printf("Leadership transferred from %" PRIx64 " to %" PRIx64 "\n", leader, request.targetid);
     return run->exit_code;
 }
@@ -371,9 +376,9 @@ const struct call ctl_node_calls[] = {
      .ctl_flags = CALL_FLAGS(hashkv_flags)},
     {.usage = "defrag",
      .summary = "defragment, which an etcd needs now and then, and Coracle doesn't",
-     .run = defrag,
+     .run = ctl_defrag,
      .ignores_more = true,
      .ctl_flags = CALL_FLAGS(cluster_flags)},
-    {.usage = "move-leader ID", .summary = "hand leadership to another member", .run = move_leader},
+    {.usage = "move-leader ID", .summary = "hand leadership to another member", .run = ctl_move_leader},
     {0},
 };

@@ -20,8 +20,8 @@
 static const char *write_out;
 #define WRITE_OUT_ROW OPT_TEXT("write-out", &write_out, "FORMAT", "simple, fields, json or table.")
 
-static void print_status(enum call_format format, const struct snapshot_summary *summary,
-                         const struct etcd_db_status *status)
+static void etcdutl_print_status(enum call_format format, const struct snapshot_summary *summary,
+                                 const struct etcd_db_status *status)
 {
     static const char *const heads[] = {"HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"};
     int64_t revision = summary->header.position;
@@ -44,7 +44,7 @@ static void print_status(enum call_format format, const struct snapshot_summary 
     }
 }
 
-static int status_command_of_file(int argument_count, char **arguments)
+static int etcdutl_snapshot_status(int argument_count, char **arguments)
 {
     static const char *const names[] = {
         [CALL_SIMPLE] = "simple", [CALL_FIELDS] = "fields", [CALL_JSON] = "json", [CALL_TABLE] = "table"};
@@ -78,21 +78,21 @@ static int status_command_of_file(int argument_count, char **arguments)
     if (database != NULL) error = etcd_data_describe(database, &status, text);
     mem_free(database);
     if (error != ERR_OK) return cli_fail(CLI_FAILED, "%s", text);
-    print_status(format, &summary, &status);
+    etcdutl_print_status(format, &summary, &status);
     return CLI_OK;
 }
 
-static int snapshot(int argument_count, char **arguments)
+static int etcdutl_snapshot(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
         {"restore", etcd_restore_command, "make a node's data from a backup"},
-        {"status", status_command_of_file, "check a backup, and print what is in it"},
+        {"status", etcdutl_snapshot_status, "check a backup, and print what is in it"},
     };
     return cli_run_subcommand("etcdutl snapshot", "Backups of an etcd, or of a cluster that serves in its place.\n",
                               commands, ARRAY_COUNT(commands), argument_count, arguments);
 }
 
-static int version(int argument_count, char **arguments)
+static int etcdutl_version(int argument_count, char **arguments)
 {
     const struct option_table table = {.usage = "etcdutl version", .description = "Prints the version.\n"};
     enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, NULL, NULL);
@@ -102,7 +102,7 @@ static int version(int argument_count, char **arguments)
 }
 
 /* Scripts run this command before they start a member. So it must succeed, and some scripts wait for its text. */
-static int defrag(int argument_count, char **arguments)
+static int etcdutl_defrag(int argument_count, char **arguments)
 {
     const char *directory = NULL;
     const struct option_row rows[] = {
@@ -122,7 +122,7 @@ static int defrag(int argument_count, char **arguments)
     return CLI_OK;
 }
 
-static int completion(int argument_count, char **arguments)
+static int etcdutl_completion(int argument_count, char **arguments)
 {
     static const char *const scripts[][2] = {
         {"bash", "complete -o default -W 'snapshot defrag version completion restore status' etcdutl\n"},
@@ -148,10 +148,10 @@ static int completion(int argument_count, char **arguments)
 int etcdutl_command(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
-        {"snapshot", snapshot, "backups: status, restore"},
-        {"defrag", defrag, "does nothing, since there is nothing to do"},
-        {"completion", completion, "print a script with which the shell completes commands"},
-        {"version", version, "print the version"},
+        {"snapshot", etcdutl_snapshot, "backups: status, restore"},
+        {"defrag", etcdutl_defrag, "does nothing, since there is nothing to do"},
+        {"completion", etcdutl_completion, "print a script with which the shell completes commands"},
+        {"version", etcdutl_version, "print the version"},
     };
     const char *timeout = NULL;
     char **words;

@@ -7,7 +7,7 @@
 #include "cli/backup/archive_load.h"
 #include "codec/json.h"
 
-static void append_change(const struct archive_change *change, struct buffer *out)
+static void append_archived_change(const struct archive_change *change, struct buffer *out)
 {
     char after[CALENDAR_TEXT_BYTES], seen[CALENDAR_TEXT_BYTES];
     calendar_format((int64_t)(change->after_ms / 1000), after);
@@ -27,7 +27,7 @@ static void append_change(const struct archive_change *change, struct buffer *ou
 }
 
 /* Appends the changes of the file that was read last. Returns false if it has none. */
-static bool append_file(const struct archived_changes *query, struct buffer *out)
+static bool append_changes_of_file(const struct archived_changes *query, struct buffer *out)
 {
     struct reader reader = reader_of(query->archive->file.records);
     struct archive_change change = {0}, *found = NULL;
@@ -39,16 +39,16 @@ static bool append_file(const struct archived_changes *query, struct buffer *out
         MEM_GROW(found, count, capacity);
         found[count++] = change;
     }
-    for (size_t i = count; i > 0; i--) append_change(&found[i - 1], out);
+    for (size_t i = count; i > 0; i--) append_archived_change(&found[i - 1], out);
     mem_free(found);
     return count > 0;
 }
 
-static bool begin(struct call_run *run, struct archived_changes *query)
+static bool archived_changes_open(struct call_run *run, struct archived_changes *query)
 {
     int64_t second = CALENDAR_SECONDS_MAX;
     if (query->at != NULL && run->problem.size == 0) moment_read(query->at, time(NULL), &second, &run->problem);
-    if (!call_begin(run, false)) return false;
+    if (!call_connect(run, false)) return false;
     query->before_ms = (uint64_t)second * 1000;
     query->archive = cli_archive_open(query->from->place, query->from->key_file);
     if (query->archive == NULL) run->exit_code = CLI_FAILED;
@@ -71,7 +71,7 @@ static bool begin(struct call_run *run, struct archived_changes *query)
 
 const json_t *archived_changes_next(struct call_run *run, struct archived_changes *query, struct arena *arena)
 {
-    if (query->archive == NULL && !begin(run, query)) return NULL;
+    if (query->archive == NULL && !archived_changes_open(run, query)) return NULL;
     struct archive *archive = query->archive;
     struct buffer out = {0};
     json_append_format(&out, "{'changes':[");
@@ -92,7 +92,7 @@ const json_t *archived_changes_next(struct call_run *run, struct archived_change
         /* Revisions of different timelines would be mixed up, so only one is listed. */
         const struct change_head *head = &archive->file.head;
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
-        found = append_file(query, &out);
+        found = append_changes_of_file(query, &out);
         query->has_reached_time |= found || head->position.cut_ms < query->before_ms;
         if (head->line != head->number || !query->has_reached_time || query->number == 0) continue;
         if (head->cause == LINE_OTHER_CLUSTER) query->number = 0;

@@ -8,7 +8,7 @@
 
 /* The caller sets the first four fields, and the others begin as zero. */
 struct archived_changes {
-    const struct past_archive *from;
+    const struct history_archive *from;
     struct bytes key;
     bool is_prefix;
     const char *at; /* only changes before this time; or NULL */

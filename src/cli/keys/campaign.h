@@ -7,7 +7,7 @@
 
 #include "cli/keys/holding.h"
 
-struct contest {
+struct campaign {
     const struct remote_options *remote;
     uint64_t ttl_s, wait_s; /* wait_s 0 means no limit */
     /* Prints the key that was won, or the leader. */
@@ -17,7 +17,7 @@ struct contest {
     /* The fields below are set by campaign.c. */
     time_ns until; /* when the waiting ends */
     struct session *session;
-    struct lease_keeper *keeper;
+    struct keep_alive *keep_alive;
     struct buffer key; /* the key that was won */
     int64_t revision;  /* the revision at which the key was created */
 };
@@ -27,9 +27,9 @@ struct contest {
  * and hold it until a signal comes. At the end they give the key back. Each function returns the program's exit code,
  * after printing what went wrong.
  */
-int contest_lock(struct contest *contest, const char *name, char **command);
-int contest_elect(struct contest *contest, const char *name, const char *value, char **command);
+int campaign_lock(struct campaign *campaign, const char *name, char **command);
+int campaign_elect(struct campaign *campaign, const char *name, const char *value, char **command);
 /* Prints each leader until a signal comes, without taking part in the election. */
-int contest_observe(struct contest *contest, const char *name);
+int campaign_observe(struct campaign *campaign, const char *name);
 
 #endif

@@ -11,14 +11,14 @@
 
 #define PAGE_CHANGES 1000u
 
-static struct past_archive archive;
+static struct history_archive archive;
 static bool is_prefix;
 static uint64_t limit = 50;
 static const char *at;
 static const char *audit_files;
 
 /* A key with escapes stays a JSON string, so that each change takes one line. */
-static void append_key(const json_t *change, struct buffer *out)
+static void append_history_key(const json_t *change, struct buffer *out)
 {
     const json_t *key = json_object_get(change, "k");
     if (json_text(key) == NULL) {
@@ -38,7 +38,7 @@ static void append_key(const json_t *change, struct buffer *out)
 #define WHO_COLUMN "%-24s  "
 
 /* `who` is NULL if there is no such column. */
-static void append_change(const json_t *change, const char *who, struct buffer *out)
+static void append_history_row(const json_t *change, const char *who, struct buffer *out)
 {
     char revision[24], time[CALENDAR_TEXT_BYTES], size[24] = "", lease[24] = "";
     snprintf(revision, sizeof revision, "%" PRId64, json_get_integer(change, "revision"));
@@ -47,15 +47,15 @@ static void append_change(const json_t *change, const char *who, struct buffer *
     if (json_object_get(change, "lease") != NULL) {
         snprintf(lease, sizeof lease, "%016llx", strtoull(json_get_text(change, "lease"), NULL, 10));
     }
-    const char *when = past_time_text(change, "time", time);
+    const char *when = history_time_text(change, "time", time);
     buffer_append_format(out, COLUMNS, revision, when != NULL ? when : "unknown", json_get_text(change, "op"), size,
                          lease);
     if (who != NULL) buffer_append_format(out, WHO_COLUMN, who);
-    append_key(change, out);
+    append_history_key(change, out);
 }
 
 /* Prints the changes of a page, as far as the limit allows. Returns true if some are left. */
-static bool print_page(const json_t *page, bool json, struct writers *writers, uint64_t *printed)
+static bool print_history_page(const json_t *page, bool json, struct writers *writers, uint64_t *printed)
 {
     struct buffer out = {0};
     const json_t *changes = json_object_get(page, "changes"), *change;
@@ -74,7 +74,7 @@ static bool print_page(const json_t *page, bool json, struct writers *writers, u
                 if (has_who) buffer_append_format(&out, WHO_COLUMN, "WHO");
                 buffer_append_string(&out, "KEY\n");
             }
-            append_change(change, writer != NULL ? writer->text : has_who ? "unknown" : NULL, &out);
+            append_history_row(change, writer != NULL ? writer->text : has_who ? "unknown" : NULL, &out);
         }
         buffer_append_byte(&out, '\n');
     }
@@ -82,7 +82,7 @@ static bool print_page(const json_t *page, bool json, struct writers *writers, u
     return change != NULL;
 }
 
-static int history(struct call_run *run)
+static int run_history(struct call_run *run)
 {
     struct bytes key = bytes_of_string(run->arguments[0]);
     /* The cluster may be gone, or have other changes with the revisions of an archive. */
@@ -91,7 +91,7 @@ static int history(struct call_run *run)
     struct buffer path = {0}, note = {0};
     struct arena arena = {0};
     if (key.size == 0 && !is_prefix) call_reject(run, CTL_BAD_ARGUMENTS, "KEY is empty; for all keys, add --prefix");
-    past_append_path(run, key, is_prefix, at, &path);
+    history_append_path(run, key, is_prefix, at, &path);
     buffer_append_format(&path, "&limit=%" PRIu64, limit > 0 && limit < PAGE_CHANGES ? limit + 1 : PAGE_CHANGES);
     uint64_t printed = 0;
     bool is_cut = false;
@@ -100,8 +100,8 @@ static int history(struct call_run *run)
     do {
         arena_reset(&arena);
         page = archive.place != NULL ? archived_changes_next(run, &archived, &arena)
-                                     : past_ask(run, buffer_bytes(&path), &arena);
-        if (page != NULL) is_cut = print_page(page, run->remote.json, writers, &printed);
+                                     : history_query(run, buffer_bytes(&path), &arena);
+        if (page != NULL) is_cut = print_history_page(page, run->remote.json, writers, &printed);
         buffer_clear(&path);
         buffer_append_string(&path, json_get_text(page, "next"));
     } while (path.size > 0 && !is_cut);
@@ -111,7 +111,7 @@ static int history(struct call_run *run)
             buffer_append_string(&note, is_prefix ? "There are no changes below this prefix. "
                                                   : "There is no version of this key; for a folder, add --prefix. ");
         if (is_cut) buffer_append_string(&note, "There are older changes; --limit=0 prints all. ");
-        past_append_reach(page, &note);
+        history_append_extent(page, &note);
         writers_append_note(writers, &note);
         fwrite(note.data, 1, note.size, stderr);
     }
@@ -125,7 +125,7 @@ static int history(struct call_run *run)
 
 static const struct option_row history_flags[] = {
     OPT_SWITCH("prefix", &is_prefix, "Show the changes of all keys that begin with KEY."),
-    PAST_ARCHIVE_ROWS(&archive),
+    HISTORY_ARCHIVE_ROWS(&archive),
     OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
     OPT_TEXT("at", &at, "TIME", "Begin with the last change before this time: " MOMENT_EXAMPLES "."),
     OPT_TEXT("audit-log", &audit_files, "FILE,…",
@@ -148,6 +148,6 @@ const struct call history_calls[] = {
                  "  coracle history \"\" --prefix --at=14:03 --limit=10\n",
      .flags = CALL_FLAGS(history_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
-     .run = history},
+     .run = run_history},
     {0},
 };

@@ -3,7 +3,7 @@
 #include "cli/cli.h"
 #include "cli/program.h"
 
-struct run {
+struct holder {
     const struct holding *holding;
     struct session_stream *watch; /* waits for the key's deletion */
     struct program program;
@@ -13,7 +13,7 @@ struct run {
 
 /* Watches from the revision at which the key was made, so that nothing is missed when the stream has to be opened
    again. */
-static void watch_key(struct run *run)
+static void holder_watch_key(struct holder *run)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     Etcdserverpb__WatchCreateRequest__FilterType no_puts = ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
@@ -29,7 +29,7 @@ static void watch_key(struct run *run)
 
 /* Returns true if the key was deleted. The lease shows the loss too, a little later. So it does no harm if the watch
    can't go on, for instance because its revision was compacted. */
-static bool key_is_gone(struct run *run)
+static bool holder_key_was_deleted(struct holder *run)
 {
     Etcdserverpb__WatchResponse *response;
     while (run->watch != NULL && (response = session_stream_take(run->watch)) != NULL) {
@@ -39,23 +39,24 @@ static bool key_is_gone(struct run *run)
         bool again = session_stream_broke(run->watch);
         session_stream_free(run->watch);
         run->watch = NULL;
-        if (again) watch_key(run);
+        if (again) holder_watch_key(run);
     }
     return false;
 }
 
-static bool notice_loss(struct run *run)
+static bool holder_check_loss(struct holder *run)
 {
-    if (!run->lost) run->lost = lease_keeper_state(run->holding->keeper) != LEASE_KEPT || key_is_gone(run);
+    if (!run->lost) run->lost = keep_alive_state(run->holding->keep_alive) != LEASE_KEPT || holder_key_was_deleted(run);
     return run->lost;
 }
 
 /* Tells the guardian when the program has to end, which depends on the lease. If the lock was just lost, the program
    has to end from now on. */
-static void limit_program(struct run *run, bool just_lost)
+static void holder_update_deadlines(struct holder *run, bool just_lost)
 {
     struct session *session = run->holding->session;
-    time_ns stop_at = lease_keeper_stop_at(run->holding->keeper), kill_at = lease_keeper_kill_at(run->holding->keeper);
+    time_ns stop_at = keep_alive_stop_at(run->holding->keep_alive),
+            kill_at = keep_alive_kill_at(run->holding->keep_alive);
     if (just_lost) {
         time_ns now = session_now(session);
         if (now + kill_at - stop_at < kill_at) kill_at = now + kill_at - stop_at;
@@ -66,16 +67,16 @@ static void limit_program(struct run *run, bool just_lost)
     os_process_set_deadlines(run->program.process, stop_at, kill_at);
 }
 
-static void run_program(struct run *run)
+static void holder_supervise_child(struct holder *run)
 {
     const struct holding *holding = run->holding;
     struct program *program = &run->program;
     for (;;) {
-        bool just_lost = !run->lost && notice_loss(run);
+        bool just_lost = !run->lost && holder_check_loss(run);
         if (just_lost) cli_fail(CLI_FAILED, "%s is lost: ending %s", holding->what, holding->command[0]);
-        if (program->over) break;
-        if (just_lost || !run->lost) limit_program(run, just_lost);
-        program_pass_signal(program);
+        if (program->exited) break;
+        if (just_lost || !run->lost) holder_update_deadlines(run, just_lost);
+        subprocess_forward_signal(program);
         session_wait(holding->session, TIME_NS_NEVER);
     }
     program_free(program);
@@ -83,16 +84,16 @@ static void run_program(struct run *run)
 
 int holding_run(const struct holding *holding)
 {
-    struct run run = {.holding = holding};
+    struct holder run = {.holding = holding};
     if (holding->command != NULL &&
-        !program_start(&run.program, holding->session, holding->command, holding->variables)) {
+        !subprocess_start(&run.program, holding->session, holding->command, holding->variables)) {
         return CLI_FAILED;
     }
-    watch_key(&run);
+    holder_watch_key(&run);
     if (holding->command != NULL) {
-        run_program(&run);
+        holder_supervise_child(&run);
     } else {
-        while (session_signal(holding->session) == 0 && !notice_loss(&run))
+        while (session_signal(holding->session) == 0 && !holder_check_loss(&run))
             session_wait(holding->session, TIME_NS_NEVER);
         if (run.lost) cli_fail(CLI_FAILED, "%s is lost", holding->what);
     }

@@ -13,7 +13,7 @@
 
 struct holding {
     struct session *session;
-    struct lease_keeper *keeper;
+    struct keep_alive *keep_alive;
     const char *what; /* "the lock" */
     struct bytes key; /* borrowed */
     /* The revision at which the key was created. Every later holder has a larger one, so the protected resource can

@@ -17,7 +17,7 @@
 #define PAGE_KEYS 2000
 /* The page size for a list of folders. The keys after a folder's first one are probably in the same folder, and aren't
    needed. */
-#define PAGE_KEYS_OF_FOLDERS 32
+#define PAGE_KEYS_AFTER_PREFIX 32
 #define TTL_MAX_S 9000000000u               /* etcd's limit */
 #define VALUE_BYTES_MAX (64u * 1024 * 1024) /* for a file or stdin: the highest limit that a server can have */
 /* etcdctl waits before it deletes a range, so that the user can still stop it. */
@@ -27,7 +27,7 @@ static struct get_options get_options;
 static struct put_options put_options;
 static struct del_options del_options;
 static const char *separator, *file, *at_time;
-static struct past_archive archive;
+static struct history_archive archive;
 static struct archive_state *archived; /* NULL if the cluster is asked */
 static uint64_t ttl_s;
 static bool value_only, raw, all, is_range, physical, ignored;
@@ -43,7 +43,7 @@ static void check_ctl_key(struct call_run *run, const struct range_options *rang
 
 /* Reads the value from the arguments, a file or stdin. In the last two cases, `content` has it. Returns false after
    printing why it can't be read. */
-static bool take_value(struct call_run *run, struct buffer *content, struct bytes *value)
+static bool read_put_value(struct call_run *run, struct buffer *content, struct bytes *value)
 {
     *value = bytes_of(NULL, 0);
     if (run->argument_count > 1) {
@@ -63,10 +63,10 @@ static bool take_value(struct call_run *run, struct buffer *content, struct byte
     return true;
 }
 
-/* Puts a key with a lease of its own, of `ttl_s` seconds. Returns the answer as call_ask_text does. */
+/* Puts a key with a lease of its own, of `ttl_s` seconds. Returns the answer as call_request_text does. */
 static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etcdserverpb__PutRequest *request)
 {
-    if (!call_begin(run, false)) return NULL;
+    if (!call_connect(run, false)) return NULL;
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     grant.ttl = (int64_t)ttl_s;
     const Etcdserverpb__LeaseGrantResponse *lease = session_ask(run->session, ETCD_LEASE_GRANT, &grant.base, 0);
@@ -75,7 +75,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
         return NULL;
     }
     request->lease = lease->id;
-    const Etcdserverpb__PutResponse *response = call_ask_text(run, ETCD_PUT, &request->base);
+    const Etcdserverpb__PutResponse *response = call_request_text(run, ETCD_PUT, &request->base);
     /* The lease may go only if the put was surely refused. Otherwise the key may exist, and would be deleted with it. */
     enum error error = session_error(run->session);
     if (error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500)) {
@@ -86,7 +86,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
     return response;
 }
 
-static int put(struct call_run *run)
+static int run_put(struct call_run *run)
 {
     struct buffer content = {0}, out = {0};
     struct bytes value;
@@ -94,13 +94,13 @@ static int put(struct call_run *run)
     struct key_style style = call_key_style(run);
     check_ctl_key(run, &(struct range_options){0});
     if (run->as_etcdctl && put_options.lease != NULL && strcmp(put_options.lease, "0") == 0) put_options.lease = NULL;
-    if (!take_value(run, &content, &value)) return run->exit_code;
+    if (!read_put_value(run, &content, &value)) return run->exit_code;
     if (ttl_s > 0 && (put_options.lease != NULL || put_options.ignore_lease))
         call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --ttl, --lease and --ignore-lease");
     if (run->problem.size == 0)
         request = put_request(&put_options, run->arguments[0], value, &run->arena, &run->problem);
     const Etcdserverpb__PutResponse *response =
-        ttl_s > 0 ? put_with_lease(run, request) : call_ask_text(run, ETCD_PUT, (ProtobufCMessage *)request);
+        ttl_s > 0 ? put_with_lease(run, request) : call_request_text(run, ETCD_PUT, (ProtobufCMessage *)request);
     buffer_free(&content);
     if (response == NULL) return run->exit_code;
     if (style.json) {
@@ -134,7 +134,7 @@ static int print_get(const struct call_run *run, const struct key_style *style,
  * Gets the keys page by page, all at one revision, so that neither side has to hold many at once. Keys in another
  * order, or an answer that is printed as a whole, come in one piece.
  */
-static void get_all(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
+static void get_pages(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
 {
     enum client_method method = request->serializable ? ETCD_RANGE_SERIALIZABLE : ETCD_RANGE;
     bool by_key = request->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY &&
@@ -145,7 +145,7 @@ static void get_all(struct call_run *run, const struct key_style *style, Etcdser
     for (bool more = true; more;) {
         if (pages) request->limit = left < PAGE_KEYS ? left : PAGE_KEYS;
         const Etcdserverpb__RangeResponse *response =
-            archived != NULL ? archive_state_range(archived, request) : call_ask_text(run, method, &request->base);
+            archived != NULL ? archive_state_range(archived, request) : call_request_text(run, method, &request->base);
         if (response == NULL) break;
         run->exit_code = print_get(run, style, request, response);
         left -= (int64_t)response->n_kvs;
@@ -163,13 +163,13 @@ static void get_all(struct call_run *run, const struct key_style *style, Etcdser
 
 /* Returns how many bytes of `key` name its folder, up to the first separator after the prefix. Returns 0 if the key
    isn't in a folder. */
-static size_t folder_bytes(struct bytes key, size_t prefix_bytes)
+static size_t common_prefix_bytes(struct bytes key, size_t prefix_bytes)
 {
     const uint8_t *at = memmem(key.data + prefix_bytes, key.size - prefix_bytes, separator, strlen(separator));
     return at != NULL ? (size_t)(at - key.data) + strlen(separator) : 0;
 }
 
-static void print_folder(const struct key_style *style, struct bytes name, struct buffer *out)
+static void print_common_prefix(const struct key_style *style, struct bytes name, struct buffer *out)
 {
     if (style->json) {
         buffer_append_byte(out, '{');
@@ -185,48 +185,48 @@ static void print_folder(const struct key_style *style, struct bytes name, struc
  * Prints one level of a tree. The etcd interface has no trees, so this function asks for the next keys after each
  * folder. This takes one request for each folder, but the keys in it aren't sent.
  */
-static void get_level(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
+static void get_tree_level(struct call_run *run, const struct key_style *style, Etcdserverpb__RangeRequest *request)
 {
     enum client_method method = request->serializable ? ETCD_RANGE_SERIALIZABLE : ETCD_RANGE;
     int64_t left = request->limit > 0 ? request->limit : INT64_MAX;
     size_t prefix_bytes = request->key.data[0] != 0 ? request->key.len : 0;
     struct buffer next = {0}, out = {0};
-    request->limit = PAGE_KEYS_OF_FOLDERS;
+    request->limit = PAGE_KEYS_AFTER_PREFIX;
     request->keys_only = true;
     for (bool more = true; more;) {
         const Etcdserverpb__RangeResponse *response =
-            archived != NULL ? archive_state_range(archived, request) : call_ask(run, method, &request->base);
+            archived != NULL ? archive_state_range(archived, request) : call_request(run, method, &request->base);
         if (response == NULL) break;
         if (request->revision == 0) request->revision = response->header->revision;
-        size_t folder = 0;
+        size_t common = 0;
         struct bytes last = {0};
-        for (size_t i = 0; i < response->n_kvs && folder == 0 && left > 0; i++, left--) {
+        for (size_t i = 0; i < response->n_kvs && common == 0 && left > 0; i++, left--) {
             last = proto_bytes(response->kvs[i]->key);
-            folder = folder_bytes(last, prefix_bytes);
-            if (folder > 0) print_folder(style, bytes_of(last.data, folder), &out);
-            if (folder == 0) key_print(style, response->kvs[i], &out);
+            common = common_prefix_bytes(last, prefix_bytes);
+            if (common > 0) print_common_prefix(style, bytes_of(last.data, common), &out);
+            if (common == 0) key_print(style, response->kvs[i], &out);
         }
         cli_print(buffer_bytes(&out));
         buffer_clear(&out);
-        more = left > 0 && last.size > 0 && (folder > 0 || response->more);
+        more = left > 0 && last.size > 0 && (common > 0 || response->more);
         if (!more) break;
         buffer_clear(&next);
-        if (folder > 0) {
-            range_append_prefix_end(bytes_of(last.data, folder), &next);
+        if (common > 0) {
+            range_append_prefix_end(bytes_of(last.data, common), &next);
             more = !range_is_endless(buffer_bytes(&next)); /* otherwise no key can follow */
         } else {
             buffer_append(&next, last.data, last.size);
             buffer_append_byte(&next, 0);
         }
         request->key = proto_binary(buffer_bytes(&next));
-        request->limit = folder > 0 ? PAGE_KEYS_OF_FOLDERS : PAGE_KEYS;
+        request->limit = common > 0 ? PAGE_KEYS_AFTER_PREFIX : PAGE_KEYS;
     }
     buffer_free(&next);
     buffer_free(&out);
 }
 
 /* Refuses flags that can't be used with --separator. */
-static void check_level(struct call_run *run)
+static void check_separator_flags(struct call_run *run)
 {
     bool sorted = get_options.order != NULL || get_options.sort_by != NULL;
     if (sorted || get_options.count_only || get_options.range.end != NULL || get_options.range.from_key ||
@@ -247,7 +247,7 @@ static void check_ctl_get(struct call_run *run)
     }
 }
 
-static int get(struct call_run *run)
+static int run_get(struct call_run *run)
 {
     bool level = separator != NULL && separator[0] != '\0';
     Etcdserverpb__RangeRequest *request = NULL;
@@ -258,18 +258,18 @@ static int get(struct call_run *run)
         /* The text begins with a flag if the flag has an unknown value. */
         if (request == NULL && run->problem.data[0] == '-') run->problem_code = CTL_BAD_FORMAT;
     }
-    if (level) check_level(run);
+    if (level) check_separator_flags(run);
     if (run->as_etcdctl) check_ctl_get(run);
     if (at_time != NULL && get_options.revision != 0)
         call_reject(run, CTL_BAD_ARGUMENTS, "give only one of --at and --rev");
     if (archive.place != NULL && !call_prints_text(run))
         call_reject(run, CTL_BAD_ARGUMENTS, "--archive can't be used with --write-out; give --json");
-    if (!call_begin(run, false)) return run->exit_code;
+    if (!call_connect(run, false)) return run->exit_code;
     if (archive.place != NULL) {
-        archived = past_load(run, &archive, at_time, request->revision);
+        archived = history_load_archive(run, &archive, at_time, request->revision);
         if (archived == NULL) return run->exit_code;
     } else if (at_time != NULL) {
-        const json_t *page = past_ask_at(run, proto_bytes(request->key), at_time);
+        const json_t *page = history_query_at(run, proto_bytes(request->key), at_time);
         if (page == NULL) return run->exit_code;
         request->revision = json_get_integer(page, "revision");
     }
@@ -281,9 +281,9 @@ static int get(struct call_run *run)
         style.parts = style.json ? KEY_AND_VALUE : VALUE_ONLY;
     }
     if (level) {
-        get_level(run, &style, request);
+        get_tree_level(run, &style, request);
     } else {
-        get_all(run, &style, request);
+        get_pages(run, &style, request);
     }
     archive_state_free(archived);
     return run->exit_code;
@@ -334,7 +334,7 @@ static void print_del(const struct call_run *run, bool one, const Etcdserverpb__
     cli_print_and_free(&out);
 }
 
-static int del(struct call_run *run)
+static int run_del(struct call_run *run)
 {
     Etcdserverpb__DeleteRangeRequest *request = NULL;
     check_deletion(run);
@@ -351,7 +351,8 @@ static int del(struct call_run *run)
                 run->arguments[0], run->arguments[1], DELETE_PAUSE_S);
         sleep(DELETE_PAUSE_S);
     }
-    const Etcdserverpb__DeleteRangeResponse *response = call_ask_text(run, ETCD_DELETE, (ProtobufCMessage *)request);
+    const Etcdserverpb__DeleteRangeResponse *response =
+        call_request_text(run, ETCD_DELETE, (ProtobufCMessage *)request);
     if (response != NULL) print_del(run, request->range_end.len == 0, response);
     return run->exit_code;
 }
@@ -381,7 +382,7 @@ static const struct option_row own_get_flags[] = {
     OPT_TEXT("separator", &separator, "TEXT",
              "List one level of a tree: the keys that begin with KEY, up to the next separator, such as \"/\"."),
     OPT_TEXT("at", &at_time, "TIME", "Read the state at the begin of this second: " MOMENT_EXAMPLES "."),
-    PAST_ARCHIVE_ROWS(&archive),
+    HISTORY_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("raw", &raw, "Print the value's bytes and no newline after them."),
 };
 static const struct option_row ctl_get_flags[] = {OPT_SWITCH("stream", &ignored, NULL)};
@@ -425,7 +426,7 @@ const struct call key_calls[] = {
      .own_flags = CALL_FLAGS(own_get_flags),
      .ctl_flags = CALL_FLAGS(ctl_get_flags),
      .own_json = true,
-     .run = get},
+     .run = run_get},
     {.usage = "put KEY [VALUE]",
      .ignores_more = true,
      .summary = "set a key",
@@ -441,7 +442,7 @@ const struct call key_calls[] = {
      .flags = CALL_FLAGS(put_flags),
      .own_flags = CALL_FLAGS(own_put_flags),
      .own_json = true,
-     .run = put},
+     .run = run_put},
     {.usage = "del [KEY]",
      .ctl_usage = "del KEY [END]",
      .most = 2,
@@ -453,7 +454,7 @@ const struct call key_calls[] = {
      .own_flags = CALL_FLAGS(own_del_flags),
      .ctl_flags = CALL_FLAGS(ctl_del_flags),
      .own_json = true,
-     .run = del},
+     .run = run_del},
     {.usage = "compact REVISION",
      .ctl_usage = "compaction REVISION",
      .summary = "delete the history before a revision",

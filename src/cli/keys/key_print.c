@@ -20,7 +20,7 @@ void key_print_field(const char *name, struct bytes text, struct buffer *out)
     }
 }
 
-static void print_text(const struct key_style *style, struct bytes text, bool is_name, struct buffer *out)
+static void append_key_or_value(const struct key_style *style, struct bytes text, bool is_name, struct buffer *out)
 {
     if (style->hex) {
         for (size_t i = 0; i < text.size; i++) buffer_append_format(out, "\\x%02x", text.data[i]);
@@ -36,8 +36,8 @@ void key_print(const struct key_style *style, const Mvccpb__KeyValue *kv, struct
 {
     bool key = style->parts != VALUE_ONLY, value = style->parts != KEY_ONLY;
     if (!style->json) {
-        if (key) print_text(style, proto_bytes(kv->key), true, out);
-        if (value) print_text(style, proto_bytes(kv->value), false, out);
+        if (key) append_key_or_value(style, proto_bytes(kv->key), true, out);
+        if (value) append_key_or_value(style, proto_bytes(kv->value), false, out);
         return;
     }
     buffer_append_byte(out, '{');

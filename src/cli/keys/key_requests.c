@@ -52,7 +52,8 @@ bool range_read(const struct range_options *options, const char *const *keys, si
 
 /* Returns the index of the name that equals `word`, whatever its case. Returns -1 after adding a list of the names to
    `problem`. */
-static int choose(const char *flag, const char *word, const char *const *names, int count, struct buffer *problem)
+static int parse_flag_choice(const char *flag, const char *word, const char *const *names, int count,
+                             struct buffer *problem)
 {
     for (int i = 0; i < count; i++) {
         if (strcasecmp(word, names[i]) == 0) return i;
@@ -71,10 +72,13 @@ Etcdserverpb__RangeRequest *get_request(const struct get_options *options, const
     static const char *const fields[] = {"KEY", "VERSION", "CREATE", "MODIFY", "VALUE"};
     static const char *const consistencies[] = {"l", "s"};
     int order = 0, field = 0, consistency = 0;
-    if (options->order != NULL) order = choose("order", options->order, orders, ARRAY_COUNT(orders), problem);
-    if (options->sort_by != NULL) field = choose("sort-by", options->sort_by, fields, ARRAY_COUNT(fields), problem);
+    if (options->order != NULL)
+        order = parse_flag_choice("order", options->order, orders, ARRAY_COUNT(orders), problem);
+    if (options->sort_by != NULL)
+        field = parse_flag_choice("sort-by", options->sort_by, fields, ARRAY_COUNT(fields), problem);
     if (options->consistency != NULL) {
-        consistency = choose("consistency", options->consistency, consistencies, ARRAY_COUNT(consistencies), problem);
+        consistency =
+            parse_flag_choice("consistency", options->consistency, consistencies, ARRAY_COUNT(consistencies), problem);
     }
     if (order < 0 || field < 0 || consistency < 0) return NULL;
 
@@ -131,8 +135,8 @@ Etcdserverpb__DeleteRangeRequest *del_request(const struct del_options *options,
     return good ? request : NULL;
 }
 
-void watch_request(const struct watch_options *options, const char *const *keys, size_t key_count, struct arena *arena,
-                   Etcdserverpb__WatchCreateRequest *request, struct buffer *problem)
+void watch_request(const struct watch_flag_values *options, const char *const *keys, size_t key_count,
+                   struct arena *arena, Etcdserverpb__WatchCreateRequest *request, struct buffer *problem)
 {
     request->start_revision = (int64_t)options->revision;
     request->prev_kv = options->previous;

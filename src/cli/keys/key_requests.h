@@ -79,7 +79,7 @@ struct del_options {
 Etcdserverpb__DeleteRangeRequest *del_request(const struct del_options *options, const char *const *keys,
                                               size_t key_count, struct arena *arena, struct buffer *problem);
 
-struct watch_options {
+struct watch_flag_values {
     struct range_options range;
     uint64_t revision;
     bool previous, progress;
@@ -91,8 +91,8 @@ struct watch_options {
         OPT_SWITCH("prev-kv", &(options)->previous, "Print the previous version.")
 
 /* Fills a request that is initialised already. Without keys, those in etcdctl's variables count. */
-void watch_request(const struct watch_options *options, const char *const *keys, size_t key_count, struct arena *arena,
-                   Etcdserverpb__WatchCreateRequest *request, struct buffer *problem);
+void watch_request(const struct watch_flag_values *options, const char *const *keys, size_t key_count,
+                   struct arena *arena, Etcdserverpb__WatchCreateRequest *request, struct buffer *problem);
 
 /* Reads only the range, for other commands. */
 bool range_read(const struct range_options *options, const char *const *keys, size_t key_count, struct arena *arena,

@@ -18,7 +18,7 @@ static const char *wanted_id;
 static bool with_keys, once;
 
 /* Returns the lease that the argument names, after noting a problem if it isn't an id. */
-static int64_t lease_of(struct call_run *run)
+static int64_t parse_lease_argument(struct call_run *run)
 {
     int64_t id = 0;
     if (!lease_id_read(run->arguments[0], &id)) {
@@ -30,7 +30,7 @@ static int64_t lease_of(struct call_run *run)
 
 /* ---- grant, revoke ---- */
 
-static void fill_grant(struct call_run *run, void *message)
+static void fill_lease_grant(struct call_run *run, void *message)
 {
     Etcdserverpb__LeaseGrantRequest *request = message;
     uint64_t ttl = 0;
@@ -46,7 +46,7 @@ static void fill_grant(struct call_run *run, void *message)
     request->ttl = (int64_t)ttl;
 }
 
-static void print_grant(struct call_run *run, const void *response, struct buffer *out)
+static void print_lease_grant(struct call_run *run, const void *response, struct buffer *out)
 {
     const Etcdserverpb__LeaseGrantResponse *lease = response;
     if (run->as_etcdctl) {
@@ -56,16 +56,16 @@ static void print_grant(struct call_run *run, const void *response, struct buffe
     }
 }
 
-static void fill_revoke(struct call_run *run, void *message)
+static void fill_lease_revoke(struct call_run *run, void *message)
 {
     Etcdserverpb__LeaseRevokeRequest *request = message;
-    request->id = lease_of(run);
+    request->id = parse_lease_argument(run);
 }
 
-static void print_revoke(struct call_run *run, const void *response, struct buffer *out)
+static void print_lease_revoke(struct call_run *run, const void *response, struct buffer *out)
 {
     (void)response;
-    if (run->as_etcdctl) buffer_append_format(out, "lease %016" PRIx64 " ", lease_of(run));
+    if (run->as_etcdctl) buffer_append_format(out, "lease %016" PRIx64 " ", parse_lease_argument(run));
     buffer_append_string(out, "revoked\n");
 }
 
@@ -74,7 +74,7 @@ static void print_revoke(struct call_run *run, const void *response, struct buff
 static void fill_ttl(struct call_run *run, void *message)
 {
     Etcdserverpb__LeaseTimeToLiveRequest *request = message;
-    request->id = lease_of(run);
+    request->id = parse_lease_argument(run);
     request->keys = with_keys;
 }
 
@@ -110,7 +110,7 @@ static void print_ttl(struct call_run *run, const void *response, struct buffer 
     }
 }
 
-static void print_list(struct call_run *run, const void *response, struct buffer *out)
+static void print_lease_list(struct call_run *run, const void *response, struct buffer *out)
 {
     const Etcdserverpb__LeaseLeasesResponse *list = response;
     if (run->as_etcdctl) buffer_append_format(out, "found %zu leases\n", list->n_leases);
@@ -120,7 +120,7 @@ static void print_list(struct call_run *run, const void *response, struct buffer
 /* ---- keepalive ---- */
 
 /* Called if the lease has ended. Returns the exit code. */
-static int end_keepalive(const struct call_run *run, int64_t id)
+static int report_lease_expired(const struct call_run *run, int64_t id)
 {
     if (!run->as_etcdctl) return remote_fail_with(run->session, ERR_LEASE_NOT_FOUND, NULL);
     if (once) return cli_fail(CTL_UNREACHABLE, "etcdserver: requested lease not found");
@@ -130,14 +130,14 @@ static int end_keepalive(const struct call_run *run, int64_t id)
 
 static void print_renewal(struct call_run *run, const Etcdserverpb__LeaseKeepAliveResponse *lease)
 {
-    if (call_print_answer(run, ETCD_LEASE_KEEP_ALIVE, &lease->base)) return;
+    if (call_print_response(run, ETCD_LEASE_KEEP_ALIVE, &lease->base)) return;
     if (run->as_etcdctl) printf("lease %016" PRIx64 " keepalived with TTL(%" PRId64 ")\n", lease->id, lease->ttl);
     if (!run->as_etcdctl) printf("renewed: %" PRId64 " s\n", lease->ttl);
     fflush(stdout);
 }
 
 /* Renews the lease until it ends, or a signal comes. If the stream breaks, opens the next one. */
-static int renew(struct call_run *run, const Etcdserverpb__LeaseKeepAliveRequest *request)
+static int renew_lease_forever(struct call_run *run, const Etcdserverpb__LeaseKeepAliveRequest *request)
 {
     struct session *session = run->session;
     for (bool again = true; again;) {
@@ -154,7 +154,7 @@ static int renew(struct call_run *run, const Etcdserverpb__LeaseKeepAliveRequest
         }
         again = session_stream_broke(stream) && session_signal(session) == 0;
         if (lease != NULL && lease->ttl <= 0) {
-            run->exit_code = end_keepalive(run, request->id);
+            run->exit_code = report_lease_expired(run, request->id);
         } else if (session_stream_ended(stream) && !again && run->exit_code == CLI_OK) {
             call_fail(run);
         }
@@ -163,14 +163,14 @@ static int renew(struct call_run *run, const Etcdserverpb__LeaseKeepAliveRequest
     return run->exit_code;
 }
 
-static int keepalive(struct call_run *run)
+static int run_lease_keepalive(struct call_run *run)
 {
     Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-    request.id = lease_of(run);
-    if (!call_begin(run, !run->as_etcdctl)) return run->exit_code;
-    if (!once && session_can_serve(run->session)) return renew(run, &request);
-    const Etcdserverpb__LeaseKeepAliveResponse *lease = call_ask(run, ETCD_LEASE_KEEP_ALIVE, &request.base);
-    if (lease != NULL && lease->ttl <= 0) return end_keepalive(run, request.id);
+    request.id = parse_lease_argument(run);
+    if (!call_connect(run, !run->as_etcdctl)) return run->exit_code;
+    if (!once && session_can_serve(run->session)) return renew_lease_forever(run, &request);
+    const Etcdserverpb__LeaseKeepAliveResponse *lease = call_request(run, ETCD_LEASE_KEEP_ALIVE, &request.base);
+    if (lease != NULL && lease->ttl <= 0) return report_lease_expired(run, request.id);
     if (lease != NULL) print_renewal(run, lease);
     return run->exit_code;
 }
@@ -196,21 +196,21 @@ const struct call lease_calls[] = {
                  "  coracle put session/4711 alice --lease=$lease\n",
      .own_flags = CALL_FLAGS(own_grant_flags),
      CALL_REQUEST(ETCD_LEASE_GRANT, etcdserverpb__lease_grant_request),
-     .fill = fill_grant,
-     .print = print_grant},
+     .fill = fill_lease_grant,
+     .print = print_lease_grant},
     {.usage = "lease revoke ID",
      .summary = "end a lease now, and delete its keys",
      .examples = "  coracle lease revoke 694d7c3a1f2b4e05\n",
      CALL_REQUEST(ETCD_LEASE_REVOKE, etcdserverpb__lease_revoke_request),
-     .fill = fill_revoke,
-     .print = print_revoke},
+     .fill = fill_lease_revoke,
+     .print = print_lease_revoke},
     {.usage = "lease keepalive ID",
      .ctl_usage = "lease keep-alive ID",
      .summary = "renew a lease until it ends, or until Ctrl-C",
      .description = "Renews a lease again and again until Ctrl-C, so that it doesn't end.\n",
      .examples = "  coracle lease keepalive 694d7c3a1f2b4e05\n",
      .flags = CALL_FLAGS(keepalive_flags),
-     .run = keepalive,
+     .run = run_lease_keepalive,
      .ctl_failure = CTL_UNREACHABLE},
     {.usage = "lease ttl ID",
      .ctl_usage = "lease timetolive ID",
@@ -226,7 +226,7 @@ const struct call lease_calls[] = {
      .ignores_more = true,
      .summary = "list all leases",
      CALL_REQUEST(ETCD_LEASE_LEASES, etcdserverpb__lease_leases_request),
-     .print = print_list,
+     .print = print_lease_list,
      .ctl_failure = CTL_UNREACHABLE},
     {0},
 };

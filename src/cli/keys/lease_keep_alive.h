@@ -9,9 +9,9 @@
 
 #include "cli/remote.h"
 
-struct lease_keeper;
+struct keep_alive;
 
-enum lease_state {
+enum keep_alive_state {
     LEASE_KEPT,
     LEASE_LOSING, /* three quarters of the TTL have passed without a renewal */
     LEASE_LOST,   /* it has ended */
@@ -19,16 +19,16 @@ enum lease_state {
 
 /* Grants a lease of `ttl_s` seconds or a little more. Returns NULL if that failed, or took until `until`; remote_fail
    says why. */
-struct lease_keeper *lease_keeper_new(struct session *session, uint64_t ttl_s, time_ns until);
-int64_t lease_keeper_id(const struct lease_keeper *keeper);
+struct keep_alive *keep_alive_new(struct session *session, uint64_t ttl_s, time_ns until);
+int64_t keep_alive_lease_id(const struct keep_alive *keep_alive);
 /* Returns the lease's state. The session wakes when the state changes, and a waiting call is abandoned. The session
    also wakes when the lease was renewed. */
-enum lease_state lease_keeper_state(const struct lease_keeper *keeper);
+enum keep_alive_state keep_alive_state(const struct keep_alive *keep_alive);
 /* The times at which the holder must begin to end its work, and must have ended it, unless the lease is renewed
    before. */
-time_ns lease_keeper_stop_at(const struct lease_keeper *keeper);
-time_ns lease_keeper_kill_at(const struct lease_keeper *keeper);
+time_ns keep_alive_stop_at(const struct keep_alive *keep_alive);
+time_ns keep_alive_kill_at(const struct keep_alive *keep_alive);
 /* Revokes the lease, which deletes its keys. Returns false if that failed; then the lease ends by itself. */
-bool lease_keeper_free(struct lease_keeper *keeper);
+bool keep_alive_free(struct keep_alive *keep_alive);
 
 #endif

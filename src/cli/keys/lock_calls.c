@@ -17,7 +17,7 @@ static void print_holder(void *user, const Etcdserverpb__RangeResponse *response
     struct call_run *run = user;
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
-    if (call_print_answer(run, ETCD_RANGE, &response->base)) return;
+    if (call_print_response(run, ETCD_RANGE, &response->base)) return;
     if (response->kvs[0]->value.len == 0 && !run->as_etcdctl) style.parts = KEY_ONLY;
     key_print_all(&style, response->kvs, response->n_kvs, &out);
     cli_print_and_free(&out);
@@ -25,33 +25,33 @@ static void print_holder(void *user, const Etcdserverpb__RangeResponse *response
 
 /* Returns the exit code of the program that held the lock, or that of `coracle`. If there was no program, etcdctl fails
    with one code for all reasons, also if a signal came while it waited (codes above 128). */
-static int exit_of(const struct call_run *run, int exit_code)
+static int lock_exit_code(const struct call_run *run, int exit_code)
 {
     if (!run->as_etcdctl || run->program != NULL || exit_code == CLI_OK) return exit_code;
     return exit_code > 128 ? cli_fail(CTL_FAILED, "context canceled") : CTL_FAILED;
 }
 
-static int lock(struct call_run *run)
+static int run_lock(struct call_run *run)
 {
-    struct contest contest = {
+    struct campaign campaign = {
         .remote = &run->remote, .ttl_s = ttl_s, .wait_s = wait_s, .print = print_holder, .user = run};
-    return exit_of(run, contest_lock(&contest, run->arguments[0], run->program));
+    return lock_exit_code(run, campaign_lock(&campaign, run->arguments[0], run->program));
 }
 
-static int elect(struct call_run *run)
+static int run_elect(struct call_run *run)
 {
-    struct contest contest = {.remote = &run->remote,
-                              .ttl_s = run->as_etcdctl ? CTL_ELECTION_TTL_S : ttl_s,
-                              .wait_s = wait_s,
-                              .print = print_holder,
-                              .user = run};
+    struct campaign campaign = {.remote = &run->remote,
+                                .ttl_s = run->as_etcdctl ? CTL_ELECTION_TTL_S : ttl_s,
+                                .wait_s = wait_s,
+                                .print = print_holder,
+                                .user = run};
     if (listens != (run->argument_count == 1)) {
         call_reject(run, CTL_BAD_ARGUMENTS, "give either a VALUE to take part with, or --listen");
-        call_begin(run, false);
+        call_connect(run, false);
         return run->exit_code;
     }
-    return exit_of(run, listens ? contest_observe(&contest, run->arguments[0])
-                                : contest_elect(&contest, run->arguments[0], run->arguments[1], run->program));
+    return lock_exit_code(run, listens ? campaign_observe(&campaign, run->arguments[0])
+                                       : campaign_elect(&campaign, run->arguments[0], run->arguments[1], run->program));
 }
 
 #define TTL_ROW                                                                                                        \
@@ -89,7 +89,7 @@ const struct call lock_calls[] = {
      .flags = CALL_FLAGS(lock_flags),
      .own_flags = CALL_FLAGS(own_lock_flags),
      .own_json = true,
-     .run = lock},
+     .run = run_lock},
     {.usage = "elect NAME [VALUE]",
      .program = "[COMMAND [ARGUMENT]...]",
      .summary = "take part in an election, or watch one",
@@ -101,6 +101,6 @@ const struct call lock_calls[] = {
      .flags = CALL_FLAGS(elect_flags),
      .own_flags = CALL_FLAGS(own_elect_flags),
      .own_json = true,
-     .run = elect},
+     .run = run_elect},
     {0},
 };

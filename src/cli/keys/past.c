@@ -13,7 +13,7 @@
 /* A key of this size fits into a path, even if each of its bytes takes three. */
 #define KEY_BYTES_THAT_FIT (16u * 1024)
 
-void past_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path)
+void history_append_path(struct call_run *run, struct bytes key, bool is_prefix, const char *at, struct buffer *path)
 {
     char text[CALENDAR_TEXT_BYTES];
     int64_t second;
@@ -27,9 +27,9 @@ void past_append_path(struct call_run *run, struct bytes key, bool is_prefix, co
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
 }
 
-const json_t *past_ask(struct call_run *run, struct bytes path, struct arena *arena)
+const json_t *history_query(struct call_run *run, struct bytes path, struct arena *arena)
 {
-    if (!call_begin(run, false)) return NULL;
+    if (!call_connect(run, false)) return NULL;
     char *terminated = memcpy(arena_alloc(arena, path.size + 1), path.data, path.size);
     terminated[path.size] = '\0';
     const json_t *page = session_ask_json(run->session, "GET", terminated, "", "changes", arena);
@@ -47,41 +47,41 @@ const json_t *past_ask(struct call_run *run, struct bytes path, struct arena *ar
     return NULL;
 }
 
-const json_t *past_ask_at(struct call_run *run, struct bytes key, const char *at)
+const json_t *history_query_at(struct call_run *run, struct bytes key, const char *at)
 {
     struct buffer path = {0};
     if (key.size > KEY_BYTES_THAT_FIT) key.size = KEY_BYTES_THAT_FIT; /* the key matters only for the caller's rights */
-    past_append_path(run, key, false, at, &path);
+    history_append_path(run, key, false, at, &path);
     buffer_append_string(&path, "&limit=1");
-    const json_t *page = past_ask(run, buffer_bytes(&path), &run->arena);
+    const json_t *page = history_query(run, buffer_bytes(&path), &run->arena);
     buffer_free(&path);
     return page;
 }
 
-struct archive_state *past_load(struct call_run *run, const struct past_archive *archive, const char *at,
-                                store_revision revision)
+struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
+                                           store_revision revision)
 {
     struct archive_moment moment = {.revision = revision, .timeline = archive->timeline};
     if (at != NULL && run->problem.size == 0 && moment_read(at, time(NULL), &moment.time_s, &run->problem)) {
         moment.has_time = true;
     }
-    if (!call_begin(run, false)) return NULL;
+    if (!call_connect(run, false)) return NULL;
     struct archive_state *state = cli_archive_load(archive->place, archive->key_file, moment);
     if (state == NULL) run->exit_code = CLI_FAILED;
     return state;
 }
 
-const char *past_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
+const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
 {
     int64_t second;
     return calendar_read(bytes_of_string(json_get_text(object, name)), 0, &second) ? moment_format(second, out) : NULL;
 }
 
-void past_append_reach(const json_t *page, struct buffer *out)
+void history_append_extent(const json_t *page, struct buffer *out)
 {
     char text[CALENDAR_TEXT_BYTES];
     int64_t oldest = json_get_integer(page, "oldest_revision");
-    const char *since = past_time_text(page, "oldest_time", text);
+    const char *since = history_time_text(page, "oldest_time", text);
     if (json_object_get(page, "archive") != NULL) {
         buffer_append_string(out, "`coracle archive check ");
         terminal_append_shell_word(out, json_get_text(page, "archive"));

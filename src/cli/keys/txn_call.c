@@ -24,7 +24,7 @@ static bool is_json(struct bytes text)
     return at < text.size && text.data[at] == '{';
 }
 
-static Etcdserverpb__TxnRequest *read_json(struct bytes text, struct arena *arena, struct buffer *problem)
+static Etcdserverpb__TxnRequest *parse_txn_json(struct bytes text, struct arena *arena, struct buffer *problem)
 {
     static const ProtobufCMessageDescriptor *const type = &etcdserverpb__txn_request__descriptor;
     struct buffer packed = {0};
@@ -39,7 +39,7 @@ static Etcdserverpb__TxnRequest *read_json(struct bytes text, struct arena *aren
 
 /* Reads the three lists from stdin as etcdctl does: each ends with an empty line, and a prompt may come before it.
    Returns false if the input ended before that. */
-static bool read_lists(struct buffer *out)
+static bool read_txn_as_etcdctl(struct buffer *out)
 {
     static const char *const prompts[] = {
         "compares:", "success requests (get, put, del):", "failure requests (get, put, del):"};
@@ -63,11 +63,11 @@ static bool read_lists(struct buffer *out)
 
 /* Reads the transaction from the file that the argument names, or from stdin. Returns false after printing why it can't
    be read. */
-static bool read_text(struct call_run *run, struct buffer *out)
+static bool read_txn_input(struct call_run *run, struct buffer *out)
 {
     bool has_file = run->argument_count > 0;
     if (run->as_etcdctl && !has_file) {
-        if (!read_lists(out)) {
+        if (!read_txn_as_etcdctl(out)) {
             call_reject(run, CTL_BAD_INPUT,
                         "the input ended early: conditions, operations for success and operations for failure each end "
                         "with an empty line");
@@ -85,12 +85,13 @@ static bool read_text(struct call_run *run, struct buffer *out)
 
 /* ---- printing ---- */
 
-static bool counts_only(const Etcdserverpb__RequestOp *asked)
+static bool counts_only(const Etcdserverpb__RequestOp *request_op)
 {
-    return asked->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE && asked->request_range->count_only;
+    return request_op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE &&
+           request_op->request_range->count_only;
 }
 
-static void print_operation(const struct key_style *style, const Etcdserverpb__RequestOp *asked,
+static void print_operation(const struct key_style *style, const Etcdserverpb__RequestOp *request_op,
                             const Etcdserverpb__ResponseOp *operation, struct buffer *out)
 {
     switch (operation->response_case) {
@@ -98,7 +99,7 @@ static void print_operation(const struct key_style *style, const Etcdserverpb__R
         key_print_put(style, operation->response_put, out);
         break;
     case ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE:
-        if (counts_only(asked) && !style->ctl)
+        if (counts_only(request_op) && !style->ctl)
             buffer_append_format(out, "%" PRId64 "\n", operation->response_range->count);
         key_print_all(style, operation->response_range->kvs, operation->response_range->n_kvs, out);
         break;
@@ -119,32 +120,32 @@ static void print_operation(const struct key_style *style, const Etcdserverpb__R
 static void print_txn(const struct call_run *run, const Etcdserverpb__TxnRequest *request,
                       const Etcdserverpb__TxnResponse *response)
 {
-    Etcdserverpb__RequestOp *const *asked = response->succeeded ? request->success : request->failure;
+    Etcdserverpb__RequestOp *const *request_op = response->succeeded ? request->success : request->failure;
     size_t asked_count = response->succeeded ? request->n_success : request->n_failure;
     struct key_style style = call_key_style(run);
     struct buffer out = {0};
     buffer_append_string(&out, response->succeeded ? "SUCCESS\n" : "FAILURE\n");
     for (size_t i = 0; i < response->n_responses && i < asked_count; i++) {
         buffer_append_byte(&out, '\n');
-        print_operation(&style, asked[i], response->responses[i], &out);
+        print_operation(&style, request_op[i], response->responses[i], &out);
     }
     cli_print_and_free(&out);
 }
 
 /* ---- the row ---- */
 
-static int txn(struct call_run *run)
+static int run_txn(struct call_run *run)
 {
     struct buffer text = {0};
     Etcdserverpb__TxnRequest *request = NULL;
-    if (!read_text(run, &text)) return run->exit_code;
+    if (!read_txn_input(run, &text)) return run->exit_code;
     struct bytes bytes = buffer_bytes(&text);
     if (run->problem.size == 0) {
-        request = (is_json(bytes) ? read_json : txn_text_read)(bytes, &run->arena, &run->problem);
+        request = (is_json(bytes) ? parse_txn_json : txn_text_read)(bytes, &run->arena, &run->problem);
         run->problem_code = CTL_BAD_INPUT;
     }
     buffer_free(&text);
-    const Etcdserverpb__TxnResponse *response = call_ask_text(run, ETCD_TXN, (ProtobufCMessage *)request);
+    const Etcdserverpb__TxnResponse *response = call_request_text(run, ETCD_TXN, (ProtobufCMessage *)request);
     if (response != NULL) print_txn(run, request, response);
     return run->exit_code;
 }
@@ -171,6 +172,6 @@ const struct call txn_calls[] = {
      .examples = "  coracle txn change.txt\n"
                  "  printf 'version(\"owner\") = \"0\"\\n\\nput owner me\\n' | coracle txn\n",
      .ctl_flags = CALL_FLAGS(ctl_txn_flags),
-     .run = txn},
+     .run = run_txn},
     {0},
 };

@@ -19,14 +19,14 @@
 
 static const char *to;
 static uint64_t revision;
-static struct past_archive archive;
+static struct history_archive archive;
 static bool all, yes, dry_run, only_deleted, drop_leases, include_leased;
 
 static const struct {
     const char *word, *json;
 } actions[UNDO_ACTION_COUNT] = {
     [UNDO_PUT_BACK] = {"put back", "put_back"},  [UNDO_OVERWRITE] = {"overwrite", "overwrite"},
-    [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_ENDED] = {"leave", "lease_ended"},
+    [UNDO_DELETE] = {"delete", "delete"},        [UNDO_LEASE_EXPIRED] = {"leave", "lease_ended"},
     [UNDO_LEASE_HELD] = {"leave", "lease_held"}, [UNDO_LEASE_RELEASED] = {"leave", "lease_released"},
     [UNDO_CONFLICT] = {"leave", "conflict"},     [UNDO_TOO_LARGE] = {"leave", "too_large"},
 };
@@ -39,12 +39,12 @@ static void count_actions(const struct undo_plan *plan, size_t end, uint64_t cou
     for (size_t i = 0; i < end; i++) counts[plan->steps[i].action]++;
 }
 
-static uint64_t changes_of(const uint64_t counts[static UNDO_ACTION_COUNT])
+static uint64_t undo_change_count(const uint64_t counts[static UNDO_ACTION_COUNT])
 {
     return counts[UNDO_PUT_BACK] + counts[UNDO_OVERWRITE] + counts[UNDO_DELETE];
 }
 
-static void append_step(const struct undo_step *step, struct buffer *out)
+static void undo_append_step(const struct undo_step *step, struct buffer *out)
 {
     buffer_append_format(out, "%-10s", actions[step->action].word);
     terminal_append_name(out, step->key);
@@ -53,7 +53,7 @@ static void append_step(const struct undo_step *step, struct buffer *out)
     } else if (step->action == UNDO_DELETE) {
         buffer_append_format(out, "  (new, written at revision %" PRId64 "%s)", step->revision,
                              step->lease != 0 ? "; has a lease, so a program may use it" : "");
-    } else if (step->action == UNDO_LEASE_ENDED) {
+    } else if (step->action == UNDO_LEASE_EXPIRED) {
         buffer_append_format(out, "  (its lease %016" PRIx64 " has ended)", (uint64_t)step->lease);
     } else if (step->action == UNDO_LEASE_HELD) {
         buffer_append_format(out, "  (has lease %016" PRIx64 "; may be a lock that is held)", (uint64_t)step->lease);
@@ -68,7 +68,7 @@ static void append_step(const struct undo_step *step, struct buffer *out)
     buffer_append_byte(out, '\n');
 }
 
-static void print_plan(const struct undo_plan *plan, const json_t *page)
+static void undo_print_plan(const struct undo_plan *plan, const json_t *page)
 {
     struct buffer out = {0};
     char text[CALENDAR_TEXT_BYTES];
@@ -77,7 +77,7 @@ static void print_plan(const struct undo_plan *plan, const json_t *page)
     count_actions(plan, plan->count, counts);
     for (size_t i = 0; i < plan->count; i++) {
         if (plan->steps[i].action != UNDO_PUT_BACK || ++put_back <= PUT_BACK_LINES_MAX)
-            append_step(&plan->steps[i], &out);
+            undo_append_step(&plan->steps[i], &out);
     }
     if (put_back > PUT_BACK_LINES_MAX) {
         buffer_append_format(&out, "put back  %" PRIu64 " more; --dry-run --json lists all\n",
@@ -94,10 +94,10 @@ static void print_plan(const struct undo_plan *plan, const json_t *page)
     if (counts[UNDO_OVERWRITE] + counts[UNDO_DELETE] > 0 && counts[UNDO_PUT_BACK] > 0) {
         buffer_append_string(&out, "To keep the newer keys and values, add --only-deleted.\n");
     }
-    if (counts[UNDO_LEASE_ENDED] > 0) {
+    if (counts[UNDO_LEASE_EXPIRED] > 0) {
         buffer_append_format(
             &out, "Keys whose lease has ended: %" PRIu64 ". With --drop-leases, they come back and never expire.\n",
-            counts[UNDO_LEASE_ENDED]);
+            counts[UNDO_LEASE_EXPIRED]);
     }
     if (counts[UNDO_LEASE_HELD] + counts[UNDO_LEASE_RELEASED] > 0) {
         buffer_append_format(&out,
@@ -105,7 +105,7 @@ static void print_plan(const struct undo_plan *plan, const json_t *page)
                              ". If none is a lock or an election, add --include-leased.\n",
                              counts[UNDO_LEASE_HELD] + counts[UNDO_LEASE_RELEASED]);
     }
-    if (page != NULL) past_append_reach(page, &out);
+    if (page != NULL) history_append_extent(page, &out);
     cli_print_and_free(&out);
 }
 
@@ -119,7 +119,7 @@ static void append_for_shell(struct bytes text, struct buffer *out)
     buffer_append_byte(out, '\'');
 }
 
-static void print_outcome(const struct undo_plan *plan)
+static void undo_print_outcome(const struct undo_plan *plan)
 {
     struct buffer out = {0};
     uint64_t counts[UNDO_ACTION_COUNT];
@@ -127,7 +127,7 @@ static void print_outcome(const struct undo_plan *plan)
     buffer_append_format(&out, "%s %" PRIu64 " put back, %" PRIu64 " overwritten, %" PRIu64 " deleted",
                          plan->done == plan->count ? "Done:" : "Not finished; run the command again. So far:",
                          counts[UNDO_PUT_BACK], counts[UNDO_OVERWRITE], counts[UNDO_DELETE]);
-    uint64_t left = plan->done - changes_of(counts);
+    uint64_t left = plan->done - undo_change_count(counts);
     if (left > 0) buffer_append_format(&out, ", %" PRIu64 " left as they are", left);
     buffer_append_format(&out, ".\nTo take this back: coracle undo --rev=%" PRId64 " ", plan->now);
     if (plan->includes_leased) buffer_append_string(&out, "--include-leased ");
@@ -138,7 +138,7 @@ static void print_outcome(const struct undo_plan *plan)
     cli_print_and_free(&out);
 }
 
-static void print_json(const struct undo_plan *plan)
+static void undo_print_json(const struct undo_plan *plan)
 {
     struct buffer out = {0};
     json_append_format(&out, "{'to_revision':%ld,'from_revision':%ld,'done':%hhd,'unchanged':%lu,'keys':[", plan->then,
@@ -158,7 +158,7 @@ static void print_json(const struct undo_plan *plan)
 
 /* ---- the command ---- */
 
-static int ask_user(const struct call_run *run)
+static int undo_confirm(const struct call_run *run)
 {
     char response[16] = "";
     if (yes) return CLI_OK;
@@ -175,7 +175,7 @@ static int ask_user(const struct call_run *run)
 }
 
 /* Returns the exit code. Names the keys that are left out against the plan. */
-static int carry_out(struct call_run *run, struct undo_plan *plan)
+static int undo_execute(struct call_run *run, struct undo_plan *plan)
 {
     struct buffer planned = {0}, out = {0};
     for (size_t i = 0; i < plan->count; i++) buffer_append_byte(&planned, (uint8_t)plan->steps[i].action);
@@ -186,19 +186,19 @@ static int carry_out(struct call_run *run, struct undo_plan *plan)
     }
     observer_progress_end(cli_observer());
     for (size_t i = 0; i < plan->count; i++) {
-        if (plan->steps[i].action != planned.data[i]) append_step(&plan->steps[i], &out);
+        if (plan->steps[i].action != planned.data[i]) undo_append_step(&plan->steps[i], &out);
     }
     int exit_code = !good ? call_fail(run) : out.size > 0 ? CLI_FAILED : CLI_OK;
     if (!run->remote.json) {
         cli_print(buffer_bytes(&out));
-        print_outcome(plan);
+        undo_print_outcome(plan);
     }
     buffer_free(&out);
     buffer_free(&planned);
     return exit_code;
 }
 
-static void check_arguments(struct call_run *run)
+static void undo_check_arguments(struct call_run *run)
 {
     if ((to != NULL) == (revision != 0)) {
         call_reject(run, CTL_BAD_ARGUMENTS,
@@ -211,7 +211,7 @@ static void check_arguments(struct call_run *run)
 }
 
 /* Keys of another cluster are put into this one only on request. */
-static int check_origin(struct call_run *run, const struct archive_state *state)
+static int undo_check_archive_cluster(struct call_run *run, const struct archive_state *state)
 {
     if (archive.timeline != 0) return CLI_OK;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
@@ -231,9 +231,9 @@ static int check_origin(struct call_run *run, const struct archive_state *state)
                          live_id, timeline);
 }
 
-static int undo(struct call_run *run)
+static int run_undo(struct call_run *run)
 {
-    check_arguments(run);
+    undo_check_arguments(run);
     struct undo_plan plan = {.prefix = bytes_of_string(run->argument_count > 0 ? run->arguments[0] : ""),
                              .then = (store_revision)revision,
                              .only_deleted = only_deleted,
@@ -241,27 +241,27 @@ static int undo(struct call_run *run)
                              .drops_leases = drop_leases};
     const json_t *page = NULL;
     if (archive.place != NULL) {
-        plan.archived = past_load(run, &archive, to, plan.then);
+        plan.archived = history_load_archive(run, &archive, to, plan.then);
         if (plan.archived == NULL) return run->exit_code;
         plan.then = archive_state_revision(plan.archived);
-        if ((run->exit_code = check_origin(run, plan.archived)) != CLI_OK) {
+        if ((run->exit_code = undo_check_archive_cluster(run, plan.archived)) != CLI_OK) {
             archive_state_free(plan.archived);
             return run->exit_code;
         }
     } else if (to != NULL) {
-        page = past_ask_at(run, all ? bytes_of("", 1) : plan.prefix, to);
+        page = history_query_at(run, all ? bytes_of("", 1) : plan.prefix, to);
         if (page == NULL) return run->exit_code;
         plan.then = json_get_integer(page, "revision");
     }
-    if (!call_begin(run, false)) return run->exit_code;
-    if (undo_plan_make(&plan, run->session)) {
+    if (!call_connect(run, false)) return run->exit_code;
+    if (undo_plan_build(&plan, run->session)) {
         uint64_t counts[UNDO_ACTION_COUNT];
         count_actions(&plan, plan.count, counts);
-        if (!run->remote.json) print_plan(&plan, page);
-        if (changes_of(counts) == 0) plan.done = plan.count;
-        if (plan.done < plan.count && !dry_run) run->exit_code = ask_user(run);
-        if (plan.done < plan.count && !dry_run && run->exit_code == CLI_OK) run->exit_code = carry_out(run, &plan);
-        if (run->remote.json) print_json(&plan);
+        if (!run->remote.json) undo_print_plan(&plan, page);
+        if (undo_change_count(counts) == 0) plan.done = plan.count;
+        if (plan.done < plan.count && !dry_run) run->exit_code = undo_confirm(run);
+        if (plan.done < plan.count && !dry_run && run->exit_code == CLI_OK) run->exit_code = undo_execute(run, &plan);
+        if (run->remote.json) undo_print_json(&plan);
     } else {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
@@ -288,7 +288,7 @@ static const struct option_row undo_flags[] = {
     OPT_SWITCH("drop-leases", &drop_leases,
                "Put back keys whose lease has ended, without a lease. By default they stay away. Those of locks "
                "also need --include-leased."),
-    PAST_ARCHIVE_ROWS(&archive),
+    HISTORY_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("dry-run", &dry_run, "Only print what would change."),
     OPT_SWITCH("yes", &yes, "Don't ask."),
 };
@@ -307,6 +307,6 @@ const struct call undo_calls[] = {
                  "  coracle undo app/ --to=-10m --only-deleted --yes\n",
      .flags = CALL_FLAGS(undo_flags),
      .rest_timeout_ms = REMOTE_TIMEOUT_MS,
-     .run = undo},
+     .run = run_undo},
     {0},
 };

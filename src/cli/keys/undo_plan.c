@@ -16,14 +16,14 @@
 
 /* ---- the plan ---- */
 
-static struct bytes keep(struct undo_plan *plan, ProtobufCBinaryData bytes)
+static struct bytes undo_copy_bytes(struct undo_plan *plan, ProtobufCBinaryData bytes)
 {
     if (bytes.len == 0) return bytes_of(NULL, 0);
     return bytes_of(memcpy(arena_alloc(&plan->arena, bytes.len), bytes.data, bytes.len), bytes.len);
 }
 
 /* One of the two versions may be NULL. */
-static void compare_versions(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
+static void undo_plan_key(struct undo_plan *plan, const Mvccpb__KeyValue *then, const Mvccpb__KeyValue *now)
 {
     bool is_same = then != NULL && now != NULL && then->lease == now->lease &&
                    bytes_equal(proto_bytes(then->value), proto_bytes(now->value));
@@ -39,14 +39,14 @@ static void compare_versions(struct undo_plan *plan, const Mvccpb__KeyValue *the
                   : now == NULL  ? UNDO_PUT_BACK
                   : then == NULL ? UNDO_DELETE
                                  : UNDO_OVERWRITE,
-        .key = keep(plan, version->key),
-        .value = then != NULL ? keep(plan, then->value) : bytes_of(NULL, 0),
+        .key = undo_copy_bytes(plan, version->key),
+        .value = then != NULL ? undo_copy_bytes(plan, then->value) : bytes_of(NULL, 0),
         .lease = version->lease,
         .revision = now != NULL ? now->mod_revision : 0,
     };
 }
 
-static int by_lease(const void *a, const void *b)
+static int compare_steps_by_lease(const void *a, const void *b)
 {
     int64_t left = (*(struct undo_step *const *)a)->lease, right = (*(struct undo_step *const *)b)->lease;
     return left < right ? -1 : left > right;
@@ -61,19 +61,19 @@ static bool is_lock_key(const struct undo_step *step)
     return step->key.size >= size && memcmp(step->key.data + step->key.size - size, suffix, size) == 0;
 }
 
-static bool is_change(const struct undo_step *step)
+static bool undo_step_writes(const struct undo_step *step)
 {
     return step->action == UNDO_PUT_BACK || step->action == UNDO_OVERWRITE || step->action == UNDO_DELETE;
 }
 
-static void note_ended_lease(const struct undo_plan *plan, struct undo_step *step)
+static void undo_handle_expired_lease(const struct undo_plan *plan, struct undo_step *step)
 {
     if (plan->drops_leases && !plan->includes_leased && is_lock_key(step)) {
         step->action = UNDO_LEASE_RELEASED; /* without a lease, it would block the lock for ever */
     } else if (plan->drops_leases) {
         step->lease = 0;
     } else {
-        step->action = UNDO_LEASE_ENDED;
+        step->action = UNDO_LEASE_EXPIRED;
     }
 }
 
@@ -84,9 +84,9 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
     size_t count = 0;
     for (size_t i = 0; i < plan->count; i++) {
         struct undo_step *step = &plan->steps[i];
-        if (step->lease != 0 && is_change(step) && step->action != UNDO_DELETE) leased[count++] = step;
+        if (step->lease != 0 && undo_step_writes(step) && step->action != UNDO_DELETE) leased[count++] = step;
     }
-    qsort(leased, count, sizeof *leased, by_lease);
+    qsort(leased, count, sizeof *leased, compare_steps_by_lease);
     Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     const Etcdserverpb__LeaseTimeToLiveResponse *response = NULL;
     size_t i = 0;
@@ -97,7 +97,7 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
         }
         if (response == NULL) break;
         if (response->ttl < 0) {
-            note_ended_lease(plan, leased[i]);
+            undo_handle_expired_lease(plan, leased[i]);
         } else if (!plan->includes_leased) {
             leased[i]->action = UNDO_LEASE_RELEASED;
         }
@@ -106,7 +106,7 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
     return i == count;
 }
 
-bool undo_plan_make(struct undo_plan *plan, struct session *session)
+bool undo_plan_build(struct undo_plan *plan, struct session *session)
 {
     struct key_pages then = key_pages_of(session, plan->prefix, plan->then),
                      now = key_pages_of(session, plan->prefix, 0);
@@ -114,7 +114,7 @@ bool undo_plan_make(struct undo_plan *plan, struct session *session)
     const Mvccpb__KeyValue *old, *present;
     while (key_pages_next_pair(&then, &now, &old, &present)) {
         key_pages_report(&then, &now, cli_observer(), "planning");
-        compare_versions(plan, old, present);
+        undo_plan_key(plan, old, present);
     }
     observer_progress_end(cli_observer());
     plan->now = now.revision;
@@ -154,7 +154,7 @@ static void fill_messages(const struct undo_step *step, struct step_messages *ou
 }
 
 /* Returns ERR_PRECONDITION if one of the keys has changed. */
-static enum error send_txn(struct session *session, struct undo_step *const *steps, size_t count)
+static enum error undo_send_txn(struct session *session, struct undo_step *const *steps, size_t count)
 {
     struct step_messages messages[TXN_STEPS_MAX];
     Etcdserverpb__Compare *compares[TXN_STEPS_MAX];
@@ -191,9 +191,10 @@ static bool check_conflict(struct session *session, struct undo_step *step)
 }
 
 /* If the steps can't be carried out together, they are halved, until the key in the way is found. */
-static bool carry_out(struct undo_plan *plan, struct session *session, struct undo_step *const *steps, size_t count)
+static bool undo_apply_steps(struct undo_plan *plan, struct session *session, struct undo_step *const *steps,
+                             size_t count)
 {
-    enum error error = send_txn(session, steps, count);
+    enum error error = undo_send_txn(session, steps, count);
     if (error == ERR_OK) {
         plan->done = (size_t)(steps[count - 1] - plan->steps) + 1;
         return true;
@@ -201,16 +202,16 @@ static bool carry_out(struct undo_plan *plan, struct session *session, struct un
     bool may_halve =
         error == ERR_PRECONDITION || error == ERR_LEASE_NOT_FOUND || error == ERR_TOO_LARGE || error == ERR_BAD_REQUEST;
     if (count > 1 && may_halve) {
-        return carry_out(plan, session, steps, count / 2) &&
-               carry_out(plan, session, steps + count / 2, count - count / 2);
+        return undo_apply_steps(plan, session, steps, count / 2) &&
+               undo_apply_steps(plan, session, steps + count / 2, count - count / 2);
     }
     if (error == ERR_TOO_LARGE) { /* without its condition it might fit, but could overwrite a newer value */
         steps[0]->action = UNDO_TOO_LARGE;
         return true;
     }
     if (error != ERR_LEASE_NOT_FOUND) return error == ERR_PRECONDITION && check_conflict(session, steps[0]);
-    note_ended_lease(plan, steps[0]);
-    return !is_change(steps[0]) || carry_out(plan, session, steps, 1);
+    undo_handle_expired_lease(plan, steps[0]);
+    return !undo_step_writes(steps[0]) || undo_apply_steps(plan, session, steps, 1);
 }
 
 bool undo_plan_step(struct undo_plan *plan, struct session *session)
@@ -219,12 +220,12 @@ bool undo_plan_step(struct undo_plan *plan, struct session *session)
     size_t count = 0, bytes = 0, end = plan->done;
     for (; end < plan->count && count < TXN_STEPS_MAX; end++) {
         struct undo_step *step = &plan->steps[end];
-        if (!is_change(step)) continue;
+        if (!undo_step_writes(step)) continue;
         bytes += 2 * step->key.size + step->value.size;
         if (count > 0 && bytes > TXN_BYTES_MAX) break;
         steps[count++] = step;
     }
-    if (count > 0 && !carry_out(plan, session, steps, count)) return false;
+    if (count > 0 && !undo_apply_steps(plan, session, steps, count)) return false;
     plan->done = end;
     return true;
 }

@@ -19,7 +19,7 @@ enum undo_action {
     UNDO_PUT_BACK,       /* the key was deleted since */
     UNDO_OVERWRITE,      /* the key has another value or lease now */
     UNDO_DELETE,         /* the key was created since */
-    UNDO_LEASE_ENDED,    /* the old version's lease has ended, so the key is left as it is */
+    UNDO_LEASE_EXPIRED,  /* the old version's lease has ended, so the key is left as it is */
     UNDO_LEASE_HELD,     /* the present version has a lease, so the key is left as it is */
     UNDO_LEASE_RELEASED, /* the old version may be a lock that was released, so the key is left as it is */
     UNDO_CONFLICT,       /* somebody changed the key after the plan was made, so it is left as it is */
@@ -52,7 +52,7 @@ struct undo_plan {
 };
 
 /* Both return false if a request has failed; session_error says why. */
-bool undo_plan_make(struct undo_plan *plan, struct session *session);
+bool undo_plan_build(struct undo_plan *plan, struct session *session);
 /* Carries out the next steps, with about one transaction, and advances plan->done. */
 bool undo_plan_step(struct undo_plan *plan, struct session *session);
 

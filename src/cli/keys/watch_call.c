@@ -10,17 +10,18 @@
 #include "cli/keys/key_requests.h"
 #include "cli/keys/watch_lines.h"
 
-static struct watch_options options;
+static struct watch_flag_values options;
 static bool interactive;
 
-static const char *type_of(const Mvccpb__Event *event)
+static const char *event_type_name(const Mvccpb__Event *event)
 {
     return event->type == MVCCPB__EVENT__EVENT_TYPE__PUT ? "PUT" : "DELETE";
 }
 
-static void print_json(const Mvccpb__Event *event, struct buffer *out)
+static void append_event_json(const Mvccpb__Event *event, struct buffer *out)
 {
-    buffer_append_format(out, "{\"type\":\"%s\",\"revision\":%" PRId64 ",", type_of(event), event->kv->mod_revision);
+    buffer_append_format(out, "{\"type\":\"%s\",\"revision\":%" PRId64 ",", event_type_name(event),
+                         event->kv->mod_revision);
     key_print_field("k", proto_bytes(event->kv->key), out);
     if (event->type == MVCCPB__EVENT__EVENT_TYPE__PUT) {
         buffer_append_byte(out, ',');
@@ -44,14 +45,14 @@ static int print_events(void *user, const Etcdserverpb__WatchResponse *response)
         printf("progress notify: %" PRId64 "\n", response->header->revision);
         fflush(stdout);
     }
-    if (call_print_answer(run, ETCD_WATCH, &response->base)) return run->exit_code;
+    if (call_print_response(run, ETCD_WATCH, &response->base)) return run->exit_code;
     for (size_t i = 0; i < response->n_events; i++) {
         const Mvccpb__Event *event = response->events[i];
         if (style.json) {
-            print_json(event, &out);
+            append_event_json(event, &out);
             continue;
         }
-        buffer_append_format(&out, "%s\n", type_of(event));
+        buffer_append_format(&out, "%s\n", event_type_name(event));
         if (event->prev_kv != NULL) key_print(&style, event->prev_kv, &out);
         key_print(&style, event->kv, &out);
     }
@@ -59,17 +60,17 @@ static int print_events(void *user, const Etcdserverpb__WatchResponse *response)
     return CLI_OK;
 }
 
-static int watch(struct call_run *run)
+static int run_watch(struct call_run *run)
 {
-    struct watch watch = {.create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
-                          .print = run->program == NULL || run->as_etcdctl ? print_events : NULL,
-                          .user = run,
-                          .command = run->program};
+    struct resumable_watch watch = {.create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT,
+                                    .print = run->program == NULL || run->as_etcdctl ? print_events : NULL,
+                                    .user = run,
+                                    .command = run->program};
     if (!interactive)
         watch_request(&options, run->arguments, run->argument_count, &run->arena, &watch.create, &run->problem);
-    if (!call_begin(run, !run->as_etcdctl)) return run->exit_code;
+    if (!call_connect(run, !run->as_etcdctl)) return run->exit_code;
     watch.session = run->session;
-    if (interactive) return watch_lines(run, &watch);
+    if (interactive) return watch_interactive(run, &watch);
     if (!run->as_etcdctl && !session_can_serve(run->session)) return call_fail(run);
     int exit_code = watch_follow(&watch);
     if (!run->as_etcdctl || !watch.cancelled) return exit_code;
@@ -105,6 +106,6 @@ const struct call watch_calls[] = {
      .own_flags = CALL_FLAGS(own_watch_flags),
      .ctl_flags = CALL_FLAGS(ctl_watch_flags),
      .own_json = true,
-     .run = watch},
+     .run = run_watch},
     {0},
 };

@@ -13,18 +13,18 @@
 /* The time between two looks at stdin, which isn't part of the session. */
 #define INPUT_INTERVAL (50 * TIME_NS_PER_MS)
 
-struct watches {
+struct interactive_watches {
     struct call_run *run;
-    const struct watch *like;
+    const struct resumable_watch *like;
     size_t count;
     struct {
-        struct watch watch;
+        struct resumable_watch watch;
         struct session_stream *stream;
     } items[WATCHES_MAX];
     struct buffer input; /* the last line, while it is incomplete */
 };
 
-static void open_stream(struct watches *watches, size_t i)
+static void interactive_open_stream(struct interactive_watches *watches, size_t i)
 {
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
@@ -33,13 +33,13 @@ static void open_stream(struct watches *watches, size_t i)
 }
 
 /* Adds a watch for a line "watch KEY [END] [flags] [-- PROGRAM [ARGUMENT]...]". */
-static void add_watch(struct watches *watches, int count, char **words)
+static void interactive_add_watch(struct interactive_watches *watches, int count, char **words)
 {
     const char *keys[2];
     size_t key_count;
     char **program;
     struct buffer help = {0}, *problem = &watches->run->problem;
-    struct watch_options options = {0};
+    struct watch_flag_values options = {0};
     const struct option_row rows[] = {WATCH_ROWS(&options)};
     const struct option_table table = {.usage = "watch KEY [END] [flags]",
                                        .description = "",
@@ -54,21 +54,21 @@ static void add_watch(struct watches *watches, int count, char **words)
         buffer_append_format(problem, "there are %u watches already", WATCHES_MAX);
         return;
     }
-    struct watch *watch = &watches->items[watches->count].watch;
+    struct resumable_watch *watch = &watches->items[watches->count].watch;
     *watch = *watches->like;
     watch->command = program;
     watch_request(&options, keys, key_count, &watches->run->arena, &watch->create, problem);
-    if (problem->size == 0) open_stream(watches, watches->count++);
+    if (problem->size == 0) interactive_open_stream(watches, watches->count++);
 }
 
-static void obey(struct watches *watches, const char *line)
+static void interactive_run_line(struct interactive_watches *watches, const char *line)
 {
     struct call_run *run = watches->run;
     /* The words stay in the arena, since a watch may need those of its program. */
     char **words = arena_alloc(&run->arena, (TXN_TEXT_WORDS_MAX + 1) * sizeof *words);
     int count = txn_text_words(line, words, &run->arena, &run->problem);
     if (count > 0 && strcmp(words[0], "watch") == 0) {
-        add_watch(watches, count - 1, words + 1);
+        interactive_add_watch(watches, count - 1, words + 1);
     } else if (count > 0 && strcmp(words[0], "progress") == 0) {
         Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
         Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
@@ -84,7 +84,7 @@ static void obey(struct watches *watches, const char *line)
 }
 
 /* Runs the commands in the lines that have arrived. Returns false if stdin has ended. */
-static bool read_input(struct watches *watches)
+static bool interactive_read_input(struct interactive_watches *watches)
 {
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     char piece[4096];
@@ -95,7 +95,7 @@ static bool read_input(struct watches *watches)
         uint8_t *end;
         while ((end = memchr(watches->input.data, '\n', watches->input.size)) != NULL) {
             *end = '\0';
-            obey(watches, (const char *)watches->input.data);
+            interactive_run_line(watches, (const char *)watches->input.data);
             buffer_consume(&watches->input, (size_t)(end - watches->input.data) + 1);
             if (watches->input.size == 0) break;
         }
@@ -105,14 +105,14 @@ static bool read_input(struct watches *watches)
 
 /* Prints the messages that arrived. If the stream broke, opens it again at another node. If the server ended it, ends
    the program. */
-static void read_stream(struct watches *watches, size_t i)
+static void interactive_read_stream(struct interactive_watches *watches, size_t i)
 {
     struct session_stream *stream = watches->items[i].stream;
     const Etcdserverpb__WatchResponse *response;
     while ((response = session_stream_take(stream)) != NULL) {
         if (response->canceled) {
             fprintf(stderr, "watch was canceled (%s)\n", response->cancel_reason);
-        } else if (watch_take(&watches->items[i].watch, response) != CLI_OK) {
+        } else if (watch_handle_response(&watches->items[i].watch, response) != CLI_OK) {
             exit(CTL_FAILED);
         }
     }
@@ -120,18 +120,18 @@ static void read_stream(struct watches *watches, size_t i)
     bool broke = session_stream_broke(stream);
     if (!broke) exit(cli_fail(CTL_FAILED, "%s", call_ctl_error(watches->run)));
     session_stream_free(stream);
-    open_stream(watches, i);
+    interactive_open_stream(watches, i);
 }
 
-int watch_lines(struct call_run *run, const struct watch *like)
+int watch_interactive(struct call_run *run, const struct resumable_watch *like)
 {
-    static struct watches watches;
+    static struct interactive_watches watches;
     struct session *session = run->session;
     watches.run = run;
     watches.like = like;
-    while (read_input(&watches)) {
+    while (interactive_read_input(&watches)) {
         session_wait(session, session_now(session) + INPUT_INTERVAL);
-        for (size_t i = 0; i < watches.count; i++) read_stream(&watches, i);
+        for (size_t i = 0; i < watches.count; i++) interactive_read_stream(&watches, i);
     }
     for (size_t i = 0; i < watches.count; i++) session_stream_free(watches.items[i].stream);
     buffer_free(&watches.input);

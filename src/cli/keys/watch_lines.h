@@ -8,6 +8,6 @@
 #include "cli/keys/watch_stream.h"
 
 /* Runs until stdin ends, or a watch fails. Each watch prints as `like` does. Returns the exit code. */
-int watch_lines(struct call_run *run, const struct watch *like);
+int watch_interactive(struct call_run *run, const struct resumable_watch *like);
 
 #endif

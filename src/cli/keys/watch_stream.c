@@ -13,14 +13,14 @@
 #define VARIABLE_BYTES_MAX (60u * 1024)
 #define QUOTED_BYTES_MAX (2 * VARIABLE_BYTES_MAX)
 
-static const char *type_of(const Mvccpb__Event *event)
+static const char *event_type_name(const Mvccpb__Event *event)
 {
     return event->type == MVCCPB__EVENT__EVENT_TYPE__PUT ? "PUT" : "DELETE";
 }
 
 /* ---- a command for each event ---- */
 
-static char *variable_of(const char *name, struct bytes value)
+static char *format_variable(const char *name, struct bytes value)
 {
     struct buffer text = {0};
     buffer_append_format(&text, "%s=", name);
@@ -30,40 +30,41 @@ static char *variable_of(const char *name, struct bytes value)
 }
 
 /* Returns a variable whose value is in quotes, as etcdctl has it. */
-static char *quoted_variable_of(const char *name, struct bytes value)
+static char *format_quoted_variable(const char *name, struct bytes value)
 {
     struct buffer quoted = {0};
     response_text_quote(value, &quoted);
-    char *variable = variable_of(name, quoted.size <= QUOTED_BYTES_MAX ? buffer_bytes(&quoted) : bytes_of("\"\"", 2));
+    char *variable =
+        format_variable(name, quoted.size <= QUOTED_BYTES_MAX ? buffer_bytes(&quoted) : bytes_of("\"\"", 2));
     buffer_free(&quoted);
     return variable;
 }
 
 /* Returns the command's exit code, or CLI_FAILED. */
-static int run_command(struct watch *watch, const Mvccpb__Event *event)
+static int watch_run_child(struct resumable_watch *watch, const Mvccpb__Event *event)
 {
     struct session *session = watch->session;
     struct bytes key = proto_bytes(event->kv->key), value = proto_bytes(event->kv->value);
     char revision[24];
     snprintf(revision, sizeof revision, "%" PRId64, event->kv->mod_revision);
     char *variables[9] = {
-        variable_of("CORACLE_WATCH_TYPE", bytes_of_string(type_of(event))),
-        variable_of("CORACLE_WATCH_REVISION", bytes_of_string(revision)),
-        variable_of("ETCD_WATCH_REVISION", bytes_of_string(revision)),
-        quoted_variable_of("ETCD_WATCH_EVENT_TYPE", bytes_of_string(type_of(event))),
-        variable_of("CORACLE_WATCH_KEY", key),
-        quoted_variable_of("ETCD_WATCH_KEY", key),
+        format_variable("CORACLE_WATCH_TYPE", bytes_of_string(event_type_name(event))),
+        format_variable("CORACLE_WATCH_REVISION", bytes_of_string(revision)),
+        format_variable("ETCD_WATCH_REVISION", bytes_of_string(revision)),
+        format_quoted_variable("ETCD_WATCH_EVENT_TYPE", bytes_of_string(event_type_name(event))),
+        format_variable("CORACLE_WATCH_KEY", key),
+        format_quoted_variable("ETCD_WATCH_KEY", key),
     };
     size_t count = 6;
     if (value.size <= VARIABLE_BYTES_MAX) {
-        variables[count++] = variable_of("CORACLE_WATCH_VALUE", value);
-        variables[count++] = quoted_variable_of("ETCD_WATCH_VALUE", value);
+        variables[count++] = format_variable("CORACLE_WATCH_VALUE", value);
+        variables[count++] = format_quoted_variable("ETCD_WATCH_VALUE", value);
     }
     struct program program;
     int exit_code = CLI_FAILED;
-    if (program_start(&program, session, watch->command, variables)) {
-        while (!program.over) {
-            program_pass_signal(&program);
+    if (subprocess_start(&program, session, watch->command, variables)) {
+        while (!program.exited) {
+            subprocess_forward_signal(&program);
             session_wait(session, TIME_NS_NEVER);
         }
         watch->stopped = program.signalled;
@@ -79,8 +80,8 @@ static int run_command(struct watch *watch, const Mvccpb__Event *event)
 
 /* Called when the server ended the watch. Returns CLI_OK if the watch continues with another token. Otherwise it has
    failed. */
-static int take_end(struct watch *watch, const Etcdserverpb__WatchRequest *request,
-                    const Etcdserverpb__WatchResponse *response)
+static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb__WatchRequest *request,
+                               const Etcdserverpb__WatchResponse *response)
 {
     struct session *session = watch->session;
     watch->cancelled = true;
@@ -97,19 +98,19 @@ static int take_end(struct watch *watch, const Etcdserverpb__WatchRequest *reque
     return watch->again ? CLI_OK : remote_fail(session, NULL);
 }
 
-int watch_take(struct watch *watch, const Etcdserverpb__WatchResponse *response)
+int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response)
 {
     watch->renewed = false;
     watch->create.start_revision = client_watch_next(watch->create.start_revision, response);
     int exit_code = watch->print != NULL ? watch->print(watch->user, response) : CLI_OK;
     for (size_t i = 0; watch->command != NULL && exit_code == CLI_OK && !watch->stopped && i < response->n_events;
          i++) {
-        exit_code = run_command(watch, response->events[i]);
+        exit_code = watch_run_child(watch, response->events[i]);
     }
     return exit_code;
 }
 
-int watch_follow(struct watch *watch)
+int watch_follow(struct resumable_watch *watch)
 {
     struct session *session = watch->session;
     int exit_code = CLI_OK;
@@ -122,7 +123,8 @@ int watch_follow(struct watch *watch)
         const Etcdserverpb__WatchResponse *response;
         while (exit_code == CLI_OK && !watch->stopped && !watch->again &&
                (response = session_stream_next(stream)) != NULL) {
-            exit_code = response->canceled ? take_end(watch, &request, response) : watch_take(watch, response);
+            exit_code = response->canceled ? watch_handle_cancel(watch, &request, response)
+                                           : watch_handle_response(watch, response);
         }
         bool failed = session_stream_ended(stream) && !session_stream_broke(stream) && !watch->again;
         if (failed && exit_code == CLI_OK) exit_code = remote_fail(session, NULL);

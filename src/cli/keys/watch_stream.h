@@ -6,7 +6,7 @@
 
 #include "cli/remote.h"
 
-struct watch {
+struct resumable_watch {
     struct session *session; /* made with `signals` */
     Etcdserverpb__WatchCreateRequest create;
     /* Takes a message, usually to print it. Returns CLI_OK, or the exit code with which the watch ends. NULL if nothing is
@@ -24,10 +24,10 @@ struct watch {
 };
 
 /* Runs until a signal comes, or until something is wrong, which it prints. Returns the command's exit code. */
-int watch_follow(struct watch *watch);
+int watch_follow(struct resumable_watch *watch);
 
 /* Handles one message for watch_follow: prints it, runs the command for each event, and notes where to continue.
    Callers that have several watches in one session use it directly. */
-int watch_take(struct watch *watch, const Etcdserverpb__WatchResponse *response);
+int watch_handle_response(struct resumable_watch *watch, const Etcdserverpb__WatchResponse *response);
 
 #endif

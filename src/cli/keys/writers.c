@@ -22,7 +22,7 @@
 
 struct writers {
     struct call_run *run;
-    bool asks_members;
+    bool queries_members;
     FILE **files;
     uint32_t file_count, file_capacity;
     struct writer *items; /* of the page, newest first */
@@ -30,17 +30,17 @@ struct writers {
 
     bool has_view;
     struct node_view view;
-    bool gave_up[MEMBERS_MAX];          /* on the member at this place in the view */
-    bool is_denied, has_log;            /* the user may not ask; at least one member has an audit log */
-    struct buffer without_log, unheard; /* names of members */
+    bool skipped[MEMBERS_MAX];              /* on the member at this place in the view */
+    bool is_denied, has_log;                /* the user may not ask; at least one member has an audit log */
+    struct buffer without_log, unreachable; /* names of members */
     bool lacks_some;
 };
 
-struct writers *writers_new(struct call_run *run, const char *files, bool asks_members)
+struct writers *writers_new(struct call_run *run, const char *files, bool queries_members)
 {
     struct writers *writers = mem_alloc_zero(sizeof *writers);
     writers->run = run;
-    writers->asks_members = asks_members;
+    writers->queries_members = queries_members;
     char *paths = mem_copy_string(files != NULL ? files : ""), *rest = NULL;
     for (char *path = strtok_r(paths, ",", &rest); path != NULL; path = strtok_r(NULL, ",", &rest)) {
         FILE *file = fopen(path, "re");
@@ -60,7 +60,7 @@ struct writers *writers_new(struct call_run *run, const char *files, bool asks_m
     return writers;
 }
 
-static void forget_page(struct writers *writers)
+static void writers_clear_page(struct writers *writers)
 {
     for (uint32_t i = 0; i < writers->count; i++) {
         mem_free(writers->items[i].text);
@@ -71,12 +71,12 @@ static void forget_page(struct writers *writers)
 
 void writers_free(struct writers *writers)
 {
-    forget_page(writers);
+    writers_clear_page(writers);
     for (uint32_t i = 0; i < writers->file_count; i++) fclose(writers->files[i]);
     mem_free(writers->files);
     mem_free(writers->items);
     buffer_free(&writers->without_log);
-    buffer_free(&writers->unheard);
+    buffer_free(&writers->unreachable);
     mem_free(writers);
 }
 
@@ -88,7 +88,7 @@ static int compare_with_revision(const void *wanted, const void *item)
     return (a < b) - (a > b);
 }
 
-static struct writer *find(const struct writers *writers, store_revision revision)
+static struct writer *writers_search_page(const struct writers *writers, store_revision revision)
 {
     if (writers->count == 0) return NULL;
     return bsearch(&revision, writers->items, writers->count, sizeof writers->items[0], compare_with_revision);
@@ -103,7 +103,7 @@ static store_revision oldest_unknown(const struct writers *writers, store_revisi
     return 0;
 }
 
-static int64_t second_of(const json_t *object)
+static int64_t record_time_s(const json_t *object)
 {
     int64_t second;
     return calendar_read(bytes_of_string(json_get_text(object, "time")), 0, &second) ? second : 0;
@@ -119,7 +119,7 @@ static void append_escaped(struct buffer *out, const json_t *value)
     buffer_free(&quoted);
 }
 
-static char *describe(const json_t *line)
+static char *describe_writer(const json_t *line)
 {
     struct buffer text = {0};
     const json_t *name = json_object_get(line, "user"), *address = json_object_get(line, "address");
@@ -141,7 +141,7 @@ static char *describe(const json_t *line)
 }
 
 /* Takes a line of the audit log, or a change from GET /v1/audit. */
-static void take(struct writer *writer, const json_t *line)
+static void writer_set_from_record(struct writer *writer, const json_t *line)
 {
     static const char *const names[] = {"user", "user_base64", "certificate", "address", "method", "action"};
     if (writer == NULL || writer->text != NULL) return;
@@ -155,34 +155,34 @@ static void take(struct writer *writer, const json_t *line)
     }
     buffer_append(&json, "}", 2);
     writer->json = (char *)json.data;
-    writer->text = describe(line);
+    writer->text = describe_writer(line);
 }
 
 /* ---- members ---- */
 
-static void give_up(struct writers *writers, uint32_t member, struct buffer *names)
+static void writers_skip_member(struct writers *writers, uint32_t member, struct buffer *names)
 {
-    writers->gave_up[member] = true;
+    writers->skipped[member] = true;
     buffer_append_format(names, "%s%s", names->size > 0 ? ", " : "", writers->view.members[member].node_id);
 }
 
 /* Takes a member's answer, which may be NULL. Lowers *next to the revision at which the member has more. */
-static void take_answer(struct writers *writers, uint32_t member, const char *text, store_revision *next)
+static void writers_handle_response(struct writers *writers, uint32_t member, const char *text, store_revision *next)
 {
     struct arena arena = {0};
     const json_t *response = text != NULL ? json_parse(bytes_of_string(text), &arena, NULL) : NULL;
     const json_t *changes = json_object_get(response, "changes");
     /* Behind a tunnel, the member's address may belong to another cluster. */
     if (changes == NULL || strcmp(json_get_text(response, "cluster_id"), writers->view.cluster_id) != 0) {
-        give_up(writers, member, &writers->unheard);
+        writers_skip_member(writers, member, &writers->unreachable);
     } else if (!json_get_flag(response, "enabled")) {
-        give_up(writers, member, &writers->without_log);
+        writers_skip_member(writers, member, &writers->without_log);
     } else {
         writers->has_log = true;
         size_t index;
         const json_t *change;
         json_array_foreach (changes, index, change) {
-            take(find(writers, json_get_integer(change, "revision")), change);
+            writer_set_from_record(writers_search_page(writers, json_get_integer(change, "revision")), change);
         }
         store_revision more = json_get_integer(response, "next_revision");
         if (more > 0 && more < *next) *next = more;
@@ -191,7 +191,7 @@ static void take_answer(struct writers *writers, uint32_t member, const char *te
 }
 
 /* Asks each member once. Returns the revision from which they must be asked again, or INT64_MAX. */
-static store_revision ask_members(struct writers *writers, const char *path)
+static store_revision writers_query_members_once(struct writers *writers, const char *path)
 {
     struct session *session = writers->run->session;
     const struct node_view *view = &writers->view;
@@ -200,16 +200,16 @@ static store_revision ask_members(struct writers *writers, const char *path)
     uint32_t members[MEMBERS_MAX], count = 0;
     for (uint32_t i = 0; i < view->member_count; i++) {
         const struct member_view *member = &view->members[i];
-        if (writers->gave_up[i] || member->is_witness || member->node_id[0] == '\0') continue;
+        if (writers->skipped[i] || member->is_witness || member->node_id[0] == '\0') continue;
         if (strcmp(member->node_id, view->node_id) == 0) {
             const char *text = session_ask_rest(session, "GET", path, "");
             writers->is_denied = text == NULL && session_error(session) == ERR_DENIED;
-            take_answer(writers, i, text, &next);
-        } else if (member->reachable && node_view_may_ask(&writers->run->remote, member)) {
+            writers_handle_response(writers, i, text, &next);
+        } else if (member->reachable && node_view_may_query(&writers->run->remote, member)) {
             buffer_append_format(&endpoints, "%s%s", count > 0 ? "," : "", member->api_address);
             members[count++] = i;
         } else {
-            give_up(writers, i, &writers->unheard);
+            writers_skip_member(writers, i, &writers->unreachable);
         }
     }
     buffer_append_byte(&endpoints, '\0');
@@ -218,19 +218,19 @@ static store_revision ask_members(struct writers *writers, const char *path)
     options.endpoints = (const char *)endpoints.data;
     if (options.timeout_ms > MEMBERS_TIMEOUT_MS) options.timeout_ms = MEMBERS_TIMEOUT_MS;
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    count = count > 0 && !writers->is_denied ? ask_nodes(&options, path, responses) : 0;
+    count = count > 0 && !writers->is_denied ? query_nodes(&options, path, responses) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        take_answer(writers, members[i], responses[i].error == ERR_OK ? responses[i].text : NULL, &next);
+        writers_handle_response(writers, members[i], responses[i].error == ERR_OK ? responses[i].text : NULL, &next);
     }
     node_responses_free(responses, count);
     buffer_free(&endpoints);
     return next;
 }
 
-static void look_in_members(struct writers *writers)
+static void writers_search_members(struct writers *writers)
 {
     if (!writers->has_view) {
-        const char *text = node_view_ask(writers->run->session);
+        const char *text = node_view_query(writers->run->session);
         writers->has_view = text != NULL && node_view_read(text, &writers->view);
     }
     store_revision from = oldest_unknown(writers, 0);
@@ -238,26 +238,27 @@ static void look_in_members(struct writers *writers)
         char path[96];
         snprintf(path, sizeof path, "/v1/audit?from_revision=%" PRId64 "&to_revision=%" PRId64, from,
                  writers->items[0].revision);
-        store_revision next = ask_members(writers, path);
+        store_revision next = writers_query_members_once(writers, path);
         from = next > from && next < INT64_MAX ? oldest_unknown(writers, next) : 0;
     }
 }
 
 /* ---- files ---- */
 
-static void look_in_file(struct writers *writers, FILE *file)
+static void writers_search_file(struct writers *writers, FILE *file)
 {
     char *text = mem_alloc(LINE_BYTES_MAX);
     struct arena arena = {0};
     while (fgets(text, LINE_BYTES_MAX, file) != NULL) {
         /* Few lines are parsed. The field's name can't be part of a key, in which quotes are escaped. */
         const char *field = strstr(text, REVISION_FIELD), *begin = strchr(text, '{'); /* syslog writes before it */
-        struct writer *writer = field != NULL ? find(writers, strtoll(field + strlen(REVISION_FIELD), NULL, 10)) : NULL;
+        struct writer *writer =
+            field != NULL ? writers_search_page(writers, strtoll(field + strlen(REVISION_FIELD), NULL, 10)) : NULL;
         if (writer == NULL || begin == NULL) continue;
         arena_reset(&arena);
         const json_t *line = json_parse(bytes_of_string(begin), &arena, NULL);
-        bool fits = writer->second == 0 || llabs(second_of(line) - writer->second) <= TIME_DIFFERENCE_MAX_S;
-        if (fits && json_get_integer(line, "revision") == writer->revision) take(writer, line);
+        bool fits = writer->second == 0 || llabs(record_time_s(line) - writer->second) <= TIME_DIFFERENCE_MAX_S;
+        if (fits && json_get_integer(line, "revision") == writer->revision) writer_set_from_record(writer, line);
     }
     rewind(file); /* for the next page */
     arena_free(&arena);
@@ -270,29 +271,29 @@ bool writers_look_up(struct writers *writers, const json_t *changes)
 {
     /* A revision with many keys fills many pages. */
     struct writer last = writers->count > 0 ? writers->items[--writers->count] : (struct writer){0};
-    forget_page(writers);
+    writers_clear_page(writers);
     MEM_GROW(writers->items, writers->count, writers->capacity);
     writers->items[writers->count++] = last;
     if (json_array_size(changes) == 0 || json_get_integer(json_array_get(changes, 0), "revision") != last.revision)
-        forget_page(writers);
+        writers_clear_page(writers);
     size_t index;
     const json_t *change;
     json_array_foreach (changes, index, change) {
         store_revision revision = json_get_integer(change, "revision");
         if (writers->count > 0 && writers->items[writers->count - 1].revision <= revision) continue;
         MEM_GROW(writers->items, writers->count, writers->capacity);
-        writers->items[writers->count++] = (struct writer){.revision = revision, .second = second_of(change)};
+        writers->items[writers->count++] = (struct writer){.revision = revision, .second = record_time_s(change)};
     }
-    if (writers->asks_members) look_in_members(writers);
+    if (writers->queries_members) writers_search_members(writers);
     for (uint32_t i = 0; i < writers->file_count && oldest_unknown(writers, 0) != 0; i++) {
-        look_in_file(writers, writers->files[i]);
+        writers_search_file(writers, writers->files[i]);
     }
     return writers->has_log || writers->file_count > 0;
 }
 
 const struct writer *writers_find(struct writers *writers, store_revision revision)
 {
-    const struct writer *writer = find(writers, revision);
+    const struct writer *writer = writers_search_page(writers, revision);
     if (writer != NULL && writer->text != NULL) return writer;
     writers->lacks_some = true;
     return NULL;
@@ -301,16 +302,17 @@ const struct writer *writers_find(struct writers *writers, store_revision revisi
 void writers_append_note(const struct writers *writers, struct buffer *out)
 {
     if (!writers->lacks_some) return;
-    const struct buffer *without = &writers->without_log, *unheard = &writers->unheard;
-    if (!writers->asks_members) {
+    const struct buffer *without = &writers->without_log, *unreachable = &writers->unreachable;
+    if (!writers->queries_members) {
         buffer_append_string(out, "To see who made a change, give the files of all nodes as --audit-log=FILE,FILE.\n");
     } else if (writers->is_denied) {
         buffer_append_string(out, "Only root may ask the nodes who made a change.\n");
-    } else if (!writers->has_log && without->size > 0 && unheard->size == 0) {
+    } else if (!writers->has_log && without->size > 0 && unreachable->size == 0) {
         buffer_append_string(out, "The nodes don't know who made a change, because they run without --audit-log.\n");
     } else {
         if (without->size > 0) buffer_append_format(out, "No audit log: %.*s. ", (int)without->size, without->data);
-        if (unheard->size > 0) buffer_append_format(out, "No answer: %.*s. ", (int)unheard->size, unheard->data);
+        if (unreachable->size > 0)
+            buffer_append_format(out, "No answer: %.*s. ", (int)unreachable->size, unreachable->data);
         buffer_append_string(out, "Nodes remember only who made their newest changes since their start; for others, "
                                   "give the files of all nodes as --audit-log=FILE,FILE.\n");
     }

@@ -18,7 +18,7 @@ struct writer {
 struct writers;
 
 /* `files` are paths with commas between them, or NULL. Returns NULL after printing that a file can't be opened. */
-struct writers *writers_new(struct call_run *run, const char *files, bool asks_members);
+struct writers *writers_new(struct call_run *run, const char *files, bool queries_members);
 void writers_free(struct writers *writers);
 
 /* Looks for the writers of a page of changes, newest first, and forgets those of the page before. The session must be

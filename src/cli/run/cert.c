@@ -23,7 +23,7 @@ struct cert_options {
     struct buffer results; /* with --json; without brackets */
 };
 
-static struct cert_options options_default(void)
+static struct cert_options cert_options_default(void)
 {
     return (struct cert_options){.files = {.directory = DEFAULT_DIRECTORY, .days = DEFAULT_DAYS, .now_s = time(NULL)}};
 }
@@ -42,7 +42,7 @@ static struct cert_options options_default(void)
 /* ---- results ---- */
 
 /* Prints the outcome for a certificate, or keeps it for end_results. Frees `result`. */
-static void add_result(void *user, struct cert_result *result)
+static void cert_add_result(void *user, struct cert_result *result)
 {
     struct cert_options *options = user;
     static const char *const outcomes[] = {[CERT_KEPT] = "kept", [CERT_MADE] = "made", [CERT_RENEWED] = "renewed"};
@@ -66,7 +66,7 @@ static void add_result(void *user, struct cert_result *result)
 }
 
 /* Prints the JSON results. After a failure only the failure is printed, so that there is one JSON value. */
-static int end_results(struct cert_options *options, int exit_code)
+static int cert_finish_output(struct cert_options *options, int exit_code)
 {
     if (options->files.json && exit_code == CLI_OK) {
         printf("[%.*s]\n", (int)options->results.size, (const char *)options->results.data);
@@ -97,7 +97,7 @@ static void print_client_use(const char *directory, const char *name)
 /* ---- init ---- */
 
 /* Adds nodes, each given as "NAME" or "NAME=HOST,HOST". With `only_checks`, makes nothing. */
-static int add_nodes(struct cert_options *options, char *const *nodes, size_t count, bool only_checks)
+static int cert_add_nodes(struct cert_options *options, char *const *nodes, size_t count, bool only_checks)
 {
     int exit_code = CLI_OK;
     for (size_t i = 0; exit_code == CLI_OK && i < count; i++) {
@@ -107,7 +107,7 @@ static int add_nodes(struct cert_options *options, char *const *nodes, size_t co
         if (equals != NULL) *equals = '\0';
         exit_code = only_checks ? cert_files_check_node(name, hosts)
                                 : cert_files_add_node(&options->files, name, hosts, &result);
-        if (exit_code == CLI_OK && !only_checks) add_result(options, &result);
+        if (exit_code == CLI_OK && !only_checks) cert_add_result(options, &result);
         mem_free(name);
     }
     return exit_code;
@@ -139,9 +139,9 @@ static void print_first_use(const char *directory, const char *node)
     print_client_use(directory, CERT_FILES_ADMINISTRATOR);
 }
 
-static int init_command(int argument_count, char **arguments)
+static int cert_init_command(int argument_count, char **arguments)
 {
-    struct cert_options options = options_default();
+    struct cert_options options = cert_options_default();
     const char *named[MEMBERS_MAX], *cluster_file = NULL;
     char *nodes[2 * MEMBERS_MAX];
     size_t named_count, node_count = 0;
@@ -179,27 +179,27 @@ static int init_command(int argument_count, char **arguments)
     for (size_t i = 0; i < named_count; i++) nodes[node_count++] = mem_copy_string(named[i]);
     for (uint32_t i = 0; i < members.count; i++) nodes[node_count++] = describe_member(&members.items[i]);
     struct cert_result result;
-    int exit_code = add_nodes(&options, nodes, node_count, true);
+    int exit_code = cert_add_nodes(&options, nodes, node_count, true);
     if (exit_code == CLI_OK) exit_code = cert_files_create(&options.files, &result);
-    if (exit_code == CLI_OK) add_result(&options, &result);
-    if (exit_code == CLI_OK) exit_code = add_nodes(&options, nodes, node_count, false);
+    if (exit_code == CLI_OK) cert_add_result(&options, &result);
+    if (exit_code == CLI_OK) exit_code = cert_add_nodes(&options, nodes, node_count, false);
     if (exit_code == CLI_OK && options.files.renew && node_count == 0) {
-        exit_code = cert_files_renew_nodes(&options.files, add_result, &options);
+        exit_code = cert_files_renew_nodes(&options.files, cert_add_result, &options);
     }
     if (exit_code == CLI_OK) exit_code = cert_files_add_client(&options.files, CERT_FILES_ADMINISTRATOR, &result);
-    if (exit_code == CLI_OK) add_result(&options, &result);
+    if (exit_code == CLI_OK) cert_add_result(&options, &result);
     if (exit_code == CLI_OK && !options.files.json && !options.files.renew) {
         print_first_use(options.files.directory, node_count > 0 ? nodes[0] : "");
     }
     for (size_t i = 0; i < node_count; i++) mem_free(nodes[i]);
-    return end_results(&options, exit_code);
+    return cert_finish_output(&options, exit_code);
 }
 
 /* ---- node and client ---- */
 
-static int node_command(int argument_count, char **arguments)
+static int cert_node_command(int argument_count, char **arguments)
 {
-    struct cert_options options = options_default();
+    struct cert_options options = cert_options_default();
     const char *name, *hosts = "";
     const struct option_row rows[] = {
         OPT_TEXT("host", &hosts, "HOST,HOST",
@@ -224,15 +224,15 @@ static int node_command(int argument_count, char **arguments)
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     int exit_code = cert_files_open(&options.files);
     if (exit_code == CLI_OK) exit_code = cert_files_add_node(&options.files, name, hosts, &result);
-    if (exit_code == CLI_OK) add_result(&options, &result);
+    if (exit_code == CLI_OK) cert_add_result(&options, &result);
     if (exit_code == CLI_OK && !options.files.json && !options.files.renew)
         print_node_use(options.files.directory, name);
-    return end_results(&options, exit_code);
+    return cert_finish_output(&options, exit_code);
 }
 
-static int client_command(int argument_count, char **arguments)
+static int cert_client_command(int argument_count, char **arguments)
 {
-    struct cert_options options = options_default();
+    struct cert_options options = cert_options_default();
     const char *name;
     const struct option_row rows[] = {CERT_ROWS(&options)};
     const struct option_table table = {
@@ -252,18 +252,18 @@ static int client_command(int argument_count, char **arguments)
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     int exit_code = cert_files_open(&options.files);
     if (exit_code == CLI_OK) exit_code = cert_files_add_client(&options.files, name, &result);
-    if (exit_code == CLI_OK) add_result(&options, &result);
+    if (exit_code == CLI_OK) cert_add_result(&options, &result);
     if (exit_code == CLI_OK && !options.files.json && !options.files.renew)
         print_client_use(options.files.directory, name);
-    return end_results(&options, exit_code);
+    return cert_finish_output(&options, exit_code);
 }
 
 int cert_command(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
-        {"init", init_command, "make an authority, and certificates for the nodes and the first administrator"},
-        {"node", node_command, "make a certificate for one more node"},
-        {"client", client_command, "make a certificate for a client"},
+        {"init", cert_init_command, "make an authority, and certificates for the nodes and the first administrator"},
+        {"node", cert_node_command, "make a certificate for one more node"},
+        {"client", cert_client_command, "make a certificate for a client"},
         {"show", cert_show_command, "print what certificate files can be used for, and when they end"},
     };
     return cli_run_subcommand("cert", "Certificates, by which nodes and clients recognize one another.\n", commands,

@@ -26,7 +26,7 @@ void cert_result_free(struct cert_result *result)
     *result = (struct cert_result){0};
 }
 
-static bool is_there(const char *path)
+static bool cert_file_exists(const char *path)
 {
     return access(path, F_OK) == 0;
 }
@@ -35,12 +35,12 @@ static bool is_there(const char *path)
 
 /* Reads the certificate at `path`. *out is NULL if there is no file. Fails if the file has anything but one
    certificate. */
-static int read_old(const struct cert_files *files, const char *path, struct certificate **out)
+static int read_existing_certificate(const struct cert_files *files, const char *path, struct certificate **out)
 {
     char text[ERROR_TEXT_BYTES];
     struct certificate_file file;
     *out = NULL;
-    if (!is_there(path)) return CLI_OK;
+    if (!cert_file_exists(path)) return CLI_OK;
     enum error error = certificate_file_read(path, &file, text);
     if (error != ERR_OK) return cli_fail_with(files->json, error, "%s", text);
     if (file.certificate_count == 1) *out = certificate_of_x509(file.certificates[0]->x509);
@@ -51,8 +51,8 @@ static int read_old(const struct cert_files *files, const char *path, struct cer
 }
 
 /* Returns true if the old certificate can't be kept or renewed for this request. Then `text` says why. */
-static bool is_unfit(const struct cert_files *files, const struct certificate_request *request,
-                     const struct certificate *old, char text[static ERROR_TEXT_BYTES])
+static bool existing_certificate_conflicts(const struct cert_files *files, const struct certificate_request *request,
+                                           const struct certificate *old, char text[static ERROR_TEXT_BYTES])
 {
     char date[CERTIFICATE_DATE_BYTES];
     if (strcmp(old->common_name, request->common_name) != 0 || old->uses != request->uses) {
@@ -61,7 +61,7 @@ static bool is_unfit(const struct cert_files *files, const struct certificate_re
         return true;
     }
     if (files->renew) return false;
-    if (!certificate_is_signed_by(old, files->authority.certificate)) {
+    if (!certificate_is_signed_by(old, files->ca.certificate)) {
         snprintf(text, ERROR_TEXT_BYTES, "was signed by another authority, %.300s; --renew replaces it", old->issuer);
         return true;
     }
@@ -79,26 +79,26 @@ static bool is_unfit(const struct cert_files *files, const struct certificate_re
 }
 
 /* Reads the key that an interrupted command has left without a certificate. */
-static int read_left_key(const struct cert_files *files, const char *path, struct certificate_file *out)
+static int read_orphaned_key(const struct cert_files *files, const char *path, struct certificate_file *out)
 {
     char text[ERROR_TEXT_BYTES];
     *out = (struct certificate_file){0};
-    if (!is_there(path)) return CLI_OK;
+    if (!cert_file_exists(path)) return CLI_OK;
     enum error error = certificate_file_read(path, out, text);
     return error == ERR_OK ? CLI_OK : cli_fail_with(files->json, error, "%s", text);
 }
 
 /* Makes a certificate and writes it. `old` is the one that it replaces, or NULL. */
-static int make(struct cert_files *files, struct certificate_request *request, const struct certificate *old,
-                const char *key_path, struct cert_result *out)
+static int issue_certificate(struct cert_files *files, struct certificate_request *request,
+                             const struct certificate *old, const char *key_path, struct cert_result *out)
 {
     char text[ERROR_TEXT_BYTES];
     struct certificate_file left = {0};
-    int exit_code = old == NULL ? read_left_key(files, key_path, &left) : CLI_OK;
+    int exit_code = old == NULL ? read_orphaned_key(files, key_path, &left) : CLI_OK;
     if (exit_code != CLI_OK) return exit_code;
     struct certificate_pair pair;
     request->key = old != NULL ? certificate_public_key(old) : left.key;
-    enum error error = certificate_make(request, &files->authority, &pair, text);
+    enum error error = certificate_make(request, &files->ca, &pair, text);
     if (error == ERR_OK && request->key == NULL) error = certificate_write_key(pair.key, key_path, false, text);
     if (error == ERR_OK) error = certificate_write(pair.certificate, out->path, old != NULL, text);
     if (error == ERR_OK) {
@@ -130,21 +130,21 @@ static const char **keep_hosts(struct certificate_request *request, const struct
 }
 
 /* Makes, renews or keeps a certificate. A renewed certificate also covers the hosts that it covered before. */
-static int add_certificate(struct cert_files *files, struct certificate_request *request, struct cert_result *out)
+static int ensure_certificate(struct cert_files *files, struct certificate_request *request, struct cert_result *out)
 {
     char text[ERROR_TEXT_BYTES];
     struct certificate *old;
     *out = (struct cert_result){.path = cert_files_path(files->directory, request->common_name, ".crt")};
     char *key_path = cert_files_path(files->directory, request->common_name, ".key");
-    int exit_code = read_old(files, out->path, &old);
-    if (exit_code == CLI_OK && old != NULL && is_unfit(files, request, old, text)) {
+    int exit_code = read_existing_certificate(files, out->path, &old);
+    if (exit_code == CLI_OK && old != NULL && existing_certificate_conflicts(files, request, old, text)) {
         exit_code = cli_fail_with(files->json, ERR_EXISTS, "%s %s", out->path, text);
     } else if (exit_code == CLI_OK && old != NULL && !files->renew) {
         out->certificate = old; /* and out->outcome is CERT_KEPT */
         old = NULL;
     } else if (exit_code == CLI_OK) {
         const char **hosts = old != NULL ? keep_hosts(request, old) : NULL;
-        exit_code = make(files, request, old, key_path, out);
+        exit_code = issue_certificate(files, request, old, key_path, out);
         mem_free(hosts);
     }
     certificate_free(old);
@@ -156,7 +156,7 @@ static int add_certificate(struct cert_files *files, struct certificate_request 
 /* ---- nodes and clients ---- */
 
 /* Checks the name, which becomes the name of a file and the common name of a certificate. */
-static int check_name(const char *name, bool is_node)
+static int check_name(const char *name, bool is_node_certificate)
 {
     size_t size = strlen(name);
     bool good = size > 0 && size <= CERTIFICATE_NAME_CHARACTERS_MAX && name[0] != '.' && name[0] != '-';
@@ -167,10 +167,10 @@ static int check_name(const char *name, bool is_node)
                         "space, and begin with a letter or digit",
                         name, CERTIFICATE_NAME_CHARACTERS_MAX);
     }
-    if (strcmp(name, CERT_FILES_AUTHORITY) == 0) {
+    if (strcmp(name, CERT_FILES_CA) == 0) {
         return cli_fail(CLI_USAGE, "\"%s\" is the authority's name; choose another one", name);
     }
-    if (is_node && strcmp(name, CERT_FILES_ADMINISTRATOR) == 0) {
+    if (is_node_certificate && strcmp(name, CERT_FILES_ADMINISTRATOR) == 0) {
         return cli_fail(CLI_USAGE, "a node named \"%s\" would have the administrator's rights; choose another name",
                         name);
     }
@@ -183,7 +183,7 @@ struct host_list {
 };
 
 /* Adds a host, unless it is in the list. Returns false if the list is full. */
-static bool add_host(struct host_list *list, const char *host)
+static bool host_list_add(struct host_list *list, const char *host)
 {
     for (size_t i = 0; i < list->count; i++) {
         if (strcmp(list->items[i], host) == 0) return true;
@@ -198,10 +198,10 @@ static int list_hosts(const char *name, char *hosts, struct host_list *list)
 {
     int exit_code = check_name(name, true);
     if (exit_code != CLI_OK) return exit_code;
-    if (certificate_host_is_valid(name)) add_host(list, name);
-    add_host(list, "localhost");
-    add_host(list, "127.0.0.1");
-    add_host(list, "::1");
+    if (certificate_host_is_valid(name)) host_list_add(list, name);
+    host_list_add(list, "localhost");
+    host_list_add(list, "127.0.0.1");
+    host_list_add(list, "::1");
     for (char *host = hosts, *next; host != NULL && *hosts != '\0'; host = next) {
         next = strchr(host, ',');
         if (next != NULL) *next++ = '\0';
@@ -209,7 +209,8 @@ static int list_hosts(const char *name, char *hosts, struct host_list *list)
             return cli_fail(CLI_USAGE,
                             "\"%s\" is neither a DNS name nor an IP address; name hosts without scheme and port", host);
         }
-        if (!add_host(list, host)) return cli_fail(CLI_USAGE, "a certificate can't have more than %d hosts", HOSTS_MAX);
+        if (!host_list_add(list, host))
+            return cli_fail(CLI_USAGE, "a certificate can't have more than %d hosts", HOSTS_MAX);
     }
     return CLI_OK;
 }
@@ -236,7 +237,7 @@ int cert_files_add_node(struct cert_files *files, const char *name, const char *
                                               .uses = CERTIFICATE_SERVER | CERTIFICATE_CLIENT,
                                               .now_s = files->now_s,
                                               .days = files->days};
-        exit_code = add_certificate(files, &request, out);
+        exit_code = ensure_certificate(files, &request, out);
     }
     mem_free(copy);
     return exit_code;
@@ -249,7 +250,7 @@ int cert_files_add_client(struct cert_files *files, const char *name, struct cer
     if (exit_code != CLI_OK) return exit_code;
     struct certificate_request request = {
         .common_name = name, .uses = CERTIFICATE_CLIENT, .now_s = files->now_s, .days = files->days};
-    return add_certificate(files, &request, out);
+    return ensure_certificate(files, &request, out);
 }
 
 struct name_list {
@@ -268,7 +269,7 @@ static void list_certificate(void *user, const char *file_name)
 }
 
 /* Returns true if cert_files_add_node made DIR/NAME.crt. */
-static bool is_node(const struct cert_files *files, const char *name)
+static bool is_node_certificate(const struct cert_files *files, const char *name)
 {
     char text[ERROR_TEXT_BYTES];
     struct certificate_file file;
@@ -292,7 +293,7 @@ int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, str
     os_disk_destroy(&disk);
     for (size_t i = 0; i < list.count; i++) {
         struct cert_result result;
-        if (exit_code == CLI_OK && is_node(files, list.items[i])) {
+        if (exit_code == CLI_OK && is_node_certificate(files, list.items[i])) {
             exit_code = cert_files_add_node(files, list.items[i], "", &result);
             if (exit_code == CLI_OK) add(user, &result);
         }
@@ -307,21 +308,21 @@ int cert_files_renew_nodes(struct cert_files *files, void (*add)(void *user, str
 int cert_files_open(struct cert_files *files)
 {
     char text[ERROR_TEXT_BYTES];
-    char *certificate = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".crt");
-    char *key = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".key");
+    char *certificate = cert_files_path(files->directory, CERT_FILES_CA, ".crt");
+    char *key = cert_files_path(files->directory, CERT_FILES_CA, ".key");
     int exit_code = CLI_OK;
-    files->authority = (struct certificate_pair){0};
-    if (!is_there(certificate)) {
+    files->ca = (struct certificate_pair){0};
+    if (!cert_file_exists(certificate)) {
         exit_code = cli_fail_with(files->json, ERR_NO_FILE,
                                   "there is no %s; `coracle cert init --cert-dir=%s` makes an authority", certificate,
                                   files->directory);
-    } else if (!is_there(key)) {
+    } else if (!cert_file_exists(key)) {
         exit_code = cli_fail_with(files->json, ERR_NO_FILE,
                                   "there is no %s, and nothing can be signed without it; bring it back from where you "
                                   "keep it, or make another authority with another --cert-dir",
                                   key);
     } else {
-        enum error error = certificate_pair_read(certificate, key, &files->authority, text);
+        enum error error = certificate_pair_read(certificate, key, &files->ca, text);
         if (error != ERR_OK) exit_code = cli_fail_with(files->json, error, "%s", text);
     }
     mem_free(certificate);
@@ -330,7 +331,7 @@ int cert_files_open(struct cert_files *files)
 }
 
 /* Names the authority after the date, so that people can distinguish an old one from a new one. */
-static void name_authority(const struct cert_files *files, char *out, size_t capacity)
+static void format_ca_name(const struct cert_files *files, char *out, size_t capacity)
 {
     char date[CERTIFICATE_DATE_BYTES];
     certificate_format_date(files->now_s, date);
@@ -339,25 +340,25 @@ static void name_authority(const struct cert_files *files, char *out, size_t cap
 
 /* Makes the authority's certificate, which its own key signs, and opens it. A renewed authority keeps its name and its
    key, so that the certificates that it signed before stay valid. */
-static int make_authority(struct cert_files *files, struct cert_result *out)
+static int issue_ca_certificate(struct cert_files *files, struct cert_result *out)
 {
     char text[ERROR_TEXT_BYTES], name[CERTIFICATE_NAME_CHARACTERS_MAX + 1];
     struct certificate_file left = {0};
-    struct certificate_pair old = files->authority;
-    char *key_path = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".key");
-    name_authority(files, name, sizeof name);
-    int exit_code = old.key == NULL ? read_left_key(files, key_path, &left) : CLI_OK;
+    struct certificate_pair old = files->ca;
+    char *key_path = cert_files_path(files->directory, CERT_FILES_CA, ".key");
+    format_ca_name(files, name, sizeof name);
+    int exit_code = old.key == NULL ? read_orphaned_key(files, key_path, &left) : CLI_OK;
     if (exit_code == CLI_OK) {
         struct certificate_request request = {.common_name = old.key != NULL ? old.certificate->common_name : name,
                                               .uses = CERTIFICATE_AUTHORITY,
                                               .now_s = files->now_s,
-                                              .days = CERT_FILES_AUTHORITY_DAYS,
+                                              .days = CERT_FILES_CA_DAYS,
                                               .key = old.key != NULL ? old.key : left.key};
-        enum error error = certificate_make(&request, NULL, &files->authority, text);
+        enum error error = certificate_make(&request, NULL, &files->ca, text);
         if (error == ERR_OK && request.key == NULL) {
-            error = certificate_write_key(files->authority.key, key_path, false, text);
+            error = certificate_write_key(files->ca.key, key_path, false, text);
         }
-        if (error == ERR_OK) error = certificate_write(files->authority.certificate, out->path, old.key != NULL, text);
+        if (error == ERR_OK) error = certificate_write(files->ca.certificate, out->path, old.key != NULL, text);
         if (error != ERR_OK) exit_code = cli_fail_with(files->json, error, "%s", text);
         out->outcome = old.key != NULL ? CERT_RENEWED : CERT_MADE;
         certificate_pair_free(&old);
@@ -368,11 +369,11 @@ static int make_authority(struct cert_files *files, struct cert_result *out)
 }
 
 /* Checks that make_authority can make the same authority again. */
-static int check_renewal(const struct cert_files *files, const char *path)
+static int check_ca_renewable(const struct cert_files *files, const char *path)
 {
     char subject[ERROR_TEXT_BYTES];
     struct certificate *old;
-    int exit_code = read_old(files, path, &old);
+    int exit_code = read_existing_certificate(files, path, &old);
     if (exit_code != CLI_OK) return exit_code;
     snprintf(subject, sizeof subject, "CN=%s", old->common_name);
     if (!old->is_self_signed || strcmp(old->subject, subject) != 0) {
@@ -385,7 +386,7 @@ static int check_renewal(const struct cert_files *files, const char *path)
     return exit_code;
 }
 
-static int make_directory(const struct cert_files *files)
+static int create_cert_directory(const struct cert_files *files)
 {
     struct os_disk disk;
     os_disk_init(&disk);
@@ -397,20 +398,20 @@ static int make_directory(const struct cert_files *files)
 
 int cert_files_create(struct cert_files *files, struct cert_result *out)
 {
-    files->authority = (struct certificate_pair){0};
-    *out = (struct cert_result){.path = cert_files_path(files->directory, CERT_FILES_AUTHORITY, ".crt")};
-    bool is_new = !is_there(out->path);
-    int exit_code = is_new ? make_directory(files) : cert_files_open(files);
+    files->ca = (struct certificate_pair){0};
+    *out = (struct cert_result){.path = cert_files_path(files->directory, CERT_FILES_CA, ".crt")};
+    bool is_new = !cert_file_exists(out->path);
+    int exit_code = is_new ? create_cert_directory(files) : cert_files_open(files);
     bool is_late = exit_code == CLI_OK && !is_new && files->renew &&
-                   files->authority.certificate->end_s < files->now_s + (int64_t)files->days * DAY_S;
-    if (is_late) exit_code = check_renewal(files, out->path);
-    if (exit_code == CLI_OK && (is_new || is_late)) exit_code = make_authority(files, out);
-    if (exit_code == CLI_OK) out->certificate = certificate_of_x509(files->authority.certificate->x509);
+                   files->ca.certificate->end_s < files->now_s + (int64_t)files->days * DAY_S;
+    if (is_late) exit_code = check_ca_renewable(files, out->path);
+    if (exit_code == CLI_OK && (is_new || is_late)) exit_code = issue_ca_certificate(files, out);
+    if (exit_code == CLI_OK) out->certificate = certificate_of_x509(files->ca.certificate->x509);
     if (exit_code != CLI_OK) cert_result_free(out);
     return exit_code;
 }
 
 void cert_files_close(struct cert_files *files)
 {
-    certificate_pair_free(&files->authority);
+    certificate_pair_free(&files->ca);
 }

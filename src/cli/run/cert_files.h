@@ -15,9 +15,9 @@
 
 #include "os/certificate.h"
 
-#define CERT_FILES_AUTHORITY "ca"
+#define CERT_FILES_CA "ca"
 #define CERT_FILES_ADMINISTRATOR "root" /* the user who may do everything */
-#define CERT_FILES_AUTHORITY_DAYS 3650
+#define CERT_FILES_CA_DAYS 3650
 
 struct cert_files {
     const char *directory; /* borrowed */
@@ -25,7 +25,7 @@ struct cert_files {
     int64_t now_s;         /* Unix time */
     bool renew;            /* replace existing certificates */
     bool json;             /* print errors as JSON */
-    struct certificate_pair authority;
+    struct certificate_pair ca;
 };
 
 enum cert_outcome { CERT_KEPT, CERT_MADE, CERT_RENEWED };

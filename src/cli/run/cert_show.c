@@ -16,7 +16,7 @@
 #define FILES_MAX 1000
 #define DEFAULT_WARN_DAYS 30
 
-struct show {
+struct cert_show {
     uint64_t warn_days;
     int64_t now_s;
     bool json;
@@ -27,9 +27,9 @@ struct show {
     struct buffer warnings; /* lines, or with `json` the strings of a list */
 };
 
-static void warn(struct show *show, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void cert_show_warn(struct cert_show *show, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-static void warn(struct show *show, const char *format, ...)
+static void cert_show_warn(struct cert_show *show, const char *format, ...)
 {
     va_list arguments;
     char text[ERROR_TEXT_BYTES];
@@ -47,7 +47,7 @@ static void warn(struct show *show, const char *format, ...)
 
 /* Replaces the path's ending `from` by `to`. Returns the new path, owned by the caller, or NULL if there is no such
    file. */
-static char *find_beside(const char *path, const char *from, const char *to)
+static char *find_sibling_file(const char *path, const char *from, const char *to)
 {
     size_t size = strlen(path), from_size = strlen(from);
     if (size <= from_size || strcmp(path + size - from_size, from) != 0) return NULL;
@@ -61,51 +61,52 @@ static char *find_beside(const char *path, const char *from, const char *to)
 }
 
 /* Finds the key of a certificate, or the certificate of a key, by the names that this program and cfssl give them. */
-static char *find_other_half(const char *path, bool of_key)
+static char *find_paired_file(const char *path, bool of_key)
 {
-    char *found = of_key ? find_beside(path, ".key", ".crt") : find_beside(path, ".crt", ".key");
+    char *found = of_key ? find_sibling_file(path, ".key", ".crt") : find_sibling_file(path, ".crt", ".key");
     if (found != NULL) return found;
-    return of_key ? find_beside(path, "-key.pem", ".pem") : find_beside(path, ".pem", "-key.pem");
+    return of_key ? find_sibling_file(path, "-key.pem", ".pem") : find_sibling_file(path, ".pem", "-key.pem");
 }
 
-static void check_halves(struct show *show, const char *other, const struct certificate *certificate,
-                         const struct evp_pkey_st *key)
+static void check_key_matches(struct cert_show *show, const char *other, const struct certificate *certificate,
+                              const struct evp_pkey_st *key)
 {
     if (certificate == NULL || key == NULL || certificate_has_key(certificate, key)) return;
-    warn(show, "it doesn't belong to %s; copy or make both files together", other);
+    cert_show_warn(show, "it doesn't belong to %s; copy or make both files together", other);
 }
 
 /* ---- one file ---- */
 
-static void check_certificate(struct show *show, const struct certificate *certificate)
+static void warn_about_certificate(struct cert_show *show, const struct certificate *certificate)
 {
     char date[CERTIFICATE_DATE_BYTES];
     int64_t days_left = cert_print_days_left(certificate, show->now_s);
     certificate_format_date(certificate->end_s, date);
     if (days_left < 0) {
-        warn(show, "%s ended on %s; renew it now", certificate->subject, date);
+        cert_show_warn(show, "%s ended on %s; renew it now", certificate->subject, date);
     } else if (days_left < (int64_t)show->warn_days) {
-        warn(show, "%s ends in %" PRId64 " day%s, on %s; renew it", certificate->subject, days_left,
-             cli_plural((uint64_t)days_left), date);
+        cert_show_warn(show, "%s ends in %" PRId64 " day%s, on %s; renew it", certificate->subject, days_left,
+                       cli_plural((uint64_t)days_left), date);
     }
     if (certificate->begin_s > show->now_s) {
         certificate_format_date(certificate->begin_s, date);
-        warn(show, "%s isn't valid before %s; check this machine's clock", certificate->subject, date);
+        cert_show_warn(show, "%s isn't valid before %s; check this machine's clock", certificate->subject, date);
     }
     if (certificate->is_weak) {
-        warn(
+        cert_show_warn(
             show,
             "%s has a key or a signature that is too weak, and OpenSSL may refuse it; make it anew with a key on P-256 "
             "or of 2048 bits, signed with SHA-256",
             certificate->subject);
     }
     if (certificate->uses == CERTIFICATE_SERVER && certificate->host_count == 0) {
-        warn(show, "%s covers no host, so every client refuses it; make it anew with its hosts (subjectAltName)",
-             certificate->subject);
+        cert_show_warn(show,
+                       "%s covers no host, so every client refuses it; make it anew with its hosts (subjectAltName)",
+                       certificate->subject);
     }
 }
 
-static void print_certificate(const struct show *show, const struct certificate *certificate)
+static void print_certificate(const struct cert_show *show, const struct certificate *certificate)
 {
     char begin[CERTIFICATE_DATE_BYTES], end[CERTIFICATE_DATE_BYTES];
     struct buffer hosts = {0};
@@ -121,7 +122,7 @@ static void print_certificate(const struct show *show, const struct certificate 
     buffer_free(&hosts);
 }
 
-static void print_file(const struct show *show, const struct certificate_file *file)
+static void print_pem_file(const struct cert_show *show, const struct certificate_file *file)
 {
     for (size_t i = 0; i < file->certificate_count; i++) {
         printf("%s: certificate", show->path);
@@ -135,7 +136,7 @@ static void print_file(const struct show *show, const struct certificate_file *f
     cli_print_error(buffer_bytes(&show->warnings));
 }
 
-static void append_json(struct show *show, const struct certificate_file *file)
+static void append_pem_file_json(struct cert_show *show, const struct certificate_file *file)
 {
     struct buffer *out = &show->out;
     json_append_format(out, ", {'file': %s, 'certificates': [", show->path);
@@ -151,16 +152,16 @@ static void append_json(struct show *show, const struct certificate_file *file)
 }
 
 /* Compares the file with the one that has the key of this certificate, or the certificate of this key. */
-static void check_other_half(struct show *show, const struct certificate_file *file)
+static void check_paired_file(struct cert_show *show, const struct certificate_file *file)
 {
     struct certificate_file other;
     char text[ERROR_TEXT_BYTES];
-    char *path = find_other_half(show->path, file->key != NULL);
+    char *path = find_paired_file(show->path, file->key != NULL);
     if (path != NULL && certificate_file_read(path, &other, text) == ERR_OK) {
         if (file->key != NULL && other.certificate_count > 0) {
-            check_halves(show, path, other.certificates[0], file->key);
+            check_key_matches(show, path, other.certificates[0], file->key);
         } else if (file->certificate_count > 0) {
-            check_halves(show, path, file->certificates[0], other.key);
+            check_key_matches(show, path, file->certificates[0], other.key);
         }
         certificate_file_free(&other);
     }
@@ -168,7 +169,7 @@ static void check_other_half(struct show *show, const struct certificate_file *f
 }
 
 /* Prints what is in a file, or with `json` adds it to show->out. */
-static void show_file(struct show *show, const char *path)
+static void show_file(struct cert_show *show, const char *path)
 {
     struct certificate_file file;
     char text[ERROR_TEXT_BYTES];
@@ -178,30 +179,30 @@ static void show_file(struct show *show, const char *path)
     if (error != ERR_OK) {
         show->exit_code = CLI_FAILED;
         if (show->json) {
-            warn(show, "%s", text);
-            append_json(show, &(struct certificate_file){0});
+            cert_show_warn(show, "%s", text);
+            append_pem_file_json(show, &(struct certificate_file){0});
         } else {
             cli_fail(CLI_FAILED, "%s", text);
         }
         return;
     }
-    for (size_t i = 0; i < file.certificate_count; i++) check_certificate(show, file.certificates[i]);
-    check_other_half(show, &file);
+    for (size_t i = 0; i < file.certificate_count; i++) warn_about_certificate(show, file.certificates[i]);
+    check_paired_file(show, &file);
     if (show->warnings.size > 0) show->exit_code = CLI_FAILED;
     /* Volumes with secrets often have such permissions, so this isn't a failure. */
     if (file.key != NULL && file.is_public)
-        warn(show, "every user of this machine can read the key; chmod 600 %s", path);
+        cert_show_warn(show, "every user of this machine can read the key; chmod 600 %s", path);
     if (show->json) {
-        append_json(show, &file);
+        append_pem_file_json(show, &file);
     } else {
-        print_file(show, &file);
+        print_pem_file(show, &file);
     }
     certificate_file_free(&file);
 }
 
 int cert_show_command(int argument_count, char **arguments)
 {
-    struct show show = {.warn_days = DEFAULT_WARN_DAYS, .now_s = time(NULL), .exit_code = CLI_OK};
+    struct cert_show show = {.warn_days = DEFAULT_WARN_DAYS, .now_s = time(NULL), .exit_code = CLI_OK};
     const char *paths[FILES_MAX];
     size_t path_count;
     const struct option_row rows[] = {

@@ -26,7 +26,7 @@
 
 #define LEADER_WAIT_S 30
 #define LEADER_POLL_MS 50u
-#define STOP_PATIENCE_MS 15000u
+#define STOP_GRACE_MS 15000u
 #define LOG_TAIL_BYTES 800
 
 #define DIRECTORY_ROW(directory)                                                                                       \
@@ -100,7 +100,7 @@ static bool list_members(const struct init_options *options, struct configuratio
     return set_ports(out, options->api_port_start, options->rpc_port_start);
 }
 
-static int init_command(int argument_count, char **arguments)
+static int cluster_init_command(int argument_count, char **arguments)
 {
     struct init_options options = {local_cluster_default_directory(), "node", 3, 7777, 6666, false, false, false};
     const struct option_row rows[] = {
@@ -158,8 +158,8 @@ static void set_access(const struct local_cluster *cluster, struct buffer *endpo
 {
     append_endpoints(cluster, endpoints);
     options->endpoints = (const char *)endpoints->data;
-    options->tls = (struct remote_tls){
-        .authorities = cluster->authority, .certificate = cluster->certificate, .key = cluster->key};
+    options->tls =
+        (struct remote_tls){.ca_file = cluster->ca_file, .certificate = cluster->certificate, .key = cluster->key};
 }
 
 /* Prints the variables that this program's commands need to connect. */
@@ -170,7 +170,7 @@ static void print_access(const struct local_cluster *cluster)
     printf("Commands need a certificate. Set these variables for them:\n"
            "  export CORACLE_ENDPOINTS=%s\n  export CORACLE_CACERT=%s\n  export CORACLE_CERT=%s\n"
            "  export CORACLE_KEY=%s\n",
-           (const char *)endpoints.data, cluster->authority, cluster->certificate, cluster->key);
+           (const char *)endpoints.data, cluster->ca_file, cluster->certificate, cluster->key);
     buffer_free(&endpoints);
 }
 
@@ -194,7 +194,7 @@ static void print_log_tail(const struct local_node *node)
 
 /* Returns true if the view is of the node that these data belong to. Names and ports aren't enough: every cluster that was
    made with the defaults has a node-1 at the same port. A cluster's id is random, so it identifies the cluster. */
-static bool is_owner(const struct local_node *node, const struct node_view *view)
+static bool view_matches_data(const struct local_node *node, const struct node_view *view)
 {
     struct os_disk disk;
     struct buffer file = {0};
@@ -219,19 +219,20 @@ static bool is_owner(const struct local_node *node, const struct node_view *view
 static bool read_view(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
                       struct node_view *view)
 {
-    return response->error == ERR_OK && node_view_read(response->text, view) && is_owner(&cluster->nodes[i], view);
+    return response->error == ERR_OK && node_view_read(response->text, view) &&
+           view_matches_data(&cluster->nodes[i], view);
 }
 
 /* Asks the nodes that this process started or joined again, all at once. Returns true if each one answers and knows the leader.
    `leader` gets the leader's name, or an empty text if only users may know it. */
-static bool all_take_part(const struct local_cluster *cluster, const struct remote_options *options, char *leader,
-                          size_t capacity)
+static bool all_nodes_know_leader(const struct local_cluster *cluster, const struct remote_options *options,
+                                  char *leader, size_t capacity)
 {
     struct node_response views[CLIENT_ENDPOINTS_MAX], probes[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(options, NODE_VIEW_PATH, views);
+    uint32_t count = query_nodes(options, NODE_VIEW_PATH, views);
     /* /readyz answers without a user, also with authentication on. A node is ready if it serves reads, for which it
        needs a leader. */
-    uint32_t probe_count = ask_nodes(options, "/readyz", probes);
+    uint32_t probe_count = query_nodes(options, "/readyz", probes);
     bool good = count > 0 && probe_count == count;
     for (uint32_t i = 0; good && i < count; i++) {
         struct node_view view = {0};
@@ -248,7 +249,7 @@ static bool all_take_part(const struct local_cluster *cluster, const struct remo
     return good;
 }
 
-static bool child_has_ended(const struct local_cluster *cluster)
+static bool any_child_exited(const struct local_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         if (cluster->nodes[i].is_child && cluster->nodes[i].pid == 0) return true;
@@ -256,11 +257,11 @@ static bool child_has_ended(const struct local_cluster *cluster)
     return false;
 }
 
-enum leader_wait { LEADER_THERE, LEADER_MISSING, LEADER_NODE_ENDED, LEADER_INTERRUPTED };
+enum leader_wait { LEADER_ELECTED, LEADER_MISSING, LEADER_NODE_EXITED, LEADER_INTERRUPTED };
 
 /* Waits until all started nodes take part. `signals` are blocked, and one of them ends the wait. */
-static enum leader_wait wait_for_leader(struct local_cluster *cluster, const sigset_t *signals, char *leader,
-                                        size_t capacity)
+static enum leader_wait wait_for_local_leader(struct local_cluster *cluster, const sigset_t *signals, char *leader,
+                                              size_t capacity)
 {
     struct buffer endpoints = {0};
     struct remote_options options = {.timeout_ms = 1000};
@@ -269,9 +270,9 @@ static enum leader_wait wait_for_leader(struct local_cluster *cluster, const sig
     time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
     while (outcome == LEADER_MISSING && clock_now() < end) {
         struct timespec pause = {.tv_nsec = LEADER_POLL_MS * 1000000};
-        if (all_take_part(cluster, &options, leader, capacity)) outcome = LEADER_THERE;
-        local_cluster_notice_ended(cluster);
-        if (child_has_ended(cluster)) outcome = LEADER_NODE_ENDED;
+        if (all_nodes_know_leader(cluster, &options, leader, capacity)) outcome = LEADER_ELECTED;
+        local_cluster_reap(cluster);
+        if (any_child_exited(cluster)) outcome = LEADER_NODE_EXITED;
         if (outcome == LEADER_MISSING && sigtimedwait(signals, NULL, &pause) > 0) outcome = LEADER_INTERRUPTED;
     }
     buffer_free(&endpoints);
@@ -280,9 +281,9 @@ static enum leader_wait wait_for_leader(struct local_cluster *cluster, const sig
 
 /* ---- up ---- */
 
-static void print_commands(const struct local_cluster *cluster)
+static void print_serve_commands(const struct local_cluster *cluster)
 {
-    char *program = cli_program_path();
+    char *program = cli_executable_path();
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         printf("%s serve --config-file %s\n", program, cluster->nodes[i].config_file);
     }
@@ -298,7 +299,7 @@ static void print_running(const struct local_cluster *cluster, const char *leade
         printf("  %s  %s://%s:%u  pid %d  log %s\n", member->node_id, url->https ? "https" : "http", url->host,
                url->port, (int)cluster->nodes[i].pid, cluster->nodes[i].log_file);
     }
-    if (cluster->authority != NULL) print_access(cluster);
+    if (cluster->ca_file != NULL) print_access(cluster);
     const struct member_url *first = &cluster->members.items[0].client_urls.items[0];
     printf("In a browser: %s://%s:%u/console/\n", first->https ? "https" : "http", first->host, first->port);
     fflush(stdout);
@@ -313,7 +314,7 @@ static bool start_missing(struct local_cluster *cluster, bool bound)
 }
 
 /* Reports the end of each node that this process started, once. */
-static void report_ended(struct local_cluster *cluster)
+static void report_exited_nodes(struct local_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         if (cluster->nodes[i].pid != 0 || !cluster->nodes[i].is_child) continue;
@@ -334,7 +335,7 @@ static void forget_others(struct local_cluster *cluster)
 }
 
 /* Waits until a signal comes, or until all nodes that this process started have ended. */
-static int stay(struct local_cluster *cluster, const sigset_t *signals)
+static int supervise_in_foreground(struct local_cluster *cluster, const sigset_t *signals)
 {
     forget_others(cluster);
     uint32_t running = local_cluster_running_count(cluster);
@@ -344,13 +345,13 @@ static int stay(struct local_cluster *cluster, const sigset_t *signals)
     for (;;) {
         struct timespec pause = {.tv_nsec = 200000000};
         if (sigtimedwait(signals, NULL, &pause) > 0) break;
-        local_cluster_notice_ended(cluster);
+        local_cluster_reap(cluster);
         uint32_t now = local_cluster_running_count(cluster);
-        if (now < running) report_ended(cluster);
+        if (now < running) report_exited_nodes(cluster);
         running = now;
         if (running == 0) return CLI_FAILED;
     }
-    bool good = local_cluster_stop(cluster, STOP_PATIENCE_MS);
+    bool good = local_cluster_stop(cluster, STOP_GRACE_MS);
     puts(good ? "stopped" : "stopped, some of them by force");
     return good ? CLI_OK : CLI_FAILED;
 }
@@ -369,13 +370,13 @@ static int run_cluster(struct local_cluster *cluster, bool detach)
     sigaddset(&signals, SIGHUP);
     sigprocmask(SIG_BLOCK, &signals, NULL);
     if (!local_cluster_ports_are_free(cluster)) return CLI_FAILED;
-    enum leader_wait outcome = LEADER_NODE_ENDED;
-    if (start_missing(cluster, !detach)) outcome = wait_for_leader(cluster, &signals, leader, sizeof leader);
-    if (outcome == LEADER_THERE) {
+    enum leader_wait outcome = LEADER_NODE_EXITED;
+    if (start_missing(cluster, !detach)) outcome = wait_for_local_leader(cluster, &signals, leader, sizeof leader);
+    if (outcome == LEADER_ELECTED) {
         print_running(cluster, leader);
-        return detach ? CLI_OK : stay(cluster, &signals);
+        return detach ? CLI_OK : supervise_in_foreground(cluster, &signals);
     }
-    if (outcome == LEADER_NODE_ENDED) report_ended(cluster);
+    if (outcome == LEADER_NODE_EXITED) report_exited_nodes(cluster);
     if (outcome == LEADER_MISSING) {
         cli_fail(CLI_FAILED, "there is no leader after %d s; see the logs in %s", LEADER_WAIT_S, cluster->directory);
     }
@@ -384,11 +385,11 @@ static int run_cluster(struct local_cluster *cluster, bool detach)
                         local_cluster_running_count(cluster), cluster->members.count, cluster->directory);
     }
     forget_others(cluster);
-    local_cluster_stop(cluster, STOP_PATIENCE_MS);
+    local_cluster_stop(cluster, STOP_GRACE_MS);
     return CLI_FAILED;
 }
 
-static int up_command(int argument_count, char **arguments)
+static int cluster_up_command(int argument_count, char **arguments)
 {
     const char *directory = local_cluster_default_directory();
     uint64_t api_port_start = 0, rpc_port_start = 0;
@@ -420,7 +421,7 @@ static int up_command(int argument_count, char **arguments)
     int exit_code = CLI_OK;
     bool moves = api_port_start > 0 || rpc_port_start > 0;
     if (dry_run) {
-        print_commands(&cluster);
+        print_serve_commands(&cluster);
     } else if (moves && local_cluster_running_count(&cluster) > 0) {
         exit_code = cli_fail(CLI_FAILED,
                              "the cluster is running; stop it with `coracle cluster down --cluster-dir=%s` "
@@ -463,7 +464,7 @@ static void find_leader(const struct local_cluster *cluster, struct remote_optio
                         char leader[NODE_ID_BYTES_MAX + 1])
 {
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
-    uint32_t count = ask_nodes(options, NODE_VIEW_PATH, responses);
+    uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
     leader[0] = '\0';
     for (uint32_t i = 0; i < count; i++) {
         struct node_view view;
@@ -476,14 +477,14 @@ static void find_leader(const struct local_cluster *cluster, struct remote_optio
 
 /* A leader that is cut off takes writes until it misses its majority, and their outcome is unknown. So this function
    waits until node i names no leader, or doesn't tell. */
-static void wait_until_alone(const struct local_cluster *cluster, const struct remote_options *options, uint32_t i)
+static void wait_until_leaderless(const struct local_cluster *cluster, const struct remote_options *options, uint32_t i)
 {
     time_ns end = clock_now() + LEADER_WAIT_S * TIME_NS_PER_S;
     for (bool names_leader = true; names_leader && clock_now() < end;) {
         struct node_response responses[CLIENT_ENDPOINTS_MAX];
         struct node_view view;
         nanosleep(&(struct timespec){.tv_nsec = LEADER_POLL_MS * 1000000}, NULL);
-        uint32_t count = ask_nodes(options, NODE_VIEW_PATH, responses);
+        uint32_t count = query_nodes(options, NODE_VIEW_PATH, responses);
         names_leader = i < count && read_view(cluster, i, &responses[i], &view) && view.leader[0] != '\0';
         node_responses_free(responses, count);
     }
@@ -492,8 +493,8 @@ static void wait_until_alone(const struct local_cluster *cluster, const struct r
 enum fault { FAULT_KILL, FAULT_CUT };
 
 /* Kills the node or cuts it off, and waits for the next leader if it led. */
-static int take_node_out(struct local_cluster *cluster, struct remote_options *options, const char *name,
-                         enum fault fault)
+static int inject_node_fault(struct local_cluster *cluster, struct remote_options *options, const char *name,
+                             enum fault fault)
 {
     char leader[NODE_ID_BYTES_MAX + 1], next[NODE_ID_BYTES_MAX + 1] = "";
     find_leader(cluster, options, leader);
@@ -523,7 +524,7 @@ static int take_node_out(struct local_cluster *cluster, struct remote_options *o
     if (led)
         printf("%s leads now, %llu ms later\n", next, (unsigned long long)((clock_now() - begin) / TIME_NS_PER_MS));
     fflush(stdout);
-    if (cuts && cluster->members.count > 1) wait_until_alone(cluster, options, i);
+    if (cuts && cluster->members.count > 1) wait_until_leaderless(cluster, options, i);
     return CLI_OK;
 }
 
@@ -543,13 +544,13 @@ static int fault_command(struct option_table table, enum fault fault, int argume
     if (!open_for_node(&table, argument_count, arguments, &directory, &name, &cluster, &exit_code)) return exit_code;
     struct buffer endpoints = {0};
     set_access(&cluster, &endpoints, &options);
-    exit_code = take_node_out(&cluster, &options, name, fault);
+    exit_code = inject_node_fault(&cluster, &options, name, fault);
     buffer_free(&endpoints);
     local_cluster_close(&cluster);
     return exit_code;
 }
 
-static int kill_command(int argument_count, char **arguments)
+static int cluster_kill_command(int argument_count, char **arguments)
 {
     const struct option_table table = {
         .usage = "coracle cluster kill leader|NODE [flags]",
@@ -562,7 +563,7 @@ static int kill_command(int argument_count, char **arguments)
     return fault_command(table, FAULT_KILL, argument_count, arguments);
 }
 
-static int cut_command(int argument_count, char **arguments)
+static int cluster_cut_command(int argument_count, char **arguments)
 {
     const struct option_table table = {
         .usage = "coracle cluster cut leader|NODE [flags]",
@@ -599,13 +600,13 @@ static int start_nodes(struct local_cluster *cluster, const char *name)
     }
     fflush(stdout);
     if (local_cluster_connected_count(cluster) <= cluster->members.count / 2) return CLI_OK; /* without a leader */
-    enum leader_wait outcome = wait_for_leader(cluster, &none, leader, sizeof leader);
-    if (outcome == LEADER_THERE) return CLI_OK;
-    if (outcome == LEADER_NODE_ENDED) report_ended(cluster);
+    enum leader_wait outcome = wait_for_local_leader(cluster, &none, leader, sizeof leader);
+    if (outcome == LEADER_ELECTED) return CLI_OK;
+    if (outcome == LEADER_NODE_EXITED) report_exited_nodes(cluster);
     return cli_fail(CLI_FAILED, "not all started nodes take part; see the logs in %s", cluster->directory);
 }
 
-static int start_command(int argument_count, char **arguments)
+static int cluster_start_command(int argument_count, char **arguments)
 {
     const char *directory = local_cluster_default_directory(), *name = NULL;
     const struct option_row rows[] = {DIRECTORY_ROW(&directory)};
@@ -630,7 +631,7 @@ static int start_command(int argument_count, char **arguments)
 
 /* ---- down ---- */
 
-static int down_command(int argument_count, char **arguments)
+static int cluster_down_command(int argument_count, char **arguments)
 {
     const char *directory = local_cluster_default_directory();
     const struct option_row rows[] = {DIRECTORY_ROW(&directory)};
@@ -648,7 +649,7 @@ static int down_command(int argument_count, char **arguments)
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
     if (!local_cluster_open(directory, &cluster)) return CLI_FAILED;
     uint32_t running = local_cluster_running_count(&cluster);
-    bool good = local_cluster_stop(&cluster, STOP_PATIENCE_MS);
+    bool good = local_cluster_stop(&cluster, STOP_GRACE_MS);
     uint32_t left = local_cluster_running_count(&cluster);
     if (running == 0) {
         puts("no node was running");
@@ -662,7 +663,8 @@ static int down_command(int argument_count, char **arguments)
 /* ---- status ---- */
 
 /* `width` is that of the widest node name. */
-static void print_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response, int width)
+static void print_node_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
+                           int width)
 {
     struct node_view view;
     char pid[16] = "-";
@@ -683,8 +685,8 @@ static void print_row(const struct local_cluster *cluster, uint32_t i, const str
     }
 }
 
-static void append_row(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
-                       struct buffer *out)
+static void append_node_json(const struct local_cluster *cluster, uint32_t i, const struct node_response *response,
+                             struct buffer *out)
 {
     struct node_view view;
     json_append_format(out, ", {'node_id': %s, 'pid': ", cluster->members.items[i].node_id);
@@ -706,12 +708,12 @@ static void print_cluster(const struct local_cluster *cluster, const struct node
         }
         printf("%-*s  %-8s %-14s %-11s %-*s  %6s %10s %10s  %s\n", width, "NODE", "PID", "ROLE", "HEALTH", width,
                "LEADER", "TERM", "COMMITTED", "APPLIED", "HASH");
-        for (uint32_t i = 0; i < cluster->members.count; i++) print_row(cluster, i, &responses[i], width);
+        for (uint32_t i = 0; i < cluster->members.count; i++) print_node_row(cluster, i, &responses[i], width);
         return;
     }
     struct buffer out = {0};
     buffer_append_byte(&out, '[');
-    for (uint32_t i = 0; i < cluster->members.count; i++) append_row(cluster, i, &responses[i], &out);
+    for (uint32_t i = 0; i < cluster->members.count; i++) append_node_json(cluster, i, &responses[i], &out);
     buffer_append_string(&out, "]\n");
     cli_print_and_free(&out);
 }
@@ -740,7 +742,7 @@ static int cluster_status_command(int argument_count, char **arguments)
     struct node_response responses[CLIENT_ENDPOINTS_MAX];
     struct buffer endpoints = {0};
     set_access(&cluster, &endpoints, &options);
-    uint32_t count = ask_nodes(&options, NODE_VIEW_PATH, responses);
+    uint32_t count = query_nodes(&options, NODE_VIEW_PATH, responses);
     int exit_code = count > 0 ? CLI_OK : CLI_FAILED;
     if (count > 0) print_cluster(&cluster, responses, options.json);
     for (uint32_t i = 0; i < count; i++) {
@@ -758,12 +760,16 @@ static int cluster_status_command(int argument_count, char **arguments)
 int cluster_command(int argument_count, char **arguments)
 {
     static const struct cli_subcommand commands[] = {
-        {"init", init_command, "make its directories and configuration; with --dry-run print what it would make"},
-        {"up", up_command, "start its nodes, and stay until Ctrl-C (or --detach); with --dry-run print the commands"},
-        {"kill", kill_command, "kill one of its nodes, or its leader, and see the others go on (has no --dry-run)"},
-        {"cut", cut_command, "cut one of its nodes, or its leader, off from the others (has no --dry-run)"},
-        {"start", start_command, "bring back one node that was killed or cut off, or all of them (has no --dry-run)"},
-        {"down", down_command, "stop its nodes (has no --dry-run)"},
+        {"init", cluster_init_command,
+         "make its directories and configuration; with --dry-run print what it would make"},
+        {"up", cluster_up_command,
+         "start its nodes, and stay until Ctrl-C (or --detach); with --dry-run print the commands"},
+        {"kill", cluster_kill_command,
+         "kill one of its nodes, or its leader, and see the others go on (has no --dry-run)"},
+        {"cut", cluster_cut_command, "cut one of its nodes, or its leader, off from the others (has no --dry-run)"},
+        {"start", cluster_start_command,
+         "bring back one node that was killed or cut off, or all of them (has no --dry-run)"},
+        {"down", cluster_down_command, "stop its nodes (has no --dry-run)"},
         {"status", cluster_status_command, "print the state of each node (has no --dry-run, since it changes nothing)"},
     };
     return cli_run_subcommand("cluster", "A cluster on this machine, for trying out and for tests.\n", commands,

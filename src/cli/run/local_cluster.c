@@ -23,7 +23,7 @@
 #include "os/net_address.h"
 
 #define POLL_MS 10u
-#define CUT_PATIENCE_MS 10000u
+#define CUT_TIMEOUT_MS 10000u
 #define CERTIFICATES "certs"
 #define SECRET "cluster.secret"
 #define COMMAND_LINE_BYTES_MAX 8192
@@ -45,7 +45,7 @@ char *local_cluster_path(const char *directory, const char *first, const char *s
     return (char *)path.data;
 }
 
-static bool make_directory(const char *path)
+static bool create_cluster_directory(const char *path)
 {
     if (mkdir(path, 0755) == 0 || errno == EEXIST) return true;
     cli_fail(CLI_FAILED, "can't make the directory %s: %s", path, strerror(errno));
@@ -53,22 +53,22 @@ static bool make_directory(const char *path)
 }
 
 /* Makes the directory and its parents. */
-static bool make_directories(const char *path)
+static bool create_cluster_directories(const char *path)
 {
     char *partial = mem_copy_string(path);
     bool good = true;
     for (char *at = partial + 1; good && *at != '\0'; at++) {
         if (*at != '/') continue;
         *at = '\0';
-        good = make_directory(partial);
+        good = create_cluster_directory(partial);
         *at = '/';
     }
-    if (good) good = make_directory(partial);
+    if (good) good = create_cluster_directory(partial);
     mem_free(partial);
     return good;
 }
 
-static char *absolute(const char *path)
+static char *resolve_existing_path(const char *path)
 {
     char *resolved = realpath(path, NULL);
     if (resolved == NULL) return NULL;
@@ -112,8 +112,7 @@ bool local_cluster_is_secure(const struct configuration *members)
 static bool create_certificates(const char *directory, const struct configuration *members)
 {
     char *certificates = local_cluster_path(directory, CERTIFICATES, NULL);
-    struct cert_files files = {
-        .directory = certificates, .days = CERT_FILES_AUTHORITY_DAYS, .now_s = (int64_t)time(NULL)};
+    struct cert_files files = {.directory = certificates, .days = CERT_FILES_CA_DAYS, .now_s = (int64_t)time(NULL)};
     struct cert_result result;
     int exit_code = cert_files_create(&files, &result);
     for (uint32_t i = 0; exit_code == CLI_OK && i < members->count; i++) {
@@ -146,10 +145,10 @@ static void add_security(struct buffer *node, const char *directory, const char 
     } files[] = {
         {"cert_file", NULL, ".crt"},
         {"key_file", NULL, ".key"},
-        {"trusted_ca_file", CERT_FILES_AUTHORITY, ".crt"},
+        {"trusted_ca_file", CERT_FILES_CA, ".crt"},
         {"peer_cert_file", NULL, ".crt"},
         {"peer_key_file", NULL, ".key"},
-        {"peer_trusted_ca_file", CERT_FILES_AUTHORITY, ".crt"},
+        {"peer_trusted_ca_file", CERT_FILES_CA, ".crt"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
         const char *name = files[i].name != NULL ? files[i].name : node_id;
@@ -201,13 +200,13 @@ static bool create_node(const char *directory, const char *cluster_file, const s
     char *node = local_cluster_path(directory, member->node_id, NULL);
     char *file = local_cluster_path(directory, member->node_id, "config.json");
     struct buffer text = node_json(directory, cluster_file, member);
-    bool good = make_directory(node) && write_and_free(file, &text);
+    bool good = create_cluster_directory(node) && write_and_free(file, &text);
     mem_free(node);
     mem_free(file);
     return good;
 }
 
-static bool is_new(const char *cluster_file, const char *directory)
+static bool check_no_cluster_exists(const char *cluster_file, const char *directory)
 {
     if (access(cluster_file, F_OK) != 0) return true;
     cli_fail(CLI_FAILED, "there is a cluster in %s already; `coracle cluster up --cluster-dir=%s` runs it", directory,
@@ -217,14 +216,14 @@ static bool is_new(const char *cluster_file, const char *directory)
 
 bool local_cluster_create(const char *directory, const struct configuration *members)
 {
-    if (!make_directories(directory)) return false;
-    char *base = absolute(directory);
+    if (!create_cluster_directories(directory)) return false;
+    char *base = resolve_existing_path(directory);
     if (base == NULL) {
         cli_fail(CLI_FAILED, "can't find %s: %s", directory, strerror(errno));
         return false;
     }
     char *cluster_file = local_cluster_path(base, "cluster.json", NULL);
-    bool good = is_new(cluster_file, directory) && create_secret(base);
+    bool good = check_no_cluster_exists(cluster_file, directory) && create_secret(base);
     if (good && local_cluster_is_secure(members)) good = create_certificates(base, members);
     for (uint32_t i = 0; good && i < members->count; i++) {
         good = create_node(base, cluster_file, &members->items[i]);
@@ -251,7 +250,7 @@ bool local_cluster_write_ports(const struct local_cluster *cluster)
 
 /* Returns true if another program has the port, so that the node couldn't use it. The node itself reports other
    problems with the address. */
-static bool is_taken(const char *host, uint16_t port)
+static bool port_is_in_use(const char *host, uint16_t port)
 {
     struct os_addresses addresses;
     int on = 1;
@@ -269,9 +268,9 @@ static bool is_taken(const char *host, uint16_t port)
 #define PORT_RETRY_US 50000
 
 /* A node that was just killed keeps its ports until its last thread has exited. */
-static bool stays_taken(const struct member_url *url)
+static bool port_stays_in_use(const struct member_url *url)
 {
-    for (int tries = 1; is_taken(url->host, url->port); tries++) {
+    for (int tries = 1; port_is_in_use(url->host, url->port); tries++) {
         if (tries == PORT_TRIES) return true;
         usleep(PORT_RETRY_US);
     }
@@ -285,8 +284,8 @@ bool local_cluster_ports_are_free(const struct local_cluster *cluster)
         const struct configured_member *member = &cluster->members.items[i];
         const struct member_url *client = &member->client_urls.items[0], *peer = &member->peer_urls.items[0];
         if (cluster->nodes[i].pid != 0) continue;
-        bool api = stays_taken(client);
-        if (!api && !stays_taken(peer)) continue;
+        bool api = port_stays_in_use(client);
+        if (!api && !port_stays_in_use(peer)) continue;
         all_free = false;
         cli_fail(CLI_FAILED, "%s can't have port %u: another program uses it", member->node_id,
                  api ? client->port : peer->port);
@@ -298,16 +297,16 @@ bool local_cluster_ports_are_free(const struct local_cluster *cluster)
 }
 
 /* Returns the absolute path of a directory that may not exist yet. */
-static char *absolute_new(const char *path)
+static char *resolve_future_path(const char *path)
 {
-    char *found = absolute(path);
-    char *here = found == NULL && path[0] != '/' ? absolute(".") : NULL;
+    char *found = resolve_existing_path(path);
+    char *here = found == NULL && path[0] != '/' ? resolve_existing_path(".") : NULL;
     if (found == NULL) found = here != NULL ? local_cluster_path(here, path, NULL) : mem_copy_string(path);
     mem_free(here);
     return found;
 }
 
-static void print_json(const char *directory, const char *first, const char *second, struct buffer text)
+static void print_planned_file(const char *directory, const char *first, const char *second, struct buffer text)
 {
     char *path = local_cluster_path(directory, first, second);
     puts(path);
@@ -317,14 +316,14 @@ static void print_json(const char *directory, const char *first, const char *sec
 
 bool local_cluster_print(const char *directory, const struct configuration *members)
 {
-    char *base = absolute_new(directory);
+    char *base = resolve_future_path(directory);
     char *cluster_file = local_cluster_path(base, "cluster.json", NULL);
-    bool good = is_new(cluster_file, directory);
+    bool good = check_no_cluster_exists(cluster_file, directory);
     for (uint32_t i = 0; good && i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
-        print_json(base, member->node_id, "config.json", node_json(base, cluster_file, member));
+        print_planned_file(base, member->node_id, "config.json", node_json(base, cluster_file, member));
     }
-    if (good) print_json(base, "cluster.json", NULL, cluster_json(members));
+    if (good) print_planned_file(base, "cluster.json", NULL, cluster_json(members));
     if (good) printf("%s/" SECRET "\na random secret, which admits new and wiped nodes\n", base);
     if (good && local_cluster_is_secure(members)) {
         printf("%s/" CERTIFICATES
@@ -339,7 +338,7 @@ bool local_cluster_print(const char *directory, const struct configuration *memb
 bool local_cluster_open(const char *directory, struct local_cluster *out)
 {
     *out = (struct local_cluster){0};
-    out->directory = absolute(directory);
+    out->directory = resolve_existing_path(directory);
     char *file = local_cluster_path(out->directory != NULL ? out->directory : directory, "cluster.json", NULL);
     bool good = out->directory != NULL && access(file, F_OK) == 0;
     if (!good) {
@@ -365,11 +364,11 @@ bool local_cluster_open(const char *directory, struct local_cluster *out)
         out->nodes[i].data = local_cluster_path(out->directory, node_id, "data");
     }
     if (local_cluster_is_secure(&out->members)) {
-        out->authority = certificate_path(out->directory, CERT_FILES_AUTHORITY, ".crt");
+        out->ca_file = certificate_path(out->directory, CERT_FILES_CA, ".crt");
         out->certificate = certificate_path(out->directory, CERT_FILES_ADMINISTRATOR, ".crt");
         out->key = certificate_path(out->directory, CERT_FILES_ADMINISTRATOR, ".key");
     }
-    local_cluster_look(out);
+    local_cluster_find_running(out);
     return true;
 }
 
@@ -382,7 +381,7 @@ void local_cluster_close(struct local_cluster *cluster)
         mem_free(cluster->nodes[i].cut_file);
         mem_free(cluster->nodes[i].data);
     }
-    mem_free(cluster->authority);
+    mem_free(cluster->ca_file);
     mem_free(cluster->certificate);
     mem_free(cluster->key);
     mem_free(cluster->directory);
@@ -392,7 +391,7 @@ void local_cluster_close(struct local_cluster *cluster)
 
 /* Returns true if the process lives and was started with this configuration. The pid alone may belong to another
    process by now. A process that ended and wasn't waited for has an empty command line. */
-static bool is_node(pid_t pid, const char *config_file)
+static bool is_node_process(pid_t pid, const char *config_file)
 {
     char path[64];
     char line[COMMAND_LINE_BYTES_MAX];
@@ -414,12 +413,12 @@ static pid_t read_pid(const char *path)
     return pid;
 }
 
-void local_cluster_look(struct local_cluster *cluster)
+void local_cluster_find_running(struct local_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         struct local_node *node = &cluster->nodes[i];
         pid_t pid = read_pid(node->pid_file);
-        node->pid = pid > 0 && is_node(pid, node->config_file) ? pid : 0;
+        node->pid = pid > 0 && is_node_process(pid, node->config_file) ? pid : 0;
         node->is_cut = node->pid != 0 && access(node->cut_file, F_OK) == 0;
     }
 }
@@ -441,7 +440,7 @@ uint32_t local_cluster_connected_count(const struct local_cluster *cluster)
 }
 
 /* Called in the new process, which becomes the node. */
-static _Noreturn void become_node(const char *program, const struct local_node *node, bool bound, pid_t parent)
+static _Noreturn void exec_node(const char *program, const struct local_node *node, bool bound, pid_t parent)
 {
     sigset_t none;
     sigemptyset(&none);
@@ -468,12 +467,12 @@ static _Noreturn void become_node(const char *program, const struct local_node *
 bool local_cluster_start_node(struct local_cluster *cluster, uint32_t i, bool bound)
 {
     struct local_node *node = &cluster->nodes[i];
-    char *program = cli_program_path();
+    char *program = cli_executable_path();
     pid_t parent = getpid();
     unlink(node->cut_file); /* a cut ends with its process */
     fflush(NULL);
     pid_t pid = fork();
-    if (pid == 0) become_node(program, node, bound, parent);
+    if (pid == 0) exec_node(program, node, bound, parent);
     mem_free(program);
     if (pid < 0) {
         cli_fail(CLI_FAILED, "can't start a process: %s", strerror(errno));
@@ -499,21 +498,21 @@ static bool signal_node(const struct local_cluster *cluster, uint32_t i, int sig
     return false;
 }
 
-static bool signal_all(const struct local_cluster *cluster, int signal_number)
+static bool signal_all_nodes(const struct local_cluster *cluster, int signal_number)
 {
     bool good = true;
     for (uint32_t i = 0; i < cluster->members.count; i++) good = signal_node(cluster, i, signal_number) && good;
     return good;
 }
 
-void local_cluster_notice_ended(struct local_cluster *cluster)
+void local_cluster_reap(struct local_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->members.count; i++) {
         struct local_node *node = &cluster->nodes[i];
         if (node->pid == 0) continue;
         pid_t waited = waitpid(node->pid, NULL, WNOHANG);
         bool child_lives = waited == 0;
-        bool other_lives = waited < 0 && is_node(node->pid, node->config_file);
+        bool other_lives = waited < 0 && is_node_process(node->pid, node->config_file);
         if (child_lives || other_lives) continue;
         node->pid = 0;
         unlink(node->pid_file);
@@ -525,7 +524,7 @@ bool local_cluster_kill_node(struct local_cluster *cluster, uint32_t i)
     if (!signal_node(cluster, i, SIGKILL)) return false;
     while (cluster->nodes[i].pid != 0) {
         nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
-        local_cluster_notice_ended(cluster);
+        local_cluster_reap(cluster);
     }
     return true;
 }
@@ -534,7 +533,7 @@ bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut)
 {
     struct local_node *node = &cluster->nodes[i];
     for (uint64_t waited_ms = 0; node->is_cut != cut; waited_ms += POLL_MS) {
-        if (node->pid == 0 || waited_ms >= CUT_PATIENCE_MS) {
+        if (node->pid == 0 || waited_ms >= CUT_TIMEOUT_MS) {
             cli_fail(CLI_FAILED, "%s hasn't confirmed that it is %s; see its log, %s",
                      cluster->members.items[i].node_id, cut ? "cut off" : "joined again", node->log_file);
             return false;
@@ -542,24 +541,24 @@ bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut)
         /* The signal is repeated, since a node that is still starting ignores it. */
         if (!signal_node(cluster, i, cut ? CUT_SWITCH_CUT_SIGNAL : CUT_SWITCH_JOIN_SIGNAL)) return false;
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
-        local_cluster_notice_ended(cluster);
+        local_cluster_reap(cluster);
         node->is_cut = access(node->cut_file, F_OK) == 0;
     }
     node->rejoins = !cut;
     return true;
 }
 
-bool local_cluster_stop(struct local_cluster *cluster, uint64_t patience_ms)
+bool local_cluster_stop(struct local_cluster *cluster, uint64_t grace_ms)
 {
-    bool patient = true;
-    if (!signal_all(cluster, SIGTERM)) return false;
+    bool graceful = true;
+    if (!signal_all_nodes(cluster, SIGTERM)) return false;
     for (uint64_t waited_ms = 0; local_cluster_running_count(cluster) > 0; waited_ms += POLL_MS) {
-        if (patient && waited_ms >= patience_ms) {
-            patient = false;
-            signal_all(cluster, SIGKILL);
+        if (graceful && waited_ms >= grace_ms) {
+            graceful = false;
+            signal_all_nodes(cluster, SIGKILL);
         }
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
-        local_cluster_notice_ended(cluster);
+        local_cluster_reap(cluster);
     }
-    return patient;
+    return graceful;
 }

@@ -34,7 +34,7 @@ struct local_cluster {
     struct configuration members;
     struct local_node nodes[MEMBERS_MAX]; /* in the order of `members` */
     /* The files that this machine's user needs to connect. NULL if the cluster isn't secure. */
-    char *authority, *certificate, *key;
+    char *ca_file, *certificate, *key;
 };
 
 /* Returns true if both ports of all nodes are encrypted and need certificates. This follows from the first member's
@@ -62,10 +62,10 @@ bool local_cluster_ports_are_free(const struct local_cluster *cluster);
 bool local_cluster_print(const char *directory, const struct configuration *members);
 
 /* Finds the nodes that run now. A node runs if the process in its pid file is a node with its configuration. */
-void local_cluster_look(struct local_cluster *cluster);
+void local_cluster_find_running(struct local_cluster *cluster);
 /* Notices the nodes that have ended since, whether they are children of this process or not, and removes their pid
    files. */
-void local_cluster_notice_ended(struct local_cluster *cluster);
+void local_cluster_reap(struct local_cluster *cluster);
 uint32_t local_cluster_running_count(const struct local_cluster *cluster);
 /* Returns the number of nodes that run and aren't cut off. */
 uint32_t local_cluster_connected_count(const struct local_cluster *cluster);
@@ -81,9 +81,9 @@ bool local_cluster_kill_node(struct local_cluster *cluster, uint32_t i);
    printing the reason. */
 bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut);
 
-/* Sends SIGTERM to all running nodes and waits. Sends SIGKILL after `patience_ms`, and then returns false. Also returns
+/* Sends SIGTERM to all running nodes and waits. Sends SIGKILL after `grace_ms`, and then returns false. Also returns
    false after printing which node belongs to another user and still runs. */
-bool local_cluster_stop(struct local_cluster *cluster, uint64_t patience_ms);
+bool local_cluster_stop(struct local_cluster *cluster, uint64_t grace_ms);
 
 /* Returns CORACLE_CLUSTER_DIR, or else "local-cluster". */
 const char *local_cluster_default_directory(void);

@@ -34,7 +34,7 @@ static const char examples[] =
     "  coracle serve --id=node-1 --cluster-config-path=cluster.json --data-dir=/var/lib/coracle\n"
     "  coracle serve --config-file=/etc/coracle/coracle.json --check\n";
 
-static int print_help(void)
+static int print_serve_help(void)
 {
     struct buffer text = {0};
     buffer_append_string(&text, usage);
@@ -74,7 +74,7 @@ int serve_command(int argument_count, char **arguments)
 
     config_load(&config, argument_count, arguments, environ, &problems);
     if (config.help) {
-        exit_code = print_help();
+        exit_code = print_serve_help();
     } else if (config.version) {
         printf("coracle %s\n", cli_version());
         exit_code = NODE_EXIT_OK;

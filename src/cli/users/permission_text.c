@@ -27,8 +27,8 @@ void permission_text(const char *role, const Etcdserverpb__AuthRoleGetResponse *
 }
 
 /* Appends the permissions for `right`, READ or WRITE. */
-static void append_right(const Etcdserverpb__AuthRoleGetResponse *response, Authpb__Permission__Type right,
-                         struct buffer *out)
+static void append_permissions_of_type(const Etcdserverpb__AuthRoleGetResponse *response,
+                                       Authpb__Permission__Type right, struct buffer *out)
 {
     for (size_t i = 0; i < response->n_perm; i++) {
         const Authpb__Permission *permission = response->perm[i];
@@ -55,7 +55,7 @@ void permission_text_of_etcdctl(const char *role, const Etcdserverpb__AuthRoleGe
 {
     const char *all = permits_all(role, response) ? "\t[, <open ended>\n" : "";
     buffer_append_format(out, "Role %s\nKV Read:\n%s", role, all);
-    append_right(response, AUTHPB__PERMISSION__TYPE__READ, out);
+    append_permissions_of_type(response, AUTHPB__PERMISSION__TYPE__READ, out);
     buffer_append_format(out, "KV Write:\n%s", all);
-    append_right(response, AUTHPB__PERMISSION__TYPE__WRITE, out);
+    append_permissions_of_type(response, AUTHPB__PERMISSION__TYPE__WRITE, out);
 }

@@ -16,7 +16,7 @@ static struct range_options range;
 
 /* ---- roles ---- */
 
-static void print_role(struct call_run *run, const void *response, struct buffer *out)
+static void print_role_get(struct call_run *run, const void *response, struct buffer *out)
 {
     if (run->as_etcdctl) {
         permission_text_of_etcdctl(run->arguments[0], response, out);
@@ -25,7 +25,7 @@ static void print_role(struct call_run *run, const void *response, struct buffer
     }
 }
 
-static void print_list(struct call_run *run, const void *response, struct buffer *out)
+static void print_role_list(struct call_run *run, const void *response, struct buffer *out)
 {
     const Etcdserverpb__AuthRoleListResponse *list = response;
     (void)run;
@@ -38,12 +38,13 @@ static void print_list(struct call_run *run, const void *response, struct buffer
 /* ---- permissions ---- */
 
 /* Reads the keys from the arguments, beginning with number `first`. */
-static void read_keys(struct call_run *run, size_t first, ProtobufCBinaryData *key, ProtobufCBinaryData *end)
+static void parse_permission_range(struct call_run *run, size_t first, ProtobufCBinaryData *key,
+                                   ProtobufCBinaryData *end)
 {
     range_read(&range, run->arguments + first, run->argument_count - first, &run->arena, key, end, &run->problem);
 }
 
-static void fill_grant(struct call_run *run, void *message)
+static void fill_grant_permission(struct call_run *run, void *message)
 {
     Etcdserverpb__AuthRoleGrantPermissionRequest *request = message;
     size_t type = 0;
@@ -56,16 +57,16 @@ static void fill_grant(struct call_run *run, void *message)
     request->perm = arena_alloc(&run->arena, sizeof *request->perm);
     authpb__permission__init(request->perm);
     request->perm->permtype = (Authpb__Permission__Type)type;
-    read_keys(run, 2, &request->perm->key, &request->perm->range_end);
+    parse_permission_range(run, 2, &request->perm->key, &request->perm->range_end);
 }
 
-static void fill_revoke(struct call_run *run, void *message)
+static void fill_revoke_permission(struct call_run *run, void *message)
 {
     Etcdserverpb__AuthRoleRevokePermissionRequest *request = message;
-    read_keys(run, 1, &request->key, &request->range_end);
+    parse_permission_range(run, 1, &request->key, &request->range_end);
 }
 
-static void print_revoke(struct call_run *run, const void *response, struct buffer *out)
+static void print_revoke_permission(struct call_run *run, const void *response, struct buffer *out)
 {
     const Etcdserverpb__AuthRoleRevokePermissionRequest *request = run->request;
     const char *key = run->arguments[1], *end = (const char *)request->range_end.data;
@@ -96,20 +97,21 @@ static bool lacks_cluster_secret(struct call_run *run)
 }
 
 /* Turns authentication on. Gives the user root its role first, if only that is missing. */
-static int auth_enable(struct call_run *run)
+static int run_auth_enable(struct call_run *run)
 {
     static char root[] = "root";
     Etcdserverpb__AuthEnableRequest request = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
     Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     Etcdserverpb__AuthUserGrantRoleRequest grant = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
     role.name = grant.user = grant.role = root;
-    if (!call_begin(run, false)) return run->exit_code;
+    if (!call_connect(run, false)) return run->exit_code;
     bool lacks_secret = lacks_cluster_secret(run); /* afterwards, only a user may ask */
-    const void *response = call_try(run, ETCD_AUTH_ENABLE, &request.base);
+    const void *response = call_try_request(run, ETCD_AUTH_ENABLE, &request.base);
     if (response == NULL && strstr(session_error_text(run->session), "does not have root role") != NULL) {
-        bool good = call_try(run, ETCD_ROLE_ADD, &role.base) != NULL || session_error(run->session) == ERR_ROLE_EXISTS;
-        good = good && call_try(run, ETCD_USER_GRANT_ROLE, &grant.base) != NULL;
-        if (good) response = call_try(run, ETCD_AUTH_ENABLE, &request.base);
+        bool good =
+            call_try_request(run, ETCD_ROLE_ADD, &role.base) != NULL || session_error(run->session) == ERR_ROLE_EXISTS;
+        good = good && call_try_request(run, ETCD_USER_GRANT_ROLE, &grant.base) != NULL;
+        if (good) response = call_try_request(run, ETCD_AUTH_ENABLE, &request.base);
     }
     bool lacks_root = response == NULL && strstr(session_error_text(run->session), "root user does not exist") != NULL;
     if (lacks_root && !run->as_etcdctl) {
@@ -118,7 +120,7 @@ static int auth_enable(struct call_run *run)
     }
     if (response == NULL) return call_fail(run);
     run->format = CALL_SIMPLE; /* etcdctl has no other format for this answer */
-    if (!call_print_answer(run, ETCD_AUTH_ENABLE, response))
+    if (!call_print_response(run, ETCD_AUTH_ENABLE, response))
         puts(run->as_etcdctl ? "Authentication Enabled" : "authentication is on");
     if (lacks_secret) {
         fputs(
@@ -130,13 +132,13 @@ static int auth_enable(struct call_run *run)
     return run->exit_code;
 }
 
-static void fill_disable(struct call_run *run, void *message)
+static void fill_auth_disable(struct call_run *run, void *message)
 {
     (void)message;
     run->format = CALL_SIMPLE; /* as above */
 }
 
-static void print_status(struct call_run *run, const void *response, struct buffer *out)
+static void print_auth_status(struct call_run *run, const void *response, struct buffer *out)
 {
     const Etcdserverpb__AuthStatusResponse *status = response;
     if (run->as_etcdctl) {
@@ -171,11 +173,11 @@ const struct call role_calls[] = {
      .examples = "  coracle role get reader\n",
      CALL_REQUEST(ETCD_ROLE_GET, etcdserverpb__auth_role_get_request),
      .fields = {offsetof(Etcdserverpb__AuthRoleGetRequest, role)},
-     .print = print_role},
+     .print = print_role_get},
     {.usage = "role list",
      .summary = "list all roles",
      CALL_REQUEST(ETCD_ROLE_LIST, etcdserverpb__auth_role_list_request),
-     .print = print_list},
+     .print = print_role_list},
     {.usage = "role delete NAME",
      .summary = "delete a role",
      .description = "Deletes a role, and takes it from all users who have it.\n",
@@ -195,7 +197,7 @@ const struct call role_calls[] = {
      .own_flags = CALL_FLAGS(own_range_flags),
      CALL_REQUEST(ETCD_ROLE_GRANT_PERMISSION, etcdserverpb__auth_role_grant_permission_request),
      .fields = {offsetof(Etcdserverpb__AuthRoleGrantPermissionRequest, name)},
-     .fill = fill_grant,
+     .fill = fill_grant_permission,
      .done = "granted",
      .ctl_done = "Role %s updated"},
     {.usage = "role revoke-permission ROLE KEY [END]",
@@ -209,8 +211,8 @@ const struct call role_calls[] = {
      .own_flags = CALL_FLAGS(own_range_flags),
      CALL_REQUEST(ETCD_ROLE_REVOKE_PERMISSION, etcdserverpb__auth_role_revoke_permission_request),
      .fields = {offsetof(Etcdserverpb__AuthRoleRevokePermissionRequest, role)},
-     .fill = fill_revoke,
-     .print = print_revoke},
+     .fill = fill_revoke_permission,
+     .print = print_revoke_permission},
     {.usage = "auth enable",
      .summary = "turn authentication on",
      .description =
@@ -220,14 +222,14 @@ const struct call role_calls[] = {
      .examples = "  coracle user add root\n"
                  "  coracle auth enable\n"
                  "  coracle get greeting --user=root\n",
-     .run = auth_enable},
+     .run = run_auth_enable},
     {.usage = "auth disable",
      .summary = "turn authentication off",
      .description = "Turns authentication off: then everybody who reaches the cluster may do everything. Users and\n"
                     "roles stay, for the next time.\n",
      .examples = "  coracle auth disable --user=root\n",
      CALL_REQUEST(ETCD_AUTH_DISABLE, etcdserverpb__auth_disable_request),
-     .fill = fill_disable,
+     .fill = fill_auth_disable,
      .done = "authentication is off",
      .ctl_done = "Authentication Disabled"},
     {.usage = "auth status",
@@ -235,6 +237,6 @@ const struct call role_calls[] = {
      .description = "Prints whether authentication is on, and the revision of the users and roles, which grows with\n"
                     "each change.\n",
      CALL_REQUEST(ETCD_AUTH_STATUS, etcdserverpb__auth_status_request),
-     .print = print_status},
+     .print = print_auth_status},
     {0},
 };

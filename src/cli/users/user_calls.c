@@ -24,7 +24,7 @@ static bool interactive = true, no_password, detail;
 
 /* Takes a password from the command line. `where` names its place there. An empty one is refused, since anybody could
    log in with it; often it comes from a variable that isn't set. */
-static bool take_visible(const char *where, const char *text, struct buffer *out)
+static bool new_password_from_argument(const char *where, const char *text, struct buffer *out)
 {
     if (text[0] == '\0') {
         cli_fail(CLI_USAGE, "%s: the new password is empty", where);
@@ -37,12 +37,12 @@ static bool take_visible(const char *where, const char *text, struct buffer *out
 
 /* Does what etcdctl does. If stdin isn't a terminal, the password is its first line or, without `interactive`, the
    line's first word. It may be empty. More may follow, so this doesn't wait for the end of the input. */
-static bool take_as_etcdctl(const char *user, const char *visible, struct buffer *out)
+static bool new_password_as_etcdctl(const char *user, const char *visible, struct buffer *out)
 {
     char *line = NULL;
     size_t capacity = 0;
     if (visible == NULL && interactive && isatty(STDIN_FILENO))
-        return password_ask(user, true, "--interactive=false", out);
+        return password_prompt(user, true, "--interactive=false", out);
     if (visible != NULL) {
         buffer_append_string(out, visible);
     } else if (getline(&line, &capacity, stdin) > 0) {
@@ -54,24 +54,24 @@ static bool take_as_etcdctl(const char *user, const char *visible, struct buffer
 }
 
 /* `after_name` is the password in NAME:PASSWORD, or NULL. */
-static bool take_password(struct call_run *run, const char *after_name, struct buffer *out)
+static bool read_new_password(struct call_run *run, const char *after_name, struct buffer *out)
 {
     const char *user = run->arguments[0];
     run->exit_code = run->as_etcdctl ? CTL_BAD_ARGUMENTS : CLI_USAGE;
-    if (run->as_etcdctl) return take_as_etcdctl(user, after_name != NULL ? after_name : password, out);
-    if (after_name != NULL) return take_visible("NAME:PASSWORD", after_name, out);
+    if (run->as_etcdctl) return new_password_as_etcdctl(user, after_name != NULL ? after_name : password, out);
+    if (after_name != NULL) return new_password_from_argument("NAME:PASSWORD", after_name, out);
     if (password != NULL && password_file != NULL) {
         cli_fail(CLI_USAGE, "give only one of --new-user-password and --new-user-password-file");
         return false;
     }
-    if (password != NULL) return take_visible("--new-user-password", password, out);
+    if (password != NULL) return new_password_from_argument("--new-user-password", password, out);
     if (password_file != NULL) return password_read(password_file, out);
-    return interactive ? password_ask(user, true, PASSWORD_INSTEAD, out) : password_read("-", out);
+    return interactive ? password_prompt(user, true, PASSWORD_INSTEAD, out) : password_read("-", out);
 }
 
 /* ---- add, passwd ---- */
 
-static int user_add(struct call_run *run)
+static int run_user_add(struct call_run *run)
 {
     Authpb__UserAddOptions options = AUTHPB__USER_ADD_OPTIONS__INIT;
     Etcdserverpb__AuthUserAddRequest request = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
@@ -80,7 +80,7 @@ static int user_add(struct call_run *run)
     if (colon != NULL) *colon = '\0';
     if (name[0] == '\0') {
         call_reject(run, CTL_BAD_ARGUMENTS, "the user's name is empty");
-    } else if (!no_password && !take_password(run, colon != NULL ? colon + 1 : NULL, &secret)) {
+    } else if (!no_password && !read_new_password(run, colon != NULL ? colon + 1 : NULL, &secret)) {
         buffer_free(&secret);
         return run->exit_code;
     }
@@ -88,20 +88,20 @@ static int user_add(struct call_run *run)
     request.options = &options;
     request.name = name;
     if (!no_password) request.password = (char *)secret.data;
-    if (call_ask_text(run, ETCD_USER_ADD, &request.base) != NULL)
+    if (call_request_text(run, ETCD_USER_ADD, &request.base) != NULL)
         printf(run->as_etcdctl ? "User %s created\n" : "added\n", name);
     buffer_free(&secret);
     return run->exit_code;
 }
 
-static int user_passwd(struct call_run *run)
+static int run_user_passwd(struct call_run *run)
 {
     Etcdserverpb__AuthUserChangePasswordRequest request = ETCDSERVERPB__AUTH_USER_CHANGE_PASSWORD_REQUEST__INIT;
     struct buffer secret = {0};
-    if (take_password(run, NULL, &secret)) {
+    if (read_new_password(run, NULL, &secret)) {
         request.name = (char *)run->arguments[0];
         request.password = (char *)secret.data;
-        if (call_ask_text(run, ETCD_USER_CHANGE_PASSWORD, &request.base) != NULL)
+        if (call_request_text(run, ETCD_USER_CHANGE_PASSWORD, &request.base) != NULL)
             puts(run->as_etcdctl ? "Password updated" : "changed");
     }
     buffer_free(&secret);
@@ -111,13 +111,13 @@ static int user_passwd(struct call_run *run)
 /* ---- get, list ---- */
 
 /* Prints what a role of the user permits. */
-static void print_role(struct call_run *run, const char *name)
+static void print_role_of_user(struct call_run *run, const char *name)
 {
     Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
     struct buffer out = {0};
     request.role = (char *)name;
     if (run->as_etcdctl) putchar('\n');
-    const Etcdserverpb__AuthRoleGetResponse *role = call_ask_text(run, ETCD_ROLE_GET, &request.base);
+    const Etcdserverpb__AuthRoleGetResponse *role = call_request_text(run, ETCD_ROLE_GET, &request.base);
     if (role != NULL && run->as_etcdctl) {
         permission_text_of_etcdctl(name, role, &out);
     } else if (role != NULL) {
@@ -127,12 +127,12 @@ static void print_role(struct call_run *run, const char *name)
     cli_print_and_free(&out);
 }
 
-static int user_get(struct call_run *run)
+static int run_user_get(struct call_run *run)
 {
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
     request.name = (char *)run->arguments[0];
-    const Etcdserverpb__AuthUserGetResponse *user = call_ask(run, ETCD_USER_GET, &request.base);
-    if (user == NULL || (!detail && call_print_answer(run, ETCD_USER_GET, &user->base))) return run->exit_code;
+    const Etcdserverpb__AuthUserGetResponse *user = call_request(run, ETCD_USER_GET, &request.base);
+    if (user == NULL || (!detail && call_print_response(run, ETCD_USER_GET, &user->base))) return run->exit_code;
     /* Names with a zero byte after each: a copy, since the next answer replaces this one. */
     struct buffer roles = {0};
     for (size_t i = 0; i < user->n_roles; i++) buffer_append(&roles, user->roles[i], strlen(user->roles[i]) + 1);
@@ -140,7 +140,7 @@ static int user_get(struct call_run *run)
     for (size_t at = 0; at < roles.size && run->exit_code == CLI_OK; at += strlen((const char *)roles.data + at) + 1) {
         const char *role = (const char *)roles.data + at;
         if (detail) {
-            print_role(run, role);
+            print_role_of_user(run, role);
         } else if (run->as_etcdctl) {
             printf(" %s", role);
         } else {
@@ -152,7 +152,7 @@ static int user_get(struct call_run *run)
     return run->exit_code;
 }
 
-static void print_list(struct call_run *run, const void *response, struct buffer *out)
+static void print_user_list(struct call_run *run, const void *response, struct buffer *out)
 {
     const Etcdserverpb__AuthUserListResponse *list = response;
     (void)run;
@@ -199,16 +199,16 @@ const struct call user_calls[] = {
                  "  coracle user grant-role alice reader\n",
      .flags = CALL_FLAGS(add_flags),
      .own_flags = CALL_FLAGS(own_add_flags),
-     .run = user_add},
+     .run = run_user_add},
     {.usage = "user get NAME",
      .summary = "show a user's roles",
      .examples = "  coracle user get alice --detail\n",
      .flags = CALL_FLAGS(get_flags),
-     .run = user_get},
+     .run = run_user_get},
     {.usage = "user list",
      .summary = "list all users",
      CALL_REQUEST(ETCD_USER_LIST, etcdserverpb__auth_user_list_request),
-     .print = print_list},
+     .print = print_user_list},
     {.usage = "user delete NAME",
      .summary = "delete a user",
      .description = "Deletes a user, who can't do anything from then on.\n",
@@ -224,7 +224,7 @@ const struct call user_calls[] = {
      .examples = "  coracle user passwd alice --user=root\n",
      .flags = CALL_FLAGS(passwd_flags),
      .own_flags = CALL_FLAGS(own_passwd_flags),
-     .run = user_passwd},
+     .run = run_user_passwd},
     {.usage = "user grant-role NAME ROLE",
      .summary = "give a user a role",
      .description = "Gives a user a role, and with it all that the role permits. The role root permits everything.\n",

@@ -63,14 +63,14 @@ static void what_was_acknowledged_last_must_be_there(void **state)
     struct bench_content content;
     char first[VALUE_BYTES], second[VALUE_BYTES];
     bench_content_init(&content, 10, VALUE_BYTES, 7);
-    assert_int_equal(bench_content_judge(&content, 3, nothing), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, nothing), BENCH_GOOD);
     bench_content_next_value(&content, 3, first);
-    assert_int_equal(bench_content_judge(&content, 3, nothing), BENCH_LOST);
-    assert_int_equal(bench_content_judge(&content, 3, text(first)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, nothing), BENCH_LOST);
+    assert_int_equal(bench_content_verify(&content, 3, text(first)), BENCH_GOOD);
     bench_content_next_value(&content, 3, second);
-    assert_int_equal(bench_content_judge(&content, 3, text(second)), BENCH_GOOD);
-    assert_int_equal(bench_content_judge(&content, 3, text(first)), BENCH_STALE);
-    assert_int_equal(bench_content_judge(&content, 3, nothing), BENCH_LOST);
+    assert_int_equal(bench_content_verify(&content, 3, text(second)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, text(first)), BENCH_STALE);
+    assert_int_equal(bench_content_verify(&content, 3, nothing), BENCH_LOST);
     bench_content_free(&content);
 }
 
@@ -82,18 +82,18 @@ static void an_unknown_outcome_allows_either(void **state)
     bench_content_init(&content, 10, VALUE_BYTES, 7);
     bench_content_next_value(&content, 3, first);
     bench_content_unknown(&content, 3);
-    assert_int_equal(bench_content_judge(&content, 3, nothing), BENCH_GOOD);
-    assert_int_equal(bench_content_judge(&content, 3, text(first)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, nothing), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, text(first)), BENCH_GOOD);
     /* A later write is acknowledged, but the write with an unknown outcome may still come after it. */
     bench_content_next_value(&content, 3, second);
     assert_memory_equal(second + 8, "00000002", 8);
-    assert_int_equal(bench_content_judge(&content, 3, text(first)), BENCH_GOOD);
-    assert_int_equal(bench_content_judge(&content, 3, text(second)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, text(first)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, text(second)), BENCH_GOOD);
     /* A value whose write hasn't begun is foreign. */
     struct bench_content ahead;
     bench_content_init(&ahead, 10, VALUE_BYTES, 7);
     for (int i = 0; i < 3; i++) bench_content_next_value(&ahead, 3, third);
-    assert_int_equal(bench_content_judge(&content, 3, text(third)), BENCH_FOREIGN);
+    assert_int_equal(bench_content_verify(&content, 3, text(third)), BENCH_FOREIGN);
     bench_content_free(&ahead);
     bench_content_free(&content);
 }
@@ -107,10 +107,10 @@ static void writes_of_a_shared_key_may_end_in_any_order(void **state)
     bench_content_next_value(&content, 3, filled);
     bench_content_shared_value(&content, 3, 12, second);
     bench_content_shared_value(&content, 3, 5, first);
-    assert_int_equal(bench_content_judge(&content, 3, text(first)), BENCH_GOOD);
-    assert_int_equal(bench_content_judge(&content, 3, text(second)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, text(first)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 3, text(second)), BENCH_GOOD);
     first[VALUE_BYTES - 1] ^= 1;
-    assert_int_equal(bench_content_judge(&content, 3, text(first)), BENCH_FOREIGN);
+    assert_int_equal(bench_content_verify(&content, 3, text(first)), BENCH_FOREIGN);
     /* The content can tell which write of this run a value comes from. */
     assert_int_equal(bench_content_generation(&content, text(filled)), 1);
     assert_int_equal(bench_content_generation(&content, text(second)), 12);
@@ -132,22 +132,22 @@ static void any_change_of_a_value_is_noticed(void **state)
     for (unsigned i = 0; i < VALUE_BYTES; i++) {
         memcpy(changed, value, VALUE_BYTES);
         changed[i] = changed[i] == 'x' ? 'y' : 'x';
-        assert_int_equal(bench_content_judge(&content, 3, text(changed)), BENCH_FOREIGN);
+        assert_int_equal(bench_content_verify(&content, 3, text(changed)), BENCH_FOREIGN);
     }
     for (unsigned size = 0; size < VALUE_BYTES; size += 7) {
-        assert_int_equal(bench_content_judge(&content, 3, bytes_of(value, size)), BENCH_FOREIGN);
+        assert_int_equal(bench_content_verify(&content, 3, bytes_of(value, size)), BENCH_FOREIGN);
     }
     /* A value of another key, and one of another run. */
     char others[VALUE_BYTES];
     bench_content_next_value(&content, 4, others);
-    assert_int_equal(bench_content_judge(&content, 3, text(others)), BENCH_FOREIGN);
+    assert_int_equal(bench_content_verify(&content, 3, text(others)), BENCH_FOREIGN);
     struct bench_content earlier;
     bench_content_init(&earlier, 10, VALUE_BYTES, 6);
     bench_content_next_value(&earlier, 3, others);
-    assert_int_equal(bench_content_judge(&content, 3, text(others)), BENCH_STALE);
+    assert_int_equal(bench_content_verify(&content, 3, text(others)), BENCH_STALE);
     /* An older run's value is fine for a key that this run didn't write. */
     bench_content_next_value(&earlier, 5, others);
-    assert_int_equal(bench_content_judge(&content, 5, text(others)), BENCH_GOOD);
+    assert_int_equal(bench_content_verify(&content, 5, text(others)), BENCH_GOOD);
     bench_content_free(&earlier);
     bench_content_free(&content);
 }

@@ -37,7 +37,7 @@ static int read_words(const struct call *call, bool as_etcdctl, const char *line
     for (char *word = strtok(text, " "); word != NULL; word = strtok(NULL, " ")) words[count++] = word;
     struct call_run run = {.as_etcdctl = as_etcdctl};
     bool good = call_read_arguments(&run, call, (struct call_flags){0}, count, words);
-    int exit_code = call_end(&run);
+    int exit_code = call_finish(&run);
     return good ? -1 : exit_code;
 }
 

@@ -182,7 +182,7 @@ static void a_pid_is_believed_only_of_a_node(void **state)
     }
     for (int i = 0; i < 500 && local_cluster_running_count(&cluster) == 0; i++) {
         usleep(10000); /* until the child runs the other program */
-        local_cluster_look(&cluster);
+        local_cluster_find_running(&cluster);
     }
     assert_int_equal(cluster.nodes[0].pid, 0);
     assert_int_equal(cluster.nodes[1].pid, node);

@@ -293,7 +293,7 @@ static void an_interrupted_command_leaves_no_file(void **state)
     assert_int_equal(mkdir("interrupted", 0700), 0);
     pid_t child = fork();
     if (child == 0) {
-        _exit(new_file_make("interrupted/new.snap", false, write_until_interrupted, NULL));
+        _exit(new_file_create("interrupted/new.snap", false, write_until_interrupted, NULL));
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGTERM);

@@ -18,7 +18,7 @@ struct key_pages key_pages_of(struct session *session, struct bytes prefix, stor
     return pages;
 }
 
-static const Etcdserverpb__RangeResponse *ask(struct key_pages *pages)
+static const Etcdserverpb__RangeResponse *request_range(struct key_pages *pages)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(buffer_bytes(&pages->next));
@@ -26,10 +26,10 @@ static const Etcdserverpb__RangeResponse *ask(struct key_pages *pages)
     request.revision = pages->revision;
     request.limit = (int64_t)pages->limit;
     return pages->archived != NULL ? archive_state_range(pages->archived, &request)
-                                   : session_ask(pages->session, ETCD_RANGE, &request.base, 0);
+                                   : session_call(pages->session, ETCD_RANGE, &request.base, 0);
 }
 
-static void choose_limit(struct key_pages *pages, size_t count, size_t bytes)
+static void adapt_page_limit(struct key_pages *pages, size_t count, size_t bytes)
 {
     pages->suspect_count -= count < pages->suspect_count ? count : pages->suspect_count;
     size_t limit = count * PAGE_BYTES_WANTED / (bytes + 1);
@@ -49,13 +49,13 @@ static bool may_be_too_large(const struct key_pages *pages)
     return session_error(pages->session) == ERR_TIMEOUT || session_error(pages->session) == ERR_TOO_LARGE;
 }
 
-static void ask_for_page(struct key_pages *pages)
+static void fetch_next_page(struct key_pages *pages)
 {
-    const Etcdserverpb__RangeResponse *response = ask(pages);
+    const Etcdserverpb__RangeResponse *response = request_range(pages);
     while (response == NULL && may_be_too_large(pages)) { /* large values may follow small ones */
         pages->suspect_count = pages->limit;
         pages->limit = pages->limit > PAGE_KEYS_MIN ? PAGE_KEYS_MIN : 1;
-        response = ask(pages);
+        response = request_range(pages);
     }
     pages->failed = response == NULL;
     if (pages->failed) return;
@@ -65,8 +65,8 @@ static void ask_for_page(struct key_pages *pages)
     arena_reset(&pages->arena);
     pages->page = (const void *)client_unpack(response->base.descriptor, buffer_bytes(&packed), &pages->arena);
     pages->at = 0;
-    if (response->count > 0) pages->count = pages->taken_count + (uint64_t)response->count;
-    choose_limit(pages, response->n_kvs, packed.size);
+    if (response->count > 0) pages->count = pages->consumed_count + (uint64_t)response->count;
+    adapt_page_limit(pages, response->n_kvs, packed.size);
     buffer_free(&packed);
     if (pages->revision == 0 && response->header != NULL) pages->revision = response->header->revision;
     if (response->n_kvs == 0) return;
@@ -81,15 +81,15 @@ bool key_pages_needs_page(const struct key_pages *pages)
     return pages->page == NULL || (pages->at == pages->page->n_kvs && pages->page->more);
 }
 
-void key_pages_take(struct key_pages *pages)
+void key_pages_advance(struct key_pages *pages)
 {
     pages->at++;
-    pages->taken_count++;
+    pages->consumed_count++;
 }
 
 const Mvccpb__KeyValue *key_pages_peek(struct key_pages *pages)
 {
-    if (key_pages_needs_page(pages)) ask_for_page(pages);
+    if (key_pages_needs_page(pages)) fetch_next_page(pages);
     return !pages->failed && pages->at < pages->page->n_kvs ? pages->page->kvs[pages->at] : NULL;
 }
 
@@ -102,8 +102,8 @@ bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, cons
     int order = *a == NULL ? 1 : *b == NULL ? -1 : bytes_compare(proto_bytes((*a)->key), proto_bytes((*b)->key));
     if (order > 0) *a = NULL;
     if (order < 0) *b = NULL;
-    if (*a != NULL) key_pages_take(first);
-    if (*b != NULL) key_pages_take(second);
+    if (*a != NULL) key_pages_advance(first);
+    if (*b != NULL) key_pages_advance(second);
     return true;
 }
 
@@ -111,7 +111,7 @@ void key_pages_report(const struct key_pages *first, const struct key_pages *sec
                       const char *phase)
 {
     const struct key_pages *longer = first->count >= second->count ? first : second;
-    observer_progress(observer, phase, PROGRESS_KEYS, longer->taken_count, longer->count);
+    observer_progress(observer, phase, PROGRESS_KEYS, longer->consumed_count, longer->count);
 }
 
 void key_pages_free(struct key_pages *pages)

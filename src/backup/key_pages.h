@@ -4,14 +4,14 @@
 #ifndef CORACLE_BACKUP_KEY_PAGES_H
 #define CORACLE_BACKUP_KEY_PAGES_H
 
-#include "backup/archive/archive_state.h"
+#include "backup/archive/point_in_time.h"
 #include "session/session.h"
 
 struct key_pages {
     struct session *session;
     struct archive_state *archived; /* if the caller sets it, the keys come from there; borrowed */
     store_revision revision;        /* 0 stands for the current one, until the first page has come */
-    uint64_t count, taken_count;    /* all keys of the list, once the first page has come; those that were taken */
+    uint64_t count, consumed_count; /* all keys of the list, once the first page has come; those that were taken */
     bool failed;                    /* session_error says why */
     struct buffer next, end;
     struct arena arena; /* has the page */
@@ -28,7 +28,7 @@ struct key_pages key_pages_of(struct session *session, struct bytes prefix, stor
 const Mvccpb__KeyValue *key_pages_peek(struct key_pages *pages);
 bool key_pages_needs_page(const struct key_pages *pages);
 /* Takes the key that key_pages_peek has returned. */
-void key_pages_take(struct key_pages *pages);
+void key_pages_advance(struct key_pages *pages);
 /* Takes the next key that is in either list. *a and *b get its versions, which are valid until the next call, or NULL if that
    list lacks the key. Returns false at the end, or if a list has failed. */
 bool key_pages_next_pair(struct key_pages *first, struct key_pages *second, const Mvccpb__KeyValue **a,

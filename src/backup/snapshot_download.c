@@ -32,7 +32,7 @@ static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session,
     for (;;) {
         const char *phase = done_bytes == 0 ? "waiting for the snapshot" : "downloading";
         observer_progress(observer, phase, PROGRESS_BYTES, done_bytes, total_bytes);
-        const Etcdserverpb__SnapshotResponse *piece = session_stream_take(stream);
+        const Etcdserverpb__SnapshotResponse *piece = session_stream_poll(stream);
         bool over = session_stream_ended(stream) || session_signal(session) != 0 || session_now(session) >= until;
         if (piece != NULL || over) return piece;
         session_wait(session, session_now(session) + PROGRESS_INTERVAL);

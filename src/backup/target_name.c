@@ -27,18 +27,18 @@ static void append_s3_server(struct buffer *name)
     aws_config_free(&config);
 }
 
-const char *backup_target_name(const char *place, char out[static BACKUP_TARGET_BYTES])
+const char *backup_target_name(const char *location, char out[static BACKUP_TARGET_BYTES])
 {
     char host[HOST_NAME_MAX + 1] = "", directory[PATH_MAX] = "";
     struct buffer name = {0};
-    if (strstr(place, "://") == NULL) {
+    if (strstr(location, "://") == NULL) {
         if (!is_in_container() && gethostname(host, sizeof host - 1) == 0) buffer_append_format(&name, "%s:", host);
-        if (place[0] != '/' && getcwd(directory, sizeof directory) != NULL)
+        if (location[0] != '/' && getcwd(directory, sizeof directory) != NULL)
             buffer_append_format(&name, "%s/", directory);
     }
-    buffer_append_string(&name, place);
+    buffer_append_string(&name, location);
     while (name.size > 1 && name.data[name.size - 1] == '/') name.size--;
-    if (strncmp(place, "s3://", strlen("s3://")) == 0) append_s3_server(&name);
+    if (strncmp(location, "s3://", strlen("s3://")) == 0) append_s3_server(&name);
 
     snprintf(out, BACKUP_TARGET_BYTES, "%.*s", (int)name.size, (const char *)name.data);
     buffer_free(&name);

@@ -12,6 +12,6 @@
    the same bucket on two servers, or the same path on two machines, may be two archives. A container's host name
    changes with each start, so it is left out. Symbolic links aren't resolved, so the name doesn't depend on what is
    mounted. Returns `out`. */
-const char *backup_target_name(const char *place, char out[static BACKUP_TARGET_BYTES]);
+const char *backup_target_name(const char *location, char out[static BACKUP_TARGET_BYTES]);
 
 #endif

@@ -59,7 +59,7 @@ int call_fail(struct call_run *run)
 
 void *call_try_request(struct call_run *run, enum client_method method, const ProtobufCMessage *request)
 {
-    void *response = session_ask(run->session, method, request, 0);
+    void *response = session_call(run->session, method, request, 0);
     /* All types of answers begin with the header. Some of etcd's answers have none, which only their JSON shows. */
     static Etcdserverpb__ResponseHeader none = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__PutResponse *any = response;

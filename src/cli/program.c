@@ -25,7 +25,7 @@ void subprocess_forward_signal(struct program *program)
 {
     int signal_number = session_signal(program->session);
     if (signal_number == 0) return;
-    session_forget_signal(program->session);
+    session_clear_signal(program->session);
     program->signalled = true;
     os_process_signal(program->process, signal_number);
 }

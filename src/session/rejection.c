@@ -34,7 +34,7 @@ void rejection_append_range(struct bytes key, struct bytes end, struct buffer *o
 /* ---- the request ---- */
 
 /* Each client that wants the lock or the leadership has a key, which begins with the name and a slash. */
-static void append_queue(ProtobufCBinaryData name, struct buffer *out)
+static void append_lock_prefix(ProtobufCBinaryData name, struct buffer *out)
 {
     struct buffer key = {0}, end = {0};
     buffer_append(&key, name.data, name.len);
@@ -47,7 +47,7 @@ static void append_queue(ProtobufCBinaryData name, struct buffer *out)
 }
 
 /* Appends what the request would have done. Returns false if it isn't about keys. */
-static bool append_deed(enum client_method method, const ProtobufCMessage *request, struct buffer *out)
+static bool append_operation(enum client_method method, const ProtobufCMessage *request, struct buffer *out)
 {
     const void *message = request;
     if (method == ETCD_SNAPSHOT || method == ETCD_HASH_KV) {
@@ -92,10 +92,10 @@ static bool append_deed(enum client_method method, const ProtobufCMessage *reque
         buffer_append_string(out, "read all keys of this lease");
         return true;
     case ETCD_LOCK:
-        append_queue(((const V3lockpb__LockRequest *)message)->name, out);
+        append_lock_prefix(((const V3lockpb__LockRequest *)message)->name, out);
         return true;
     case ETCD_CAMPAIGN:
-        append_queue(((const V3electionpb__CampaignRequest *)message)->name, out);
+        append_lock_prefix(((const V3electionpb__CampaignRequest *)message)->name, out);
         return true;
     default:
         return false;
@@ -110,7 +110,7 @@ static void append_denial(const struct credentials *who, enum client_method meth
     } else {
         buffer_append_string(out, who->token != NULL ? "the user of this token may not " : "this client may not ");
     }
-    if (!append_deed(method, request, out)) {
+    if (!append_operation(method, request, out)) {
         buffer_append_string(out, "do this; only users with the role root may");
     } else if (who->user != NULL) {
         buffer_append_format(out, "; `coracle user get %s --detail` shows what it may do", who->user);
@@ -120,7 +120,7 @@ static void append_denial(const struct credentials *who, enum client_method meth
 /* ---- users and roles ---- */
 
 /* Returns the text in the request's field `name` or, if there is no such field, in `other`. */
-static const char *text_in(const ProtobufCMessage *request, const char *name, const char *other)
+static const char *request_string_field(const ProtobufCMessage *request, const char *name, const char *other)
 {
     if (request == NULL) return "";
     const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(request->descriptor, name);
@@ -132,7 +132,8 @@ static const char *text_in(const ProtobufCMessage *request, const char *name, co
 bool rejection_explain(enum error error, const struct credentials *who, enum client_method method,
                        const ProtobufCMessage *request, struct buffer *out)
 {
-    const char *user = text_in(request, "user", "name"), *role = text_in(request, "role", "name");
+    const char *user = request_string_field(request, "user", "name"),
+               *role = request_string_field(request, "role", "name");
     switch (error) {
     case ERR_DENIED:
         append_denial(who, method, request, out);

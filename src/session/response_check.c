@@ -30,7 +30,8 @@ static bool is_in_range(ProtobufCBinaryData returned, ProtobufCBinaryData key, P
     return bytes_compare(one, first) >= 0 && (range_is_endless(end) || bytes_compare(one, end) < 0);
 }
 
-static const char *check_range(const Etcdserverpb__RangeRequest *request, const Etcdserverpb__RangeResponse *response)
+static const char *check_range_response(const Etcdserverpb__RangeRequest *request,
+                                        const Etcdserverpb__RangeResponse *response)
 {
     if (!is_header(response->header)) return BAD_HEADER;
     if (response->more && response->n_kvs == 0 && !request->count_only) return "it announces more keys, but has none";
@@ -46,7 +47,8 @@ static const char *check_range(const Etcdserverpb__RangeRequest *request, const 
     return NULL;
 }
 
-static const char *check_watch(const Etcdserverpb__WatchCreateRequest *request, Etcdserverpb__WatchResponse *response)
+static const char *check_watch_response(const Etcdserverpb__WatchCreateRequest *request,
+                                        Etcdserverpb__WatchResponse *response)
 {
     if (!response->canceled && !is_header(response->header)) return BAD_HEADER;
 
@@ -68,7 +70,7 @@ static void sanitize_all(char **texts, size_t count)
     for (size_t i = 0; i < count; i++) utf8_sanitize(texts[i]);
 }
 
-static void sanitize_members(Etcdserverpb__Member **members, size_t count)
+static void sanitize_member_list(Etcdserverpb__Member **members, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         utf8_sanitize(members[i]->name);
@@ -77,7 +79,7 @@ static void sanitize_members(Etcdserverpb__Member **members, size_t count)
     }
 }
 
-static const char *check_status(Etcdserverpb__StatusResponse *response)
+static const char *check_status_response(Etcdserverpb__StatusResponse *response)
 {
     utf8_sanitize(response->version);
     utf8_sanitize(response->storageversion);
@@ -92,10 +94,11 @@ const char *response_check(const ProtobufCMessage *request, ProtobufCMessage *re
 {
     const ProtobufCMessageDescriptor *type = response->descriptor;
     if (type == &etcdserverpb__range_response__descriptor) {
-        return check_range((const Etcdserverpb__RangeRequest *)request, (Etcdserverpb__RangeResponse *)response);
+        return check_range_response((const Etcdserverpb__RangeRequest *)request,
+                                    (Etcdserverpb__RangeResponse *)response);
     } else if (type == &etcdserverpb__watch_response__descriptor) {
         const Etcdserverpb__WatchRequest *watch = (const Etcdserverpb__WatchRequest *)request;
-        return check_watch(watch->create_request, (Etcdserverpb__WatchResponse *)response);
+        return check_watch_response(watch->create_request, (Etcdserverpb__WatchResponse *)response);
     } else if (type == &etcdserverpb__txn_response__descriptor) {
         return is_header(((Etcdserverpb__TxnResponse *)response)->header) ? NULL : BAD_HEADER;
     } else if (type == &etcdserverpb__hash_kvresponse__descriptor) {
@@ -111,14 +114,14 @@ const char *response_check(const ProtobufCMessage *request, ProtobufCMessage *re
         const V3electionpb__LeaderKey *leader = ((V3electionpb__CampaignResponse *)response)->leader;
         return leader != NULL && leader->key.len > 0 ? NULL : "the leader has no key";
     } else if (type == &etcdserverpb__status_response__descriptor) {
-        return check_status((Etcdserverpb__StatusResponse *)response);
+        return check_status_response((Etcdserverpb__StatusResponse *)response);
     } else if (type == &etcdserverpb__member_list_response__descriptor) {
         Etcdserverpb__MemberListResponse *list = (Etcdserverpb__MemberListResponse *)response;
-        sanitize_members(list->members, list->n_members);
+        sanitize_member_list(list->members, list->n_members);
     } else if (type == &etcdserverpb__member_add_response__descriptor) {
         Etcdserverpb__MemberAddResponse *added = (Etcdserverpb__MemberAddResponse *)response;
         if (added->member == NULL) return "it lacks the new member";
-        sanitize_members(added->members, added->n_members);
+        sanitize_member_list(added->members, added->n_members);
     } else if (type == &etcdserverpb__downgrade_response__descriptor) {
         utf8_sanitize(((Etcdserverpb__DowngradeResponse *)response)->version);
     } else if (type == &etcdserverpb__snapshot_response__descriptor) {

@@ -23,8 +23,8 @@ struct session {
     struct net *net_port; /* of `net`, with TLS if there is one */
     struct client *client;
     char password[SESSION_PASSWORD_FILE_BYTES_MAX + 1]; /* the last one read from the file; "" before that */
-    session_background_work *beside;
-    void *beside_user;
+    session_background_work *background_work;
+    void *background_context;
 
     time_ns until; /* when the waiting ends */
     bool woken;
@@ -33,18 +33,18 @@ struct session {
     struct buffer response; /* of the last call */
     struct arena arena;
 
-    enum error abandoned; /* why the waiting call has to end; ERR_OK if it doesn't */
+    enum error abort_error; /* why the waiting call has to end; ERR_OK if it doesn't */
     enum error error;
     enum grpc_status status;
-    char said[1024]; /* the server's text */
-    char text[1024]; /* the text for people */
-    bool explained;  /* the text says more than the error's own */
+    char server_text[1024]; /* the server's text */
+    char text[1024];        /* the text for people */
+    bool explained;         /* the text says more than the error's own */
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
 };
 
 /* ---- the loop's turns ---- */
 
-static bool is_over(struct session *session)
+static bool is_wait_over(struct session *session)
 {
     return session->woken || session->signal_number != 0 || session_now(session) >= session->until;
 }
@@ -54,24 +54,24 @@ static void session_timer(void *user)
     (void)user; /* iteration_end does everything */
 }
 
-static void session_turn_end(void *user)
+static void session_iteration_end(void *user)
 {
     struct session *session = user;
     struct loop *loop = os_loop_port(session->loop);
     time_ns deadline = session->until;
-    if (session->beside != NULL) {
-        time_ns own = session->beside(session->beside_user);
+    if (session->background_work != NULL) {
+        time_ns own = session->background_work(session->background_context);
         if (own < deadline) deadline = own;
     }
     time_ns own = client_turn(session->client);
     if (own < deadline) deadline = own;
     loop_set_timer(loop, deadline);
-    if (is_over(session)) loop_stop(loop);
+    if (is_wait_over(session)) loop_stop(loop);
 }
 
-static const struct loop_handler loop_handler = {.timer = session_timer, .iteration_end = session_turn_end};
+static const struct loop_handler loop_handler = {.timer = session_timer, .iteration_end = session_iteration_end};
 
-static void signalled(void *user, int signal_number)
+static void session_on_signal(void *user, int signal_number)
 {
     struct session *session = user;
     if (session->signal_number == 0) session->signal_number = signal_number;
@@ -86,7 +86,7 @@ static void reload_certificates(void *user)
 }
 
 /* A file that is missing or empty is being replaced, so the last password stays. */
-static const char *reload_password(void *user)
+static const char *reload_password_file(void *user)
 {
     struct session *session = user;
     const struct credentials *credentials = &session->options.credentials;
@@ -110,7 +110,7 @@ struct client *session_connect(struct session *session, const struct client_endp
                                uint32_t endpoint_count)
 {
     static const struct client_credential_source source = {.before_connect = reload_certificates,
-                                                           .password = reload_password};
+                                                           .password = reload_password_file};
     const struct credentials *credentials = &session->options.credentials;
     struct client *client = client_new(session->net_port, os_loop_port(session->loop), endpoints, endpoint_count, 0);
     client_set_credential_source(client, &source, session);
@@ -131,7 +131,7 @@ struct session *session_new(const struct session_options *options, bool signals,
         session->options.credentials.password = mem_copy_string(options->credentials.password);
     }
     session->tls = tls;
-    session->loop = os_loop_new(signals ? signalled : NULL, session);
+    session->loop = os_loop_new(signals ? session_on_signal : NULL, session);
     session->net = os_net_new(session->loop, &logger_none);
     session->net_port =
         tls != NULL ? os_net_secured_port(session->net, os_tls_security(tls)) : os_net_port(session->net);
@@ -164,10 +164,10 @@ struct os_loop *session_loop(struct session *session)
     return session->loop;
 }
 
-void session_set_background_work(struct session *session, session_background_work *beside, void *user)
+void session_set_background_work(struct session *session, session_background_work *background_work, void *user)
 {
-    session->beside = beside;
-    session->beside_user = user;
+    session->background_work = background_work;
+    session->background_context = user;
 }
 
 time_ns session_now(struct session *session)
@@ -183,7 +183,7 @@ void session_wake(struct session *session)
 void session_wait(struct session *session, time_ns until)
 {
     session->until = until;
-    if (!is_over(session)) os_loop_run(session->loop);
+    if (!is_wait_over(session)) os_loop_run(session->loop);
     session->woken = false;
 }
 
@@ -192,65 +192,66 @@ int session_signal(const struct session *session)
     return session->signal_number;
 }
 
-void session_forget_signal(struct session *session)
+void session_clear_signal(struct session *session)
 {
     session->signal_number = 0;
 }
 
 /* ---- failures ---- */
 
-static void copy_text(struct bytes text, char out[1024])
+static void copy_sanitized_text(struct bytes text, char out[1024])
 {
     snprintf(out, 1024, "%.*s", (int)(text.size < 1000 ? text.size : 1000), (const char *)text.data);
     utf8_sanitize(out);
 }
 
-static void note_text(struct session *session, struct bytes text)
+static void record_error_text(struct session *session, struct bytes text)
 {
     session->explained = false;
     static const char prefix[] = "etcdserver: ";
     if (text.size >= sizeof prefix - 1 && memcmp(text.data, prefix, sizeof prefix - 1) == 0) {
         text = bytes_of(text.data + sizeof prefix - 1, text.size - (sizeof prefix - 1));
     }
-    copy_text(text, session->text);
+    copy_sanitized_text(text, session->text);
 }
 
-static void note_outcome(struct session *session, const struct client_outcome *outcome)
+static void record_outcome(struct session *session, const struct client_outcome *outcome)
 {
     session->error = outcome->error;
     session->status = outcome->status;
-    copy_text(outcome->text, session->said);
-    note_text(session, outcome->text);
+    copy_sanitized_text(outcome->text, session->server_text);
+    record_error_text(session, outcome->text);
     client_endpoint_text(outcome->endpoint, session->endpoint);
 }
 
-static void note_invalid_response(struct session *session, const char *problem)
+static void record_invalid_response(struct session *session, const char *problem)
 {
     session->error = ERR_INTERNAL;
-    snprintf(session->said, sizeof session->said,
+    snprintf(session->server_text, sizeof session->server_text,
              "invalid response from the server: %s; check the endpoint, and any proxy in between", problem);
-    note_text(session, bytes_of_string(session->said));
+    record_error_text(session, bytes_of_string(session->server_text));
 }
 
 /* Returns NULL if the response is invalid, after noting why. */
-static void *unpack_response(struct session *session, enum client_method method, const ProtobufCMessage *request,
-                             struct bytes message, struct arena *arena)
+static void *unpack_checked_response(struct session *session, enum client_method method,
+                                     const ProtobufCMessage *request, struct bytes message, struct arena *arena)
 {
     arena_reset(arena);
     ProtobufCMessage *response = client_unpack(client_method_row(method)->response, message, arena);
     const char *problem = response != NULL ? response_check(request, response) : "it can't be read";
     if (problem == NULL) return response;
 
-    note_invalid_response(session, problem);
+    record_invalid_response(session, problem);
     return NULL;
 }
 
 /* Replaces the server's text by a better sentence, if there is one. */
-static void explain_rejection(struct session *session, enum client_method method, const ProtobufCMessage *request)
+static void explain_session_rejection(struct session *session, enum client_method method,
+                                      const ProtobufCMessage *request)
 {
     struct buffer sentence = {0};
     if (rejection_explain(session->error, &session->options.credentials, method, request, &sentence)) {
-        note_text(session, buffer_bytes(&sentence));
+        record_error_text(session, buffer_bytes(&sentence));
         session->explained = true;
     }
     buffer_free(&sentence);
@@ -261,14 +262,14 @@ struct bytes session_token(const struct session *session)
     return client_token(session->client);
 }
 
-bool session_rejected(struct session *session, enum client_method method, const ProtobufCMessage *request,
-                      const char *cancel_reason)
+bool session_record_cancellation(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                                 const char *cancel_reason)
 {
     struct bytes text = client_cancel_reason(cancel_reason);
     session->error = client_call_error(GRPC_INVALID_ARGUMENT, text);
-    copy_text(text, session->said);
-    note_text(session, text);
-    explain_rejection(session, method, request);
+    copy_sanitized_text(text, session->server_text);
+    record_error_text(session, text);
+    explain_session_rejection(session, method, request);
     if (session->options.credentials.user == NULL || !client_wants_token(text)) return false;
     client_renew_token(session->client);
     return true;
@@ -291,7 +292,7 @@ enum error session_error(const struct session *session)
 
 const char *session_error_text(const struct session *session)
 {
-    return session->said;
+    return session->server_text;
 }
 
 bool session_is_untrusted(const struct session *session)
@@ -323,7 +324,7 @@ bool session_failed_permanently(const struct session *session)
 }
 
 /* Returns the error's own text if it says everything that the server's text says; otherwise the server's text. */
-static const char *explanation(const struct session *session)
+static const char *choose_error_text(const struct session *session)
 {
     if (session->explained) return session->text;
     switch (session->error) {
@@ -341,23 +342,23 @@ static const char *explanation(const struct session *session)
 const char *session_explain_error(const struct session *session, const char *what,
                                   char out[static SESSION_EXPLANATION_BYTES])
 {
-    bool unreached = session->error == ERR_NETWORK;
+    bool is_unreachable = session->error == ERR_NETWORK;
     snprintf(out, SESSION_EXPLANATION_BYTES, "%s%s%s%s%s", what != NULL ? what : "", what != NULL ? ": " : "",
-             unreached ? SESSION_UNREACHED_TEXT : "", unreached && session->text[0] != '\0' ? ": " : "",
-             unreached ? session->text : explanation(session));
+             is_unreachable ? SESSION_UNREACHABLE_TEXT : "", is_unreachable && session->text[0] != '\0' ? ": " : "",
+             is_unreachable ? session->text : choose_error_text(session));
     return out;
 }
 
 /* ---- calls ---- */
 
-struct call {
+struct blocking_call {
     struct session *session;
     bool has_message, closed;
 };
 
 static void session_call_message(void *user, struct bytes message)
 {
-    struct call *call = user;
+    struct blocking_call *call = user;
     call->has_message = true;
     buffer_clear(&call->session->response);
     buffer_append(&call->session->response, message.data, message.size);
@@ -365,9 +366,9 @@ static void session_call_message(void *user, struct bytes message)
 
 static void session_call_closed(void *user, const struct client_outcome *outcome)
 {
-    struct call *call = user;
+    struct blocking_call *call = user;
     call->closed = true;
-    note_outcome(call->session, outcome);
+    record_outcome(call->session, outcome);
     session_wake(call->session);
 }
 
@@ -389,52 +390,52 @@ time_ns session_timeout(const struct session *session)
 
 /* Sends a request and waits until session->answer is complete. Returns false if the request failed, or if a signal
    came. */
-static bool wait_for_answer(struct session *session, struct client_request *request, struct bytes message)
+static bool wait_for_response(struct session *session, struct client_request *request, struct bytes message)
 {
     static const struct client_handler handler = {.message = session_call_message, .closed = session_call_closed};
-    struct call call = {.session = session};
+    struct blocking_call call = {.session = session};
     request->handler = &handler;
     request->user = &call;
     buffer_clear(&session->response);
     struct client_call *grpc = client_open(session->client, request);
     client_send(grpc, message);
     client_end(grpc);
-    session->abandoned = ERR_OK;
-    while (!call.closed && session->signal_number == 0 && session->abandoned == ERR_OK) {
+    session->abort_error = ERR_OK;
+    while (!call.closed && session->signal_number == 0 && session->abort_error == ERR_OK) {
         session_wait(session, TIME_NS_NEVER);
     }
     if (call.closed && session->error == ERR_OK && !call.has_message)
-        note_invalid_response(session, "it has no message");
+        record_invalid_response(session, "it has no message");
     if (call.closed) return session->error == ERR_OK;
     client_cancel(grpc);
-    session->error = session->abandoned;
-    note_text(session, bytes_of("", 0));
+    session->error = session->abort_error;
+    record_error_text(session, bytes_of("", 0));
     return false;
 }
 
-void *session_ask(struct session *session, enum client_method method, const ProtobufCMessage *request, time_ns timeout)
+void *session_call(struct session *session, enum client_method method, const ProtobufCMessage *request, time_ns timeout)
 {
-    return session_ask_extended(session, method, request, bytes_of(NULL, 0), timeout);
+    return session_call_extended(session, method, request, bytes_of(NULL, 0), timeout);
 }
 
-void *session_ask_extended(struct session *session, enum client_method method, const ProtobufCMessage *request,
-                           struct bytes fields, time_ns timeout)
+void *session_call_extended(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                            struct bytes fields, time_ns timeout)
 {
     struct buffer packed = {0};
     client_pack(request, &packed);
     if (fields.size > 0) buffer_append(&packed, fields.data, fields.size);
     if (timeout == 0) timeout = session_timeout(session) + (time_ns)packed.size * TIME_NS_PER_S / SESSION_BYTES_PER_S;
     struct client_request call = request_of(method, timeout);
-    bool good = wait_for_answer(session, &call, buffer_bytes(&packed));
+    bool ok = wait_for_response(session, &call, buffer_bytes(&packed));
     buffer_free(&packed);
-    if (!good) {
-        explain_rejection(session, method, request);
+    if (!ok) {
+        explain_session_rejection(session, method, request);
         return NULL;
     }
-    return unpack_response(session, method, request, buffer_bytes(&session->response), &session->arena);
+    return unpack_checked_response(session, method, request, buffer_bytes(&session->response), &session->arena);
 }
 
-const char *session_ask_rest(struct session *session, const char *method, const char *path, const char *body)
+const char *session_call_rest(struct session *session, const char *method, const char *path, const char *body)
 {
     struct client_request request = {
         .method = method,
@@ -443,24 +444,24 @@ const char *session_ask_rest(struct session *session, const char *method, const 
         .once = true,
         .idempotent = strcmp(method, "POST") != 0,
     };
-    if (wait_for_answer(session, &request, bytes_of_string(body))) {
+    if (wait_for_response(session, &request, bytes_of_string(body))) {
         buffer_append_byte(&session->response, '\0');
         return (const char *)session->response.data;
     }
     session->explained = session->error != ERR_TIMEOUT; /* a node's own text says more than the error's */
-    explain_rejection(session, ETCD_METHOD_COUNT, NULL);
+    explain_session_rejection(session, ETCD_METHOD_COUNT, NULL);
     return NULL;
 }
 
-const json_t *session_ask_json(struct session *session, const char *method, const char *path, const char *body,
-                               const char *required, struct arena *arena)
+const json_t *session_call_json(struct session *session, const char *method, const char *path, const char *body,
+                                const char *required, struct arena *arena)
 {
-    const char *text = session_ask_rest(session, method, path, body);
+    const char *text = session_call_rest(session, method, path, body);
     if (text == NULL) return NULL;
 
     const json_t *root = response_parse_json(text, arena);
     if (json_object_get(root, required) != NULL) return root;
-    note_invalid_response(session, "it can't be read");
+    record_invalid_response(session, "it can't be read");
     return NULL;
 }
 
@@ -470,12 +471,12 @@ bool session_can_serve(struct session *session)
     request.key = proto_binary(bytes_of_string("any"));
     request.count_only = true;
     /* A user who may read only other keys got an answer, too. */
-    return session_ask(session, ETCD_RANGE, &request.base, 0) != NULL || session->error == ERR_DENIED;
+    return session_call(session, ETCD_RANGE, &request.base, 0) != NULL || session->error == ERR_DENIED;
 }
 
-void session_abandon(struct session *session, enum error error)
+void session_abort_call(struct session *session, enum error error)
 {
-    session->abandoned = error;
+    session->abort_error = error;
     session_wake(session);
 }
 
@@ -518,8 +519,8 @@ static void session_stream_closed(void *user, const struct client_outcome *outco
     struct session_stream *stream = user;
     stream->grpc = NULL;
     stream->error = outcome->error;
-    note_outcome(stream->session, outcome);
-    if (outcome->error != ERR_OK) explain_rejection(stream->session, stream->method, NULL);
+    record_outcome(stream->session, outcome);
+    if (outcome->error != ERR_OK) explain_session_rejection(stream->session, stream->method, NULL);
     session_wake(stream->session);
 }
 
@@ -555,7 +556,7 @@ void session_stream_send(struct session_stream *stream, const ProtobufCMessage *
     buffer_free(&packed);
 }
 
-static void release(struct session_stream *stream)
+static void release_stream_queue(struct session_stream *stream)
 {
     buffer_free(&stream->waiting);
     stream->waiting_at = 0;
@@ -569,10 +570,10 @@ static void abort_stream(struct session_stream *stream)
     if (stream->grpc != NULL) client_cancel(stream->grpc);
     stream->grpc = NULL;
     stream->error = stream->session->error;
-    release(stream);
+    release_stream_queue(stream);
 }
 
-void *session_stream_take(struct session_stream *stream)
+void *session_stream_poll(struct session_stream *stream)
 {
     struct reader reader = reader_of(buffer_bytes(&stream->waiting));
     reader_bytes(&reader, stream->waiting_at);
@@ -583,20 +584,20 @@ void *session_stream_take(struct session_stream *stream)
     buffer_clear(&stream->taken);
     buffer_append(&stream->taken, message.data, message.size);
     stream->waiting_at += 4 + size;
-    if (reader_left(&reader) == 0) release(stream);
+    if (reader_left(&reader) == 0) release_stream_queue(stream);
 
     /* To skip an invalid message would lose changes without notice. */
-    void *response =
-        unpack_response(stream->session, stream->method, stream->request, buffer_bytes(&stream->taken), &stream->arena);
+    void *response = unpack_checked_response(stream->session, stream->method, stream->request,
+                                             buffer_bytes(&stream->taken), &stream->arena);
     if (response == NULL) abort_stream(stream);
     return response;
 }
 
-static void *next_message(struct session_stream *stream, time_ns until)
+static void *wait_for_stream_message(struct session_stream *stream, time_ns until)
 {
     struct session *session = stream->session;
     for (;;) {
-        void *message = session_stream_take(stream);
+        void *message = session_stream_poll(stream);
         if (message != NULL || stream->grpc == NULL || session->signal_number != 0) return message;
         if (session_now(session) >= until) {
             session->error = ERR_TIMEOUT;
@@ -609,12 +610,12 @@ static void *next_message(struct session_stream *stream, time_ns until)
 
 void *session_stream_next(struct session_stream *stream)
 {
-    return next_message(stream, TIME_NS_NEVER);
+    return wait_for_stream_message(stream, TIME_NS_NEVER);
 }
 
-void *session_stream_next_in_time(struct session_stream *stream)
+void *session_stream_next_with_timeout(struct session_stream *stream)
 {
-    return next_message(stream, session_now(stream->session) + session_timeout(stream->session));
+    return wait_for_stream_message(stream, session_now(stream->session) + session_timeout(stream->session));
 }
 
 bool session_stream_ended(const struct session_stream *stream)
@@ -622,7 +623,7 @@ bool session_stream_ended(const struct session_stream *stream)
     return stream->grpc == NULL && stream->waiting_at == stream->waiting.size;
 }
 
-bool session_stream_broke(const struct session_stream *stream)
+bool session_stream_is_resumable(const struct session_stream *stream)
 {
     if (stream->error == ERR_WITNESS && stream->session->options.endpoint_count == 1) return false;
     bool broke = error_may_retry(stream->error) || stream->error == ERR_TIMEOUT || stream->error == ERR_LEADER_CHANGED;
@@ -633,7 +634,7 @@ void session_stream_free(struct session_stream *stream)
 {
     if (stream == NULL) return;
     if (stream->grpc != NULL) client_cancel(stream->grpc);
-    release(stream);
+    release_stream_queue(stream);
     buffer_free(&stream->taken);
     arena_free(&stream->arena);
     arena_free(&stream->request_arena);

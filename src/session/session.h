@@ -1,7 +1,7 @@
 /*
  * session.h - the blocking client that commands and services share. Calls wait for their response, while streams and
  * the caller's other work go on. The session is client/client.h with the real event loop and network. Its calls work with a real etcd
- * too, except for session_ask_rest. A response that breaks the rules of response_check.h fails its call or ends its
+ * too, except for session_call_rest. A response that breaks the rules of response_check.h fails its call or ends its
  * stream, with ERR_INTERNAL.
  *
  * Credentials can be rotated while a session runs. Certificate, key and CA files that have changed are reloaded before
@@ -25,7 +25,7 @@
 #define SESSION_BYTES_PER_S (4 * 1024 * 1024)
 
 #define SESSION_EXPLANATION_BYTES 2048u
-#define SESSION_UNREACHED_TEXT "no node could be reached"
+#define SESSION_UNREACHABLE_TEXT "no node could be reached"
 
 /* A service exits non-zero after it has had permanent errors (session_error_is_permanent), and no success, for this long.
    The wait covers a rotation of credentials, which the cluster and the files can't make at the same instant. */
@@ -50,26 +50,27 @@ struct client *session_connect(struct session *session, const struct client_endp
 /* Work that goes on while a function waits here. The session calls it at the end of each turn, and at the latest at the
    time that it returned last. NULL means no work. */
 typedef time_ns session_background_work(void *user);
-void session_set_background_work(struct session *session, session_background_work *beside, void *user);
+void session_set_background_work(struct session *session, session_background_work *background_work, void *user);
 
 /*
- * Sends the request and waits. The answer, a struct of the method's answer type, is valid until the next session_ask.
+ * Sends the request and waits. The answer, a struct of the method's answer type, is valid until the next session_call.
  * Returns NULL if the request failed, or if a signal came. `timeout` 0 means that of the options, and more for a large
  * request. TIME_NS_NEVER means no limit.
  */
-void *session_ask(struct session *session, enum client_method method, const ProtobufCMessage *request, time_ns timeout);
+void *session_call(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                   time_ns timeout);
 /* Does the same with encoded fields after those of the request, which etcd's interface doesn't have. */
-void *session_ask_extended(struct session *session, enum client_method method, const ProtobufCMessage *request,
-                           struct bytes fields, time_ns timeout);
+void *session_call_extended(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                            struct bytes fields, time_ns timeout);
 /*
  * Sends a plain request, asking each endpoint once at most. `path` is percent-encoded, and `body` is JSON or "". Returns
  * the body of the answer, which is valid until the next request. Returns NULL if the request failed.
  */
-const char *session_ask_rest(struct session *session, const char *method, const char *path, const char *body);
+const char *session_call_rest(struct session *session, const char *method, const char *path, const char *body);
 /* Does the same, and returns the body as response_parse_json does, in `arena`. Returns NULL if the request failed, or if
    the body isn't a JSON object with a member named `required`. */
-const json_t *session_ask_json(struct session *session, const char *method, const char *path, const char *body,
-                               const char *required, struct arena *arena);
+const json_t *session_call_json(struct session *session, const char *method, const char *path, const char *body,
+                                const char *required, struct arena *arena);
 /* Returns the timeout of the options. */
 time_ns session_timeout(const struct session *session);
 
@@ -78,7 +79,7 @@ time_ns session_timeout(const struct session *session);
 bool session_can_serve(struct session *session);
 
 /* Ends the call that waits now, as a failed one. */
-void session_abandon(struct session *session, enum error error);
+void session_abort_call(struct session *session, enum error error);
 /* Sends the next requests to another node, since an answer of this one is missing. */
 void session_use_next_node(struct session *session);
 
@@ -110,8 +111,8 @@ struct bytes session_token(const struct session *session);
 /* Notes why the server ended a stream or a part of it, for session_explain_error. `text` is the reason in the stream's message.
    Returns true if the server wants another token: the next call will have one, and the stream may be opened once
    more. */
-bool session_rejected(struct session *session, enum client_method method, const ProtobufCMessage *request,
-                      const char *text);
+bool session_record_cancellation(struct session *session, enum client_method method, const ProtobufCMessage *request,
+                                 const char *text);
 
 /* A stream whose messages are taken one by one. */
 struct session_stream;
@@ -122,22 +123,22 @@ void session_stream_send(struct session_stream *stream, const ProtobufCMessage *
    why) or a signal came. */
 void *session_stream_next(struct session_stream *stream);
 /* Does the same, but ends the stream with ERR_TIMEOUT if no message comes within the timeout of the options. */
-void *session_stream_next_in_time(struct session_stream *stream);
+void *session_stream_next_with_timeout(struct session_stream *stream);
 /* Does the same without waiting. Returns NULL if there is no message, or if the stream ended. */
-void *session_stream_take(struct session_stream *stream);
+void *session_stream_poll(struct session_stream *stream);
 bool session_stream_ended(const struct session_stream *stream);
 /* Returns true if the stream ended because of a node or the network. Then another stream may continue where this one
    was. */
-bool session_stream_broke(const struct session_stream *stream);
+bool session_stream_is_resumable(const struct session_stream *stream);
 void session_stream_free(struct session_stream *stream);
 
 /* Waits until something calls session_wake, a message of a stream or a signal comes, or `until` is reached. The
    function may return without a reason, so the caller has to check its condition before and after. */
 void session_wait(struct session *session, time_ns until);
 void session_wake(struct session *session);
-/* Returns the first signal that came, or 0. After a signal, no function waits until session_forget_signal is called. */
+/* Returns the first signal that came, or 0. After a signal, no function waits until session_clear_signal is called. */
 int session_signal(const struct session *session);
-void session_forget_signal(struct session *session);
+void session_clear_signal(struct session *session);
 time_ns session_now(struct session *session);
 
 #endif

@@ -24,9 +24,9 @@ static void check_retention(struct catalog *catalog)
 {
     struct retention retention = {.released_timeline = 1};
     char problem[ERROR_TEXT_BYTES];
-    struct archive_object newest = archive_copy_object(catalog_newest(catalog));
+    struct archive_object newest = base_backup_object(catalog_newest(catalog));
     CHECK(retention_parse("1s,3m,4w", 60000, &retention, problem));
-    const struct archive_copy *boundary = retention_boundary(&retention, catalog, UINT32_MAX, UINT64_MAX);
+    const struct base_backup *boundary = retention_boundary(&retention, catalog, UINT32_MAX, UINT64_MAX);
     retention_apply(&retention, UINT32_MAX, boundary != NULL ? boundary->first_file : 0, catalog);
     CHECK(catalog->count > 0 && !catalog_is_obsolete(catalog, newest));
     CHECK(!catalog_is_obsolete(catalog, archive_object_of(OBJECT_CHANGES, newest.first)));
@@ -86,13 +86,13 @@ static void try_text(const char *text)
 static void try_records(struct bytes input, bool is_response)
 {
     struct change_feed feed = {0};
-    struct change_head head = {
-        .number = 1, .line = 1, .revision_before = 1, .position.revision = 2, .archive_id = 1, .timeline = 1};
+    struct change_header head = {
+        .number = 1, .chain = 1, .revision_before = 1, .position.revision = 2, .archive_id = 1, .timeline = 1};
     struct buffer content = {0};
     if (is_response) {
         change_feed_reset(&feed, FEED_RESUME, &(struct archive_position){.cluster_id = 1, .revision = 1});
         change_feed_begin_watch(&feed);
-        change_feed_take_response(&feed, input, 1);
+        change_feed_handle_response(&feed, input, 1);
         head.position = feed.status.position;
     }
     change_file_encode(&head, &(struct catalog){0}, is_response ? buffer_bytes(&feed.records) : input, &content);
@@ -103,16 +103,16 @@ static void try_records(struct bytes input, bool is_response)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buffer copy = {0};
-    buffer_append(&copy, data, size);
-    buffer_append_byte(&copy, '\0');
-    try_text((const char *)copy.data);
+    struct buffer backup = {0};
+    buffer_append(&backup, data, size);
+    buffer_append_byte(&backup, '\0');
+    try_text((const char *)backup.data);
 
-    copy.size--;
-    try_stored(buffer_bytes(&copy));
-    append_checksum(&copy);
-    try_stored(buffer_bytes(&copy));
-    buffer_free(&copy);
+    backup.size--;
+    try_stored(buffer_bytes(&backup));
+    append_checksum(&backup);
+    try_stored(buffer_bytes(&backup));
+    buffer_free(&backup);
 
     try_records(bytes_of(data, size), false);
     try_records(bytes_of(data, size), true);

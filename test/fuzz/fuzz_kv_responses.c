@@ -303,13 +303,13 @@ static void check_archiver(struct source *source, store_revision revision_before
     for (size_t i = 0; i < response->n_events; i++) has_empty_key |= response->events[i]->kv->key.len == 0;
     struct archive_position position = {.cluster_id = response->header->cluster_id,
                                         .revision = (uint64_t)revision_before};
-    position.good_ms = draw_number(source) / 2;
+    position.complete_until_ms = draw_number(source) / 2;
     struct change_feed feed = {.may_watch = false};
     change_feed_reset(&feed, FEED_RESUME, &position);
 
     struct buffer packed = {0};
     protobuf_pack(&response->base, &packed);
-    enum feed_outcome outcome = change_feed_take_response(&feed, buffer_bytes(&packed), draw_number(source) / 2);
+    enum feed_outcome outcome = change_feed_handle_response(&feed, buffer_bytes(&packed), draw_number(source) / 2);
     if (has_empty_key) {
         CHECK(outcome == FEED_WATCH_MALFORMED);
     } else if (response->compact_revision != 0) {

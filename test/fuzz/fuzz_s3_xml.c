@@ -11,7 +11,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct target_listing listing = {0};
-    char next[S3_TOKEN_BYTES], message[16];
+    char next[S3_CONTINUATION_TOKEN_BYTES], message[16];
     CHECK(s3_xml_listing(bytes_of(data, size), "one/", &listing, next) || listing.count == 0);
     for (size_t i = 0; i < listing.count; i++) CHECK(storage_name_matches(listing.files[i].name, "", ""));
     mem_free(listing.files);

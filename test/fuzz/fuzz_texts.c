@@ -9,7 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "backup/moment.h"
+#include "backup/timestamp.h"
 #include "base/check.h"
 #include "cli/etcd/etcd_config_file.h"
 #include "cli/keys/txn_text.h"
@@ -84,7 +84,7 @@ static void read_arguments(struct bytes text, struct buffer *problems)
     CHECK(count <= CLIENT_ENDPOINTS_MAX);
     check_verdict(count > 0, problems);
     int64_t seconds;
-    check_verdict(moment_read((const char *)copy.data, INT32_MAX, &seconds, problems), problems);
+    check_verdict(timestamp_parse((const char *)copy.data, INT32_MAX, &seconds, problems), problems);
     buffer_free(&copy);
 }
 

@@ -12,7 +12,7 @@
 /* How often a scan or a read starts again because an archiver has changed the target under it. */
 #define ATTEMPTS_MAX 4u
 /* Release 0.4 wrote empty end marks, which anybody can make. Only one near the newest file is believed. */
-#define END_MARK_DISTANCE_MAX_0_4 1000u
+#define END_MARKER_DISTANCE_MAX_0_4 1000u
 
 struct archive_cache {
     /* The object that was read last. */
@@ -28,10 +28,10 @@ struct archive_cache {
     struct buffer stray_numbers; /* u64 each: objects changes-N above last_number */
 };
 
-bool archive_is_at(const char *place)
+bool archive_exists_at(const char *location)
 {
-    bool found = strncmp(place, "s3://", 5) == 0;
-    DIR *directory = opendir(place);
+    bool found = strncmp(location, "s3://", 5) == 0;
+    DIR *directory = opendir(location);
     if (directory == NULL) return found;
     for (const struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {
         found = archive_object_parse(entry->d_name).kind != OBJECT_UNKNOWN;
@@ -40,25 +40,26 @@ bool archive_is_at(const char *place)
     return found;
 }
 
-struct archive *archive_new(const char *place, struct target *target, const struct observer *observer)
+struct archive *archive_new(const char *location, struct target *target, const struct observer *observer)
 {
     struct archive *archive = mem_alloc(sizeof *archive);
     *archive = (struct archive){
-        .place = place, .observer = observer, .target = target, .cache = mem_alloc_zero(sizeof *archive->cache)};
+        .location = location, .observer = observer, .target = target, .cache = mem_alloc_zero(sizeof *archive->cache)};
     return archive;
 }
 
-struct archive *archive_open_to_read(const char *place, const char *key_file, const struct observer *observer,
+struct archive *archive_open_to_read(const char *location, const char *key_file, const struct observer *observer,
                                      char text[static ERROR_TEXT_BYTES])
 {
     struct target *target;
-    if (target_open(place, &(struct target_options){.key_file = key_file}, &target, text) != ERR_OK) return NULL;
+    if (target_open(location, &(struct target_options){.key_file = key_file}, &target, text) != ERR_OK) return NULL;
 
-    struct archive *archive = archive_new(place, target, observer);
+    struct archive *archive = archive_new(location, target, observer);
     if (archive_scan(archive) != ERR_OK) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", archive->text);
     } else if (archive->last_number == 0) {
-        snprintf(text, ERROR_TEXT_BYTES, "%.200s has no archive; `coracle archive %.200s` makes one", place, place);
+        snprintf(text, ERROR_TEXT_BYTES, "%.200s has no archive; `coracle archive %.200s` makes one", location,
+                 location);
     } else {
         return archive;
     }
@@ -66,7 +67,7 @@ struct archive *archive_open_to_read(const char *place, const char *key_file, co
     return NULL;
 }
 
-static void drop_read_ahead(struct archive_cache *cache)
+static void archive_drop_read_ahead(struct archive_cache *cache)
 {
     while (cache->ahead_count > 0) buffer_free(&cache->ahead[--cache->ahead_count].content);
 }
@@ -75,7 +76,7 @@ void archive_close(struct archive *archive)
 {
     if (archive == NULL) return;
     target_close(archive->target);
-    drop_read_ahead(archive->cache);
+    archive_drop_read_ahead(archive->cache);
     buffer_free(&archive->cache->content);
     buffer_free(&archive->cache->stray_numbers);
     catalog_free(&archive->catalog);
@@ -87,7 +88,7 @@ void archive_close(struct archive *archive)
 enum error archive_fail_object(struct archive *archive, struct archive_object object, const char *problem)
 {
     char name[TARGET_NAME_BYTES];
-    snprintf(archive->text, sizeof archive->text, "%.200s/%s: %.400s", archive->place,
+    snprintf(archive->text, sizeof archive->text, "%.200s/%s: %.400s", archive->location,
              archive_object_name(object, name), problem);
     archive->missing = (struct archive_object){0};
     return ERR_CORRUPT_FILE;
@@ -108,7 +109,7 @@ enum error archive_relist(struct archive *archive)
     enum error error = target_list(archive->target, "", "", &listing, archive->text);
     if (error != ERR_OK) return error;
 
-    drop_read_ahead(archive->cache);
+    archive_drop_read_ahead(archive->cache);
     archive->listing = mem_realloc(archive->listing, (listing.count + 1) * sizeof *archive->listing);
     archive->listing_count = 0;
     for (size_t i = 0; i < listing.count; i++) {
@@ -150,7 +151,7 @@ static const struct listed_object *next_merged_with(const struct archive *archiv
     return NULL;
 }
 
-static const struct listed_object *find_single(const struct archive *archive, uint64_t number)
+static const struct listed_object *find_unmerged_file(const struct archive *archive, uint64_t number)
 {
     size_t i = archive_listed_from(archive, OBJECT_CHANGES, number);
     if (i == archive->listing_count) return NULL;
@@ -162,7 +163,7 @@ static const struct listed_object *find_single(const struct archive *archive, ui
 const struct listed_object *archive_locate(const struct archive *archive, uint64_t number)
 {
     const struct listed_object *merged = next_merged_with(archive, number, NULL);
-    return merged != NULL ? merged : find_single(archive, number);
+    return merged != NULL ? merged : find_unmerged_file(archive, number);
 }
 
 uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uint64_t last)
@@ -180,10 +181,10 @@ uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uin
 /* ---- reading change files ---- */
 
 /* Fetches the object, and those that follow it up to `last`. */
-static void read_ahead(struct archive *archive, struct archive_object object, uint64_t last)
+static void read_ahead_objects(struct archive *archive, struct archive_object object, uint64_t last)
 {
     struct archive_cache *cache = archive->cache;
-    drop_read_ahead(cache);
+    archive_drop_read_ahead(cache);
     for (uint64_t size_bytes = 0; cache->ahead_count < READ_AHEAD_COUNT && size_bytes < READ_AHEAD_BYTES;) {
         struct target_read *read = &cache->ahead[cache->ahead_count++];
         *read = (struct target_read){.bytes_max = CHANGE_FILE_BYTES_MAX};
@@ -207,7 +208,7 @@ static enum error fetch_object(struct archive *archive, struct archive_object ob
     struct target_read *read = cache->ahead;
     while (read < cache->ahead + cache->ahead_count && strcmp(read->name, name) != 0) read++;
     if (read == cache->ahead + cache->ahead_count) {
-        read_ahead(archive, object, ahead_to);
+        read_ahead_objects(archive, object, ahead_to);
         read = cache->ahead;
     }
 
@@ -222,18 +223,18 @@ static enum error fetch_object(struct archive *archive, struct archive_object ob
     return read->error;
 }
 
-static bool follows(const struct change_head *head, const uint8_t *previous)
+static bool header_follows(const struct change_header *head, const uint8_t *previous)
 {
     return memcmp(head->previous, previous, ARCHIVE_CHECKSUM_BYTES) == 0;
 }
 
-static bool starts_chain(const struct change_head *head)
+static bool starts_unlinked_chain(const struct change_header *head)
 {
     static const uint8_t unknown[ARCHIVE_CHECKSUM_BYTES];
-    return head->line == head->number && follows(head, unknown);
+    return head->chain == head->number && header_follows(head, unknown);
 }
 
-static bool is_foreign(const struct archive *archive, const struct change_head *head)
+static bool is_foreign(const struct archive *archive, const struct change_header *head)
 {
     const struct archive_marker *identity = &archive->identity;
     if (identity->archive_id == 0) return false;
@@ -253,7 +254,8 @@ static const char *decode_object(struct archive *archive, struct archive_object 
         if (file->head.number != number) return "it was replaced by another change file";
         cache->is_foreign = is_foreign(archive, &file->head);
         if (cache->is_foreign) return "it belongs to another archive";
-        if (number > object.first && !follows(&file->head, file[-1].head.checksum) && !starts_chain(&file->head)) {
+        if (number > object.first && !header_follows(&file->head, file[-1].head.checksum) &&
+            !starts_unlinked_chain(&file->head)) {
             return "its change files don't follow each other";
         }
     }
@@ -270,7 +272,7 @@ static enum error load_object(struct archive *archive, struct archive_object obj
     const char *problem = error == ERR_OK ? decode_object(archive, object, buffer_bytes(&stored)) : NULL;
     buffer_free(&stored);
     if (problem != NULL) error = archive_fail_object(archive, object, problem);
-    if (error != ERR_OK) return problem == change_file_unknown ? ERR_BAD_VERSION : error;
+    if (error != ERR_OK) return problem == change_file_unknown_format ? ERR_BAD_VERSION : error;
 
     cache->object = object;
     archive->file = cache->files[object.last - object.first];
@@ -279,12 +281,12 @@ static enum error load_object(struct archive *archive, struct archive_object obj
 
 enum error archive_read_object(struct archive *archive, struct archive_object object)
 {
-    drop_read_ahead(archive->cache);
+    archive_drop_read_ahead(archive->cache);
     return load_object(archive, object, 0);
 }
 
 /* Tries each object that may have the file. Sets *is_stale if one of them was listed, but is gone. */
-static enum error load_file(struct archive *archive, uint64_t number, bool *is_stale)
+static enum error load_change_file(struct archive *archive, uint64_t number, bool *is_stale)
 {
     const struct listed_object *merged = NULL;
     enum error error = ERR_CORRUPT_FILE;
@@ -294,7 +296,7 @@ static enum error load_file(struct archive *archive, uint64_t number, bool *is_s
         *is_stale |= archive->missing.kind != OBJECT_UNKNOWN;
         has_tried = true;
     }
-    bool is_listed = find_single(archive, number) != NULL;
+    bool is_listed = find_unmerged_file(archive, number) != NULL;
     if (error != ERR_CORRUPT_FILE || (has_tried && !is_listed)) return error;
 
     error = load_object(archive, archive_object_of(OBJECT_CHANGES, number), archive->read_ahead_to);
@@ -308,7 +310,7 @@ enum error archive_read(struct archive *archive, uint64_t number, const uint8_t 
     struct archive_cache *cache = archive->cache;
     for (uint32_t attempt = 1; number < cache->object.first || number > cache->object.last; attempt++) {
         bool is_stale = false;
-        enum error error = load_file(archive, number, &is_stale);
+        enum error error = load_change_file(archive, number, &is_stale);
         if (error == ERR_OK) break;
         if (error != ERR_CORRUPT_FILE || !is_stale || attempt == ATTEMPTS_MAX) return error;
 
@@ -317,7 +319,8 @@ enum error archive_read(struct archive *archive, uint64_t number, const uint8_t 
     }
 
     archive->file = cache->files[number - cache->object.first];
-    if (previous == NULL || follows(&archive->file.head, previous) || starts_chain(&archive->file.head)) return ERR_OK;
+    if (previous == NULL || header_follows(&archive->file.head, previous) || starts_unlinked_chain(&archive->file.head))
+        return ERR_OK;
     archive->has_changed = true;
     return archive_fail_object(archive, cache->object,
                                "it doesn't follow the file before it, so one of them was replaced");
@@ -326,7 +329,7 @@ enum error archive_read(struct archive *archive, uint64_t number, const uint8_t 
 /* ---- scanning ---- */
 
 /* Returns ERR_NO_FILE, or ERR_CORRUPT_FILE without a text, if there is no valid marker. */
-static enum error read_marker(struct archive *archive, const char *name, struct archive_marker *out)
+static enum error archive_read_marker(struct archive *archive, const char *name, struct archive_marker *out)
 {
     struct buffer content = {0};
     *out = (struct archive_marker){0};
@@ -338,10 +341,10 @@ static enum error read_marker(struct archive *archive, const char *name, struct 
     return error;
 }
 
-static enum error read_identity(struct archive *archive)
+static enum error archive_read_identity(struct archive *archive)
 {
     struct archive_marker marker;
-    enum error error = read_marker(archive, ARCHIVE_ID_NAME, &marker);
+    enum error error = archive_read_marker(archive, ARCHIVE_ID_NAME, &marker);
     if (error != ERR_OK && error != ERR_NO_FILE && error != ERR_CORRUPT_FILE && error != ERR_CONFIG) return error;
 
     bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;
@@ -352,15 +355,15 @@ static enum error read_identity(struct archive *archive)
     return ERR_OK;
 }
 
-static void note_stray(struct archive *archive, struct archive_object object)
+static void report_stray_object(struct archive *archive, struct archive_object object)
 {
     char name[TARGET_NAME_BYTES];
     if (archive->stray_count++ > 0) return;
     observer_warn(archive->observer, "%s/%s is no part of this archive, and is ignored; find out who has put it there",
-                  archive->place, archive_object_name(object, name));
+                  archive->location, archive_object_name(object, name));
 }
 
-static void take_newest(struct archive *archive)
+static void adopt_newest_file(struct archive *archive)
 {
     archive->newest = archive->file.head;
     archive->cache->newest_object = archive->cache->object;
@@ -378,7 +381,7 @@ static enum error find_newest_of(struct archive *archive, enum object_kind kind)
         if (object.last <= archive->newest.number) break;
 
         enum error error = archive_read_object(archive, object);
-        if (error == ERR_OK) take_newest(archive);
+        if (error == ERR_OK) adopt_newest_file(archive);
         if (error != ERR_CORRUPT_FILE) return error;
         if (archive->missing.kind != OBJECT_UNKNOWN) return ERR_PRECONDITION;
         if (archive->cache->is_foreign) {
@@ -392,58 +395,61 @@ static enum error find_newest_of(struct archive *archive, enum object_kind kind)
 }
 
 /* `marks` was listed before the change files, so each of them names a file that has existed by then. */
-static enum error find_end_mark(struct archive *archive, const struct target_listing *marks)
+static enum error find_end_marker(struct archive *archive, const struct target_listing *markers)
 {
-    for (size_t i = marks->count; i > 0 && marks->count - i < ARCHIVE_CORRUPT_FILES_MAX; i--) {
-        struct archive_object object = archive_object_parse(marks->files[i - 1].name);
+    for (size_t i = markers->count; i > 0 && markers->count - i < ARCHIVE_CORRUPT_FILES_MAX; i--) {
+        struct archive_object object = archive_object_parse(markers->files[i - 1].name);
         if (object.kind != OBJECT_END) continue;
 
         struct archive_marker marker;
-        enum error error = read_marker(archive, marks->files[i - 1].name, &marker);
+        enum error error = archive_read_marker(archive, markers->files[i - 1].name, &marker);
         if (error == ERR_NO_FILE) continue;
         /* Key and permissions have just served for the newest change file, so it is this object that doesn't belong. */
         if (error != ERR_OK && error != ERR_CORRUPT_FILE && error != ERR_CONFIG && error != ERR_NO_PERMISSION)
             return error;
 
-        bool is_authentic =
-            marker.archive_id == 0
-                ? archive->newest.archive_id == 0 && object.first <= archive->newest.number + END_MARK_DISTANCE_MAX_0_4
-                : marker.archive_id == archive->identity.archive_id && marker.number == object.first;
+        bool is_authentic = marker.archive_id == 0
+                                ? archive->newest.archive_id == 0 &&
+                                      object.first <= archive->newest.number + END_MARKER_DISTANCE_MAX_0_4
+                                : marker.archive_id == archive->identity.archive_id && marker.number == object.first;
         if (error == ERR_OK && is_authentic) {
-            archive->end_mark = object.first;
+            archive->end_marker = object.first;
             break;
         }
-        if (object.first > archive->newest.number) note_stray(archive, object);
+        if (object.first > archive->newest.number) report_stray_object(archive, object);
     }
     return ERR_OK;
 }
 
 /* An object above the newest intact file is a corrupt change file if nothing lies between them, and otherwise a stray. */
-static void classify_rest(struct archive *archive)
+static void classify_trailing_objects(struct archive *archive)
 {
-    if (archive->end_mark > archive->last_number) archive->last_number = archive->end_mark;
+    if (archive->end_marker > archive->last_number) archive->last_number = archive->end_marker;
     for (size_t i = 0; i < archive->listing_count; i++) {
         struct archive_object object = archive->listing[i].object;
         if (object.kind == OBJECT_CHANGES && object.first == archive->last_number + 1) {
             archive->last_number++;
         } else if (object.kind == OBJECT_CHANGES && object.first > archive->last_number) {
             buffer_append_u64(&archive->cache->stray_numbers, object.first);
-            note_stray(archive, object);
+            report_stray_object(archive, object);
         } else if (object.kind == OBJECT_MERGED && object.first > archive->last_number) {
-            note_stray(archive, object);
-        } else if (object.kind == OBJECT_COPY && !archive->identity.has_0_4_files && archive->newest.archive_id != 0 &&
-                   !archive_owns_copy_id(archive->identity.archive_id, object.copy_id)) {
-            note_stray(archive, object);
+            report_stray_object(archive, object);
+        } else if (object.kind == OBJECT_BASE_BACKUP && !archive->identity.has_0_4_files &&
+                   archive->newest.archive_id != 0 &&
+                   !archive_owns_backup_id(archive->identity.archive_id, object.backup_id)) {
+            report_stray_object(archive, object);
         }
     }
 }
 
 /* Starting a new archive among the remains of an old one could overwrite or expire the last copy of something. */
-static enum error check_is_empty(struct archive *archive)
+static enum error check_target_is_empty(struct archive *archive)
 {
     for (size_t i = 0; i < archive->listing_count; i++) {
         struct archive_object object = archive->listing[i].object;
-        if (object.kind == OBJECT_COPY && !archive_owns_copy_id(archive->identity.archive_id, object.copy_id)) continue;
+        if (object.kind == OBJECT_BASE_BACKUP &&
+            !archive_owns_backup_id(archive->identity.archive_id, object.backup_id))
+            continue;
         return archive_fail_object(archive, object,
                                    "the target has this object, but no intact change file. Give the archiver another "
                                    "target; an unencrypted copy-… can be restored as a backup after `zstd -dcf`");
@@ -451,32 +457,32 @@ static enum error check_is_empty(struct archive *archive)
     return ERR_OK;
 }
 
-static enum error scan_once(struct archive *archive)
+static enum error archive_scan_once(struct archive *archive)
 {
-    archive->newest = (struct change_head){0};
-    archive->catalog.count = archive->last_number = archive->end_mark = archive->stray_count = 0;
+    archive->newest = (struct change_header){0};
+    archive->catalog.count = archive->last_number = archive->end_marker = archive->stray_count = 0;
     buffer_clear(&archive->cache->stray_numbers);
 
-    struct target_listing marks;
-    enum error error = target_list(archive->target, ARCHIVE_END_PREFIX, "", &marks, archive->text);
+    struct target_listing markers;
+    enum error error = target_list(archive->target, ARCHIVE_END_PREFIX, "", &markers, archive->text);
     if (error == ERR_OK) error = archive_relist(archive);
-    if (error == ERR_OK) error = read_identity(archive);
+    if (error == ERR_OK) error = archive_read_identity(archive);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_CHANGES);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_MERGED);
     if (error == ERR_OK && archive->id_marker == ID_MARKER_UNREADABLE && archive->newest.archive_id == 0) {
         /* No change file can stand in for it. */
-        error = read_identity(archive);
+        error = archive_read_identity(archive);
         if (error == ERR_OK) error = archive->id_marker == ID_MARKER_UNREADABLE ? ERR_CONFIG : ERR_PRECONDITION;
     }
-    if (error == ERR_OK && archive->newest.number == 0) error = check_is_empty(archive);
+    if (error == ERR_OK && archive->newest.number == 0) error = check_target_is_empty(archive);
     if (error == ERR_OK && archive->id_marker != ID_MARKER_INTACT && archive->newest.archive_id != 0) {
         observer_warn(archive->observer, "%s/" ARCHIVE_ID_NAME " %s; the newest change file is trusted instead",
-                      archive->place, archive_lacks_id_marker(archive) ? "is missing or corrupt" : "can't be read");
+                      archive->location, archive_lacks_id_marker(archive) ? "is missing or corrupt" : "can't be read");
         archive->identity = (struct archive_marker){.archive_id = archive->newest.archive_id, .has_0_4_files = true};
     }
-    if (error == ERR_OK) error = find_end_mark(archive, &marks);
-    if (error == ERR_OK) classify_rest(archive);
-    mem_free(marks.files);
+    if (error == ERR_OK) error = find_end_marker(archive, &markers);
+    if (error == ERR_OK) classify_trailing_objects(archive);
+    mem_free(markers.files);
     return error;
 }
 
@@ -484,7 +490,7 @@ enum error archive_scan(struct archive *archive)
 {
     enum error error = ERR_PRECONDITION;
     for (uint32_t attempt = 0; attempt < ATTEMPTS_MAX && error == ERR_PRECONDITION; attempt++)
-        error = scan_once(archive);
+        error = archive_scan_once(archive);
 
     archive->cache->object = (struct archive_object){0};
     archive->has_changed = false;
@@ -495,7 +501,7 @@ enum error archive_scan(struct archive *archive)
 bool archive_has_expired(const struct archive *archive)
 {
     if (archive->missing.kind == OBJECT_UNKNOWN) return false;
-    struct archive *now = archive_new(archive->place, archive->target, NULL);
+    struct archive *now = archive_new(archive->location, archive->target, NULL);
     bool has_expired = archive_scan(now) == ERR_OK && now->identity.archive_id == archive->identity.archive_id &&
                        catalog_is_obsolete(&now->catalog, archive->missing);
     now->target = NULL;
@@ -532,7 +538,7 @@ static enum error follow_listing(struct archive *archive, const struct target_li
         struct archive_object object = archive_object_parse(listing->files[i].name);
         /* A file that the scan took for lost may turn up after all, and may begin another timeline. */
         if (object.first > known && object.first <= archive->last_number &&
-            find_single(archive, object.first) == NULL) {
+            find_unmerged_file(archive, object.first) == NULL) {
             return ERR_PRECONDITION;
         }
         if (object.first <= archive->last_number) continue;
@@ -543,12 +549,12 @@ static enum error follow_listing(struct archive *archive, const struct target_li
 
         enum error error = archive_read_object(archive, object);
         if (error != ERR_OK) return error == ERR_CORRUPT_FILE ? ERR_PRECONDITION : error;
-        const struct change_head *head = &archive->file.head;
+        const struct change_header *head = &archive->file.head;
         bool has_unknown_id = archive->identity.archive_id == 0 && head->archive_id != 0;
-        if (!follows(head, archive->newest.checksum) || has_unknown_id) {
+        if (!header_follows(head, archive->newest.checksum) || has_unknown_id) {
             return ERR_PRECONDITION;
         }
-        take_newest(archive);
+        adopt_newest_file(archive);
     }
     return archive->newest.number == known ? archive_confirm(archive) : ERR_OK;
 }

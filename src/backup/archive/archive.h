@@ -18,7 +18,7 @@
 /* If the archiver didn't hear from the cluster for some time before a point, changes of that time may be missing. Up
    to the first limit, the point counts as exact. Up to the second one, as in an election, it comes with a warning. */
 #define ARCHIVE_EXACT_MS 2000u
-#define ARCHIVE_UNSEEN_MS_MAX 10000u
+#define ARCHIVE_UNOBSERVED_MS_MAX 10000u
 
 /* Readers give up after this many corrupt files. */
 #define ARCHIVE_CORRUPT_FILES_MAX 1000u
@@ -30,18 +30,18 @@ struct listed_object {
 
 /* Everybody may read these fields. Only read_ahead_to is set from outside. */
 struct archive {
-    const char *place;               /* borrowed */
+    const char *location;            /* borrowed */
     const struct observer *observer; /* borrowed; may be NULL */
     struct target *target;
 
     /* Set by archive_scan, and partly by archive_follow. */
     struct archive_marker identity; /* all zero if the archive is empty, or only release 0.4 has written it */
     enum { ID_MARKER_MISSING, ID_MARKER_CORRUPT, ID_MARKER_UNREADABLE, ID_MARKER_INTACT } id_marker;
-    struct change_head newest; /* the newest intact change file; all zero if the archive is empty */
-    struct catalog catalog;    /* of that file */
-    uint64_t last_number;      /* above newest.number if later files are known to be corrupt or missing */
-    uint64_t end_mark;         /* the highest authentic one; 0 if there is none */
-    uint64_t stray_count;      /* objects that have the names of an archive, but are no part of this one */
+    struct change_header newest; /* the newest intact change file; all zero if the archive is empty */
+    struct catalog catalog;      /* of that file */
+    uint64_t last_number;        /* above newest.number if later files are known to be corrupt or missing */
+    uint64_t end_marker;         /* the highest authentic one; 0 if there is none */
+    uint64_t stray_count;        /* objects that have the names of an archive, but are no part of this one */
 
     struct listed_object *listing; /* in the order of the names */
     size_t listing_count;
@@ -65,13 +65,13 @@ static inline bool archive_lacks_id_marker(const struct archive *archive)
 }
 
 /* Returns true if `place` is in S3, or is a directory with objects of an archive. */
-bool archive_is_at(const char *place);
+bool archive_exists_at(const char *location);
 
 /* Takes ownership of the target. */
-struct archive *archive_new(const char *place, struct target *target, const struct observer *observer);
+struct archive *archive_new(const char *location, struct target *target, const struct observer *observer);
 /* Opens the target and scans it. `key_file` may be NULL. Returns NULL with the reason in `text`, also if the archive is
    empty. */
-struct archive *archive_open_to_read(const char *place, const char *key_file, const struct observer *observer,
+struct archive *archive_open_to_read(const char *location, const char *key_file, const struct observer *observer,
                                      char text[static ERROR_TEXT_BYTES]);
 /* Accepts NULL. */
 void archive_close(struct archive *archive);

@@ -3,18 +3,18 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "backup/archive/full_copy.h"
+#include "backup/archive/base_backup.h"
 #include "base/mem.h"
 
 #define ATTEMPTS_MAX 8u
 
-struct checker {
+struct archive_checker {
     struct archive *archive;
     struct archive_check *result;
     const struct observer *observer;
     uint64_t total_bytes;
-    size_t next_copy;                     /* the first one that wasn't read yet */
-    const struct archive_copy *last_copy; /* the newest intact one of those that were read */
+    size_t next_backup;                    /* the first one that wasn't read yet */
+    const struct base_backup *last_backup; /* the newest intact one of those that were read */
     /* What the next change file adds to. After a step of the clock, changes go on, but have no usable times. */
     enum { EXTENDS_NOTHING, EXTENDS_SPAN, EXTENDS_UNTIMED } extends;
 };
@@ -31,96 +31,100 @@ static struct archive_span *last_span(struct archive_spans *spans)
     return spans->count > 0 ? &spans->items[spans->count - 1] : NULL;
 }
 
-static void report_progress(const struct checker *checker, uint64_t more_bytes)
+static void report_check_progress(const struct archive_checker *archive_checker, uint64_t more_bytes)
 {
-    uint64_t done_bytes = MIN(checker->archive->read_bytes + more_bytes, checker->total_bytes);
-    observer_progress(checker->observer, "checking", PROGRESS_BYTES, done_bytes, checker->total_bytes);
+    uint64_t done_bytes = MIN(archive_checker->archive->read_bytes + more_bytes, archive_checker->total_bytes);
+    observer_progress(archive_checker->observer, "checking", PROGRESS_BYTES, done_bytes, archive_checker->total_bytes);
 }
 
 /* Folds the phases of each full copy into the one bar of the whole check. */
-static void report_copy_progress(void *user, const struct progress *progress)
+static void report_backup_progress(void *user, const struct progress *progress)
 {
-    report_progress(user, strcmp(progress->phase, "downloading") == 0 ? progress->done : 0);
+    report_check_progress(user, strcmp(progress->phase, "downloading") == 0 ? progress->done : 0);
 }
 
 /* Returns the error, unless it is corruption. Returns ERR_COMPACTED if the check must start again. */
-static enum error note_corruption(struct checker *checker, enum error error)
+static enum error record_corrupt_object(struct archive_checker *archive_checker, enum error error)
 {
-    struct archive_check *result = checker->result;
+    struct archive_check *result = archive_checker->result;
     if (error != ERR_CORRUPT_FILE) return error;
-    if (checker->archive->has_changed && result->corrupt_count < ATTEMPTS_MAX && archive_has_expired(checker->archive))
+    if (archive_checker->archive->has_changed && result->corrupt_count < ATTEMPTS_MAX &&
+        archive_has_expired(archive_checker->archive))
         return ERR_COMPACTED;
     if (result->corrupt_count++ < ARCHIVE_CORRUPT_FILES_MAX)
-        buffer_append_format(&result->corruption, "%s\n", checker->archive->text);
+        buffer_append_format(&result->corruption, "%s\n", archive_checker->archive->text);
     return ERR_OK;
 }
 
-static void end_span(struct checker *checker, const char *gap)
+static void end_span(struct archive_checker *archive_checker, const char *gap)
 {
-    if (checker->extends == EXTENDS_SPAN) checker->result->gap_after = gap;
-    checker->extends = EXTENDS_NOTHING;
+    if (archive_checker->extends == EXTENDS_SPAN) archive_checker->result->gap_after = gap;
+    archive_checker->extends = EXTENDS_NOTHING;
 }
 
-static void begin_span(struct checker *checker, const struct archive_copy *copy)
+static void begin_span(struct archive_checker *archive_checker, const struct base_backup *backup)
 {
-    struct archive_check *result = checker->result;
+    struct archive_check *result = archive_checker->result;
     const struct archive_span *previous = last_span(&result->spans);
-    const char *gap = previous != NULL && previous->timeline != copy->timeline ? line_cause_text(LINE_OTHER_CLUSTER)
-                                                                               : result->gap_after;
-    uint64_t from_ms = (copy->made_ms / 1000 + 1) * 1000;
-    append_span(&result->spans, (struct archive_span){copy->timeline, copy->cluster_id, copy->revision, copy->revision,
-                                                      from_ms, from_ms, gap});
+    const char *gap = previous != NULL && previous->timeline != backup->timeline ? chain_cause_text(CHAIN_OTHER_CLUSTER)
+                                                                                 : result->gap_after;
+    uint64_t from_ms = (backup->finished_ms / 1000 + 1) * 1000;
+    append_span(&result->spans, (struct archive_span){backup->timeline, backup->cluster_id, backup->revision,
+                                                      backup->revision, from_ms, from_ms, gap});
     result->gap_after = NULL;
-    checker->extends = EXTENDS_SPAN;
+    archive_checker->extends = EXTENDS_SPAN;
 }
 
 /* A copy may be ahead of the changes that were read, and can be restored without them. */
-static void end_span_at_corruption(struct checker *checker)
+static void end_span_at_corruption(struct archive_checker *archive_checker)
 {
     static const char gap[] = "a file is corrupt or missing";
-    if (checker->extends == EXTENDS_SPAN &&
-        checker->last_copy->revision > last_span(&checker->result->spans)->last_revision) {
-        end_span(checker, gap);
-        begin_span(checker, checker->last_copy);
+    if (archive_checker->extends == EXTENDS_SPAN &&
+        archive_checker->last_backup->revision > last_span(&archive_checker->result->spans)->last_revision) {
+        end_span(archive_checker, gap);
+        begin_span(archive_checker, archive_checker->last_backup);
     }
-    end_span(checker, gap);
+    end_span(archive_checker, gap);
 }
 
 /* Reads the copies whose changes begin with this file, or before it. */
-static enum error check_copies(struct checker *checker, uint64_t number)
+static enum error check_base_backups(struct archive_checker *archive_checker, uint64_t number)
 {
-    const struct catalog *catalog = &checker->archive->catalog;
-    struct archive_check *result = checker->result;
-    for (; checker->next_copy < catalog->count && catalog->copies[checker->next_copy].first_file <= number;
-         checker->next_copy++) {
-        const struct archive_copy *copy = &catalog->copies[checker->next_copy];
-        enum error error = full_copy_load(checker->archive, copy, NULL, NULL);
+    const struct catalog *catalog = &archive_checker->archive->catalog;
+    struct archive_check *result = archive_checker->result;
+    for (; archive_checker->next_backup < catalog->count &&
+           catalog->backups[archive_checker->next_backup].first_file <= number;
+         archive_checker->next_backup++) {
+        const struct base_backup *backup = &catalog->backups[archive_checker->next_backup];
+        enum error error = base_backup_load(archive_checker->archive, backup, NULL, NULL);
         if (error != ERR_OK) {
-            if ((error = note_corruption(checker, error)) != ERR_OK) return error;
+            if ((error = record_corrupt_object(archive_checker, error)) != ERR_OK) return error;
             continue;
         }
         result->file_count++;
-        checker->last_copy = copy;
-        if (checker->extends == EXTENDS_SPAN) continue;
+        archive_checker->last_backup = backup;
+        if (archive_checker->extends == EXTENDS_SPAN) continue;
 
-        begin_span(checker, copy);
-        if (copy->kept_from == 0) end_span(checker, "the changes are older than --keep says");
+        begin_span(archive_checker, backup);
+        if (backup->kept_from == 0) end_span(archive_checker, "the changes are older than --keep says");
     }
     return ERR_OK;
 }
 
-static void collect_untimed(struct checker *checker, const struct change_file *file)
+static void collect_untimed(struct archive_checker *archive_checker, const struct change_file *file)
 {
-    struct archive_spans *untimed = &checker->result->untimed;
-    const struct archive_span *span = last_span(&checker->result->spans);
+    struct archive_spans *untimed = &archive_checker->result->untimed;
+    const struct archive_span *span = last_span(&archive_checker->result->spans);
     struct reader reader = reader_of(file->records);
     for (struct archive_change change = {0}; change_next(&reader, &change);) {
-        if (checker->extends == EXTENDS_SPAN && change.seen_ms - change.after_ms <= ARCHIVE_UNSEEN_MS_MAX) continue;
+        if (archive_checker->extends == EXTENDS_SPAN && change.seen_ms - change.after_ms <= ARCHIVE_UNOBSERVED_MS_MAX)
+            continue;
         if (change.revision <= span->first_revision) continue;
 
         struct archive_span *last = last_span(untimed);
         if (last == NULL || last->timeline != span->timeline || last->last_revision + 1 < change.revision) {
-            uint64_t from_ms = checker->extends == EXTENDS_SPAN && change.after_ms != 0 ? change.after_ms : span->to_ms;
+            uint64_t from_ms =
+                archive_checker->extends == EXTENDS_SPAN && change.after_ms != 0 ? change.after_ms : span->to_ms;
             last = append_span(
                 untimed, (struct archive_span){span->timeline, span->cluster_id, change.revision, .from_ms = from_ms});
         }
@@ -129,61 +133,62 @@ static void collect_untimed(struct checker *checker, const struct change_file *f
     }
 }
 
-static void extend_span(struct checker *checker, const struct change_file *file)
+static void extend_span(struct archive_checker *archive_checker, const struct change_file *file)
 {
-    const struct change_head *head = &file->head;
-    if (head->line == head->number) {
-        bool continues = checker->extends != EXTENDS_NOTHING && change_head_continues_revisions(head);
-        end_span(checker, line_cause_text((enum line_cause)head->cause));
-        if (continues) checker->extends = EXTENDS_UNTIMED;
+    const struct change_header *head = &file->head;
+    if (head->chain == head->number) {
+        bool continues = archive_checker->extends != EXTENDS_NOTHING && change_header_continues_revisions(head);
+        end_span(archive_checker, chain_cause_text((enum chain_cause)head->cause));
+        if (continues) archive_checker->extends = EXTENDS_UNTIMED;
     }
-    if (checker->extends != EXTENDS_NOTHING) collect_untimed(checker, file);
-    if (checker->extends != EXTENDS_SPAN) return;
+    if (archive_checker->extends != EXTENDS_NOTHING) collect_untimed(archive_checker, file);
+    if (archive_checker->extends != EXTENDS_SPAN) return;
 
-    struct archive_span *span = last_span(&checker->result->spans);
+    struct archive_span *span = last_span(&archive_checker->result->spans);
     span->last_revision = MAX(span->last_revision, head->position.revision);
-    span->to_ms = MAX(span->to_ms, head->position.good_ms);
+    span->to_ms = MAX(span->to_ms, head->position.complete_until_ms);
 }
 
-static enum error check_objects(struct checker *checker)
+static enum error check_objects(struct archive_checker *archive_checker)
 {
-    struct archive *archive = checker->archive;
+    struct archive *archive = archive_checker->archive;
     const struct catalog *catalog = &archive->catalog;
     uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
     bool has_previous = false;
     archive->read_ahead_to = archive->last_number;
-    for (uint64_t number = catalog->count > 0 ? 1 : archive->newest.line; number <= archive->last_number; number++) {
+    for (uint64_t number = catalog->count > 0 ? 1 : archive->newest.chain; number <= archive->last_number; number++) {
         if (catalog_next_kept(catalog, number) != number) {
             number = catalog_next_kept(catalog, number);
-            end_span(checker, "the changes are older than --keep says");
+            end_span(archive_checker, "the changes are older than --keep says");
             has_previous = false;
         }
         enum error error = archive_read(archive, number, has_previous ? previous : NULL);
         bool is_unlinked = error == ERR_CORRUPT_FILE && has_previous;
         has_previous = error == ERR_OK;
-        if ((error = note_corruption(checker, error)) != ERR_OK) return error;
+        if ((error = record_corrupt_object(archive_checker, error)) != ERR_OK) return error;
         if (is_unlinked) {
             /* If it is the file before that was replaced, a full copy may still begin with this one. */
-            end_span_at_corruption(checker);
+            end_span_at_corruption(archive_checker);
             has_previous = archive_read(archive, number, NULL) == ERR_OK;
         }
-        if ((error = check_copies(checker, number)) != ERR_OK) return error;
-        report_progress(checker, 0);
+        if ((error = check_base_backups(archive_checker, number)) != ERR_OK) return error;
+        report_check_progress(archive_checker, 0);
         if (has_previous) {
             memcpy(previous, archive->file.head.checksum, sizeof previous);
-            checker->result->file_count++;
-            extend_span(checker, &archive->file);
+            archive_checker->result->file_count++;
+            extend_span(archive_checker, &archive->file);
             continue;
         }
 
         /* Nothing can be restored before the next copy. So a corrupt merged object is named once, and a long gap isn't
            walked through. */
-        end_span_at_corruption(checker);
-        uint64_t next_copy_file =
-            checker->next_copy < catalog->count ? catalog->copies[checker->next_copy].first_file : UINT64_MAX;
+        end_span_at_corruption(archive_checker);
+        uint64_t next_backup_file = archive_checker->next_backup < catalog->count
+                                        ? catalog->backups[archive_checker->next_backup].first_file
+                                        : UINT64_MAX;
         const struct listed_object *listed = archive_locate(archive, number);
-        if (listed != NULL) number = MIN(listed->object.last, next_copy_file - 1);
-        if (checker->result->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX) number = next_copy_file - 1;
+        if (listed != NULL) number = MIN(listed->object.last, next_backup_file - 1);
+        if (archive_checker->result->corrupt_count > ARCHIVE_CORRUPT_FILES_MAX) number = next_backup_file - 1;
     }
     return ERR_OK;
 }
@@ -194,20 +199,21 @@ enum error archive_check_run(struct archive *archive, struct archive_check *out)
     enum error error = ERR_COMPACTED;
     *out = (struct archive_check){0};
     for (uint32_t attempt = 0; error == ERR_COMPACTED && attempt < ATTEMPTS_MAX; attempt++) {
-        struct checker checker = {.archive = archive, .result = out, .observer = observer};
-        struct observer copy_observer = {.progress = report_copy_progress, .user = &checker};
-        archive->observer = &copy_observer;
+        struct archive_checker archive_checker = {.archive = archive, .result = out, .observer = observer};
+        struct observer backup_observer = {.progress = report_backup_progress, .user = &archive_checker};
+        archive->observer = &backup_observer;
         archive_check_free(out);
         error = attempt == 0 ? ERR_OK : archive_scan(archive);
-        for (size_t i = 0; i < archive->listing_count; i++) checker.total_bytes += archive->listing[i].size_bytes;
-        if (error == ERR_OK) error = check_objects(&checker);
+        for (size_t i = 0; i < archive->listing_count; i++)
+            archive_checker.total_bytes += archive->listing[i].size_bytes;
+        if (error == ERR_OK) error = check_objects(&archive_checker);
         out->size_bytes = archive->read_bytes;
         archive->observer = observer;
     }
     observer_progress_end(observer);
     if (error == ERR_COMPACTED) {
         snprintf(archive->text, sizeof archive->text,
-                 "%.200s: the archiver removes files before they are checked; let --keep keep more", archive->place);
+                 "%.200s: the archiver removes files before they are checked; let --keep keep more", archive->location);
     }
     return error;
 }

@@ -46,9 +46,9 @@
 enum archiver_state {
     ARCHIVER_OPENING,
     ARCHIVER_VERIFYING,
-    ARCHIVER_CONTESTED,
+    ARCHIVER_DIVERGED,
     ARCHIVER_WRITING,
-    ARCHIVER_STANDING_BY,
+    ARCHIVER_STANDBY,
     ARCHIVER_STOPPED,
     ARCHIVER_FAILED,
 };
@@ -61,8 +61,8 @@ struct archiver_status {
     /* The newest point that was found safe; all 0 if there is none any more. While a new line waits for its full copy,
        they stay as they were. */
     uint64_t safe_revision, safe_timeline;
-    int64_t safe_steady_ms; /* every change from before this time is safe */
-    uint64_t copy_ms;       /* when the full copy for it was made, since 1970 */
+    int64_t safe_monotonic_ms; /* every change from before this time is safe */
+    uint64_t backup_ms;        /* when the full copy for it was made, since 1970 */
 
     uint64_t size_bytes, error_count;
     char problem[ERROR_TEXT_BYTES]; /* what an operator should look at, or why the archiver has failed; or "" */
@@ -70,7 +70,7 @@ struct archiver_status {
 
 /* One target each, all of the same place. */
 struct archiver_targets {
-    struct target *changes, *copies, *maintenance;
+    struct target *changes, *backups, *maintenance;
 };
 
 /* Takes ownership of the targets, and borrows the other arguments. Does no I/O. */

@@ -5,14 +5,14 @@
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_PORT_H
 
+#include "backup/archive/base_backup.h"
 #include "backup/archive/change_feed.h"
-#include "backup/archive/full_copy.h"
 #include "backup/archive/retention.h"
 
 struct archive_job;
 
 struct archiver_options {
-    const char *place; /* for messages */
+    const char *location; /* for messages */
     struct retention retention;
     uint64_t copy_interval_ms;
     uint64_t interval_ms;      /* from 1 s to ARCHIVE_INTERVAL_MS_MAX */
@@ -22,8 +22,8 @@ struct archiver_options {
 
 /* Both at the same instant. */
 struct archiver_clocks {
-    uint64_t wall_ms;   /* since 1970; may be wrong, and may jump */
-    uint64_t steady_ms; /* above 0, and never goes back */
+    uint64_t wall_ms;      /* since 1970; may be wrong, and may jump */
+    uint64_t monotonic_ms; /* above 0, and never goes back */
 };
 
 struct archiver_port {
@@ -39,7 +39,7 @@ struct archiver_port {
     /* change_feed_reset, change_feed_set_clock_offset and change_feed_take, on a feed that the port keeps supplied. */
     void (*reset_feed)(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position);
     void (*set_clock_offset)(struct archiver_port *port, int64_t offset_ms);
-    struct feed_status (*take_feed)(struct archiver_port *port, struct buffer *records);
+    struct feed_status (*read_feed)(struct archiver_port *port, struct buffer *records);
 
     /* Has archive_job_run called once, concurrently with the core. Returns false if that isn't possible now. */
     bool (*start_job)(struct archiver_port *port, struct archive_job *job);

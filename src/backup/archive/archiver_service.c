@@ -28,11 +28,11 @@ struct job_thread {
     pthread_t thread;
 };
 
-struct service {
+struct archiver_service {
     struct archiver_port port;
     const struct archiver_service_options *options;
-    struct session *session, *copy_session;
-    struct follower *follower;
+    struct session *session, *backup_session;
+    struct feed_client *feed_client;
     struct archiver *archiver;
     struct job_thread jobs[JOB_MAINTENANCE + 1];
     uint64_t started_ms;
@@ -51,11 +51,11 @@ static struct archiver_clocks service_read_clocks(struct archiver_port *port)
     /* A pause between the two readings would look like a step of the clock. */
     for (;;) {
         struct timespec wall;
-        uint64_t steady_ms = follower_steady_ms();
+        uint64_t monotonic_ms = feed_client_monotonic_ms();
         clock_gettime(CLOCK_REALTIME, &wall);
-        if (follower_steady_ms() - steady_ms > CLOCK_READING_MS_MAX) continue;
+        if (feed_client_monotonic_ms() - monotonic_ms > CLOCK_READING_MS_MAX) continue;
         uint64_t wall_ms = wall.tv_sec < 0 ? 0 : (uint64_t)wall.tv_sec * 1000 + (uint64_t)wall.tv_nsec / 1000000;
-        return (struct archiver_clocks){wall_ms, steady_ms};
+        return (struct archiver_clocks){wall_ms, monotonic_ms};
     }
 }
 
@@ -65,12 +65,12 @@ static enum error fail_for_session(struct session *session, const char *reason, 
 }
 
 /* The read also makes the node catch up. */
-static enum error check_cluster(struct session *session, uint64_t cluster_id, char *text)
+static enum error check_cluster_id(struct session *session, uint64_t cluster_id, char *text)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(bytes_of_string("any"));
     request.count_only = true;
-    const Etcdserverpb__RangeResponse *response = session_ask(session, ETCD_RANGE, &request.base, 0);
+    const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
     if (response == NULL) return fail_for_session(session, session_error_text(session), text);
     if (response->header->cluster_id == cluster_id) return ERR_OK;
     session_use_next_node(session);
@@ -91,17 +91,17 @@ static bool append_to_scratch(void *user, struct bytes piece)
 static enum error service_download_snapshot(struct archiver_port *port, uint64_t cluster_id, struct scratch_file *out,
                                             char text[static ERROR_TEXT_BYTES])
 {
-    struct session *session = CONTAINER_OF(port, struct service, port)->copy_session;
+    struct session *session = CONTAINER_OF(port, struct archiver_service, port)->backup_session;
     struct scratch_writer writer = {out, text};
     struct snapshot_download download = {.write = append_to_scratch, .user = &writer};
-    enum error error = check_cluster(session, cluster_id, text);
+    enum error error = check_cluster_id(session, cluster_id, text);
     if (error != ERR_OK) return error;
 
     if (snapshot_download(session, &download) != ERR_OK) {
         return download.text[0] != '\0' ? fail_for_session(session, download.text, text) : ERR_IO;
     }
     /* The client may have moved to another endpoint in between. */
-    return check_cluster(session, cluster_id, text);
+    return check_cluster_id(session, cluster_id, text);
 }
 
 static uint64_t service_random(struct archiver_port *port)
@@ -114,17 +114,17 @@ static uint64_t service_random(struct archiver_port *port)
 
 static void service_reset_feed(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position)
 {
-    follower_reset(CONTAINER_OF(port, struct service, port)->follower, mode, position);
+    feed_client_reset(CONTAINER_OF(port, struct archiver_service, port)->feed_client, mode, position);
 }
 
 static void service_set_clock_offset(struct archiver_port *port, int64_t offset_ms)
 {
-    follower_set_clock_offset(CONTAINER_OF(port, struct service, port)->follower, offset_ms);
+    feed_client_set_clock_offset(CONTAINER_OF(port, struct archiver_service, port)->feed_client, offset_ms);
 }
 
-static struct feed_status service_take_feed(struct archiver_port *port, struct buffer *records)
+static struct feed_status service_read_feed(struct archiver_port *port, struct buffer *records)
 {
-    return follower_take(CONTAINER_OF(port, struct service, port)->follower, records);
+    return feed_client_read(CONTAINER_OF(port, struct archiver_service, port)->feed_client, records);
 }
 
 static void *run_job_thread(void *job)
@@ -135,17 +135,17 @@ static void *run_job_thread(void *job)
 
 static bool service_start_job(struct archiver_port *port, struct archive_job *job)
 {
-    struct job_thread *slot = &CONTAINER_OF(port, struct service, port)->jobs[job->kind];
+    struct job_thread *slot = &CONTAINER_OF(port, struct archiver_service, port)->jobs[job->kind];
     if (slot->job != NULL) pthread_join(slot->thread, NULL);
     bool has_started =
-        os_thread_start(job->kind == JOB_COPY ? "copy" : "maintenance", run_job_thread, job, &slot->thread);
+        os_thread_start(job->kind == JOB_BASE_BACKUP ? "copy" : "maintenance", run_job_thread, job, &slot->thread);
     slot->job = has_started ? job : NULL;
     return has_started;
 }
 
 static void *run_core_thread(void *user)
 {
-    struct service *service = user;
+    struct archiver_service *service = user;
     for (;; usleep(STEP_PAUSE_US)) {
         if (service->must_stop) archiver_stop(service->archiver);
         const struct archiver_status *status = archiver_step(service->archiver);
@@ -160,28 +160,30 @@ static void *run_core_thread(void *user)
 
 /* ---- publishing ---- */
 
-static struct archiver_status current_status(struct service *service)
+static struct archiver_status read_service_status(struct archiver_service *service)
 {
     pthread_mutex_lock(&service->status_lock);
     struct archiver_status status = service->status;
     pthread_mutex_unlock(&service->status_lock);
-    status.error_count += follower_error_count(service->follower);
+    status.error_count += feed_client_error_count(service->feed_client);
     return status;
 }
 
 /* Without a safe point, the age counts from the start, so that one alert covers both cases. */
-static uint64_t safe_age_ms(const struct service *service, const struct archiver_status *status, uint64_t steady_ms)
+static uint64_t safe_age_ms(const struct archiver_service *service, const struct archiver_status *status,
+                            uint64_t monotonic_ms)
 {
-    int64_t since_ms = status->safe_revision != 0 ? status->safe_steady_ms : (int64_t)service->started_ms;
-    return (int64_t)steady_ms > since_ms ? (uint64_t)((int64_t)steady_ms - since_ms) : 0;
+    int64_t since_ms = status->safe_revision != 0 ? status->safe_monotonic_ms : (int64_t)service->started_ms;
+    return (int64_t)monotonic_ms > since_ms ? (uint64_t)((int64_t)monotonic_ms - since_ms) : 0;
 }
 
-static struct backup_report report_of(const struct service *service, const struct archiver_status *status)
+static struct backup_report build_backup_report(const struct archiver_service *service,
+                                                const struct archiver_status *status)
 {
     struct backup_report report = {
         .kind = status->safety,
         .is_writer = status->is_writer,
-        .safe_age_ms = safe_age_ms(service, status, follower_steady_ms()),
+        .safe_age_ms = safe_age_ms(service, status, feed_client_monotonic_ms()),
         .safe_revision = status->safe_revision,
         .interval_ms =
             service->options->archiver.interval_ms * (status->is_writer ? 1 : 2 * ARCHIVER_STANDBY_INTERVALS),
@@ -193,10 +195,10 @@ static struct backup_report report_of(const struct service *service, const struc
     return report;
 }
 
-static void write_metrics(struct service *service, const struct archiver_status *status)
+static void write_archive_metrics(struct archiver_service *service, const struct archiver_status *status)
 {
     struct archiver_clocks now = service_read_clocks(&service->port);
-    double age_s = (double)safe_age_ms(service, status, now.steady_ms) / 1000;
+    double age_s = (double)safe_age_ms(service, status, now.monotonic_ms) / 1000;
     const struct {
         const char *name, *help;
         double value;
@@ -206,7 +208,7 @@ static void write_metrics(struct service *service, const struct archiver_status 
          status->safe_revision != 0 ? (double)now.wall_ms / 1000 - age_s : 0},
         {"safe_revision", "The newest revision that can be restored; 0 if there is none.",
          (double)status->safe_revision},
-        {"copy_timestamp_seconds", "When the full copy for that revision was made.", (double)status->copy_ms / 1000},
+        {"copy_timestamp_seconds", "When the full copy for that revision was made.", (double)status->backup_ms / 1000},
         {"size_bytes", "Size of all files.", (double)status->size_bytes},
         {"writing", "1 if this archiver writes, 0 if it stands by.", status->is_writer},
         {"errors_total", "Failed calls to the cluster and the target.", (double)status->error_count},
@@ -227,50 +229,50 @@ static void write_metrics(struct service *service, const struct archiver_status 
 }
 
 /* The file of metrics outlives the process, and must not keep saying that the archive is seconds old. */
-static void publish_failure(struct service *service)
+static void publish_failure(struct archiver_service *service)
 {
-    struct archiver_status status = current_status(service);
-    struct backup_report report = report_of(service, &status);
-    if (status.state == ARCHIVER_FAILED) follower_report_now(service->follower, &report, LAST_REPORT_TIMEOUT);
+    struct archiver_status status = read_service_status(service);
+    struct backup_report report = build_backup_report(service, &status);
+    if (status.state == ARCHIVER_FAILED) feed_client_report_now(service->feed_client, &report, LAST_REPORT_TIMEOUT);
 
     status.is_writer = false;
-    status.safe_revision = status.copy_ms = 0;
-    if (service->options->metrics_file != NULL) write_metrics(service, &status);
+    status.safe_revision = status.backup_ms = 0;
+    if (service->options->metrics_file != NULL) write_archive_metrics(service, &status);
 }
 
 /* ---- the main thread ---- */
 
-static void follow_cluster(struct service *service, struct archiver_outcome *out)
+static void run_main_thread(struct archiver_service *service, struct archiver_outcome *out)
 {
     struct session *session = service->session;
     time_ns stop_at = TIME_NS_NEVER, metrics_at = 0;
     while (!service->has_ended && session_now(session) < stop_at) {
-        struct archiver_status status = current_status(service);
-        struct backup_report report = report_of(service, &status);
-        follower_report(service->follower, &report);
+        struct archiver_status status = read_service_status(service);
+        struct backup_report report = build_backup_report(service, &status);
+        feed_client_report(service->feed_client, &report);
         if (service->options->metrics_file != NULL && session_now(session) >= metrics_at) {
             metrics_at = session_now(session) + METRICS_INTERVAL;
-            write_metrics(service, &status);
+            write_archive_metrics(service, &status);
         }
 
         session_wait(session, session_now(session) + WAIT_INTERVAL);
-        out->has_failed = out->has_failed || follower_has_failed(service->follower, out->text);
+        out->has_failed = out->has_failed || feed_client_has_failed(service->feed_client, out->text);
         if ((session_signal(session) != 0 || out->has_failed) && !service->must_stop) {
             stop_at = session_now(session) + STOP_TIME;
             service->must_stop = true;
         }
-        session_forget_signal(session);
+        session_clear_signal(session);
     }
 }
 
-static void run_threads(struct service *service, struct archiver_outcome *out)
+static void run_threads(struct archiver_service *service, struct archiver_outcome *out)
 {
     pthread_t core;
     if (!os_thread_start("archiver", run_core_thread, service, &core)) {
         *out = (struct archiver_outcome){.has_failed = true, .text = OS_THREADS_REJECTED};
         return;
     }
-    follow_cluster(service, out);
+    run_main_thread(service, out);
 
     if (!service->has_ended) {
         pthread_detach(core);
@@ -292,7 +294,7 @@ static void run_threads(struct service *service, struct archiver_outcome *out)
         out->must_exit |= !is_done;
     }
 
-    struct archiver_status status = current_status(service);
+    struct archiver_status status = read_service_status(service);
     if (status.state != ARCHIVER_FAILED) return;
     out->has_failed = true;
     memcpy(out->text, status.problem, sizeof out->text);
@@ -301,51 +303,51 @@ static void run_threads(struct service *service, struct archiver_outcome *out)
 static bool open_targets(const struct archiver_service_options *options, struct archiver_targets *out, char *text)
 {
     const struct target_options target = {.key_file = options->key_file, .writes = true};
-    const char *place = options->archiver.place;
+    const char *location = options->archiver.location;
     *out = (struct archiver_targets){0};
-    if (target_open(place, &target, &out->changes, text) == ERR_OK &&
-        target_open(place, &target, &out->copies, text) == ERR_OK &&
-        target_open(place, &target, &out->maintenance, text) == ERR_OK) {
+    if (target_open(location, &target, &out->changes, text) == ERR_OK &&
+        target_open(location, &target, &out->backups, text) == ERR_OK &&
+        target_open(location, &target, &out->maintenance, text) == ERR_OK) {
         return true;
     }
     target_close(out->changes);
-    target_close(out->copies);
+    target_close(out->backups);
     return false;
 }
 
 void archiver_service_run(const struct archiver_service_options *options, struct archiver_outcome *out)
 {
     *out = (struct archiver_outcome){0};
-    struct service *service = mem_alloc(sizeof *service);
-    *service = (struct service){
+    struct archiver_service *service = mem_alloc(sizeof *service);
+    *service = (struct archiver_service){
         .port = {.read_clocks = service_read_clocks,
                  .download_snapshot = service_download_snapshot,
                  .random = service_random,
                  .reset_feed = service_reset_feed,
                  .set_clock_offset = service_set_clock_offset,
-                 .take_feed = service_take_feed,
+                 .read_feed = service_read_feed,
                  .start_job = service_start_job},
         .options = options,
         .session = session_new(options->cluster, true, out->text),
-        .started_ms = follower_steady_ms(),
+        .started_ms = feed_client_monotonic_ms(),
         .status_lock = PTHREAD_MUTEX_INITIALIZER,
         .status.safety = BACKUP_REPORT_VERIFYING,
     };
-    backup_target_name(options->archiver.place, service->target_name);
-    if (service->session != NULL) service->copy_session = session_new(options->cluster, false, out->text);
+    backup_target_name(options->archiver.location, service->target_name);
+    if (service->session != NULL) service->backup_session = session_new(options->cluster, false, out->text);
 
     struct archiver_targets targets;
-    out->has_failed = service->copy_session == NULL || !open_targets(options, &targets, out->text);
+    out->has_failed = service->backup_session == NULL || !open_targets(options, &targets, out->text);
     if (!out->has_failed) {
-        service->follower = follower_new(service->session, options->logger);
+        service->feed_client = feed_client_new(service->session, options->logger);
         service->archiver = archiver_new(&options->archiver, targets, &service->port, options->logger);
         run_threads(service, out);
         if (out->has_failed) publish_failure(service);
         if (out->must_exit) return;
         archiver_free(service->archiver);
-        follower_free(service->follower);
+        feed_client_free(service->feed_client);
     }
-    session_free(service->copy_session);
+    session_free(service->backup_session);
     session_free(service->session);
     mem_free(service);
 }

@@ -32,33 +32,33 @@ void change_feed_set_clock_offset(struct change_feed *feed, int64_t offset_ms)
     feed->clock_offset_ms = offset_ms;
 }
 
-static bool is_active(const struct change_feed *feed)
+static bool feed_is_active(const struct change_feed *feed)
 {
     return feed->status.state == FEED_VERIFYING || feed->status.state == FEED_FOLLOWING;
 }
 
 /* The timestamps of a line never go back: after a small correction of the offset, they pause. */
-static uint64_t next_timestamp(struct change_feed *feed, uint64_t steady_ms)
+static uint64_t next_timestamp(struct change_feed *feed, uint64_t monotonic_ms)
 {
-    int64_t now_ms = (int64_t)steady_ms + feed->clock_offset_ms;
-    uint64_t *cut_ms = &feed->status.position.cut_ms;
-    if (now_ms > (int64_t)*cut_ms) *cut_ms = (uint64_t)now_ms;
-    return *cut_ms;
+    int64_t now_ms = (int64_t)monotonic_ms + feed->clock_offset_ms;
+    uint64_t *cutoff_ms = &feed->status.position.cutoff_ms;
+    if (now_ms > (int64_t)*cutoff_ms) *cutoff_ms = (uint64_t)now_ms;
+    return *cutoff_ms;
 }
 
 /* ---- probes ---- */
 
-static void check_goal(struct change_feed *feed)
+static void check_probe_goal(struct change_feed *feed)
 {
     struct archive_position *position = &feed->status.position;
     if (feed->goal_revision == 0 || position->revision < feed->goal_revision) return;
     feed->goal_revision = 0;
-    if (feed->goal_ms > position->good_ms) position->good_ms = feed->goal_ms;
+    if (feed->goal_ms > position->complete_until_ms) position->complete_until_ms = feed->goal_ms;
 }
 
-struct feed_probe change_feed_begin_probe(struct change_feed *feed, uint64_t steady_ms)
+struct feed_probe change_feed_begin_probe(struct change_feed *feed, uint64_t monotonic_ms)
 {
-    return (struct feed_probe){steady_ms, next_timestamp(feed, steady_ms), feed->status.position.revision};
+    return (struct feed_probe){monotonic_ms, next_timestamp(feed, monotonic_ms), feed->status.position.revision};
 }
 
 void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, uint64_t cluster_id, uint64_t revision,
@@ -69,8 +69,8 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
     status->cluster.id = cluster_id;
     status->cluster.revision = revision;
     status->cluster.users = users;
-    status->cluster.steady_ms = probe.steady_ms;
-    if (!is_active(feed)) return;
+    status->cluster.monotonic_ms = probe.monotonic_ms;
+    if (!feed_is_active(feed)) return;
 
     if (position->revision != 0 && (cluster_id != position->cluster_id || revision < probe.revision_min)) {
         status->state = FEED_OTHER_HISTORY;
@@ -78,7 +78,7 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
     }
     if (feed->skips) {
         *position =
-            (struct archive_position){.cluster_id = cluster_id, .revision = revision, .cut_ms = position->cut_ms};
+            (struct archive_position){.cluster_id = cluster_id, .revision = revision, .cutoff_ms = position->cutoff_ms};
         status->revision_before = revision;
         feed->skips = false;
     }
@@ -86,14 +86,14 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
     if (users != 0) position->users = users;
 
     /* After a reconnect, a restored cluster may be at the same revision. Only the new watch can tell. */
-    bool has_waited = feed->watch_created_ms != 0 && probe.steady_ms >= feed->watch_created_ms + REPEAT_WAIT_MS;
+    bool has_waited = feed->watch_created_ms != 0 && probe.monotonic_ms >= feed->watch_created_ms + REPEAT_WAIT_MS;
     bool is_in_doubt = status->state == FEED_FOLLOWING && revision == position->revision && !has_waited &&
                        (feed->watch_created_ms == 0 || feed->expects_repeat);
     if (feed->goal_revision == 0 && !is_in_doubt) {
         feed->goal_ms = probe.time_ms;
         feed->goal_revision = revision;
     }
-    check_goal(feed);
+    check_probe_goal(feed);
     if (has_waited && revision == position->revision) status->state = FEED_FOLLOWING;
 }
 
@@ -113,7 +113,7 @@ void change_feed_end_watch(struct change_feed *feed)
     feed->goal_revision = feed->watch_created_ms = 0;
 }
 
-static bool next_event(struct protobuf_reader *reader, struct bytes *event, struct archive_change *change)
+static bool next_watch_event(struct protobuf_reader *reader, struct bytes *event, struct archive_change *change)
 {
     struct protobuf_field field;
     while (protobuf_next(reader, &field)) {
@@ -125,16 +125,16 @@ static bool next_event(struct protobuf_reader *reader, struct bytes *event, stru
     return false;
 }
 
-static bool is_well_formed(struct bytes response)
+static bool is_valid_watch_response(struct bytes response)
 {
     struct protobuf_reader reader = protobuf_reader_of(response);
     struct archive_change change = {0};
     struct bytes event;
-    while (next_event(&reader, &event, &change)) continue;
+    while (next_watch_event(&reader, &event, &change)) continue;
     return !reader.failed;
 }
 
-static void take_events(struct change_feed *feed, struct bytes response, uint64_t seen_ms)
+static void append_watch_events(struct change_feed *feed, struct bytes response, uint64_t seen_ms)
 {
     struct feed_status *status = &feed->status;
     struct archive_position *position = &status->position;
@@ -142,7 +142,7 @@ static void take_events(struct change_feed *feed, struct bytes response, uint64_
     struct archive_change change = {0};
     struct bytes event;
     uint64_t after_ms = UINT64_MAX;
-    for (bool more = next_event(&reader, &event, &change); more;) {
+    for (bool more = next_watch_event(&reader, &event, &change); more;) {
         uint64_t revision = change.revision;
         bool is_repeat = feed->expects_repeat && revision == position->revision;
         feed->expects_repeat = false;
@@ -150,14 +150,14 @@ static void take_events(struct change_feed *feed, struct bytes response, uint64_
             status->state = revision > position->revision ? FEED_COMPACTED : FEED_OTHER_HISTORY;
             return;
         }
-        if (!is_repeat && after_ms != position->good_ms) {
-            after_ms = position->good_ms;
+        if (!is_repeat && after_ms != position->complete_until_ms) {
+            after_ms = position->complete_until_ms;
             change_append_times(&feed->records, after_ms, seen_ms);
         }
 
         /* A compaction at this revision may drop its deletions, but not its puts. Release 0.4 hashed all events. */
         uint32_t of_puts = 0, of_all = 0;
-        for (; more && change.revision == revision; more = next_event(&reader, &event, &change)) {
+        for (; more && change.revision == revision; more = next_watch_event(&reader, &event, &change)) {
             of_all = crc32c(of_all, event.data, event.size);
             if (!change.is_deletion) of_puts = crc32c(of_puts, event.data, event.size);
             if (is_repeat) continue;
@@ -173,15 +173,15 @@ static void take_events(struct change_feed *feed, struct bytes response, uint64_
         status->state = FEED_FOLLOWING;
         position->revision = revision;
         position->digest = digest;
-        check_goal(feed);
+        check_probe_goal(feed);
     }
 }
 
-enum feed_outcome change_feed_take_response(struct change_feed *feed, struct bytes response, uint64_t steady_ms)
+enum feed_outcome change_feed_handle_response(struct change_feed *feed, struct bytes response, uint64_t monotonic_ms)
 {
     struct feed_status *status = &feed->status;
-    if (!is_active(feed)) return FEED_WATCH_ENDS;
-    if (!is_well_formed(response)) return FEED_WATCH_MALFORMED;
+    if (!feed_is_active(feed)) return FEED_WATCH_ENDS;
+    if (!is_valid_watch_response(response)) return FEED_WATCH_MALFORMED;
 
     uint64_t cluster_id = protobuf_number_in(protobuf_bytes_in(response, WATCH_HEADER), HEADER_CLUSTER);
     uint64_t compacted = protobuf_number_in(response, WATCH_COMPACTED);
@@ -195,16 +195,16 @@ enum feed_outcome change_feed_take_response(struct change_feed *feed, struct byt
     } else if (protobuf_number_in(response, WATCH_CANCELED) != 0) {
         return FEED_WATCH_REJECTED;
     } else {
-        if (feed->watch_created_ms == 0) feed->watch_created_ms = steady_ms;
+        if (feed->watch_created_ms == 0) feed->watch_created_ms = monotonic_ms;
         if (!feed->expects_repeat) status->state = FEED_FOLLOWING;
-        take_events(feed, response, next_timestamp(feed, steady_ms));
+        append_watch_events(feed, response, next_timestamp(feed, monotonic_ms));
     }
-    return is_active(feed) ? FEED_WATCH_CONTINUES : FEED_WATCH_ENDS;
+    return feed_is_active(feed) ? FEED_WATCH_CONTINUES : FEED_WATCH_ENDS;
 }
 
-struct feed_status change_feed_take(struct change_feed *feed, struct buffer *records, uint64_t steady_ms)
+struct feed_status change_feed_take(struct change_feed *feed, struct buffer *records, uint64_t monotonic_ms)
 {
-    next_timestamp(feed, steady_ms);
+    next_timestamp(feed, monotonic_ms);
     feed->status.record_bytes = feed->records.size;
     struct feed_status status = feed->status;
     if (records != NULL) {

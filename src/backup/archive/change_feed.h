@@ -9,7 +9,7 @@
  * revision that was seen last. If that revision has other events now, or the cluster is behind it, the history is
  * another one. After a compaction, only the id and the revision can be compared.
  *
- * `steady_ms` is a monotonic clock. Timestamps are that clock plus an offset, so they never jump by themselves.
+ * `monotonic_ms` is a monotonic clock. Timestamps are that clock plus an offset, so they never jump by themselves.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_CHANGE_FEED_H
 #define CORACLE_BACKUP_ARCHIVE_CHANGE_FEED_H
@@ -38,7 +38,7 @@ struct feed_status {
     /* The last response to a probe; all zero before the first one. */
     struct {
         uint64_t id, revision, users;
-        uint64_t steady_ms; /* when the probe was sent */
+        uint64_t monotonic_ms; /* when the probe was sent */
     } cluster;
     /* Set by the owner after FEED_COMPACTED. A Raft log entry makes at most one revision, so the cluster's log began at
        this revision or a later one. 0 if that is unknown. */
@@ -64,7 +64,7 @@ struct change_feed {
 };
 
 struct feed_probe {
-    uint64_t steady_ms, time_ms, revision_min;
+    uint64_t monotonic_ms, time_ms, revision_min;
 };
 
 /* What the owner does with the watch after a message. */
@@ -76,7 +76,7 @@ void change_feed_free(struct change_feed *feed);
 void change_feed_reset(struct change_feed *feed, enum feed_mode mode, const struct archive_position *position);
 void change_feed_set_clock_offset(struct change_feed *feed, int64_t offset_ms);
 
-struct feed_probe change_feed_begin_probe(struct change_feed *feed, uint64_t steady_ms);
+struct feed_probe change_feed_begin_probe(struct change_feed *feed, uint64_t monotonic_ms);
 /* `users` changes with each change of users or roles, and is 0 if it is unknown. */
 void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, uint64_t cluster_id, uint64_t revision,
                            uint64_t users);
@@ -84,11 +84,11 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
 /* Requires `may_watch`. Returns the start revision of the watch that the owner opens now. */
 uint64_t change_feed_begin_watch(struct change_feed *feed);
 /* Takes an encoded etcdserverpb.WatchResponse, which has complete revisions. */
-enum feed_outcome change_feed_take_response(struct change_feed *feed, struct bytes response, uint64_t steady_ms);
+enum feed_outcome change_feed_handle_response(struct change_feed *feed, struct bytes response, uint64_t monotonic_ms);
 /* The owner must also cancel its probe. */
 void change_feed_end_watch(struct change_feed *feed);
 
 /* If `records` isn't NULL, it must be empty, and gets the records that were collected since the last such call. */
-struct feed_status change_feed_take(struct change_feed *feed, struct buffer *records, uint64_t steady_ms);
+struct feed_status change_feed_take(struct change_feed *feed, struct buffer *records, uint64_t monotonic_ms);
 
 #endif

@@ -22,7 +22,7 @@
 /* The longest that etcd grants. */
 #define LEASE_TTL_S_MAX UINT64_C(9000000000)
 
-const char change_file_unknown[] = "this version of Coracle doesn't know its format; use a newer one";
+const char change_file_unknown_format[] = "this version of Coracle doesn't know its format; use a newer one";
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
@@ -31,34 +31,34 @@ struct number {
     size_t offset;
     uint64_t max;
 };
-#define HEAD(field) offsetof(struct change_head, field)
-static const struct number head_numbers[] = {
-    {HEAD(line), ARCHIVE_NUMBER_MAX},
-    {HEAD(cause), LINE_CAUSE_COUNT - 1},
+#define HEAD(field) offsetof(struct change_header, field)
+static const struct number header_numbers[] = {
+    {HEAD(chain), ARCHIVE_NUMBER_MAX},
+    {HEAD(cause), CHAIN_CAUSE_COUNT - 1},
     {HEAD(is_last), 1},
     {HEAD(revision_before), ARCHIVE_REVISION_MAX},
     {HEAD(position.cluster_id), UINT64_MAX},
     {HEAD(position.revision), ARCHIVE_REVISION_MAX},
     {HEAD(position.digest), UINT32_MAX},
     {HEAD(position.users), UINT64_MAX},
-    {HEAD(position.good_ms), TIME_MS_MAX},
-    {HEAD(position.cut_ms), TIME_MS_MAX},
+    {HEAD(position.complete_until_ms), TIME_MS_MAX},
+    {HEAD(position.cutoff_ms), TIME_MS_MAX},
     {HEAD(archive_id), UINT64_MAX},
     {HEAD(timeline), ARCHIVE_NUMBER_MAX},
     {HEAD(uptime_ms), TIME_MS_MAX},
     {HEAD(interval_ms), ARCHIVE_INTERVAL_MS_MAX},
     {HEAD(heartbeat_ms), ARCHIVE_INTERVAL_MS_MAX},
 };
-#define COPY(field) offsetof(struct archive_copy, field)
-static const struct number copy_numbers[] = {
+#define COPY(field) offsetof(struct base_backup, field)
+static const struct number backup_numbers[] = {
     {COPY(id), UINT64_MAX},
-    {COPY(line), ARCHIVE_NUMBER_MAX},
+    {COPY(chain), ARCHIVE_NUMBER_MAX},
     {COPY(first_file), ARCHIVE_NUMBER_MAX},
     {COPY(revision), ARCHIVE_REVISION_MAX},
     {COPY(users), UINT64_MAX},
     {COPY(size_bytes), INT64_MAX},
-    {COPY(began_ms), TIME_MS_MAX},
-    {COPY(made_ms), TIME_MS_MAX},
+    {COPY(started_at_ms), TIME_MS_MAX},
+    {COPY(finished_ms), TIME_MS_MAX},
     {COPY(listed_ms), TIME_MS_MAX},
     {COPY(listed_revision), ARCHIVE_REVISION_MAX},
     {COPY(plain_bytes), INT64_MAX},
@@ -74,22 +74,22 @@ static const struct number copy_numbers[] = {
 #define NUMBER_COUNT_0_4 10u /* of either table */
 #define NUMBERS(table, is_0_4) (table), (is_0_4) ? NUMBER_COUNT_0_4 : sizeof(table) / sizeof(table)[0]
 
-const char *line_cause_text(enum line_cause cause)
+const char *chain_cause_text(enum chain_cause cause)
 {
-    static const char *const texts[LINE_CAUSE_COUNT] = {
-        [LINE_FIRST] = "the archive was empty",
-        [LINE_COMPACTED] = "the history was compacted before an archiver had read it",
-        [LINE_OTHER_CLUSTER] = "a new timeline began: the cluster was restored or replaced",
-        [LINE_CORRUPTION] = "the newest change file was corrupt or missing",
-        [LINE_CLOCK] = "the archiver's clock was stepped, so the times before or after that are wrong",
-        [LINE_DOWNTIME] = "no archiver was running, or its clock was stepped meanwhile",
+    static const char *const texts[CHAIN_CAUSE_COUNT] = {
+        [CHAIN_FIRST] = "the archive was empty",
+        [CHAIN_COMPACTED] = "the history was compacted before an archiver had read it",
+        [CHAIN_OTHER_CLUSTER] = "a new timeline began: the cluster was restored or replaced",
+        [CHAIN_CORRUPTION] = "the newest change file was corrupt or missing",
+        [CHAIN_CLOCK] = "the archiver's clock was stepped, so the times before or after that are wrong",
+        [CHAIN_DOWNTIME] = "no archiver was running, or its clock was stepped meanwhile",
     };
     return texts[cause];
 }
 
-bool change_head_continues_revisions(const struct change_head *head)
+bool change_header_continues_revisions(const struct change_header *head)
 {
-    return head->archive_id != 0 && (head->cause == LINE_CLOCK || head->cause == LINE_DOWNTIME);
+    return head->archive_id != 0 && (head->cause == CHAIN_CLOCK || head->cause == CHAIN_DOWNTIME);
 }
 
 /* ---- records ---- */
@@ -112,7 +112,7 @@ bool change_read_event(struct bytes event, struct archive_change *out)
     return !reader.failed && protobuf_is_valid(event) && type <= 1 && out->key.size > 0;
 }
 
-static void append_pair(struct buffer *records, uint32_t record, uint64_t first, uint64_t second)
+static void append_record_pair(struct buffer *records, uint32_t record, uint64_t first, uint64_t second)
 {
     protobuf_append_message_head(records, record, protobuf_size_number(1, first) + protobuf_size_number(2, second));
     protobuf_append_number(records, 1, first);
@@ -121,7 +121,7 @@ static void append_pair(struct buffer *records, uint32_t record, uint64_t first,
 
 void change_append_times(struct buffer *records, uint64_t after_ms, uint64_t seen_ms)
 {
-    append_pair(records, RECORD_TIMES, after_ms, seen_ms);
+    append_record_pair(records, RECORD_TIMES, after_ms, seen_ms);
 }
 
 void change_append_event(struct buffer *records, struct bytes event)
@@ -131,7 +131,7 @@ void change_append_event(struct buffer *records, struct bytes event)
 
 void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s)
 {
-    append_pair(records, RECORD_LEASE, id, ttl_s);
+    append_record_pair(records, RECORD_LEASE, id, ttl_s);
 }
 
 void change_append_nonce(struct buffer *records, uint64_t nonce)
@@ -139,7 +139,7 @@ void change_append_nonce(struct buffer *records, uint64_t nonce)
     protobuf_append_number(records, RECORD_NONCE, nonce);
 }
 
-static bool next_record(struct reader *records, struct protobuf_field *out)
+static bool next_change_record(struct reader *records, struct protobuf_field *out)
 {
     struct protobuf_reader fields = {.at = records->at, .end = records->end};
     bool found = protobuf_next(&fields, out);
@@ -151,7 +151,7 @@ static bool next_record(struct reader *records, struct protobuf_field *out)
 bool change_next(struct reader *records, struct archive_change *change)
 {
     struct protobuf_field field;
-    while (next_record(records, &field)) {
+    while (next_change_record(records, &field)) {
         if (field.tag == PROTOBUF_TAG(RECORD_TIMES, PROTOBUF_BYTES)) {
             change->after_ms = protobuf_number_in(field.bytes, 1);
             change->seen_ms = protobuf_number_in(field.bytes, 2);
@@ -166,7 +166,7 @@ bool change_next(struct reader *records, struct archive_change *change)
 bool change_next_lease(struct reader *records, uint64_t *id, uint64_t *ttl_s)
 {
     struct protobuf_field field;
-    while (next_record(records, &field)) {
+    while (next_change_record(records, &field)) {
         if (field.tag != PROTOBUF_TAG(RECORD_LEASE, PROTOBUF_BYTES)) continue;
         *id = protobuf_number_in(field.bytes, 1);
         *ttl_s = protobuf_number_in(field.bytes, 2);
@@ -197,14 +197,15 @@ static const char *verify_checksum(struct bytes data, struct reader *out)
     return matches ? NULL : "it is truncated or corrupt: its SHA-256 doesn't match";
 }
 
-static void write_numbers(const struct number *numbers, size_t count, const void *from, const uint8_t *checksum,
-                          struct buffer *out)
+static void encode_u64_fields(const struct number *numbers, size_t count, const void *from, const uint8_t *checksum,
+                              struct buffer *out)
 {
     for (size_t i = 0; i < count; i++) buffer_append(out, (const uint8_t *)from + numbers[i].offset, sizeof(uint64_t));
     buffer_append(out, checksum, ARCHIVE_CHECKSUM_BYTES);
 }
 
-static void read_numbers(const struct number *numbers, size_t count, void *to, uint8_t *checksum, struct reader *reader)
+static void decode_u64_fields(const struct number *numbers, size_t count, void *to, uint8_t *checksum,
+                              struct reader *reader)
 {
     for (size_t i = 0; i < count; i++) {
         uint64_t value = reader_u64(reader);
@@ -215,7 +216,7 @@ static void read_numbers(const struct number *numbers, size_t count, void *to, u
     if (!reader->failed) memcpy(checksum, sum.data, sum.size);
 }
 
-void change_file_encode(struct change_head *head, const struct catalog *catalog, struct bytes records,
+void change_file_encode(struct change_header *head, const struct catalog *catalog, struct bytes records,
                         struct buffer *out)
 {
     buffer_append_u32(out, 0);
@@ -223,10 +224,10 @@ void change_file_encode(struct change_head *head, const struct catalog *catalog,
     buffer_append_u32(out, FILE_MAGIC);
     buffer_append_u32(out, VERSION);
     buffer_append_u64(out, head->number);
-    write_numbers(NUMBERS(head_numbers, false), head, head->previous, out);
+    encode_u64_fields(NUMBERS(header_numbers, false), head, head->previous, out);
     buffer_append_u32(out, (uint32_t)catalog->count);
     for (size_t i = 0; i < catalog->count; i++) {
-        write_numbers(NUMBERS(copy_numbers, false), &catalog->copies[i], catalog->copies[i].checksum, out);
+        encode_u64_fields(NUMBERS(backup_numbers, false), &catalog->backups[i], catalog->backups[i].checksum, out);
     }
     buffer_append(out, records.data, records.size);
     append_checksum(out, start);
@@ -241,7 +242,7 @@ void change_file_append(const struct change_file *file, struct buffer *out)
     buffer_append(out, file->all.data, file->all.size);
 }
 
-static const char *check_records(const struct change_head *head, struct bytes records)
+static const char *check_records(const struct change_header *head, struct bytes records)
 {
     struct reader reader = reader_of(records);
     struct archive_change change = {0};
@@ -261,24 +262,24 @@ static bool check_catalog(struct reader *reader, struct change_file *file)
     bool is_0_4 = file->oldest_0_4 != 0;
     uint32_t count = reader_u32(reader);
     const uint8_t *start = reader->at;
-    struct archive_copy copy = {0}, previous = {0};
-    for (uint32_t i = 0; i < count && !reader->failed; i++, previous = copy) {
-        read_numbers(NUMBERS(copy_numbers, is_0_4), &copy, copy.checksum, reader);
-        if (copy.first_file <= previous.first_file || copy.first_file > file->head.number) return false;
-        if (copy.line == 0 || copy.line > copy.first_file) return false;
+    struct base_backup backup = {0}, previous = {0};
+    for (uint32_t i = 0; i < count && !reader->failed; i++, previous = backup) {
+        decode_u64_fields(NUMBERS(backup_numbers, is_0_4), &backup, backup.checksum, reader);
+        if (backup.first_file <= previous.first_file || backup.first_file > file->head.number) return false;
+        if (backup.chain == 0 || backup.chain > backup.first_file) return false;
         if (is_0_4) continue;
-        if (copy.first_file <= previous.kept_to || copy.kept_from > copy.first_file) return false;
-        if (copy.kept_to < copy.first_file) return false;
+        if (backup.first_file <= previous.kept_to || backup.kept_from > backup.first_file) return false;
+        if (backup.kept_to < backup.first_file) return false;
     }
     if (!reader->failed) file->catalog = bytes_of(start, (size_t)(reader->at - start));
-    bool keeps_newest = is_0_4 || count == 0 || (copy.kept_from != 0 && copy.kept_to == ARCHIVE_NUMBER_MAX);
-    return !reader->failed && count <= CATALOG_COPIES_MAX && keeps_newest;
+    bool keeps_newest = is_0_4 || count == 0 || (backup.kept_from != 0 && backup.kept_to == ARCHIVE_NUMBER_MAX);
+    return !reader->failed && count <= CATALOG_BACKUPS_MAX && keeps_newest;
 }
 
 const char *change_file_decode(struct reader *content, struct change_file *out)
 {
     struct reader reader;
-    struct change_head *head = &out->head;
+    struct change_header *head = &out->head;
     uint32_t size = reader_u32(content);
     *out = (struct change_file){.all = reader_bytes(content, size)};
     const char *problem = verify_checksum(out->all, &reader);
@@ -287,19 +288,19 @@ const char *change_file_decode(struct reader *content, struct change_file *out)
     uint32_t magic = reader_u32(&reader), version = reader_u32(&reader);
     bool is_0_4 = version == VERSION_0_4;
     if (magic != FILE_MAGIC) return "it isn't a change file";
-    if (version != VERSION && !is_0_4) return change_file_unknown;
+    if (version != VERSION && !is_0_4) return change_file_unknown_format;
 
     memcpy(head->checksum, reader.end, ARCHIVE_CHECKSUM_BYTES);
     head->number = reader_u64(&reader);
     if (is_0_4) out->oldest_0_4 = reader_u64(&reader);
-    read_numbers(NUMBERS(head_numbers, is_0_4), head, head->previous, &reader);
+    decode_u64_fields(NUMBERS(header_numbers, is_0_4), head, head->previous, &reader);
     if (is_0_4) {
-        head->timeline = head->cause == LINE_OTHER_CLUSTER ? 2 : 1;
+        head->timeline = head->cause == CHAIN_OTHER_CLUSTER ? 2 : 1;
         head->uptime_ms = UPTIME_MS_0_4;
         head->interval_ms = 1000;
         head->heartbeat_ms = ARCHIVE_HEARTBEAT_MS;
     }
-    bool is_valid = head->number <= ARCHIVE_NUMBER_MAX && head->line > 0 && head->line <= head->number &&
+    bool is_valid = head->number <= ARCHIVE_NUMBER_MAX && head->chain > 0 && head->chain <= head->number &&
                     head->timeline > 0 && head->position.revision > 0 &&
                     (is_0_4 ? out->oldest_0_4 > 0 && out->oldest_0_4 <= head->number : head->archive_id != 0);
     if (!is_valid || !check_catalog(&reader, out)) return "its header is invalid";
@@ -311,24 +312,24 @@ const char *change_file_decode(struct reader *content, struct change_file *out)
 /* Derives what release 0.4 didn't record. A line ended at the latest where the next one began. */
 static void complete_catalog_0_4(const struct change_file *file, struct catalog *catalog)
 {
-    const struct change_head *head = &file->head;
+    const struct change_header *head = &file->head;
     for (size_t i = catalog->count; i > 0; i--) {
-        struct archive_copy *copy = &catalog->copies[i - 1];
-        const struct archive_copy *next = i < catalog->count ? copy + 1 : NULL;
-        bool is_current = copy->line == head->line;
-        copy->timeline = is_current ? head->timeline : 1;
-        copy->cluster_id = is_current ? head->position.cluster_id : 0;
-        copy->kept_from = next == NULL || copy->first_file >= file->oldest_0_4 ? copy->first_file : 0;
-        copy->kept_to = next == NULL ? ARCHIVE_NUMBER_MAX : next->first_file - 1;
-        uint64_t age_ms = MIN(head->position.cut_ms - MIN(head->position.cut_ms, copy->listed_ms),
-                              (head->number - copy->first_file) * FILE_MS_MIN_0_4);
-        copy->listed_uptime_ms = UPTIME_MS_0_4 - MIN(age_ms, UPTIME_MS_0_4);
+        struct base_backup *backup = &catalog->backups[i - 1];
+        const struct base_backup *next = i < catalog->count ? backup + 1 : NULL;
+        bool is_current = backup->chain == head->chain;
+        backup->timeline = is_current ? head->timeline : 1;
+        backup->cluster_id = is_current ? head->position.cluster_id : 0;
+        backup->kept_from = next == NULL || backup->first_file >= file->oldest_0_4 ? backup->first_file : 0;
+        backup->kept_to = next == NULL ? ARCHIVE_NUMBER_MAX : next->first_file - 1;
+        uint64_t age_ms = MIN(head->position.cutoff_ms - MIN(head->position.cutoff_ms, backup->listed_ms),
+                              (head->number - backup->first_file) * FILE_MS_MIN_0_4);
+        backup->listed_uptime_ms = UPTIME_MS_0_4 - MIN(age_ms, UPTIME_MS_0_4);
         if (is_current) continue;
 
-        bool ends_line = next == NULL || next->line != copy->line;
-        uint64_t next_ms = next == NULL ? head->position.cut_ms : next->began_ms;
-        copy->until_ms = ends_line ? MAX(next_ms, copy->listed_ms) : next->until_ms;
-        copy->until_revision = ARCHIVE_REVISION_MAX;
+        bool ends_chain = next == NULL || next->chain != backup->chain;
+        uint64_t next_ms = next == NULL ? head->position.cutoff_ms : next->started_at_ms;
+        backup->until_ms = ends_chain ? MAX(next_ms, backup->listed_ms) : next->until_ms;
+        backup->until_revision = ARCHIVE_REVISION_MAX;
     }
 }
 
@@ -337,10 +338,10 @@ void change_file_read_catalog(const struct change_file *file, struct catalog *ou
     bool is_0_4 = file->oldest_0_4 != 0;
     struct reader reader = reader_of(file->catalog);
     for (out->count = 0; reader_left(&reader) > 0; out->count++) {
-        MEM_GROW(out->copies, out->count, out->capacity);
-        struct archive_copy *copy = &out->copies[out->count];
-        *copy = (struct archive_copy){0};
-        read_numbers(NUMBERS(copy_numbers, is_0_4), copy, copy->checksum, &reader);
+        MEM_GROW(out->backups, out->count, out->capacity);
+        struct base_backup *backup = &out->backups[out->count];
+        *backup = (struct base_backup){0};
+        decode_u64_fields(NUMBERS(backup_numbers, is_0_4), backup, backup->checksum, &reader);
     }
     if (is_0_4) complete_catalog_0_4(file, out);
 }
@@ -370,7 +371,7 @@ const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffe
     const char *problem = verify_checksum(pack, &reader);
     if (problem != NULL) return problem;
     if (reader_u32(&reader) != PACK_MAGIC) return "it isn't a change file";
-    if (reader_u32(&reader) != VERSION) return change_file_unknown;
+    if (reader_u32(&reader) != VERSION) return change_file_unknown_format;
 
     /* The values for an unknown size and for an error are above every limit. */
     struct bytes frame = reader_bytes(&reader, reader_left(&reader));
@@ -399,7 +400,7 @@ const char *archive_marker_decode(struct bytes data, struct archive_marker *out)
     const char *problem = verify_checksum(data, &reader);
     if (problem != NULL) return problem;
     if (reader_u32(&reader) != MARKER_MAGIC) return "it isn't a marker";
-    if (reader_u32(&reader) != VERSION) return change_file_unknown;
+    if (reader_u32(&reader) != VERSION) return change_file_unknown_format;
 
     out->archive_id = reader_u64(&reader);
     out->number = reader_u64(&reader);

@@ -5,10 +5,10 @@
  *
  *     4    magic "CARC"
  *     4    format version: 2, or 1 if release 0.4 wrote it
- *     …    the numbers of struct change_head, u64 each
+ *     …    the numbers of struct change_header, u64 each
  *     32   SHA-256 of the previous change file
  *     4    number of full copies
- *     …    for each: the numbers of struct archive_copy, and the SHA-256 of its object
+ *     …    for each: the numbers of struct base_backup, and the SHA-256 of its object
  *     …    records, as the fields of ChangeRecords in proto/coracle.proto:
  *              1  times of the events that follow: {1: made after, 2: seen at}
  *              2  an mvccpb.Event, as the watch has sent it
@@ -42,30 +42,30 @@
 #define ARCHIVE_INTERVAL_MS_MAX 3600000u
 
 /* Why a line began. The values are stored. */
-enum line_cause {
-    LINE_FIRST,
-    LINE_COMPACTED,
-    LINE_OTHER_CLUSTER, /* it also begins a timeline */
-    LINE_CORRUPTION,
-    LINE_CLOCK,
-    LINE_DOWNTIME,
-    LINE_CAUSE_COUNT
+enum chain_cause {
+    CHAIN_FIRST,
+    CHAIN_COMPACTED,
+    CHAIN_OTHER_CLUSTER, /* it also begins a timeline */
+    CHAIN_CORRUPTION,
+    CHAIN_CLOCK,
+    CHAIN_DOWNTIME,
+    CHAIN_CAUSE_COUNT
 };
 
 /* How far the archiver has followed a cluster. */
 struct archive_position {
     uint64_t cluster_id;
     uint64_t revision;
-    uint64_t digest;  /* CRC-32C of that revision's puts, or else its deletions; 0 if unknown */
-    uint64_t users;   /* changes with each change of users or roles; 0 if unknown */
-    uint64_t good_ms; /* each change that was made before this time has `revision` or a lower one */
-    uint64_t cut_ms;  /* later revisions were seen at this time or later */
+    uint64_t digest;            /* CRC-32C of that revision's puts, or else its deletions; 0 if unknown */
+    uint64_t users;             /* changes with each change of users or roles; 0 if unknown */
+    uint64_t complete_until_ms; /* each change that was made before this time has `revision` or a lower one */
+    uint64_t cutoff_ms;         /* later revisions were seen at this time or later */
 };
 
-struct change_head {
+struct change_header {
     uint64_t number;
-    uint64_t line;            /* the number of the line's first file */
-    uint64_t cause;           /* enum line_cause */
+    uint64_t chain;           /* the number of the line's first file */
+    uint64_t cause;           /* enum chain_cause */
     uint64_t is_last;         /* the archiver stopped after this file */
     uint64_t revision_before; /* the file's changes follow this revision */
     struct archive_position position;
@@ -84,7 +84,7 @@ struct change_head {
 
 /* A decoded change file. The views point into the input. */
 struct change_file {
-    struct change_head head;
+    struct change_header head;
     struct bytes all, records;
     struct bytes catalog; /* for change_file_read_catalog */
     uint64_t oldest_0_4;  /* in version 1, the first file that is kept; otherwise 0 */
@@ -106,10 +106,10 @@ struct archive_change {
 };
 
 /* Returns the end of a sentence, such as "the history was compacted while no archiver followed it". */
-const char *line_cause_text(enum line_cause cause);
+const char *chain_cause_text(enum chain_cause cause);
 
 /* Returns true if the file's changes continue those of the line before it, so that only its times are a new start. */
-bool change_head_continues_revisions(const struct change_head *head);
+bool change_header_continues_revisions(const struct change_header *head);
 
 /* Reads an mvccpb.Event, and leaves the times alone. Returns false if it is malformed. */
 bool change_read_event(struct bytes event, struct archive_change *out);
@@ -121,13 +121,13 @@ void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s);
 void change_append_nonce(struct buffer *records, uint64_t nonce);
 
 /*
- * Encoders append to `out`. Decoders return NULL, or a static text that says what is wrong; that is change_file_unknown
+ * Encoders append to `out`. Decoders return NULL, or a static text that says what is wrong; that is change_file_unknown_format
  * for intact data in a newer format.
  */
-extern const char change_file_unknown[];
+extern const char change_file_unknown_format[];
 
 /* Appends the file to the uncompressed content of a pack, and sets head->checksum. */
-void change_file_encode(struct change_head *head, const struct catalog *catalog, struct bytes records,
+void change_file_encode(struct change_header *head, const struct catalog *catalog, struct bytes records,
                         struct buffer *out);
 /* Appends a decoded file in the same way. */
 void change_file_append(const struct change_file *file, struct buffer *out);

@@ -13,30 +13,30 @@
 #include "session/session.h"
 
 /* If more bytes wait to be taken, the watch pauses, and later resumes from the cluster's history. */
-#define FOLLOWER_BYTES_MAX (64u << 20)
+#define FEED_CLIENT_BYTES_MAX (64u << 20)
 
-struct follower;
+struct feed_client;
 
 /* The feed's monotonic clock. Unlike clock_now, it also counts while the machine is suspended. */
-uint64_t follower_steady_ms(void);
+uint64_t feed_client_monotonic_ms(void);
 
 /* The arguments are borrowed. */
-struct follower *follower_new(struct session *session, struct logger *logger);
-void follower_free(struct follower *follower);
+struct feed_client *feed_client_new(struct session *session, struct logger *logger);
+void feed_client_free(struct feed_client *feed_client);
 
 /* These do what the feed's functions do. Taking records may wait briefly for the TTLs of leases. */
-void follower_reset(struct follower *follower, enum feed_mode mode, const struct archive_position *position);
-void follower_set_clock_offset(struct follower *follower, int64_t offset_ms);
-struct feed_status follower_take(struct follower *follower, struct buffer *records);
+void feed_client_reset(struct feed_client *feed_client, enum feed_mode mode, const struct archive_position *position);
+void feed_client_set_clock_offset(struct feed_client *feed_client, int64_t offset_ms);
+struct feed_status feed_client_read(struct feed_client *feed_client, struct buffer *records);
 
 /* Sets what the follower tells the cluster from now on. */
-void follower_report(struct follower *follower, const struct backup_report *report);
+void feed_client_report(struct feed_client *feed_client, const struct backup_report *report);
 /* Also sends it at once, and waits for the outcome. Only for the session's thread. */
-void follower_report_now(struct follower *follower, const struct backup_report *report, time_ns timeout);
+void feed_client_report_now(struct feed_client *feed_client, const struct backup_report *report, time_ns timeout);
 
-uint64_t follower_error_count(struct follower *follower);
+uint64_t feed_client_error_count(struct feed_client *feed_client);
 /* Returns true, with the reason in `text`, if the cluster has been rejecting the archiver's credentials or permissions
    for SESSION_PERMANENT_ERROR_GRACE. */
-bool follower_has_failed(struct follower *follower, char text[static ERROR_TEXT_BYTES]);
+bool feed_client_has_failed(struct feed_client *feed_client, char text[static ERROR_TEXT_BYTES]);
 
 #endif

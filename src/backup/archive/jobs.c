@@ -20,26 +20,26 @@
 
 /* ---- a full copy ---- */
 
-static uint64_t line_time_ms(const struct archive_job *job)
+static uint64_t chain_time_ms(const struct archive_job *job)
 {
-    int64_t time_ms = (int64_t)job->port->read_clocks(job->port).steady_ms + job->clock_offset_ms;
+    int64_t time_ms = (int64_t)job->port->read_clocks(job->port).monotonic_ms + job->clock_offset_ms;
     return time_ms > 0 ? (uint64_t)time_ms : 0;
 }
 
 static enum error fetch_snapshot(struct archive_job *job, struct scratch_file *snapshot)
 {
-    const struct change_head *head = &job->head;
+    const struct change_header *head = &job->head;
     char *text = job->archive->text;
-    job->copy = (struct archive_copy){
-        .line = head->line,
+    job->backup = (struct base_backup){
+        .chain = head->chain,
         .timeline = head->timeline,
         .cluster_id = head->position.cluster_id,
         .first_file = head->number + 1,
         .users = head->position.users,
-        .began_ms = line_time_ms(job),
+        .started_at_ms = chain_time_ms(job),
     };
     enum error error = job->port->download_snapshot(job->port, head->position.cluster_id, snapshot, text);
-    job->copy.made_ms = line_time_ms(job);
+    job->backup.finished_ms = chain_time_ms(job);
     if (error != ERR_OK) return error;
 
     struct snapshot_summary summary;
@@ -47,9 +47,9 @@ static enum error fetch_snapshot(struct archive_job *job, struct scratch_file *s
     if (summary.lacks_users) {
         logger_warn(job->logger, "the full copy has no users and roles", "remedy=\"give the archiver the role root\"");
     }
-    job->copy.revision = (uint64_t)summary.header.position;
-    return job->copy.revision < head->position.revision ? storage_fail(text, ERR_NOT_READY, "the node is behind")
-                                                        : ERR_OK;
+    job->backup.revision = (uint64_t)summary.header.position;
+    return job->backup.revision < head->position.revision ? storage_fail(text, ERR_NOT_READY, "the node is behind")
+                                                          : ERR_OK;
 }
 
 /* Scans the pinned target. Returns ERR_PRECONDITION unless the core's newest file is part of the archive there. */
@@ -72,7 +72,7 @@ static enum error scan_own_archive(struct archive_job *job)
     return is_own ? ERR_OK : storage_fail(archive->text, ERR_PRECONDITION, "the target no longer has the same archive");
 }
 
-static enum error make_copy(struct archive_job *job)
+static enum error create_base_backup(struct archive_job *job)
 {
     struct scratch_file snapshot;
     enum error error = scratch_file_open(&snapshot, job->archive->text);
@@ -80,19 +80,20 @@ static enum error make_copy(struct archive_job *job)
 
     error = fetch_snapshot(job, &snapshot);
     if (error == ERR_OK) error = scan_own_archive(job);
-    if (error == ERR_OK) error = full_copy_store(job->archive, &snapshot, &job->copy);
+    if (error == ERR_OK) error = base_backup_store(job->archive, &snapshot, &job->backup);
     close(snapshot.fd);
     return error;
 }
 
 /* ---- audit and scrub ---- */
 
-static bool is_copy_listed(const struct archive *archive, const struct archive_copy *copy)
+static bool is_backup_listed(const struct archive *archive, const struct base_backup *backup)
 {
-    for (size_t i = archive_listed_from(archive, OBJECT_COPY, copy->first_file); i < archive->listing_count; i++) {
+    for (size_t i = archive_listed_from(archive, OBJECT_BASE_BACKUP, backup->first_file); i < archive->listing_count;
+         i++) {
         const struct listed_object *listed = &archive->listing[i];
-        if (listed->object.kind != OBJECT_COPY || listed->object.first != copy->first_file) break;
-        if (listed->object.copy_id == copy->id) return listed->size_bytes == copy->size_bytes;
+        if (listed->object.kind != OBJECT_BASE_BACKUP || listed->object.first != backup->first_file) break;
+        if (listed->object.backup_id == backup->id) return listed->size_bytes == backup->size_bytes;
     }
     return false;
 }
@@ -109,17 +110,17 @@ static uint64_t count_unlisted(const struct archive *archive, uint64_t first, ui
     return count;
 }
 
-static enum error scrub_newest(struct archive_job *job, const struct archive_copy *copy, uint64_t last)
+static enum error scrub_newest(struct archive_job *job, const struct base_backup *backup, uint64_t last)
 {
     struct archive *archive = job->archive;
     uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
-    enum error error = full_copy_verify(archive, copy);
+    enum error error = base_backup_verify(archive, backup);
     archive->read_ahead_to = last;
-    for (uint64_t number = copy->first_file; number <= last && error == ERR_OK; number++) {
-        error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
+    for (uint64_t number = backup->first_file; number <= last && error == ERR_OK; number++) {
+        error = archive_read(archive, number, number > backup->first_file ? previous : NULL);
         if (error != ERR_OK) break;
         memcpy(previous, archive->file.head.checksum, sizeof previous);
-        if (archive->file.head.line != copy->line) break;
+        if (archive->file.head.chain != backup->chain) break;
     }
     job->maintenance.scrub_bytes = archive->read_bytes;
     job->maintenance.scrub_object_count = archive->read_count;
@@ -143,14 +144,14 @@ static enum error audit_archive(struct archive_job *job)
     job->maintenance.size_bytes = 0;
     for (size_t i = 0; i < archive->listing_count; i++) job->maintenance.size_bytes += archive->listing[i].size_bytes;
 
-    const struct archive_copy *copy = catalog_newest(&job->catalog);
+    const struct base_backup *backup = catalog_newest(&job->catalog);
     uint64_t last = job->head.number;
-    if (copy == NULL || (!job->maintenance.scrubs && is_copy_listed(archive, copy) &&
-                         count_unlisted(archive, copy->first_file, last) == 0)) {
+    if (backup == NULL || (!job->maintenance.scrubs && is_backup_listed(archive, backup) &&
+                           count_unlisted(archive, backup->first_file, last) == 0)) {
         job->maintenance.audit = AUDIT_LISTED;
         return ERR_OK;
     }
-    error = scrub_newest(job, copy, last);
+    error = scrub_newest(job, backup, last);
     if (error != ERR_CORRUPT_FILE) {
         job->maintenance.audit = error == ERR_OK ? AUDIT_INTACT : AUDIT_UNREADABLE;
         return error;
@@ -164,48 +165,48 @@ static uint64_t count_missing(const struct archive *archive, const struct catalo
 {
     uint64_t count = 0;
     for (size_t i = 0; i + 1 < archive->catalog.count; i++) {
-        const struct archive_copy *copy = &archive->catalog.copies[i];
-        const struct archive_copy *own = catalog_find(expected, copy->first_file);
+        const struct base_backup *backup = &archive->catalog.backups[i];
+        const struct base_backup *own = catalog_find(expected, backup->first_file);
         if (own == NULL) continue;
-        count += !is_copy_listed(archive, copy);
-        if (copy->kept_from != 0 && own->kept_from != 0)
-            count += count_unlisted(archive, copy->first_file, copy->kept_to);
+        count += !is_backup_listed(archive, backup);
+        if (backup->kept_from != 0 && own->kept_from != 0)
+            count += count_unlisted(archive, backup->first_file, backup->kept_to);
     }
     return count;
 }
 
 /* ---- expire and sweep ---- */
 
-static bool is_known_corrupt(const struct archive_job *job, const struct archive_copy *copy)
+static bool is_known_corrupt(const struct archive_job *job, const struct base_backup *backup)
 {
-    for (uint32_t i = 0; i < MIN(job->maintenance.corrupt_copy_count, JOB_CORRUPT_COPIES_MAX); i++) {
-        if (job->maintenance.corrupt_copies[i] == copy->first_file) return true;
+    for (uint32_t i = 0; i < MIN(job->maintenance.corrupt_backup_count, JOB_CORRUPT_BACKUPS_MAX); i++) {
+        if (job->maintenance.corrupt_backups[i] == backup->first_file) return true;
     }
     return false;
 }
 
-static enum error find_boundary(struct archive_job *job)
+static enum error find_verified_boundary(struct archive_job *job)
 {
     /* If changes can't be written, a boundary waits long for the file that records it. */
-    const struct archive_copy *copy = catalog_find(&job->catalog, job->maintenance.boundary);
-    if (copy != NULL && !is_copy_listed(job->archive, copy)) job->maintenance.boundary = 0;
+    const struct base_backup *backup = catalog_find(&job->catalog, job->maintenance.boundary);
+    if (backup != NULL && !is_backup_listed(job->archive, backup)) job->maintenance.boundary = 0;
 
-    for (uint64_t below = UINT64_MAX;; below = copy->first_file) {
-        copy = retention_boundary(&job->options->retention, &job->catalog, job->maintenance.uptime_ms, below);
-        if (copy == NULL || copy->first_file <= job->maintenance.boundary) return ERR_OK;
-        if (is_known_corrupt(job, copy)) continue;
+    for (uint64_t below = UINT64_MAX;; below = backup->first_file) {
+        backup = retention_boundary(&job->options->retention, &job->catalog, job->maintenance.uptime_ms, below);
+        if (backup == NULL || backup->first_file <= job->maintenance.boundary) return ERR_OK;
+        if (is_known_corrupt(job, backup)) continue;
 
-        enum error error = full_copy_verify(job->archive, copy);
-        if (error == ERR_OK) job->maintenance.boundary = copy->first_file;
+        enum error error = base_backup_verify(job->archive, backup);
+        if (error == ERR_OK) job->maintenance.boundary = backup->first_file;
         if (error != ERR_CORRUPT_FILE) return error;
         logger_warn(job->logger, "a full copy is corrupt, so an older one is kept", "reason=\"%s\"",
                     job->archive->text);
-        job->maintenance.corrupt_copies[job->maintenance.corrupt_copy_count++ % JOB_CORRUPT_COPIES_MAX] =
-            copy->first_file;
+        job->maintenance.corrupt_backups[job->maintenance.corrupt_backup_count++ % JOB_CORRUPT_BACKUPS_MAX] =
+            backup->first_file;
     }
 }
 
-static bool may_remove(const struct archive_job *job)
+static bool can_attempt_removal(const struct archive_job *job)
 {
     return job->maintenance.removal.failed_count < FAILED_REMOVALS_PER_RUN_MAX;
 }
@@ -226,17 +227,17 @@ static bool remove_object(struct archive_job *job, struct archive_object object)
     return false;
 }
 
-static bool is_obsolete(const struct archive_job *job, struct archive_object object)
+static bool is_object_obsolete(const struct archive_job *job, struct archive_object object)
 {
     const struct archive_marker *identity = &job->identity;
-    if (object.kind == OBJECT_END) return object.first < job->archive->end_mark;
-    if (object.kind != OBJECT_COPY) return catalog_is_obsolete(&job->catalog, object);
+    if (object.kind == OBJECT_END) return object.first < job->archive->end_marker;
+    if (object.kind != OBJECT_BASE_BACKUP) return catalog_is_obsolete(&job->catalog, object);
 
     bool may_be_own = identity->archive_id == 0 || identity->has_0_4_files ||
-                      archive_owns_copy_id(identity->archive_id, object.copy_id);
-    const struct archive_copy *listed = catalog_find(&job->catalog, object.first);
+                      archive_owns_backup_id(identity->archive_id, object.backup_id);
+    const struct base_backup *listed = catalog_find(&job->catalog, object.first);
     bool is_abandoned =
-        object.first < job->maintenance.first_pending_copy && (listed == NULL || listed->id != object.copy_id);
+        object.first < job->maintenance.first_pending_backup && (listed == NULL || listed->id != object.backup_id);
     return may_be_own && (is_abandoned || catalog_is_obsolete(&job->catalog, object));
 }
 
@@ -246,9 +247,9 @@ static void sweep_obsolete(struct archive_job *job)
     struct archive_object *last_failed = &job->maintenance.last_failed_removal;
     size_t start = archive_listed_from(archive, last_failed->kind, last_failed->first + 1);
     uint64_t removed_count = 0;
-    for (size_t i = 0; i < archive->listing_count && may_remove(job); i++) {
+    for (size_t i = 0; i < archive->listing_count && can_attempt_removal(job); i++) {
         const struct listed_object *listed = &archive->listing[(start + i) % archive->listing_count];
-        if (!is_obsolete(job, listed->object)) continue;
+        if (!is_object_obsolete(job, listed->object)) continue;
         if (removed_count == REMOVALS_PER_RUN_MAX) {
             job->maintenance.has_more_work = true;
             break;
@@ -276,7 +277,7 @@ static enum error remove_merged_singles(struct archive_job *job, struct archive_
         return ERR_OK;
     }
     for (size_t i = archive_listed_from(archive, OBJECT_CHANGES, merged.first);
-         error == ERR_OK && i < archive->listing_count && may_remove(job); i++) {
+         error == ERR_OK && i < archive->listing_count && can_attempt_removal(job); i++) {
         struct archive_object single = archive->listing[i].object;
         if (single.kind != OBJECT_CHANGES || single.first > merged.last) break;
         remove_object(job, single);
@@ -322,7 +323,7 @@ static enum error check_not_merged(struct archive *archive, struct archive_objec
 }
 
 /* Merges files from `first` on. Sets *next to the first file that is left. */
-static enum error merge_run(struct archive_job *job, uint64_t first, uint64_t last, uint64_t *next)
+static enum error merge_file_range(struct archive_job *job, uint64_t first, uint64_t last, uint64_t *next)
 {
     struct archive *archive = job->archive;
     struct archive_object merged = {.kind = OBJECT_MERGED, .first = first};
@@ -359,14 +360,14 @@ static enum error merge_changes(struct archive_job *job)
         struct archive_object located = archive_locate(archive, first)->object;
         if (located.kind == OBJECT_MERGED && located.last < job->head.number) {
             next = located.last + 1;
-            if (may_remove(job)) error = remove_merged_singles(job, located);
+            if (can_attempt_removal(job)) error = remove_merged_singles(job, located);
         } else if (first + file_count + tail > job->head.number + 1) {
             break;
         } else if (merge_count++ == MERGES_PER_RUN_MAX) {
             job->maintenance.has_more_work = true;
             break;
         } else {
-            error = merge_run(job, first, first + file_count - 1, &next);
+            error = merge_file_range(job, first, first + file_count - 1, &next);
         }
     }
     return error;
@@ -380,7 +381,7 @@ static enum error maintain_archive(struct archive_job *job)
     bool is_good = job->maintenance.audit == AUDIT_LISTED || job->maintenance.audit == AUDIT_INTACT;
     if (!is_good || !job->maintenance.is_writer) return error;
 
-    error = find_boundary(job);
+    error = find_verified_boundary(job);
     if (job->maintenance.frees_space) {
         retention_apply(&job->options->retention, job->maintenance.uptime_ms, job->maintenance.boundary, &job->catalog);
     }
@@ -394,7 +395,7 @@ static enum error maintain_archive(struct archive_job *job)
 
 void archive_job_run(struct archive_job *job)
 {
-    job->error = job->kind == JOB_COPY ? make_copy(job) : maintain_archive(job);
+    job->error = job->kind == JOB_BASE_BACKUP ? create_base_backup(job) : maintain_archive(job);
     target_unpin(job->archive->target);
     job->is_done = true;
 }

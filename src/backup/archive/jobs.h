@@ -20,9 +20,9 @@
 #include "backup/archive/archiver_port.h"
 #include "base/logger.h"
 
-#define JOB_CORRUPT_COPIES_MAX 16u
+#define JOB_CORRUPT_BACKUPS_MAX 16u
 
-enum job_kind { JOB_COPY, JOB_MAINTENANCE };
+enum job_kind { JOB_BASE_BACKUP, JOB_MAINTENANCE };
 
 enum audit_result {
     AUDIT_INCONCLUSIVE, /* the target failed, or files expired meanwhile */
@@ -44,20 +44,20 @@ struct archive_job {
 
     /* The archive as the core knew it when the job started. */
     struct archive_marker identity;
-    struct change_head head;
+    struct change_header head;
     struct catalog catalog;
     int64_t clock_offset_ms;
 
     enum error error; /* the first failure, with the reason in archive->text */
 
-    struct archive_copy copy; /* the result of JOB_COPY */
+    struct base_backup backup; /* the result of JOB_BASE_BACKUP */
 
     struct {
         bool scrubs, is_writer;
         bool frees_space; /* the target is full, so expired objects are removed before a change file says so */
         uint64_t uptime_ms;
         /* No copy with a lower first_file will ever be listed, unless it is already. 0 if that isn't known. */
-        uint64_t first_pending_copy;
+        uint64_t first_pending_backup;
 
         enum audit_result audit;
         uint64_t size_bytes, object_count;
@@ -73,8 +73,8 @@ struct archive_job {
 
         /* These last from run to run, until the core clears them. Copies are named by their first_file. */
         uint64_t boundary; /* verified; 0 if there is none */
-        uint64_t corrupt_copies[JOB_CORRUPT_COPIES_MAX];
-        uint32_t corrupt_copy_count;
+        uint64_t corrupt_backups[JOB_CORRUPT_BACKUPS_MAX];
+        uint32_t corrupt_backup_count;
     } maintenance;
 };
 

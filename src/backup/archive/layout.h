@@ -40,13 +40,13 @@
 #define ARCHIVE_END_PREFIX "end-"
 
 /* In the order of their names. */
-enum object_kind { OBJECT_UNKNOWN, OBJECT_CHANGES, OBJECT_COPY, OBJECT_END, OBJECT_MERGED };
+enum object_kind { OBJECT_UNKNOWN, OBJECT_CHANGES, OBJECT_BASE_BACKUP, OBJECT_END, OBJECT_MERGED };
 
 /* A parsed name. */
 struct archive_object {
     enum object_kind kind;
     uint64_t first, last; /* numbers of change files; they differ only for OBJECT_MERGED */
-    uint64_t copy_id;     /* only for OBJECT_COPY */
+    uint64_t backup_id;   /* only for OBJECT_BASE_BACKUP */
 };
 
 /* Returns `out`. */
@@ -60,14 +60,14 @@ static inline struct archive_object archive_object_of(enum object_kind kind, uin
 }
 
 /* Returns the id of a full copy with this checksum. */
-static inline uint64_t archive_copy_id(uint64_t archive_id, uint32_t checksum)
+static inline uint64_t base_backup_id(uint64_t archive_id, uint32_t checksum)
 {
     return archive_id << 32 | checksum;
 }
 
-static inline bool archive_owns_copy_id(uint64_t archive_id, uint64_t copy_id)
+static inline bool archive_owns_backup_id(uint64_t archive_id, uint64_t backup_id)
 {
-    return copy_id == archive_copy_id(archive_id, (uint32_t)copy_id);
+    return backup_id == base_backup_id(archive_id, (uint32_t)backup_id);
 }
 
 #endif

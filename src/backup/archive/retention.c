@@ -8,9 +8,9 @@
 #define HOUR_MS (60 * MINUTE_MS)
 /* How the catalog is shared: copies at any rate, then spaced copies, and those of the further spans. The rest is for
    timelines that have ended. */
-#define UNSPACED_COPIES_MAX (CATALOG_COPIES_MAX / 4)
-#define SPACED_COPIES_MAX (CATALOG_COPIES_MAX / 4)
-#define SPAN_COPIES_MAX (CATALOG_COPIES_MAX / 4)
+#define UNSPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
+#define SPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
+#define SPAN_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 
 /* Returns what follows the span, or NULL. */
 static const char *parse_span(const char *text, struct retention_span *out)
@@ -37,9 +37,9 @@ uint64_t retention_parse_duration_ms(const char *text)
     return rest != NULL && rest[0] == '\0' ? span_ms(&span) : 0;
 }
 
-static const char *find_problem(const char *text, uint64_t copy_interval_ms, struct retention *out)
+static const char *parse_retention_spans(const char *text, uint64_t copy_interval_ms, struct retention *out)
 {
-    uint64_t copy_count = 0;
+    uint64_t backup_count = 0;
     for (out->span_count = 0; out->span_count < RETENTION_SPANS_MAX; text++) {
         struct retention_span *span = &out->spans[out->span_count++];
         text = parse_span(text, span);
@@ -52,7 +52,7 @@ static const char *find_problem(const char *text, uint64_t copy_interval_ms, str
             return "has a time that isn't longer than the one before it, and so would keep nothing. The first time "
                    "keeps every change; put the shortest first, as in 7d,4w";
         }
-        if (out->span_count > 1 && (copy_count += span->count) > SPAN_COPIES_MAX) {
+        if (out->span_count > 1 && (backup_count += span->count) > SPAN_BACKUPS_MAX) {
             return "asks for more than 1024 full copies; use a larger unit";
         }
         if (text[0] == '\0') return NULL;
@@ -63,32 +63,33 @@ static const char *find_problem(const char *text, uint64_t copy_interval_ms, str
 bool retention_parse(const char *text, uint64_t copy_interval_ms, struct retention *out,
                      char problem[static ERROR_TEXT_BYTES])
 {
-    const char *found = find_problem(text, copy_interval_ms, out);
+    const char *found = parse_retention_spans(text, copy_interval_ms, out);
     if (found != NULL) snprintf(problem, ERROR_TEXT_BYTES, "\"%.100s\" %s", text, found);
     return found == NULL;
 }
 
-static bool is_older_than(const struct archive_copy *copy, uint64_t uptime_ms, uint64_t age_ms)
+static bool is_older_than(const struct base_backup *backup, uint64_t uptime_ms, uint64_t age_ms)
 {
-    return copy->listed_uptime_ms + age_ms <= uptime_ms;
+    return backup->listed_uptime_ms + age_ms <= uptime_ms;
 }
 
-static bool is_exempt(const struct retention *retention, const struct catalog *catalog, const struct archive_copy *copy)
+static bool is_exempt_from_retention(const struct retention *retention, const struct catalog *catalog,
+                                     const struct base_backup *backup)
 {
-    return copy->timeline != catalog_newest(catalog)->timeline && copy->timeline > retention->released_timeline;
+    return backup->timeline != catalog_newest(catalog)->timeline && backup->timeline > retention->released_timeline;
 }
 
-const struct archive_copy *retention_boundary(const struct retention *retention, const struct catalog *catalog,
-                                              uint64_t uptime_ms, uint64_t below_file)
+const struct base_backup *retention_boundary(const struct retention *retention, const struct catalog *catalog,
+                                             uint64_t uptime_ms, uint64_t below_file)
 {
-    const struct archive_copy *boundary = NULL;
+    const struct base_backup *boundary = NULL;
     bool has_earlier_changes = false;
-    for (size_t i = 0; i < catalog->count && catalog->copies[i].first_file < below_file; i++) {
-        const struct archive_copy *copy = &catalog->copies[i];
-        if (copy->kept_from == 0 || is_exempt(retention, catalog, copy)) continue;
-        if (!is_older_than(copy, uptime_ms, span_ms(&retention->spans[0]))) break;
+    for (size_t i = 0; i < catalog->count && catalog->backups[i].first_file < below_file; i++) {
+        const struct base_backup *backup = &catalog->backups[i];
+        if (backup->kept_from == 0 || is_exempt_from_retention(retention, catalog, backup)) continue;
+        if (!is_older_than(backup, uptime_ms, span_ms(&retention->spans[0]))) break;
 
-        if (has_earlier_changes) boundary = copy;
+        if (has_earlier_changes) boundary = backup;
         has_earlier_changes = true;
     }
     return boundary;
@@ -96,14 +97,14 @@ const struct archive_copy *retention_boundary(const struct retention *retention,
 
 /* Returns true if the copy is the first one of a day, a week or so that is still kept. Release 0.4 has thinned out its
    copies already. */
-static bool represents_unit(const struct retention *retention, const struct archive_copy *copy,
-                            const struct archive_copy *previous, uint64_t uptime_ms)
+static bool represents_unit(const struct retention *retention, const struct base_backup *backup,
+                            const struct base_backup *previous, uint64_t uptime_ms)
 {
     for (uint32_t i = 1; i < retention->span_count; i++) {
         const struct retention_span *span = &retention->spans[i];
-        bool is_first = previous == NULL || previous->timeline != copy->timeline || copy->plain_bytes == 0 ||
-                        previous->listed_uptime_ms / span->unit_ms != copy->listed_uptime_ms / span->unit_ms;
-        if (is_first && !is_older_than(copy, uptime_ms, span_ms(span))) return true;
+        bool is_first = previous == NULL || previous->timeline != backup->timeline || backup->plain_bytes == 0 ||
+                        previous->listed_uptime_ms / span->unit_ms != backup->listed_uptime_ms / span->unit_ms;
+        if (is_first && !is_older_than(backup, uptime_ms, span_ms(span))) return true;
     }
     return false;
 }
@@ -113,24 +114,24 @@ bool retention_apply(const struct retention *retention, uint64_t uptime_ms, uint
     bool has_changed = false;
     size_t kept = 0;
     for (size_t i = 0; i < catalog->count; i++) {
-        struct archive_copy copy = catalog->copies[i];
-        if (i + 1 < catalog->count && !is_exempt(retention, catalog, &copy)) {
-            if (copy.kept_from != 0 && copy.first_file < boundary) {
-                copy.kept_from = 0;
+        struct base_backup backup = catalog->backups[i];
+        if (i + 1 < catalog->count && !is_exempt_from_retention(retention, catalog, &backup)) {
+            if (backup.kept_from != 0 && backup.first_file < boundary) {
+                backup.kept_from = 0;
                 has_changed = true;
             }
-            const struct archive_copy *previous = kept > 0 ? &catalog->copies[kept - 1] : NULL;
-            bool is_expired = copy.kept_from == 0 && is_older_than(&copy, uptime_ms, span_ms(&retention->spans[0]));
-            if (is_expired && !represents_unit(retention, &copy, previous, uptime_ms)) continue;
+            const struct base_backup *previous = kept > 0 ? &catalog->backups[kept - 1] : NULL;
+            bool is_expired = backup.kept_from == 0 && is_older_than(&backup, uptime_ms, span_ms(&retention->spans[0]));
+            if (is_expired && !represents_unit(retention, &backup, previous, uptime_ms)) continue;
         }
-        catalog->copies[kept++] = copy;
+        catalog->backups[kept++] = backup;
     }
     has_changed |= kept < catalog->count;
     catalog->count = kept;
     return has_changed;
 }
 
-uint64_t retention_copy_spacing_ms(const struct retention *retention, const struct catalog *catalog)
+uint64_t retention_backup_spacing_ms(const struct retention *retention, const struct catalog *catalog)
 {
-    return catalog->count < UNSPACED_COPIES_MAX ? 0 : span_ms(&retention->spans[0]) / SPACED_COPIES_MAX;
+    return catalog->count < UNSPACED_BACKUPS_MAX ? 0 : span_ms(&retention->spans[0]) / SPACED_BACKUPS_MAX;
 }

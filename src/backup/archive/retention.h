@@ -2,7 +2,7 @@
  * retention.h - what an archive keeps (--keep). Pure.
  *
  * Retention reads no clock and no timestamp. The age of a full copy is the archive's uptime since the copy was listed
- * (struct change_head), which is never more than its true age. So wrong clocks and downtime only make an archive keep
+ * (struct change_header), which is never more than its true age. So wrong clocks and downtime only make an archive keep
  * more.
  *
  * The *boundary* is the newest copy that is older than the first span. Every point of that span can be restored from the
@@ -37,14 +37,14 @@ bool retention_parse(const char *text, uint64_t copy_interval_ms, struct retenti
 
 /* Returns the boundary among the copies whose first_file is below `below_file`. Returns NULL if there is none, or if no
    change files would expire. The caller verifies that the copy is intact, and otherwise asks for an earlier one. */
-const struct archive_copy *retention_boundary(const struct retention *retention, const struct catalog *catalog,
-                                              uint64_t uptime_ms, uint64_t below_file);
+const struct base_backup *retention_boundary(const struct retention *retention, const struct catalog *catalog,
+                                             uint64_t uptime_ms, uint64_t below_file);
 
 /* Expires what precedes the copy with first_file `boundary` (0 for none), and copies that no span keeps any more. The
    newest copy always stays. Returns true if the catalog has changed. */
 bool retention_apply(const struct retention *retention, uint64_t uptime_ms, uint64_t boundary, struct catalog *catalog);
 
 /* Returns the uptime that must pass between optional copies, so that the catalog doesn't fill up. Usually 0. */
-uint64_t retention_copy_spacing_ms(const struct retention *retention, const struct catalog *catalog);
+uint64_t retention_backup_spacing_ms(const struct retention *retention, const struct catalog *catalog);
 
 #endif

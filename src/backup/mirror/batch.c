@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "store/store_record.h"
 
-static ProtobufCBinaryData keep(struct mirror_batch *batch, struct bytes bytes)
+static ProtobufCBinaryData copy_into_batch(struct mirror_batch *batch, struct bytes bytes)
 {
     ProtobufCBinaryData kept = {.len = bytes.size, .data = arena_alloc(&batch->arena, bytes.size)};
     if (bytes.size > 0) memcpy(kept.data, bytes.data, bytes.size);
@@ -21,9 +21,9 @@ void mirror_batch_set(struct mirror_batch *batch, size_t index, struct bytes key
     } *change = arena_alloc(&batch->arena, sizeof *change);
     *change = (struct change){ETCDSERVERPB__REQUEST_OP__INIT, ETCDSERVERPB__PUT_REQUEST__INIT,
                               ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT};
-    change->put.key = change->deletion.key = keep(batch, key);
+    change->put.key = change->deletion.key = copy_into_batch(batch, key);
     if (value != NULL) {
-        change->put.value = keep(batch, proto_bytes(*value));
+        change->put.value = copy_into_batch(batch, proto_bytes(*value));
         change->operation.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
         change->operation.request_put = &change->put;
     } else {

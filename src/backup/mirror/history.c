@@ -7,7 +7,7 @@
 /* A revision may have no events, for example the first one of a restored cluster. Then a watch stays silent. */
 #define LAST_CHANGE_WAIT (2 * TIME_NS_PER_S)
 
-static bool is_plausible(const struct mirror_status *status, struct buffer *reason)
+static bool is_source_plausible(const struct mirror_status *status, struct buffer *reason)
 {
     const struct mirror_position *position = &status->position;
     if (status->source_id != position->source_id) {
@@ -44,7 +44,7 @@ uint64_t mirror_history_last_change(struct session *source, store_revision revis
     time_ns until = session_now(source) + LAST_CHANGE_WAIT;
     const Etcdserverpb__WatchResponse *message;
     for (;;) {
-        message = session_stream_take(stream);
+        message = session_stream_poll(stream);
         if (message != NULL && (message->canceled || message->n_events > 0)) break;
         if (message != NULL) continue;
         if (session_stream_ended(stream) || session_now(source) >= until) break;
@@ -69,7 +69,7 @@ struct evidence {
 };
 
 /* Returns what is wrong with the source's version of one of the newest keys, or NULL. */
-static const char *weigh_newest_key(struct evidence *evidence, const Mvccpb__KeyValue *original)
+static const char *check_newest_key(struct evidence *evidence, const Mvccpb__KeyValue *original)
 {
     const struct mirror_position *position = &evidence->status->position;
     const struct mirror_newest_keys *newest = &position->newest;
@@ -86,7 +86,8 @@ static const char *weigh_newest_key(struct evidence *evidence, const Mvccpb__Key
 }
 
 /* One of the versions may be NULL. Returns why they can't be from one history, or NULL. */
-static const char *weigh_key(struct evidence *evidence, const Mvccpb__KeyValue *original, const Mvccpb__KeyValue *copy)
+static const char *check_key_pair(struct evidence *evidence, const Mvccpb__KeyValue *original,
+                                  const Mvccpb__KeyValue *copy)
 {
     const struct mirror_position *position = &evidence->status->position;
     if (copy == NULL) {
@@ -104,12 +105,12 @@ static const char *weigh_key(struct evidence *evidence, const Mvccpb__KeyValue *
         return "hasn't changed since the mirror's position, but has another value in the destination";
     if (original->mod_revision == position->to && mirror_fingerprint(original) == position->last_change)
         evidence->reaches_newest_key = true;
-    return weigh_newest_key(evidence, original);
+    return check_newest_key(evidence, original);
 }
 
-static struct session *check_keys(struct session *source, store_revision revision, struct session *destination,
-                                  const struct mirror_status *status, const struct observer *observer,
-                                  struct buffer *reason)
+static struct session *compare_all_keys(struct session *source, store_revision revision, struct session *destination,
+                                        const struct mirror_status *status, const struct observer *observer,
+                                        struct buffer *reason)
 {
     struct key_pages originals = key_pages_of(source, bytes_of(NULL, 0), revision);
     struct key_pages copies = key_pages_of(destination, bytes_of(NULL, 0), status->destination_revision);
@@ -119,7 +120,7 @@ static struct session *check_keys(struct session *source, store_revision revisio
     while (contradiction == NULL && key_pages_next_pair(&originals, &copies, &original, &copy)) {
         key_pages_report(&originals, &copies, observer, "checking the source");
         either = original != NULL ? original : copy;
-        if (!mirror_owns_key(either)) contradiction = weigh_key(&evidence, original, copy);
+        if (!mirror_owns_key(either)) contradiction = check_key_pair(&evidence, original, copy);
     }
     observer_progress_end(observer);
 
@@ -144,12 +145,12 @@ struct session *mirror_history_check(struct session *source, struct session *des
                                      struct buffer *reason)
 {
     const struct mirror_position *position = &status->position;
-    if (!is_plausible(status, reason)) return NULL;
+    if (!is_source_plausible(status, reason)) return NULL;
     if (position->last_change != 0 && mirror_history_last_change(source, position->to) == position->last_change)
         return NULL;
 
     /* The keys at the position's own revision tell the most. */
-    struct session *failed = check_keys(source, position->to, destination, status, observer, reason);
+    struct session *failed = compare_all_keys(source, position->to, destination, status, observer, reason);
     if (failed != source || session_error(source) != ERR_COMPACTED) return failed;
-    return check_keys(source, status->source_revision, destination, status, observer, reason);
+    return compare_all_keys(source, status->source_revision, destination, status, observer, reason);
 }

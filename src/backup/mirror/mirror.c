@@ -17,7 +17,7 @@
 enum next_step { RETRY_AFTER_PAUSE, RETRY_AT_ONCE, STOP };
 
 /* The functions that return bool return false if the attempt has to end. */
-struct mirror {
+struct mirror_run_state {
     const struct mirror_options *options;
     struct session *source, *destination;
     struct mirror_outcome *outcome; /* `failed` is the session whose failure ended the attempt, or NULL */
@@ -29,13 +29,13 @@ struct mirror {
     bool discards_other_writes; /* the operator has asked for a copy, which hasn't begun yet */
     const char *accept_token;   /* NULL once it is void */
     uint64_t proven_connection; /* the source's connection on which it has proven its history; 0 if there is none */
-    time_ns give_up_at; /* the end of the grace period for permanent errors; 0 if there was none since a success */
+    time_ns grace_ends_at; /* the end of the grace period for permanent errors; 0 if there was none since a success */
 
     struct mirror_batch batch;
     size_t batch_keys_max, batch_bytes_max; /* they shrink to what the destination accepts */
 };
 
-static bool stop_mirror(struct mirror *mirror, enum mirror_end end, const char *text)
+static bool stop_mirror(struct mirror_run_state *mirror, enum mirror_end end, const char *text)
 {
     buffer_append_string(&mirror->outcome->text, text);
     mirror->next = STOP;
@@ -43,7 +43,7 @@ static bool stop_mirror(struct mirror *mirror, enum mirror_end end, const char *
     return false;
 }
 
-static bool fail_attempt(struct mirror *mirror, struct session *session)
+static bool fail_attempt(struct mirror_run_state *mirror, struct session *session)
 {
     mirror->outcome->failed = session;
     return false;
@@ -52,13 +52,13 @@ static bool fail_attempt(struct mirror *mirror, struct session *session)
 /* ---- writing ---- */
 
 /* Invariant 3. */
-static bool source_is_proven(const struct mirror *mirror)
+static bool source_is_proven(const struct mirror_run_state *mirror)
 {
     return mirror->proven_connection == session_connection_number(mirror->source);
 }
 
 /* The destination has rejected `count` changes of `bytes`. Its limits may be lower than the default ones. */
-static bool shrink_batches(struct mirror *mirror, size_t count, size_t bytes)
+static bool shrink_batches(struct mirror_run_state *mirror, size_t count, size_t bytes)
 {
     enum error error = session_error(mirror->destination);
     if (error == ERR_TOO_LARGE && count == 1) {
@@ -75,7 +75,7 @@ static bool shrink_batches(struct mirror *mirror, size_t count, size_t bytes)
 }
 
 /* Notes that the destination's revisions after the mirror's last write, up to this one, are other clients'. */
-static void note_other_writes(struct mirror *mirror, store_revision last)
+static void record_other_writes(struct mirror_run_state *mirror, store_revision last)
 {
     struct mirror_position *position = &mirror->status.position;
     if (mirror->status.written_at == 0 || last <= mirror->status.written_at) return;
@@ -84,7 +84,7 @@ static void note_other_writes(struct mirror *mirror, store_revision last)
 }
 
 /* Invariant 4. */
-static bool check_other_writes(struct mirror *mirror)
+static bool check_other_writes(struct mirror_run_state *mirror)
 {
     struct mirror_batch *batch = &mirror->batch;
     struct mirror_position *position = &mirror->status.position;
@@ -94,9 +94,9 @@ static bool check_other_writes(struct mirror *mirror)
     }
 
     Etcdserverpb__TxnRequest request = mirror_batch_lookup(batch);
-    const Etcdserverpb__TxnResponse *response = session_ask(mirror->destination, ETCD_TXN, &request.base, 0);
+    const Etcdserverpb__TxnResponse *response = session_call(mirror->destination, ETCD_TXN, &request.base, 0);
     if (response == NULL) return shrink_batches(mirror, batch->count, batch->bytes);
-    note_other_writes(mirror, response->header->revision);
+    record_other_writes(mirror, response->header->revision);
 
     for (size_t i = 0; i < response->n_responses; i++) {
         const Etcdserverpb__ResponseOp *result = response->responses[i];
@@ -118,7 +118,7 @@ static bool check_other_writes(struct mirror *mirror)
 }
 
 /* Writes the batch and the position. */
-static bool write_batch(struct mirror *mirror)
+static bool mirror_write_batch(struct mirror_run_state *mirror)
 {
     if (!source_is_proven(mirror) || !check_other_writes(mirror)) return false;
 
@@ -141,7 +141,7 @@ static bool write_batch(struct mirror *mirror)
     request.n_compare = 1;
     request.success = batch->operations;
     request.n_success = batch->count;
-    const Etcdserverpb__TxnResponse *response = session_ask(mirror->destination, ETCD_TXN, &request.base, 0);
+    const Etcdserverpb__TxnResponse *response = session_call(mirror->destination, ETCD_TXN, &request.base, 0);
     if (response == NULL) return shrink_batches(mirror, count, bytes);
     if (!response->succeeded) {
         logger_warn(mirror->options->logger, "somebody else has changed the position", "remedy=\"%s\"",
@@ -150,43 +150,44 @@ static bool write_batch(struct mirror *mirror)
     }
 
     mirror_batch_clear(batch);
-    if (!mirror->discards_other_writes) note_other_writes(mirror, response->header->revision - 1);
+    if (!mirror->discards_other_writes) record_other_writes(mirror, response->header->revision - 1);
     mirror->status.written_at = response->header->revision;
     mirror->discards_other_writes = false;
     mirror->accept_token = NULL;
-    if (count > 0) mirror->give_up_at = 0;
+    if (count > 0) mirror->grace_ends_at = 0;
     return true;
 }
 
-static bool has_capacity(const struct mirror *mirror, size_t count, size_t bytes)
+static bool has_capacity(const struct mirror_run_state *mirror, size_t count, size_t bytes)
 {
     const struct mirror_batch *batch = &mirror->batch;
     return batch->count == 0 ||
            (batch->count + count <= mirror->batch_keys_max && batch->bytes + bytes <= mirror->batch_bytes_max);
 }
 
-static bool copy_key(struct mirror *mirror, const Mvccpb__KeyValue *kv, bool is_put)
+static bool copy_key(struct mirror_run_state *mirror, const Mvccpb__KeyValue *kv, bool is_put)
 {
     if (mirror_owns_key(kv)) return true;
-    if (!has_capacity(mirror, 1, kv->key.len + (is_put ? kv->value.len : 0)) && !write_batch(mirror)) return false;
+    if (!has_capacity(mirror, 1, kv->key.len + (is_put ? kv->value.len : 0)) && !mirror_write_batch(mirror))
+        return false;
 
     /* An etcd can change a key twice in one revision, if a transaction deletes a range without an end. */
     struct bytes key = proto_bytes(kv->key);
     mirror_batch_set(&mirror->batch, mirror_batch_find(&mirror->batch, key), key, is_put ? &kv->value : NULL);
-    mirror_newest_keys_note(&mirror->status.position.newest, kv, is_put);
+    mirror_newest_keys_update(&mirror->status.position.newest, kv, is_put);
     return true;
 }
 
 /* ---- a full copy ---- */
 
 /* Reads all keys of both clusters, and writes those that differ. */
-static bool copy_differences(struct mirror *mirror)
+static bool copy_differences(struct mirror_run_state *mirror)
 {
     struct mirror_position *position = &mirror->status.position;
     if (position->phase == MIRROR_FOLLOWING) position->phase = MIRROR_LATER_COPY;
     position->to = mirror->status.source_revision;
     position->last_change = mirror_history_last_change(mirror->source, position->to);
-    if (!write_batch(mirror)) return false;
+    if (!mirror_write_batch(mirror)) return false;
     mirror->must_copy = false; /* the position says it from now on */
     logger_info(mirror->options->logger, "copying all keys", "revision=%" PRId64, position->to);
 
@@ -194,31 +195,31 @@ static bool copy_differences(struct mirror *mirror)
     struct key_pages copies = key_pages_of(mirror->destination, bytes_of(NULL, 0), mirror->status.written_at);
     struct mirror_newest_keys newest = {0};
     const Mvccpb__KeyValue *original, *copy;
-    bool good = true;
-    while (good && key_pages_next_pair(&originals, &copies, &original, &copy)) {
+    bool ok = true;
+    while (ok && key_pages_next_pair(&originals, &copies, &original, &copy)) {
         key_pages_report(&originals, &copies, mirror->options->observer, "copying");
-        if (original != NULL && !mirror_owns_key(original)) mirror_newest_keys_note(&newest, original, true);
+        if (original != NULL && !mirror_owns_key(original)) mirror_newest_keys_update(&newest, original, true);
         bool is_same = original != NULL && copy != NULL && copy->lease == 0 &&
                        bytes_equal(proto_bytes(original->value), proto_bytes(copy->value));
-        if (!is_same) good = copy_key(mirror, original != NULL ? original : copy, original != NULL);
+        if (!is_same) ok = copy_key(mirror, original != NULL ? original : copy, original != NULL);
     }
     observer_progress_end(mirror->options->observer);
     if (originals.failed || copies.failed)
-        good = fail_attempt(mirror, originals.failed ? mirror->source : mirror->destination);
+        ok = fail_attempt(mirror, originals.failed ? mirror->source : mirror->destination);
     key_pages_free(&originals);
     key_pages_free(&copies);
-    if (!good) return false;
+    if (!ok) return false;
 
     position->phase = MIRROR_FOLLOWING;
     position->from = position->to;
     position->newest = newest;
-    return write_batch(mirror);
+    return mirror_write_batch(mirror);
 }
 
 /* ---- changes ---- */
 
 /* Copies the changes of one revision. They stay in one transaction, unless they are too many for one. */
-static bool copy_revision(struct mirror *mirror, Mvccpb__Event **events, size_t count)
+static bool copy_revision(struct mirror_run_state *mirror, Mvccpb__Event **events, size_t count)
 {
     struct mirror_batch *batch = &mirror->batch;
     size_t bytes = 0;
@@ -227,7 +228,7 @@ static bool copy_revision(struct mirror *mirror, Mvccpb__Event **events, size_t 
         bytes += events[i]->kv->key.len + events[i]->kv->value.len;
         repeats_key |= mirror_batch_find(batch, proto_bytes(events[i]->kv->key)) < batch->count;
     }
-    if ((repeats_key || !has_capacity(mirror, count, bytes)) && !write_batch(mirror)) return false;
+    if ((repeats_key || !has_capacity(mirror, count, bytes)) && !mirror_write_batch(mirror)) return false;
 
     struct mirror_position *position = &mirror->status.position;
     position->to = events[0]->kv->mod_revision;
@@ -239,7 +240,7 @@ static bool copy_revision(struct mirror *mirror, Mvccpb__Event **events, size_t 
     return true;
 }
 
-static bool copy_events(struct mirror *mirror, const Etcdserverpb__WatchResponse *message)
+static bool mirror_copy_events(struct mirror_run_state *mirror, const Etcdserverpb__WatchResponse *message)
 {
     for (size_t first = 0, end = 0; first < message->n_events; first = end) {
         store_revision revision = message->events[first]->kv->mod_revision;
@@ -251,13 +252,13 @@ static bool copy_events(struct mirror *mirror, const Etcdserverpb__WatchResponse
 }
 
 /* Ends the attempt if a cluster isn't as the mirror has left it. The next attempt finds out what to do. */
-static bool check_while_idle(struct mirror *mirror)
+static bool check_while_idle(struct mirror_run_state *mirror)
 {
     struct mirror_status status;
     struct session *failed = mirror_status_read(mirror->source, mirror->destination, &status);
     if (failed != NULL) return fail_attempt(mirror, failed);
 
-    mirror->give_up_at = 0;
+    mirror->grace_ends_at = 0;
     bool is_unchanged = source_is_proven(mirror) && status.written_at == mirror->status.written_at &&
                         status.source_id == mirror->status.source_id &&
                         status.source_revision >= mirror->status.position.to;
@@ -267,24 +268,24 @@ static bool check_while_idle(struct mirror *mirror)
 
 /* Copies changes until the attempt has to end, and returns NULL; or until the source cancels the watch, and returns that
    message. */
-static const Etcdserverpb__WatchResponse *copy_stream(struct mirror *mirror, struct session_stream *stream)
+static const Etcdserverpb__WatchResponse *copy_stream(struct mirror_run_state *mirror, struct session_stream *stream)
 {
     store_revision written = mirror->status.position.from;
     time_ns check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
-    for (bool good = true; good;) {
+    for (bool ok = true; ok;) {
         /* Changes that came during the last write go into the same transaction. */
-        const Etcdserverpb__WatchResponse *message = session_stream_take(stream);
+        const Etcdserverpb__WatchResponse *message = session_stream_poll(stream);
         if (message != NULL) {
             if (message->canceled) return message;
-            good = copy_events(mirror, message);
+            ok = mirror_copy_events(mirror, message);
         } else if (session_stream_ended(stream)) {
-            good = fail_attempt(mirror, mirror->source);
+            ok = fail_attempt(mirror, mirror->source);
         } else if (mirror->status.position.from != written) {
-            good = write_batch(mirror);
+            ok = mirror_write_batch(mirror);
             written = mirror->status.position.from;
             check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
         } else if (session_now(mirror->source) >= check_at) {
-            good = check_while_idle(mirror);
+            ok = check_while_idle(mirror);
             check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
         } else {
             session_wait(mirror->source, check_at);
@@ -293,7 +294,7 @@ static const Etcdserverpb__WatchResponse *copy_stream(struct mirror *mirror, str
     return NULL;
 }
 
-static void follow_changes(struct mirror *mirror)
+static void follow_changes(struct mirror_run_state *mirror)
 {
     store_revision copied = mirror->status.position.from;
     logger_info(mirror->options->logger, "following the changes", "after_revision=%" PRId64, copied);
@@ -312,7 +313,7 @@ static void follow_changes(struct mirror *mirror)
         logger_warn(mirror->options->logger, "the source has compacted changes that aren't copied yet",
                     "compact_revision=%" PRId64, end->compact_revision);
         mirror->must_copy = true;
-    } else if (end != NULL && !session_rejected(mirror->source, ETCD_WATCH, NULL, end->cancel_reason)) {
+    } else if (end != NULL && !session_record_cancellation(mirror->source, ETCD_WATCH, NULL, end->cancel_reason)) {
         fail_attempt(mirror, mirror->source);
     }
     session_stream_free(stream);
@@ -321,7 +322,7 @@ static void follow_changes(struct mirror *mirror)
 /* ---- attempts ---- */
 
 /* Invariant 2. */
-static bool check_destination(struct mirror *mirror)
+static bool check_destination(struct mirror_run_state *mirror)
 {
     const struct mirror_status *status = &mirror->status;
     if (status->source_id == status->destination_id)
@@ -336,13 +337,13 @@ static bool check_destination(struct mirror *mirror)
     return true;
 }
 
-static void make_token(const struct mirror_status *status, char out[static MIRROR_TOKEN_BYTES])
+static void derive_accept_token(const struct mirror_status *status, char out[static MIRROR_ACCEPT_TOKEN_BYTES])
 {
     char position[MIRROR_POSITION_BYTES];
     struct buffer text = {0};
     buffer_append_format(&text, "%" PRIx64 " %" PRIx64 " %" PRId64 " %s", status->source_id, status->destination_id,
                          status->written_at, mirror_position_format(&status->position, position));
-    snprintf(out, MIRROR_TOKEN_BYTES, "%016" PRIx64, mirror_hash(buffer_bytes(&text)));
+    snprintf(out, MIRROR_ACCEPT_TOKEN_BYTES, "%016" PRIx64, mirror_hash(buffer_bytes(&text)));
     buffer_free(&text);
 }
 
@@ -353,7 +354,7 @@ static void begin_first_copy(struct mirror_status *status)
 }
 
 /* Invariant 3. */
-static bool check_source(struct mirror *mirror)
+static bool check_source(struct mirror_run_state *mirror)
 {
     struct mirror_outcome *outcome = mirror->outcome;
     struct session *failed = mirror_history_check(mirror->source, mirror->destination, &mirror->status,
@@ -361,7 +362,7 @@ static bool check_source(struct mirror *mirror)
     if (failed != NULL) return fail_attempt(mirror, failed);
     if (outcome->text.size == 0) return true;
 
-    make_token(&mirror->status, outcome->token);
+    derive_accept_token(&mirror->status, outcome->token);
     if (mirror->accept_token == NULL || strcmp(mirror->accept_token, outcome->token) != 0)
         return stop_mirror(mirror, MIRROR_OTHER_HISTORY, "");
 
@@ -373,7 +374,7 @@ static bool check_source(struct mirror *mirror)
     return true;
 }
 
-static bool prepare_attempt(struct mirror *mirror)
+static bool prepare_attempt(struct mirror_run_state *mirror)
 {
     struct mirror_status *status = &mirror->status;
     store_revision last_written_at = status->written_at;
@@ -396,25 +397,25 @@ static bool prepare_attempt(struct mirror *mirror)
     return true;
 }
 
-static void run_attempt(struct mirror *mirror)
+static void run_attempt(struct mirror_run_state *mirror)
 {
     if (!prepare_attempt(mirror)) return;
 
     if (mirror->must_copy || mirror->status.position.phase != MIRROR_FOLLOWING) {
         if (copy_differences(mirror)) follow_changes(mirror);
     } else if (mirror->accept_token == NULL ||
-               write_batch(mirror)) { /* a token that wasn't needed must not stay valid */
+               mirror_write_batch(mirror)) { /* a token that wasn't needed must not stay valid */
         follow_changes(mirror);
     }
 }
 
 /* Returns true if another attempt may succeed after this failure. */
-static bool may_retry(struct mirror *mirror, struct session *failed)
+static bool mirror_may_retry(struct mirror_run_state *mirror, struct session *failed)
 {
     if (mirror->status.source_revision == 0) return false; /* an address or a credential is probably wrong */
     if (session_failed_permanently(failed)) {
-        if (mirror->give_up_at == 0) mirror->give_up_at = session_now(failed) + SESSION_PERMANENT_ERROR_GRACE;
-        return session_now(failed) < mirror->give_up_at;
+        if (mirror->grace_ends_at == 0) mirror->grace_ends_at = session_now(failed) + SESSION_PERMANENT_ERROR_GRACE;
+        return session_now(failed) < mirror->grace_ends_at;
     }
     enum error error = session_error(failed);
     return error_may_retry(error) || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED || error == ERR_COMPACTED ||
@@ -423,7 +424,7 @@ static bool may_retry(struct mirror *mirror, struct session *failed)
 
 enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_outcome *out)
 {
-    struct mirror mirror = {
+    struct mirror_run_state mirror = {
         .options = options,
         .source = options->source,
         .destination = options->destination,
@@ -440,7 +441,7 @@ enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_o
         mirror.end = MIRROR_REQUEST_FAILED;
         mirror_batch_clear(&mirror.batch);
         run_attempt(&mirror);
-        if (mirror.next == STOP || (out->failed != NULL && !may_retry(&mirror, out->failed))) break;
+        if (mirror.next == STOP || (out->failed != NULL && !mirror_may_retry(&mirror, out->failed))) break;
 
         buffer_free(&out->text);
         if (out->failed != NULL) {

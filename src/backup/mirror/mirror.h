@@ -20,7 +20,7 @@
 #include "base/logger.h"
 #include "session/session.h"
 
-#define MIRROR_TOKEN_BYTES 17u
+#define MIRROR_ACCEPT_TOKEN_BYTES 17u
 
 /* All pointers are borrowed. The sessions must not handle signals. */
 struct mirror_options {
@@ -36,7 +36,7 @@ struct mirror_outcome {
     struct buffer text;     /* for the others: a sentence, without a zero byte. The caller frees it */
     /* For MIRROR_OTHER_HISTORY: lets one run overwrite the destination with this source. It is derived from the position,
        so it is void once the mirror has written anything. */
-    char token[MIRROR_TOKEN_BYTES];
+    char token[MIRROR_ACCEPT_TOKEN_BYTES];
 };
 
 enum mirror_end {

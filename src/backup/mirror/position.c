@@ -40,7 +40,7 @@ uint64_t mirror_fingerprint(const Mvccpb__KeyValue *kv)
 
 /* ---- the newest keys ---- */
 
-void mirror_newest_keys_note(struct mirror_newest_keys *newest, const Mvccpb__KeyValue *kv, bool is_put)
+void mirror_newest_keys_update(struct mirror_newest_keys *newest, const Mvccpb__KeyValue *kv, bool is_put)
 {
     struct mirror_newest_key *keys = newest->keys;
     uint64_t hash = mirror_hash(proto_bytes(kv->key));
@@ -160,9 +160,9 @@ struct session *mirror_status_read(struct session *source, struct session *desti
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(bytes_of_string(MIRROR_KEY));
-    const Etcdserverpb__RangeResponse *there = session_ask(destination, ETCD_RANGE, &request.base, 0);
+    const Etcdserverpb__RangeResponse *there = session_call(destination, ETCD_RANGE, &request.base, 0);
     if (there == NULL) return destination;
-    const Etcdserverpb__RangeResponse *here = session_ask(source, ETCD_RANGE, &request.base, 0);
+    const Etcdserverpb__RangeResponse *here = session_call(source, ETCD_RANGE, &request.base, 0);
     if (here == NULL) return source;
 
     *out = (struct mirror_status){.source_id = here->header->cluster_id,

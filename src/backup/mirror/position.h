@@ -81,6 +81,6 @@ uint64_t mirror_hash(struct bytes bytes);
 uint64_t mirror_fingerprint(const Mvccpb__KeyValue *kv);
 
 /* Records that the destination gets this version of a key, or loses the key. */
-void mirror_newest_keys_note(struct mirror_newest_keys *newest, const Mvccpb__KeyValue *kv, bool is_put);
+void mirror_newest_keys_update(struct mirror_newest_keys *newest, const Mvccpb__KeyValue *kv, bool is_put);
 
 #endif

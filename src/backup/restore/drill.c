@@ -143,7 +143,7 @@ static const Etcdserverpb__ResponseHeader *worker_read_cluster_header(struct wor
     request.key = request.range_end = proto_binary(bytes_of("", 1));
     request.limit = 1;
     request.keys_only = true;
-    const Etcdserverpb__RangeResponse *response = session_ask(worker->session, ETCD_RANGE, &request.base, 0);
+    const Etcdserverpb__RangeResponse *response = session_call(worker->session, ETCD_RANGE, &request.base, 0);
     if (response == NULL) worker_fail_request(worker);
     return response != NULL ? response->header : NULL;
 }
@@ -174,7 +174,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
 {
     char text[ERROR_TEXT_BYTES];
     struct archive *archive =
-        archive_open_to_read(worker->options->place, worker->options->key_file, &worker->observer, text);
+        archive_open_to_read(worker->options->location, worker->options->key_file, &worker->observer, text);
     if (archive == NULL) {
         drill_stop(&worker->result, DRILL_FAILED, ERR_IO, "%s", text);
         return NULL;
@@ -186,7 +186,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
     struct archive_state *state = NULL;
     if (!is_first_attempt || worker_claim_resources(worker, archive_state_input_bytes(archive))) {
         struct buffer problem = {0};
-        state = archive_state_load(archive, (struct archive_moment){0}, &problem);
+        state = archive_state_load(archive, (struct recovery_target){0}, &problem);
         buffer_append_byte(&problem, '\0');
         const char *lines = (const char *)problem.data;
         if (state == NULL)
@@ -244,7 +244,7 @@ static bool worker_restore(struct worker *worker, struct archive_state *state)
     if (config_load(&worker->config, ARRAY_COUNT(arguments), arguments, no_environment, &problems) &&
         join_resolve(&worker->config, &cluster, listen_host, &problems)) {
         const struct restore_request request = {
-            .source = worker->options->place,
+            .source = worker->options->location,
             .archived = state,
             .what = RESTORE_STATE,
             .config = &worker->config,
@@ -268,7 +268,7 @@ static bool worker_compare_chunk(void *user, const struct snapshot_header *heade
     drill_directory_remove(&worker->directory); /* the first chunk comes when all files are loaded */
     observer_progress(&worker->observer, "comparing", PROGRESS_KEYS, worker->result.tally.key_count,
                       worker->restored.key_count);
-    return drill_comparison_take(worker->comparison, chunk);
+    return drill_comparison_feed(worker->comparison, chunk);
 }
 
 /* node_data_read calls the phase in which it passes the chunks on "saving". */
@@ -281,7 +281,7 @@ static void worker_send_loading_progress(void *user, const struct progress *prog
 static bool worker_load_and_compare(struct worker *worker)
 {
     struct drill_result *result = &worker->result;
-    const struct drill_tally *tally = &result->tally;
+    const struct drill_stats *tally = &result->tally;
     const struct observer loading = {.progress = worker_send_loading_progress, .user = worker};
     struct node_data_report report;
     char text[ERROR_TEXT_BYTES];
@@ -474,14 +474,14 @@ enum error drill_report(const struct drill_options *options, const struct drill_
         .kind = result->outcome == DRILL_PASSED ? BACKUP_REPORT_DRILL_PASSED : BACKUP_REPORT_DRILL_FAILED,
         .safe_revision = (uint64_t)result->revision,
     };
-    backup_target_name(options->place, report.target);
+    backup_target_name(options->location, report.target);
     snprintf(report.problem, sizeof report.problem, "%s%.230s",
              result->outcome == DRILL_INCOMPLETE ? "it couldn't run: " : "", result->problem);
     struct buffer fields = {0};
     backup_report_encode(&report, &fields);
 
     Etcdserverpb__AuthStatusRequest request = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    bool is_sent = session_ask_extended(session, ETCD_AUTH_STATUS, &request.base, buffer_bytes(&fields), 0) != NULL;
+    bool is_sent = session_call_extended(session, ETCD_AUTH_STATUS, &request.base, buffer_bytes(&fields), 0) != NULL;
     enum error error = is_sent ? ERR_OK : session_error(session);
     if (!is_sent) session_explain_error(session, NULL, text);
     buffer_free(&fields);

@@ -23,7 +23,7 @@
 
 /* All pointers are borrowed for the call. */
 struct drill_options {
-    const char *place;    /* the archive's target */
+    const char *location; /* the archive's target */
     const char *key_file; /* NULL if the archive isn't encrypted */
     const struct session_options *cluster;
     const struct observer *observer; /* may be NULL */
@@ -45,7 +45,7 @@ struct drill_result {
     store_revision cluster_revision; /* just before the archive was read */
     uint64_t time_ms;                /* since 1970; the state has all changes before it */
     uint64_t memory_estimate_bytes, memory_peak_bytes;
-    struct drill_tally tally;
+    struct drill_stats tally;
 };
 
 /* Forks, so the process must have no other thread and no session yet. SIGINT, SIGTERM and SIGHUP take effect after the

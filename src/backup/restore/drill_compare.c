@@ -9,30 +9,30 @@
 #include "store/snapshot_item.h"
 #include "store/store_leases.h"
 
-#define REST_MAX TIME_NS_PER_S
+#define THROTTLE_PAUSE_MAX TIME_NS_PER_S
 #define EXAMPLE_KEY_BYTES_MAX 48u
 
 struct drill_comparison {
     struct session *session;
     store_revision revision;
-    struct drill_tally *tally;
+    struct drill_stats *tally;
     struct key_pages live;
-    struct store *leases;       /* the snapshot's, without keys */
-    struct store *asked_leases; /* only their ids matter */
+    struct store *leases;         /* the snapshot's, without keys */
+    struct store *queried_leases; /* only their ids matter */
 };
 
 struct drill_comparison *drill_comparison_new(struct session *session, store_revision revision,
-                                              struct drill_tally *tally)
+                                              struct drill_stats *tally)
 {
     struct drill_comparison *comparison = mem_alloc(sizeof *comparison);
-    *tally = (struct drill_tally){.key_count = 0};
+    *tally = (struct drill_stats){.key_count = 0};
     *comparison = (struct drill_comparison){
         .session = session,
         .revision = revision,
         .tally = tally,
         .live = key_pages_of(session, bytes_of(NULL, 0), revision),
         .leases = store_new(),
-        .asked_leases = store_new(),
+        .queried_leases = store_new(),
     };
     return comparison;
 }
@@ -41,11 +41,11 @@ void drill_comparison_free(struct drill_comparison *comparison)
 {
     key_pages_free(&comparison->live);
     store_free(comparison->leases);
-    store_free(comparison->asked_leases);
+    store_free(comparison->queried_leases);
     mem_free(comparison);
 }
 
-static void note_difference(struct drill_comparison *comparison, struct bytes key, const char *what)
+static void record_drill_difference(struct drill_comparison *comparison, struct bytes key, const char *what)
 {
     uint64_t index = comparison->tally->difference_count++;
     if (index >= DRILL_EXAMPLES_MAX) return;
@@ -64,7 +64,7 @@ static const Mvccpb__KeyValue *peek_live(struct drill_comparison *comparison)
     if (!key_pages_needs_page(live)) return key_pages_peek(live);
 
     struct session *session = comparison->session;
-    time_ns asked_at = session_now(session);
+    time_ns requested_at = session_now(session);
     const Mvccpb__KeyValue *next = key_pages_peek(live);
     if (live->failed && session_error(session) == ERR_COMPACTED) {
         live->failed = false;
@@ -72,21 +72,21 @@ static const Mvccpb__KeyValue *peek_live(struct drill_comparison *comparison)
         next = key_pages_peek(live);
     }
 
-    time_ns now = session_now(session), rest_until = now + MIN(now - asked_at, REST_MAX);
-    while (!live->failed && session_now(session) < rest_until) session_wait(session, rest_until);
+    time_ns now = session_now(session), pause_until = now + MIN(now - requested_at, THROTTLE_PAUSE_MAX);
+    while (!live->failed && session_now(session) < pause_until) session_wait(session, pause_until);
     return next;
 }
 
 /* Compares the TTL of the lease of a key that is equal on both sides. Returns false if a request failed. */
 static bool compare_lease(struct drill_comparison *comparison, const struct snapshot_item *item)
 {
-    if (store_lease_count(comparison->asked_leases) >= DRILL_LEASES_MAX) return true;
-    if (store_lease_grant(comparison->asked_leases, item->lease, 1) != ERR_OK) return true;
+    if (store_lease_count(comparison->queried_leases) >= DRILL_LEASES_MAX) return true;
+    if (store_lease_grant(comparison->queried_leases, item->lease, 1) != ERR_OK) return true;
 
     Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     request.id = (int64_t)item->lease;
     const Etcdserverpb__LeaseTimeToLiveResponse *live =
-        session_ask(comparison->session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
+        session_call(comparison->session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
     if (live == NULL) return false;
     if (live->ttl < 0) return true;
 
@@ -98,16 +98,16 @@ static bool compare_lease(struct drill_comparison *comparison, const struct snap
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(item->key);
     range.keys_only = true;
-    const Etcdserverpb__RangeResponse *now = session_ask(comparison->session, ETCD_RANGE, &range.base, 0);
+    const Etcdserverpb__RangeResponse *now = session_call(comparison->session, ETCD_RANGE, &range.base, 0);
     if (now != NULL && now->n_kvs > 0 && now->kvs[0]->mod_revision == item->mod_revision) {
-        note_difference(comparison, item->key, "its lease has another TTL");
+        record_drill_difference(comparison, item->key, "its lease has another TTL");
     }
     return now != NULL;
 }
 
 /* Returns false if a request failed. */
-static bool compare_versions(struct drill_comparison *comparison, const struct snapshot_item *item,
-                             const Mvccpb__KeyValue *live)
+static bool compare_key_versions(struct drill_comparison *comparison, const struct snapshot_item *item,
+                                 const Mvccpb__KeyValue *live)
 {
     bool has_changed_since = live->mod_revision > comparison->revision;
     bool is_recreated = live->create_revision > comparison->revision;
@@ -118,11 +118,11 @@ static bool compare_versions(struct drill_comparison *comparison, const struct s
     if (has_changed_since && (is_recreated || continues)) {
         comparison->tally->skipped_count++;
     } else if (!has_changed_since && !bytes_equal(item->value, proto_bytes(live->value))) {
-        note_difference(comparison, item->key, "the values differ");
+        record_drill_difference(comparison, item->key, "the values differ");
     } else if (!has_same_revisions) {
-        note_difference(comparison, item->key, "the revisions or versions differ");
+        record_drill_difference(comparison, item->key, "the revisions or versions differ");
     } else if (item->lease != (uint64_t)live->lease) {
-        note_difference(comparison, item->key, "the leases differ");
+        record_drill_difference(comparison, item->key, "the leases differ");
     } else if (item->lease != 0) {
         return compare_lease(comparison, item);
     }
@@ -130,14 +130,14 @@ static bool compare_versions(struct drill_comparison *comparison, const struct s
 }
 
 /* Takes the cluster's keys before `key`, or all if that is NULL: the snapshot lacks them. Returns the next key, or NULL. */
-static const Mvccpb__KeyValue *pass_missing_keys(struct drill_comparison *comparison, const struct bytes *key)
+static const Mvccpb__KeyValue *skip_missing_keys(struct drill_comparison *comparison, const struct bytes *key)
 {
     const Mvccpb__KeyValue *live;
     while ((live = peek_live(comparison)) != NULL && (key == NULL || bytes_compare(proto_bytes(live->key), *key) < 0)) {
         if (live->create_revision <= comparison->revision) {
-            note_difference(comparison, proto_bytes(live->key), "missing from the archive");
+            record_drill_difference(comparison, proto_bytes(live->key), "missing from the archive");
         }
-        key_pages_take(&comparison->live);
+        key_pages_advance(&comparison->live);
     }
     return live;
 }
@@ -145,26 +145,26 @@ static const Mvccpb__KeyValue *pass_missing_keys(struct drill_comparison *compar
 /* Returns false if a request failed. */
 static bool compare_restored_key(struct drill_comparison *comparison, const struct snapshot_item *item)
 {
-    const Mvccpb__KeyValue *live = pass_missing_keys(comparison, &item->key);
+    const Mvccpb__KeyValue *live = skip_missing_keys(comparison, &item->key);
     if (comparison->live.failed) return false;
 
     comparison->tally->key_count++;
     if (live != NULL && bytes_equal(proto_bytes(live->key), item->key)) {
-        key_pages_take(&comparison->live);
-        return compare_versions(comparison, item, live);
+        key_pages_advance(&comparison->live);
+        return compare_key_versions(comparison, item, live);
     }
     if (comparison->live.revision == comparison->revision) {
-        note_difference(comparison, item->key, "only in the archive");
+        record_drill_difference(comparison, item->key, "only in the archive");
     } else {
         comparison->tally->skipped_count++;
     }
     return true;
 }
 
-bool drill_comparison_take(struct drill_comparison *comparison, const struct snapshot_chunk *chunk)
+bool drill_comparison_feed(struct drill_comparison *comparison, const struct snapshot_chunk *chunk)
 {
     if (chunk->type == KV_CHUNK_LEASES) store_leases_decode(comparison->leases, chunk->payload);
-    if (chunk->type == SNAPSHOT_CHUNK_END) pass_missing_keys(comparison, NULL);
+    if (chunk->type == SNAPSHOT_CHUNK_END) skip_missing_keys(comparison, NULL);
     if (chunk->type != KV_CHUNK_KEYS) return !comparison->live.failed;
 
     struct reader reader = reader_of(chunk->payload);

@@ -17,7 +17,7 @@
 /* Each lease costs a request, so the TTLs of only so many are compared. */
 #define DRILL_LEASES_MAX 1000u
 
-struct drill_tally {
+struct drill_stats {
     uint64_t key_count;     /* restored keys that were seen */
     uint64_t skipped_count; /* those of them that the cluster has changed or deleted, and compacted */
     uint64_t lease_count;   /* leases whose TTL was compared */
@@ -29,11 +29,11 @@ struct drill_comparison;
 
 /* `session` and `tally`, which is reset, are borrowed until drill_comparison_free. */
 struct drill_comparison *drill_comparison_new(struct session *session, store_revision revision,
-                                              struct drill_tally *tally);
+                                              struct drill_stats *tally);
 void drill_comparison_free(struct drill_comparison *comparison);
 
 /* Takes the next chunk of a valid snapshot. The tally is complete after the end chunk. Returns false if the cluster can't be
    read; session_error says why. */
-bool drill_comparison_take(struct drill_comparison *comparison, const struct snapshot_chunk *chunk);
+bool drill_comparison_feed(struct drill_comparison *comparison, const struct snapshot_chunk *chunk);
 
 #endif

@@ -27,20 +27,20 @@
 
 #define REQUEST(name) ETCD_FILES__INTERNAL_RAFT_REQUEST__REQUEST_##name
 
-struct reading {
+struct etcd_data_reader {
     struct offline_log log;
     struct snapshot_header *header; /* of the snapshot that the log began with */
     struct arena arena;
     struct buffer text;  /* data that a command points to and that the request doesn't contain as such */
     uint64_t next_index; /* the first entry that the database doesn't have */
-    snapshot_taker *take;
+    snapshot_taker *consume;
     void *user;
     char *error_text;
 };
 
 /* Since etcd 3.5, the log has a password's hash, in base64. Before that, it had the password itself, and each member
    made its own hash, which only its database has. */
-static struct bytes password_hash(struct reading *reading, struct bytes user, ProtobufCBinaryData password,
+static struct bytes password_hash(struct etcd_data_reader *reading, struct bytes user, ProtobufCBinaryData password,
                                   ProtobufCBinaryData hash)
 {
     struct bytes encoded = proto_bytes(hash);
@@ -55,7 +55,7 @@ static struct bytes password_hash(struct reading *reading, struct bytes user, Pr
     return base64_decode_any(encoded, &reading->text) ? buffer_bytes(&reading->text) : encoded;
 }
 
-static void read_checkpoint(struct reading *reading, const Etcdserverpb__LeaseCheckpointRequest *request,
+static void read_checkpoint(struct etcd_data_reader *reading, const Etcdserverpb__LeaseCheckpointRequest *request,
                             struct command *out)
 {
     buffer_clear(&reading->text);
@@ -97,7 +97,7 @@ static bool read_role_change(const EtcdFiles__InternalRaftRequest *request, stru
 }
 
 /* Returns false if the request is neither about users nor about roles. */
-static bool read_users_change(struct reading *reading, const EtcdFiles__InternalRaftRequest *request,
+static bool read_users_change(struct etcd_data_reader *reading, const EtcdFiles__InternalRaftRequest *request,
                               struct users_change *out)
 {
     switch (request->request_case) {
@@ -137,7 +137,8 @@ static bool read_users_change(struct reading *reading, const EtcdFiles__Internal
 }
 
 /* Returns false if the request changes nothing, or is invalid. etcd ignored such a request too. */
-static bool read_request(struct reading *reading, const EtcdFiles__InternalRaftRequest *request, struct command *out)
+static bool convert_etcd_request(struct etcd_data_reader *reading, const EtcdFiles__InternalRaftRequest *request,
+                                 struct command *out)
 {
     *out = (struct command){.kind = COMMAND_PUT};
     switch (request->request_case) {
@@ -180,7 +181,7 @@ static bool read_request(struct reading *reading, const EtcdFiles__InternalRaftR
 }
 
 /* Returns a struct of `type` in reading->arena, or NULL if the entry isn't one. */
-static const void *unpack_entry(struct reading *reading, const ProtobufCMessageDescriptor *type,
+static const void *unpack_entry(struct etcd_data_reader *reading, const ProtobufCMessageDescriptor *type,
                                 const struct etcd_wal_entry *entry)
 {
     ProtobufCMessage *unpacked;
@@ -190,7 +191,7 @@ static const void *unpack_entry(struct reading *reading, const ProtobufCMessageD
     return verdict == PROTOBUF_GOOD ? unpacked : NULL;
 }
 
-static void apply_entry(struct reading *reading, const struct etcd_wal_entry *entry)
+static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd_wal_entry *entry)
 {
     if (entry->type != 0) return;
     const EtcdFiles__InternalRaftRequest *request =
@@ -207,7 +208,7 @@ static void apply_entry(struct reading *reading, const struct etcd_wal_entry *en
     }
 
     struct command command;
-    if (!read_request(reading, request, &command)) return;
+    if (!convert_etcd_request(reading, request, &command)) return;
     struct bytes sender = request->header != NULL ? proto_bytes(request->header->username) : bytes_of(NULL, 0);
     offline_log_revision(&reading->log); /* applies all entries so far, so that the users are up to date */
     const struct user *user = users_find(kv_users(reading->log.kv), sender);
@@ -217,9 +218,9 @@ static void apply_entry(struct reading *reading, const struct etcd_wal_entry *en
 
 /* ---- the database, and then the log ---- */
 
-static bool load_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool load_etcd_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
-    struct reading *reading = user;
+    struct etcd_data_reader *reading = user;
     struct offline_log *log = &reading->log;
     enum error error = ERR_OK;
     if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
@@ -240,9 +241,9 @@ static bool load_chunk(void *user, const struct snapshot_header *header, const s
     return error == ERR_OK;
 }
 
-static enum error apply_log(struct reading *reading, struct bytes database, const struct etcd_wal *wal)
+static enum error replay_etcd_wal(struct etcd_data_reader *reading, struct bytes database, const struct etcd_wal *wal)
 {
-    enum error error = etcd_db_read(database, load_chunk, reading, reading->error_text);
+    enum error error = etcd_db_read(database, load_etcd_chunk, reading, reading->error_text);
     if (error != ERR_OK) return error;
     /* The first entry adds a member, so a database with keys has a higher index than 1. An index of 1 means that there
        is none. */
@@ -265,11 +266,11 @@ static enum error apply_log(struct reading *reading, struct bytes database, cons
         return ERR_CORRUPT_FILE;
     }
     for (size_t i = 0; i < wal->count; i++) {
-        if (wal->entries[i].index >= reading->next_index) apply_entry(reading, &wal->entries[i]);
+        if (wal->entries[i].index >= reading->next_index) apply_etcd_entry(reading, &wal->entries[i]);
         if (reading->error_text[0] != '\0') return ERR_BAD_VERSION;
     }
     uint64_t id = random_mix(wal->checksum ^ random_mix(wal->count)) | 1;
-    return offline_log_write(&reading->log, id, reading->take, reading->user);
+    return offline_log_write(&reading->log, id, reading->consume, reading->user);
 }
 
 /* ---- files ---- */
@@ -285,18 +286,18 @@ static enum error map_file(const char *path, struct mapped_file *out, char text[
     struct stat status;
     int file = open(path, O_RDONLY | O_CLOEXEC);
     *out = (struct mapped_file){.descriptor = file};
-    bool good = file >= 0 && fstat(file, &status) == 0;
-    if (good && flock(file, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+    bool ok = file >= 0 && fstat(file, &status) == 0;
+    if (ok && flock(file, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "%.500s is used by an etcd; stop it, or use the file that `etcdctl snapshot save` makes", path);
         return ERR_LOCKED;
     }
-    if (good && status.st_size > 0) {
+    if (ok && status.st_size > 0) {
         void *data = mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, file, 0);
-        good = data != MAP_FAILED;
-        if (good) out->bytes = bytes_of(data, (size_t)status.st_size);
+        ok = data != MAP_FAILED;
+        if (ok) out->bytes = bytes_of(data, (size_t)status.st_size);
     }
-    if (good) return ERR_OK;
+    if (ok) return ERR_OK;
     snprintf(text, ERROR_TEXT_BYTES, "%.500s: %s", path, strerror(errno));
     return ERR_IO;
 }
@@ -321,10 +322,10 @@ static bool is_database(const char *path)
 
 char *etcd_data_find(const char *path)
 {
-    static const char *const places[] = {"member/snap/db", "snap/db"};
+    static const char *const candidates[] = {"member/snap/db", "snap/db"};
     if (is_database(path)) return mem_copy_string(path);
-    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
-        char *database = path_join(path, places[i]);
+    for (size_t i = 0; i < ARRAY_COUNT(candidates); i++) {
+        char *database = path_join(path, candidates[i]);
         if (is_database(database)) return database;
         mem_free(database);
     }
@@ -333,7 +334,7 @@ char *etcd_data_find(const char *path)
 
 /* Returns the directory of the log that belongs to a member's own database, owned by the caller. Returns NULL if the
    database is a file by itself. Links in the path are resolved first. */
-static char *log_directory(const char *database)
+static char *find_wal_directory(const char *database)
 {
     static const char own[] = "/snap/db";
     char *member = realpath(database, NULL), *directory = NULL;
@@ -349,7 +350,7 @@ static char *log_directory(const char *database)
 bool etcd_data_lacks_log(const char *database)
 {
     struct stat status;
-    char *directory = log_directory(database);
+    char *directory = find_wal_directory(database);
     /* A backup has a SHA-256 at its end, which changes the size. */
     bool is_backup = stat(database, &status) != 0 || status.st_size % SNAPSHOT_COPY_ALIGNMENT != 0;
     bool lacks = directory == NULL && !is_backup;
@@ -357,18 +358,18 @@ bool etcd_data_lacks_log(const char *database)
     return lacks;
 }
 
-static int is_log_file(const struct dirent *entry)
+static int is_wal_file(const struct dirent *entry)
 {
     const char *dot = strrchr(entry->d_name, '.');
     return dot != NULL && strcmp(dot, ".wal") == 0;
 }
 
 /* Maps and reads the files of the log `directory`. */
-static enum error read_log(const char *directory, struct mapped_file **files, size_t *file_count, struct etcd_wal *wal,
-                           char text[static ERROR_TEXT_BYTES])
+static enum error read_etcd_wal(const char *directory, struct mapped_file **files, size_t *file_count,
+                                struct etcd_wal *wal, char text[static ERROR_TEXT_BYTES])
 {
     struct dirent **names = NULL;
-    int count = scandir(directory, &names, is_log_file, alphasort);
+    int count = scandir(directory, &names, is_wal_file, alphasort);
     enum error error = ERR_OK;
     if (count <= 0) {
         snprintf(
@@ -391,21 +392,22 @@ static enum error read_log(const char *directory, struct mapped_file **files, si
     return error;
 }
 
-enum error etcd_data_read(const char *database, snapshot_taker *take, void *user, uint64_t *size_bytes,
+enum error etcd_data_read(const char *database, snapshot_taker *consume, void *user, uint64_t *size_bytes,
                           char text[static ERROR_TEXT_BYTES])
 {
     struct mapped_file file, *files = NULL;
     size_t file_count = 0;
     struct etcd_wal wal = {.entries = NULL};
     char what[ERROR_TEXT_BYTES] = "";
-    struct reading reading = {.take = take, .user = user, .error_text = what};
+    struct etcd_data_reader reading = {.consume = consume, .user = user, .error_text = what};
     text[0] = '\0';
     enum error error = map_file(database, &file, text);
     *size_bytes = file.bytes.size;
-    char *directory = log_directory(database);
-    if (error == ERR_OK && directory != NULL) error = read_log(directory, &files, &file_count, &wal, text);
+    char *directory = find_wal_directory(database);
+    if (error == ERR_OK && directory != NULL) error = read_etcd_wal(directory, &files, &file_count, &wal, text);
     if (error == ERR_OK) {
-        error = directory != NULL ? apply_log(&reading, file.bytes, &wal) : etcd_db_read(file.bytes, take, user, what);
+        error = directory != NULL ? replay_etcd_wal(&reading, file.bytes, &wal)
+                                  : etcd_db_read(file.bytes, consume, user, what);
     }
     if (what[0] != '\0') snprintf(text, ERROR_TEXT_BYTES, "%.300s: %.400s", database, what);
     offline_log_close(&reading.log);

@@ -14,7 +14,7 @@ char *etcd_data_find(const char *path);
 
 /* Reads a database at a path from etcd_data_find, like etcd_db_read. `text` names the file. Returns ERR_LOCKED if an
    etcd uses the database, and ERR_NO_FILE if the log of a member's directory is missing. */
-enum error etcd_data_read(const char *database, snapshot_taker *take, void *user, uint64_t *size_bytes,
+enum error etcd_data_read(const char *database, snapshot_taker *consume, void *user, uint64_t *size_bytes,
                           char text[static ERROR_TEXT_BYTES]);
 
 /* Returns true if this is a member's own database without its log, which may have had newer writes. */

@@ -2,10 +2,10 @@
 
 #include <sys/param.h>
 
-#include "backup/restore/damaged_snapshot.h"
 #include "backup/restore/offline_log.h"
 #include "backup/restore/slots_file.h"
 #include "backup/restore/snapshot_file.h"
+#include "backup/restore/snapshot_salvage.h"
 #include "base/mem.h"
 #include "base/random.h"
 #include "kv/kv_chunks.h"
@@ -16,23 +16,23 @@
 #include "replog/log/log_salvage.h"
 
 /* The key of the changes that replace lost ones. This key is deleted at the end. */
-static const char stand_in_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\xb6\x3a";
-#define STAND_IN_KEY bytes_of(stand_in_key, sizeof stand_in_key - 1)
+static const char placeholder_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\xb6\x3a";
+#define PLACEHOLDER_KEY bytes_of(placeholder_key, sizeof placeholder_key - 1)
 /* A gap with more entries than this isn't filled with changes. */
-#define STAND_INS_MAX 10000000u
+#define PLACEHOLDERS_MAX 10000000u
 
 struct segment_file {
     struct log_file name;
     char *path;
 };
 
-struct reading {
+struct node_data_reader {
     struct disk *disk;
     const struct config *config;
     const struct observer *observer;
-    snapshot_taker *take; /* may be NULL */
+    snapshot_taker *consume; /* may be NULL */
     void *user;
-    uint64_t taken_key_count;
+    uint64_t emitted_key_count;
     struct node_data_report *report;
     struct raft_state identity;
     uint64_t log_id; /* 0 if nothing tells it */
@@ -40,13 +40,13 @@ struct reading {
     size_t segment_count, segment_capacity;
     struct log_salvage *salvage;
     struct offline_log log; /* its entries have new numbers, without the lost ones */
-    uint64_t stand_in_count;
+    uint64_t placeholder_count;
 };
 
 /* ---- identity ---- */
 
 /* Reads the node's identity from the raft state, or from its copy in the log's metadata. */
-static void read_identity(struct reading *reading)
+static void read_node_identity(struct node_data_reader *reading)
 {
     struct buffer file = {0};
     struct raft_state state;
@@ -60,7 +60,7 @@ static void read_identity(struct reading *reading)
     buffer_free(&file);
 }
 
-static bool is_witness(const struct raft_state *identity)
+static bool identity_is_witness(const struct raft_state *identity)
 {
     return identity->base.index > 0 || configuration_is_witness(&identity->members, identity->member);
 }
@@ -68,11 +68,11 @@ static bool is_witness(const struct raft_state *identity)
 bool node_data_is_witness(const struct config *config)
 {
     struct os_disk disk;
-    struct reading reading = {.disk = &disk.port, .config = config};
+    struct node_data_reader reading = {.disk = &disk.port, .config = config};
     os_disk_init(&disk);
-    read_identity(&reading);
+    read_node_identity(&reading);
     os_disk_destroy(&disk);
-    return is_witness(&reading.identity);
+    return identity_is_witness(&reading.identity);
 }
 
 /* ---- the log ---- */
@@ -80,7 +80,7 @@ bool node_data_is_witness(const struct config *config)
 /* A segment that was set aside has ".damaged-<n>" after its name. */
 static void visit_segment(void *user, const char *name)
 {
-    struct reading *reading = user;
+    struct node_data_reader *reading = user;
     const char *end = strstr(name, ".damaged-");
     size_t size = end == NULL ? strlen(name) : (size_t)(end - name);
     char own_name[LOG_SEGMENT_NAME_BYTES] = "";
@@ -95,7 +95,7 @@ static void visit_segment(void *user, const char *name)
 }
 
 /* Reports the missing segments from `first` on, before `end`. */
-static void note_gap(uint64_t first, uint64_t end, struct buffer *out)
+static void report_missing_segments(uint64_t first, uint64_t end, struct buffer *out)
 {
     if (first + 1 == end) {
         buffer_append_format(out, "log: segment %llu is missing\n", (unsigned long long)first);
@@ -107,7 +107,7 @@ static void note_gap(uint64_t first, uint64_t end, struct buffer *out)
 
 /* Lists the segments, and reports those that are missing after the oldest one. Older segments may have been removed
    after a snapshot. */
-static void find_segments(struct reading *reading)
+static void find_segments(struct node_data_reader *reading)
 {
     struct buffer file = {0}, *missing = &reading->report->missing;
     struct log_metadata metadata;
@@ -125,11 +125,11 @@ static void find_segments(struct reading *reading)
     buffer_free(&file);
     uint64_t next = reading->segment_count > 0 ? reading->segments[0].name.number : metadata.last_segment;
     for (size_t i = 0; i < reading->segment_count; i++) {
-        note_gap(next, reading->segments[i].name.number, missing);
+        report_missing_segments(next, reading->segments[i].name.number, missing);
         next = reading->segments[i].name.number + 1;
     }
     /* Data that were made from a backup have no segment yet. */
-    if (metadata.last_segment > 0) note_gap(next, metadata.last_segment + 1, missing);
+    if (metadata.last_segment > 0) report_missing_segments(next, metadata.last_segment + 1, missing);
 }
 
 static enum error read_segment(struct disk *disk, const char *path, struct buffer *out)
@@ -150,7 +150,7 @@ static enum error read_segment(struct disk *disk, const char *path, struct buffe
 }
 
 /* Salvages all entries after the snapshot's index. */
-static void salvage_log(struct reading *reading, raft_index base_index)
+static void salvage_log(struct node_data_reader *reading, raft_index base_index)
 {
     log_salvage_free(reading->salvage);
     reading->salvage = NULL;
@@ -179,7 +179,7 @@ static void salvage_log(struct reading *reading, raft_index base_index)
 
 /* ---- the state ---- */
 
-static void open_log(struct reading *reading, struct snapshot_header *header)
+static void open_offline_log(struct node_data_reader *reading, struct snapshot_header *header)
 {
     struct raft_state *identity = &reading->identity;
     if (identity->member == 0) identity->member = header->members.count > 0 ? header->members.items[0].id : 1;
@@ -192,10 +192,10 @@ static void open_log(struct reading *reading, struct snapshot_header *header)
 }
 
 /* Returns false if the snapshot can't be used. Then nothing of it was loaded. */
-static bool load_snapshot(struct reading *reading, struct found_snapshot *snapshot)
+static bool load_found_snapshot(struct node_data_reader *reading, struct found_snapshot *snapshot)
 {
     struct buffer missing = {0};
-    open_log(reading, &snapshot->header);
+    open_offline_log(reading, &snapshot->header);
     enum error error = ERR_OK;
     if (snapshot->path != NULL)
         error = found_snapshot_load(reading->disk, snapshot, reading->log.replog, reading->observer, &missing);
@@ -216,27 +216,27 @@ static bool load_snapshot(struct reading *reading, struct found_snapshot *snapsh
  * Loads the newest undamaged snapshot, if the log continues after it. Otherwise loads what is left of a damaged one
  * that is newer. Without any snapshot, the log alone is used.
  */
-static void load_state(struct reading *reading)
+static void load_node_state(struct node_data_reader *reading)
 {
-    struct found_snapshot whole, corrupt, none = {.path = NULL};
-    snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &whole, &corrupt);
-    salvage_log(reading, whole.header.index);
-    bool goes_on = log_salvage_first_index(reading->salvage) == whole.header.index + 1;
+    struct found_snapshot intact, corrupt, none = {.path = NULL};
+    snapshots_find(reading->disk, reading->config->snapshot_directory, reading->observer, &intact, &corrupt);
+    salvage_log(reading, intact.header.index);
+    bool is_contiguous = log_salvage_first_index(reading->salvage) == intact.header.index + 1;
     bool loaded = false;
-    if (corrupt.path != NULL && !goes_on) {
-        loaded = load_snapshot(reading, &corrupt);
+    if (corrupt.path != NULL && !is_contiguous) {
+        loaded = load_found_snapshot(reading, &corrupt);
         if (loaded) salvage_log(reading, corrupt.header.index);
     }
-    if (!loaded && whole.path != NULL) loaded = load_snapshot(reading, &whole);
-    if (!loaded) load_snapshot(reading, &none);
-    found_snapshot_free(&whole);
+    if (!loaded && intact.path != NULL) loaded = load_found_snapshot(reading, &intact);
+    if (!loaded) load_found_snapshot(reading, &none);
+    found_snapshot_free(&intact);
     found_snapshot_free(&corrupt);
 }
 
 /* ---- the log's entries ---- */
 
 /* Describes an entry as far as its damaged bytes tell. Returns false if it changed no key. */
-static bool describe_remains(const struct entry *remains, struct buffer *out)
+static bool describe_corrupt_entry(const struct entry *remains, struct buffer *out)
 {
     if (entry_type_of(remains) != ENTRY_COMMAND) return false;
     struct arena arena = {.chunks = NULL};
@@ -267,7 +267,7 @@ static void set_alarms(struct offline_log *log, const struct alarms *alarms, boo
 
 /* Applies a command that the log doesn't have, `count` times. Alarms and missing rights, which would refuse it, are only for
    clients. */
-static void apply_own(struct offline_log *log, struct command command, uint64_t count)
+static void apply_synthetic_command(struct offline_log *log, struct command command, uint64_t count)
 {
     offline_log_revision(log); /* the users and the alarms are up to date only once all entries are applied */
     struct alarms alarms = *kv_alarms(log->kv);
@@ -279,7 +279,8 @@ static void apply_own(struct offline_log *log, struct command command, uint64_t 
 
 /* Reports entries that can't be read, and replaces their changes. `remains` is what is left of a single entry, or
    NULL. */
-static void lose(struct reading *reading, raft_index first, raft_index last, const struct entry *remains)
+static void report_lost_entries(struct node_data_reader *reading, raft_index first, raft_index last,
+                                const struct entry *remains)
 {
     struct buffer *out = &reading->report->missing;
     uint64_t count = last - first + 1;
@@ -291,7 +292,7 @@ static void lose(struct reading *reading, raft_index first, raft_index last, con
         buffer_append_format(out, "log: entries %llu to %llu", (unsigned long long)first, (unsigned long long)last);
     }
     struct buffer what = {0};
-    bool changed = remains == NULL || describe_remains(remains, &what);
+    bool changed = remains == NULL || describe_corrupt_entry(remains, &what);
     if (changed && count == 1) buffer_append_format(out, " (revision %lld)", (long long)revision);
     if (changed && count > 1) {
         buffer_append_format(out, " (revisions %lld to %lld at most)", (long long)revision,
@@ -300,12 +301,12 @@ static void lose(struct reading *reading, raft_index first, raft_index last, con
     buffer_append(out, what.data, what.size);
     buffer_append_byte(out, '\n');
     buffer_free(&what);
-    if (!changed || count > STAND_INS_MAX) return;
-    apply_own(&reading->log, (struct command){COMMAND_PUT, .put = {.key = STAND_IN_KEY}}, count);
-    reading->stand_in_count += count;
+    if (!changed || count > PLACEHOLDERS_MAX) return;
+    apply_synthetic_command(&reading->log, (struct command){COMMAND_PUT, .put = {.key = PLACEHOLDER_KEY}}, count);
+    reading->placeholder_count += count;
 }
 
-static void replay(struct reading *reading)
+static void replay_salvaged_log(struct node_data_reader *reading)
 {
     const struct log_salvage *salvage = reading->salvage;
     struct node_data_report *report = reading->report;
@@ -315,7 +316,7 @@ static void replay(struct reading *reading)
        acknowledged. */
     report->commit_index = reading->identity.members.count > 1 ? log_salvage_commit(salvage) : report->last_index;
     if (report->first_index > report->snapshot_index + 1 && report->first_index <= report->last_index) {
-        lose(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
+        report_lost_entries(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
     }
     for (raft_index index = report->first_index; index <= report->last_index; index++) {
         observer_progress(reading->observer, "replaying", PROGRESS_ENTRIES, index - report->first_index,
@@ -334,7 +335,7 @@ static void replay(struct reading *reading)
             if (next->whole || next->entry != NULL) break;
             last++;
         }
-        lose(reading, index, last, item->entry);
+        report_lost_entries(reading, index, last, item->entry);
         index = last;
     }
     if (log_salvage_lost_tail_blocks(salvage) > 0) {
@@ -345,13 +346,13 @@ static void replay(struct reading *reading)
 
 /* Returns true if a witness has dropped entries that no snapshot covers (replog/witness_files.h), and puts the end of
    the log into the report. Replaying the remaining entries would give a state that never existed. */
-static bool lacks_state(const struct reading *reading)
+static bool lacks_state(const struct node_data_reader *reading)
 {
     struct node_data_report *report = reading->report;
     const struct log_base *base = &reading->identity.base;
     raft_index first = log_salvage_first_index(reading->salvage), last = log_salvage_last_index(reading->salvage);
-    bool is_whole = first <= report->snapshot_index + 1 && MAX(last, report->snapshot_index) >= base->index;
-    if (is_whole || !is_witness(&reading->identity)) return false;
+    bool is_complete = first <= report->snapshot_index + 1 && MAX(last, report->snapshot_index) >= base->index;
+    if (is_complete || !identity_is_witness(&reading->identity)) return false;
     const struct log_salvaged *item = last >= first ? log_salvage_entry(reading->salvage, last) : NULL;
     report->last_index = last;
     report->last_term = item != NULL && item->whole ? entry_term(item->entry) : base->term;
@@ -359,33 +360,33 @@ static bool lacks_state(const struct reading *reading)
     return true;
 }
 
-static bool pass_chunk_on(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool forward_node_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
-    struct reading *reading = user;
-    if (chunk->type == KV_CHUNK_KEYS) snapshot_count_keys(&reading->taken_key_count, chunk->payload);
-    observer_progress(reading->observer, "saving", PROGRESS_KEYS, reading->taken_key_count,
+    struct node_data_reader *reading = user;
+    if (chunk->type == KV_CHUNK_KEYS) snapshot_count_keys(&reading->emitted_key_count, chunk->payload);
+    observer_progress(reading->observer, "saving", PROGRESS_KEYS, reading->emitted_key_count,
                       store_key_count(kv_store(reading->log.kv)));
-    return reading->take(reading->user, header, chunk);
+    return reading->consume(reading->user, header, chunk);
 }
 
-static enum error replay_and_write(struct reading *reading, char text[static ERROR_TEXT_BYTES])
+static enum error replay_and_write(struct node_data_reader *reading, char text[static ERROR_TEXT_BYTES])
 {
     struct node_data_report *report = reading->report;
-    replay(reading);
+    replay_salvaged_log(reading);
     struct offline_log *log = &reading->log;
-    if (reading->stand_in_count > 0) {
-        apply_own(log, (struct command){COMMAND_DELETE, .delete = {.key = STAND_IN_KEY}}, 1);
+    if (reading->placeholder_count > 0) {
+        apply_synthetic_command(log, (struct command){COMMAND_DELETE, .delete = {.key = PLACEHOLDER_KEY}}, 1);
     }
     store_revision revision = report->revision = offline_log_revision(log);
     report->last_term = log->term;
     /* The history has changes that never were. */
     if (report->missing.size > 0 && revision > 1) {
-        apply_own(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
+        apply_synthetic_command(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
     }
     /* `coracle restore` derives the new cluster's id from this id. */
     uint64_t id = random_mix(log->chain ^ random_mix(reading->log_id ^ log->next_index)) | 1;
     enum error error = log->next_index > 1 ? ERR_OK : ERR_NO_FILE;
-    if (error == ERR_OK && reading->take != NULL) error = offline_log_write(log, id, pass_chunk_on, reading);
+    if (error == ERR_OK && reading->consume != NULL) error = offline_log_write(log, id, forward_node_chunk, reading);
     if (error == ERR_NO_FILE) {
         disk_text_format(text, "neither a snapshot in %s nor a log in %s can be read; check --data-dir",
                          reading->config->snapshot_directory, reading->config->log_directory);
@@ -395,20 +396,20 @@ static enum error replay_and_write(struct reading *reading, char text[static ERR
     return error;
 }
 
-enum error node_data_read(const struct config *config, snapshot_taker *take, void *user,
+enum error node_data_read(const struct config *config, snapshot_taker *consume, void *user,
                           const struct observer *observer, struct node_data_report *report,
                           char text[static ERROR_TEXT_BYTES])
 {
     struct os_disk disk;
-    struct reading reading = {
-        .disk = &disk.port, .config = config, .observer = observer, .take = take, .user = user, .report = report};
+    struct node_data_reader reading = {
+        .disk = &disk.port, .config = config, .observer = observer, .consume = consume, .user = user, .report = report};
     *report = (struct node_data_report){0};
     text[0] = '\0';
     os_disk_init(&disk);
-    read_identity(&reading);
+    read_node_identity(&reading);
     find_segments(&reading);
     report->identity = reading.identity;
-    load_state(&reading);
+    load_node_state(&reading);
     report->lacks_state = lacks_state(&reading);
     enum error error = report->lacks_state ? ERR_WITNESS : replay_and_write(&reading, text);
     observer_progress_end(observer);

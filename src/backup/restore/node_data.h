@@ -36,7 +36,7 @@ struct node_data_report {
  * frees, also after an error. Returns ERR_NO_FILE if nothing can be read, ERR_WITNESS if `lacks_state`, or ERR_NO_PERMISSION, …, with `text`. If `take`
  * returned false, returns ERR_IO with an empty text. `observer` may be NULL.
  */
-enum error node_data_read(const struct config *config, snapshot_taker *take, void *user,
+enum error node_data_read(const struct config *config, snapshot_taker *consume, void *user,
                           const struct observer *observer, struct node_data_report *report,
                           char text[static ERROR_TEXT_BYTES]);
 

@@ -32,7 +32,7 @@ void offline_log_begin(struct offline_log *log, const struct snapshot_header *he
     log->chain = replog_applied_chain(log->replog);
 }
 
-static void apply_until_now(struct offline_log *log)
+static void apply_pending_entries(struct offline_log *log)
 {
     replog_recover_commit(log->replog, log->next_index - 1, 0);
 }
@@ -43,7 +43,7 @@ void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term t
     entry_seal(entry, log->next_index++, log->term, log->chain);
     log->chain = entry_chain(entry);
     replog_recover_entry(log->replog, entry);
-    if (log->next_index % APPLY_COUNT == 0) apply_until_now(log);
+    if (log->next_index % APPLY_COUNT == 0) apply_pending_entries(log);
 }
 
 void offline_log_apply_command(struct offline_log *log, const struct command *command)
@@ -58,14 +58,14 @@ void offline_log_apply_command(struct offline_log *log, const struct command *co
 
 store_revision offline_log_revision(struct offline_log *log)
 {
-    apply_until_now(log);
+    apply_pending_entries(log);
     return store_current_revision(kv_store(log->kv));
 }
 
-enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_taker *take, void *user)
+enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_taker *consume, void *user)
 {
     struct snapshot_header *header = mem_alloc(sizeof *header);
-    apply_until_now(log);
+    apply_pending_entries(log);
     replog_snapshot_lost(log->replog);
     enum error error = replog_snapshot_begin(log->replog, snapshot_id, header);
     if (error != ERR_OK) {
@@ -77,13 +77,13 @@ enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snap
     struct snapshot_chunk chunk;
     struct buffer out = {0};
     snapshot_write_header(&writer, header, &out);
-    for (bool done = false, taken = true; taken && !done;) {
+    for (bool done = false, accepted = true; accepted && !done;) {
         replog_snapshot_next(log->replog, &writer, &out, &done);
         if (done) snapshot_write_end(&writer, &out);
         snapshot_reader_feed(reader, buffer_bytes(&out));
-        while (taken && snapshot_reader_next(reader, &chunk) == ERR_OK) taken = take(user, header, &chunk);
+        while (accepted && snapshot_reader_next(reader, &chunk) == ERR_OK) accepted = consume(user, header, &chunk);
         buffer_clear(&out);
-        if (!taken) error = ERR_IO;
+        if (!accepted) error = ERR_IO;
     }
     replog_snapshot_end(log->replog);
     snapshot_reader_free(reader);

@@ -9,7 +9,7 @@
  * next revision after the backup's, it would use those revisions again, for other changes. A client that continues a
  * watch at such a revision would miss changes and never know. A comparison with such a revision could succeed by
  * accident. The next holder of a lock would have a smaller fencing token than the last one. So the new cluster begins
- * REVISIONS_LEAPT later, and everything before that is compacted: clients that ask for it get an error. Keys keep the
+ * REVISION_BUMP later, and everything before that is compacted: clients that ask for it get an error. Keys keep the
  * revisions of their last changes. (etcdutl does this with --bump-revision and --mark-compacted.)
  *
  * If nothing was written after the backup, as when data move from an etcd, clients can go on where they were. Then the
@@ -43,7 +43,7 @@
 /* More revisions than any cluster makes after its last backup: at 100,000 changes a second this takes 116 days. With a
    power of ten, people can still recognize the old revision. 9,000 restores of restores stay below 2^53, up to which
    every reader of JSON is exact. */
-#define REVISIONS_LEAPT 1000000000000
+#define REVISION_BUMP 1000000000000
 
 struct restore {
     const struct restore_request *request;
@@ -56,8 +56,8 @@ struct restore {
     uint64_t cluster_id;
     uint64_t snapshot_id;
     store_revision revision; /* at which the new cluster begins */
-    bool has_leapt;          /* write_leap was called */
-    uint32_t leap_key;       /* the number of the key that write_leap deletes */
+    bool has_bump_deletion;  /* write_bump_deletion was called */
+    uint32_t bump_key;       /* the number of the key that write_bump_deletion deletes */
     struct snapshot_writer writer;
     struct buffer encoded;
 };
@@ -78,14 +78,14 @@ static void derive_ids(struct restore *restore, uint64_t backup_id)
     restore->snapshot_id = random_mix(restore->cluster_id) | 1;
 }
 
-static int by_id(const void *a, const void *b)
+static int compare_member_ids(const void *a, const void *b)
 {
     const struct configured_member *left = a;
     const struct configured_member *right = b;
     return left->id < right->id ? -1 : left->id > right->id;
 }
 
-static void write_header(struct restore *restore, const struct snapshot_header *from)
+static void write_restored_header(struct restore *restore, const struct snapshot_header *from)
 {
     struct snapshot_header *header = mem_alloc(sizeof *header);
     *header = *from;
@@ -96,10 +96,10 @@ static void write_header(struct restore *restore, const struct snapshot_header *
     uint32_t own = release_of(version_string()), written = from->members.release;
     restore->cluster.release = written > own ? written : own;
     if ((restore->request->what & RESTORE_HISTORY) == 0)
-        header->position = header->floor = from->position + REVISIONS_LEAPT;
+        header->position = header->floor = from->position + REVISION_BUMP;
     restore->revision = header->position;
     header->members = restore->cluster;
-    qsort(header->members.items, header->members.count, sizeof header->members.items[0], by_id);
+    qsort(header->members.items, header->members.count, sizeof header->members.items[0], compare_member_ids);
     restore->writer = (struct snapshot_writer){.snapshot_id = restore->snapshot_id};
     snapshot_write_header(&restore->writer, header, &restore->encoded);
     mem_free(header);
@@ -107,16 +107,16 @@ static void write_header(struct restore *restore, const struct snapshot_header *
 
 /* Each revision from the compacted one on needs a change (store/store_snapshot.h). So the first change is the deletion
    of a key that doesn't exist. */
-static void write_leap(struct restore *restore)
+static void write_bump_deletion(struct restore *restore)
 {
     struct buffer payload = {0};
-    snapshot_append_absent_key(&payload, restore->leap_key, restore->revision, 0);
+    snapshot_append_absent_key(&payload, restore->bump_key, restore->revision, 0);
     snapshot_write_chunk(&restore->writer, KV_CHUNK_KEYS, buffer_bytes(&payload), &restore->encoded);
-    restore->has_leapt = true;
+    restore->has_bump_deletion = true;
     buffer_free(&payload);
 }
 
-static void write_kept(struct restore *restore, struct buffer *kept)
+static void flush_kept_keys(struct restore *restore, struct buffer *kept)
 {
     if (kept->size == 0) return;
     snapshot_write_chunk(&restore->writer, KV_CHUNK_KEYS, buffer_bytes(kept), &restore->encoded);
@@ -124,26 +124,26 @@ static void write_kept(struct restore *restore, struct buffer *kept)
 }
 
 /* Writes only what exists at the backup's revision, since the rest is compacted. */
-static void write_keys(struct restore *restore, struct bytes payload)
+static void write_live_keys(struct restore *restore, struct bytes payload)
 {
     struct buffer kept = {0};
     struct reader reader = reader_of(payload);
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) {
         if (!snapshot_item_exists(&item)) continue;
-        if (!restore->has_leapt && snapshot_absent_key_is_next(&restore->leap_key, item.key)) {
-            write_kept(restore, &kept);
-            write_leap(restore);
+        if (!restore->has_bump_deletion && snapshot_absent_key_is_next(&restore->bump_key, item.key)) {
+            flush_kept_keys(restore, &kept);
+            write_bump_deletion(restore);
         }
         buffer_append(&kept, item.bytes.data, item.bytes.size);
     }
-    write_kept(restore, &kept);
+    flush_kept_keys(restore, &kept);
     buffer_free(&kept);
 }
 
 /* The window of repeats (replog/command_sessions.h) belongs to the old cluster's members, whose commands are over. Only the
    replicated limit in it is kept. Returns false, with the disk's text, if the format isn't known. */
-static bool write_sessions(struct restore *restore, struct bytes payload)
+static bool write_empty_sessions(struct restore *restore, struct bytes payload)
 {
     struct buffer kept = {0};
     struct reader reader = reader_of(payload);
@@ -168,13 +168,14 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
     struct restore *restore = user;
     buffer_clear(&restore->encoded);
     if (chunk->type == SNAPSHOT_CHUNK_HEADER) {
-        write_header(restore, header);
+        write_restored_header(restore, header);
     } else if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) {
-        if (!write_sessions(restore, chunk->payload)) return false;
+        if (!write_empty_sessions(restore, chunk->payload)) return false;
     } else if (chunk->type == KV_CHUNK_KEYS && (restore->request->what & RESTORE_HISTORY) == 0) {
-        write_keys(restore, chunk->payload);
+        write_live_keys(restore, chunk->payload);
     } else if (chunk->type == SNAPSHOT_CHUNK_END) {
-        if (!restore->has_leapt && (restore->request->what & RESTORE_HISTORY) == 0) write_leap(restore);
+        if (!restore->has_bump_deletion && (restore->request->what & RESTORE_HISTORY) == 0)
+            write_bump_deletion(restore);
         snapshot_write_end(&restore->writer, &restore->encoded);
     } else if (chunk->type == KV_CHUNK_USERS && (restore->request->what & RESTORE_WITHOUT_USERS) != 0) {
         return true;
@@ -234,7 +235,7 @@ static enum error write_snapshot(struct restore *restore, const char *path, char
 
 /* ---- the small files ---- */
 
-static uint64_t random_number(void)
+static uint64_t random_nonzero_u64(void)
 {
     uint64_t number = 0;
     while (number == 0) {
@@ -244,7 +245,7 @@ static uint64_t random_number(void)
 }
 
 /* Writes the raft state last, since the node exists as soon as it is there. */
-static enum error write_small_files(struct restore *restore, const struct snapshot_header *header)
+static enum error write_metadata_files(struct restore *restore, const struct snapshot_header *header)
 {
     const struct config *config = restore->request->config;
     uint8_t *slot = mem_alloc(SLOT_BYTES);
@@ -255,16 +256,16 @@ static enum error write_small_files(struct restore *restore, const struct snapsh
         .size_bytes = restore->size_bytes,
         .snapshot_id = restore->snapshot_id,
     };
-    struct log_metadata log = {.log_id = random_number(), .first_segment = 1};
+    struct log_metadata log = {.log_id = random_nonzero_u64(), .first_segment = 1};
     struct raft_state state = {
         .cluster_id = restore->cluster_id,
         .member = name_hash(config_text(config, SETTING_NODE_ID)),
-        .bootstrap_nonce = random_number(),
+        .bootstrap_nonce = random_nonzero_u64(),
         .log_id = log.log_id,
         .term = header->term,
         /* Higher than any incarnation of this member that the new cluster knows already (raft_state.h), if the member
            is restored again. */
-        .incarnation = life_after(0, (uint64_t)time(NULL), random_number()),
+        .incarnation = life_after(0, (uint64_t)time(NULL), random_nonzero_u64()),
     };
     snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));
 
@@ -288,7 +289,7 @@ static enum error write_small_files(struct restore *restore, const struct snapsh
 
 /* Removes the files that were made before something failed, so that the same command can run again. The raft state goes
    first, since no node starts without it. */
-static void remove_files(const struct config *config, struct disk *disk, const char *snapshot)
+static void remove_restored_files(const struct config *config, struct disk *disk, const char *snapshot)
 {
     char *metadata = path_join(config->snapshot_directory, "metadata");
     const char *const paths[] = {config->raft_state_file, config->log_metadata_file, metadata, snapshot};
@@ -298,7 +299,7 @@ static void remove_files(const struct config *config, struct disk *disk, const c
 
 /* ---- the directories ---- */
 
-static void note_file(void *user, const char *name)
+static void detect_node_file(void *user, const char *name)
 {
     uint64_t number;
     struct log_file file;
@@ -321,8 +322,8 @@ enum error restore_check_destination(const struct config *config, char text[stat
     struct os_disk disk;
     os_disk_init(&disk);
     bool used = access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0;
-    disk_list(&disk.port, config->log_directory, note_file, &used);
-    disk_list(&disk.port, config->snapshot_directory, note_file, &used);
+    disk_list(&disk.port, config->log_directory, detect_node_file, &used);
+    disk_list(&disk.port, config->snapshot_directory, detect_node_file, &used);
     os_disk_destroy(&disk);
     if (!used) return ERR_OK;
 
@@ -341,16 +342,16 @@ static enum error write_node_files(struct restore *restore, char text[static ERR
     char name[SNAPSHOT_NAME_BYTES];
     snapshot_name(EPOCH, name);
     char *path = path_join(config->snapshot_directory, name);
-    if (has_unfinished_restore(config)) remove_files(config, disk, path);
+    if (has_unfinished_restore(config)) remove_restored_files(config, disk, path);
 
     enum error error = places_mark_unfinished(config, disk);
     bool has_begun = error == ERR_OK;
     if (error == ERR_OK) error = write_snapshot(restore, path, text);
-    if (error == ERR_OK) error = write_small_files(restore, &restore->summary.header);
+    if (error == ERR_OK) error = write_metadata_files(restore, &restore->summary.header);
     if (error == ERR_OK) error = places_mark_finished(config, disk);
 
     if (error != ERR_OK && text[0] == '\0') disk_text_copy(text, disk->error_text);
-    if (error != ERR_OK && has_begun) remove_files(config, disk, path);
+    if (error != ERR_OK && has_begun) remove_restored_files(config, disk, path);
     mem_free(path);
     return error;
 }

@@ -8,13 +8,13 @@
 #ifndef CORACLE_BACKUP_RESTORE_RESTORE_H
 #define CORACLE_BACKUP_RESTORE_RESTORE_H
 
-#include "backup/archive/archive_state.h"
+#include "backup/archive/point_in_time.h"
 #include "backup/observer.h"
 #include "node/config.h"
 #include "replog/cluster/configuration.h"
 
 /* Flags that say how the data are changed. */
-enum restore_what {
+enum restore_flags {
     RESTORE_STATE = 0,         /* the newest state as a new beginning: revisions begin far above the backup's */
     RESTORE_WITHOUT_USERS = 1, /* without users, roles and authentication */
     RESTORE_HISTORY = 2,       /* revisions continue where the backup's end, and older versions can be read */
@@ -24,7 +24,7 @@ enum restore_what {
 struct restore_request {
     const char *source;                  /* a path for snapshot_file_read; with `archived`, only a name for messages */
     struct archive_state *archived;      /* NULL if the data come from `source` */
-    unsigned what;                       /* enum restore_what */
+    unsigned what;                       /* enum restore_flags */
     const struct config *config;         /* of the node, with resolved paths */
     const struct configuration *cluster; /* the initial members of the new cluster */
     /* NULL, or an empty file that gets the snapshot; then the node's directory only has a symbolic link to it. */

@@ -10,7 +10,7 @@
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 
-#define SLICE_BYTES (1024u * 1024)
+#define READ_BLOCK_BYTES (1024u * 1024)
 
 bool snapshot_count_keys(uint64_t *count, struct bytes payload)
 {
@@ -20,9 +20,9 @@ bool snapshot_count_keys(uint64_t *count, struct bytes payload)
     return !reader.failed;
 }
 
-struct reading {
+struct snapshot_file_reader {
     const char *path;
-    snapshot_taker *take;
+    snapshot_taker *consume;
     void *user;
     const struct observer *observer;
     const char *phase;
@@ -31,18 +31,18 @@ struct reading {
     uint64_t size_bytes; /* of the file */
     bool ended;          /* the snapshot has ended; in a saved copy, more follows */
     struct digest *sha;  /* of a saved copy, without the SHA-256 at its end */
-    bool is_copy;        /* the file's size is that of a saved copy */
+    bool is_backup;      /* the file's size is that of a saved copy */
     char *text;
 };
 
-static enum error corrupt(struct reading *reading, uint64_t offset, const char *what)
+static enum error fail_as_corrupt_at(struct snapshot_file_reader *reading, uint64_t offset, const char *what)
 {
     snprintf(reading->text, ERROR_TEXT_BYTES, "%.500s: offset %llu: %s", reading->path, (unsigned long long)offset,
              what);
     return ERR_CORRUPT_FILE;
 }
 
-static enum error take_chunks(struct reading *reading)
+static enum error consume_file_chunks(struct snapshot_file_reader *reading)
 {
     struct snapshot_chunk chunk;
     enum error error;
@@ -52,103 +52,109 @@ static enum error take_chunks(struct reading *reading)
         if (chunk.type == SNAPSHOT_CHUNK_HEADER) reading->summary->header = *header;
         if (chunk.type == KV_CHUNK_USERS && chunk.payload.size == 0) reading->summary->lacks_users = true;
         if (chunk.type == KV_CHUNK_KEYS && !snapshot_count_keys(&reading->summary->key_count, chunk.payload)) {
-            return corrupt(reading, chunk.offset, "the keys can't be read");
+            return fail_as_corrupt_at(reading, chunk.offset, "the keys can't be read");
         }
-        if (reading->take != NULL && !reading->take(reading->user, header, &chunk)) return ERR_IO;
+        if (reading->consume != NULL && !reading->consume(reading->user, header, &chunk)) return ERR_IO;
         reading->ended = chunk.type == SNAPSHOT_CHUNK_END;
         if (reading->ended) return ERR_OK;
     }
     if (error == ERR_NOT_READY) return ERR_OK;
     if (error == ERR_CORRUPT_FILE && reading->summary->chunk_count == 0) {
-        return corrupt(reading, 0, "this is neither a snapshot nor a backup of an etcd, or its beginning is damaged");
+        return fail_as_corrupt_at(reading, 0,
+                                  "this is neither a snapshot nor a backup of an etcd, or its beginning is damaged");
     }
-    corrupt(reading, snapshot_reader_offset(reading->reader), snapshot_reader_corruption(reading->reader));
+    fail_as_corrupt_at(reading, snapshot_reader_offset(reading->reader), snapshot_reader_corruption(reading->reader));
     return error;
 }
 
 /* Checks the bytes after the snapshot. There must be none or, in a saved copy, zeros and the SHA-256 of everything
    before it. */
-static enum error check_rest(struct reading *reading, uint64_t offset, struct bytes slice)
+static enum error check_backup_trailer(struct snapshot_file_reader *reading, uint64_t offset, struct bytes block)
 {
     uint64_t end = snapshot_reader_offset(reading->reader), sha_at = reading->size_bytes - SHA256_BYTES;
     if (end == reading->size_bytes) return ERR_OK;
     uint64_t aligned = (end + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
-    if (!reading->is_copy || sha_at != aligned) return corrupt(reading, end, "bytes follow the end");
+    if (!reading->is_backup || sha_at != aligned) return fail_as_corrupt_at(reading, end, "bytes follow the end");
     uint8_t digest[SHA256_BYTES];
     digest_get(reading->sha, digest, sizeof digest);
-    for (size_t i = 0; i < slice.size; i++) {
+    for (size_t i = 0; i < block.size; i++) {
         uint64_t at = offset + i;
         if (at < end) continue;
-        if (slice.data[i] == (at < sha_at ? 0 : digest[at - sha_at])) continue;
-        return corrupt(reading, at, at < sha_at ? "bytes follow the end" : "the SHA-256 doesn't match");
+        if (block.data[i] == (at < sha_at ? 0 : digest[at - sha_at])) continue;
+        return fail_as_corrupt_at(reading, at, at < sha_at ? "bytes follow the end" : "the SHA-256 doesn't match");
     }
     return ERR_OK;
 }
 
-static enum error take_slice(struct reading *reading, uint64_t offset, struct bytes slice)
+static enum error consume_file_block(struct snapshot_file_reader *reading, uint64_t offset, struct bytes block)
 {
-    if (reading->is_copy) {
+    if (reading->is_backup) {
         uint64_t left = reading->size_bytes - SHA256_BYTES > offset ? reading->size_bytes - SHA256_BYTES - offset : 0;
-        digest_add(reading->sha, bytes_of(slice.data, left < slice.size ? (size_t)left : slice.size));
+        digest_add(reading->sha, bytes_of(block.data, left < block.size ? (size_t)left : block.size));
     }
     enum error error = ERR_OK;
     if (!reading->ended) {
-        snapshot_reader_feed(reading->reader, slice);
-        error = take_chunks(reading);
+        snapshot_reader_feed(reading->reader, block);
+        error = consume_file_chunks(reading);
     }
-    return error == ERR_OK && reading->ended ? check_rest(reading, offset, slice) : error;
+    return error == ERR_OK && reading->ended ? check_backup_trailer(reading, offset, block) : error;
 }
 
-static enum error read_slices(struct reading *reading, struct disk *disk, struct disk_file *file)
+static enum error read_file_blocks(struct snapshot_file_reader *reading, struct disk *disk, struct disk_file *file)
 {
-    uint8_t *slice = mem_alloc(SLICE_BYTES);
+    uint8_t *block = mem_alloc(READ_BLOCK_BYTES);
     uint64_t offset = 0;
-    size_t got = SLICE_BYTES;
+    size_t got = READ_BLOCK_BYTES;
     enum error error = disk_size(disk, file, &reading->size_bytes);
     if (error != ERR_OK) snprintf(reading->text, ERROR_TEXT_BYTES, "%s", disk->error_text);
-    reading->is_copy = reading->size_bytes % SNAPSHOT_COPY_ALIGNMENT == SHA256_BYTES;
+    reading->is_backup = reading->size_bytes % SNAPSHOT_COPY_ALIGNMENT == SHA256_BYTES;
     reading->sha = digest_new_sha256();
-    while (error == ERR_OK && got == SLICE_BYTES) {
+    while (error == ERR_OK && got == READ_BLOCK_BYTES) {
         observer_progress(reading->observer, reading->phase, PROGRESS_BYTES, offset, reading->size_bytes);
-        error = disk_read(disk, file, offset, slice, SLICE_BYTES, &got);
+        error = disk_read(disk, file, offset, block, READ_BLOCK_BYTES, &got);
         if (error != ERR_OK) {
             snprintf(reading->text, ERROR_TEXT_BYTES, "%s", disk->error_text);
             break;
         }
-        error = take_slice(reading, offset, bytes_of(slice, got));
+        error = consume_file_block(reading, offset, bytes_of(block, got));
         offset += got;
     }
     reading->summary->size_bytes = offset;
     reading->summary->snapshot_bytes = snapshot_reader_offset(reading->reader);
-    if (error == ERR_OK && !reading->ended) error = corrupt(reading, offset, "the file ends early");
+    if (error == ERR_OK && !reading->ended) error = fail_as_corrupt_at(reading, offset, "the file ends early");
     digest_free(reading->sha);
-    mem_free(slice);
+    mem_free(block);
     return error;
 }
 
-static bool take_etcd_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool consume_etcd_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
-    struct reading *reading = user;
+    struct snapshot_file_reader *reading = user;
     struct snapshot_summary *summary = reading->summary;
     summary->header = *header;
     summary->chunk_count++;
     if (chunk->type == KV_CHUNK_KEYS) snapshot_count_keys(&summary->key_count, chunk->payload);
     observer_progress(reading->observer, reading->phase, PROGRESS_KEYS, summary->key_count, 0);
-    return reading->take == NULL || reading->take(reading->user, header, chunk);
+    return reading->consume == NULL || reading->consume(reading->user, header, chunk);
 }
 
-enum error snapshot_file_read(const char *path, snapshot_taker *take, void *user, struct snapshot_summary *out,
+enum error snapshot_file_read(const char *path, snapshot_taker *consume, void *user, struct snapshot_summary *out,
                               char text[static ERROR_TEXT_BYTES])
 {
-    return snapshot_file_read_observed(path, take, user, NULL, NULL, out, text);
+    return snapshot_file_read_observed(path, consume, user, NULL, NULL, out, text);
 }
 
-enum error snapshot_file_read_observed(const char *path, snapshot_taker *take, void *user,
+enum error snapshot_file_read_observed(const char *path, snapshot_taker *consume, void *user,
                                        const struct observer *observer, const char *phase, struct snapshot_summary *out,
                                        char text[static ERROR_TEXT_BYTES])
 {
-    struct reading reading = {
-        .path = path, .take = take, .user = user, .observer = observer, .phase = phase, .summary = out, .text = text};
+    struct snapshot_file_reader reading = {.path = path,
+                                           .consume = consume,
+                                           .user = user,
+                                           .observer = observer,
+                                           .phase = phase,
+                                           .summary = out,
+                                           .text = text};
     *out = (struct snapshot_summary){0};
     text[0] = '\0';
     char *etcd = etcd_data_find(path);
@@ -156,7 +162,7 @@ enum error snapshot_file_read_observed(const char *path, snapshot_taker *take, v
         out->is_etcd = true;
         out->lacks_log = etcd_data_lacks_log(etcd);
         observer_progress(observer, phase, PROGRESS_KEYS, 0, 0);
-        enum error error = etcd_data_read(etcd, take_etcd_chunk, &reading, &out->size_bytes, text);
+        enum error error = etcd_data_read(etcd, consume_etcd_chunk, &reading, &out->size_bytes, text);
         observer_progress_end(observer);
         mem_free(etcd);
         return error;
@@ -167,7 +173,7 @@ enum error snapshot_file_read_observed(const char *path, snapshot_taker *take, v
     enum error error = disk_open(&disk.port, path, DISK_READ, &file);
     if (error == ERR_OK) {
         reading.reader = snapshot_reader_new();
-        error = read_slices(&reading, &disk.port, file);
+        error = read_file_blocks(&reading, &disk.port, file);
         observer_progress_end(observer);
         snapshot_reader_free(reading.reader);
         disk_close(&disk.port, file);

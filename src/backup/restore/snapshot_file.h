@@ -26,10 +26,10 @@ struct snapshot_summary {
  * Otherwise returns ERR_NO_FILE, ERR_IO, ERR_NO_PERMISSION, ERR_CORRUPT_FILE or ERR_BAD_VERSION, and `text` names the file and
  * the offset. If `take` returned false, returns ERR_IO with an empty text.
  */
-enum error snapshot_file_read(const char *path, snapshot_taker *take, void *user, struct snapshot_summary *out,
+enum error snapshot_file_read(const char *path, snapshot_taker *consume, void *user, struct snapshot_summary *out,
                               char text[static ERROR_TEXT_BYTES]);
 /* Does the same, and reports its progress as `phase`. */
-enum error snapshot_file_read_observed(const char *path, snapshot_taker *take, void *user,
+enum error snapshot_file_read_observed(const char *path, snapshot_taker *consume, void *user,
                                        const struct observer *observer, const char *phase, struct snapshot_summary *out,
                                        char text[static ERROR_TEXT_BYTES]);
 

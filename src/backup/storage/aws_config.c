@@ -13,7 +13,7 @@
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
-struct section {
+struct aws_section {
     enum { SECTION_OTHER, SECTION_PROFILE, SECTION_SERVICES } kind;
     const char *name;
 };
@@ -22,7 +22,7 @@ struct section {
 struct aws_setting {
     struct aws_setting *next;
     enum aws_file file;
-    struct section section;
+    struct aws_section section;
     const char *parent; /* "" unless the setting is nested */
     const char *name, *value;
 };
@@ -49,14 +49,14 @@ bool aws_read_file(const char *path, struct buffer *out)
     return problem == 0;
 }
 
-static char *trim(char *text, const char *characters)
+static char *trim_characters(char *text, const char *characters)
 {
     text += strspn(text, characters);
     for (size_t size = strlen(text); size > 0 && strchr(characters, text[size - 1]) != NULL;) text[--size] = '\0';
     return text;
 }
 
-static void cut_trailing_comment(char *value)
+static void strip_trailing_comment(char *value)
 {
     for (char *at = value; *at != '\0'; at++) {
         if (isblank((unsigned char)at[0]) && (at[1] == '#' || at[1] == ';')) {
@@ -72,26 +72,29 @@ static bool begins_with_word(const char *text, const char *word)
 }
 
 /* `line` begins with '['. */
-static struct section parse_section(enum aws_file file, char *line)
+static struct aws_section parse_section(enum aws_file file, char *line)
 {
     char *end = strchr(line, ']');
-    if (end == NULL) return (struct section){SECTION_OTHER, ""};
+    if (end == NULL) return (struct aws_section){SECTION_OTHER, ""};
     *end = '\0';
-    char *name = trim(line + 1, " \t");
-    if (file == AWS_FILE_CREDENTIALS || strcmp(name, "default") == 0) return (struct section){SECTION_PROFILE, name};
-    if (begins_with_word(name, "profile")) return (struct section){SECTION_PROFILE, trim(name + 7, " \t\"'")};
-    if (begins_with_word(name, "services")) return (struct section){SECTION_SERVICES, trim(name + 8, " \t\"'")};
-    return (struct section){SECTION_OTHER, ""};
+    char *name = trim_characters(line + 1, " \t");
+    if (file == AWS_FILE_CREDENTIALS || strcmp(name, "default") == 0)
+        return (struct aws_section){SECTION_PROFILE, name};
+    if (begins_with_word(name, "profile"))
+        return (struct aws_section){SECTION_PROFILE, trim_characters(name + 7, " \t\"'")};
+    if (begins_with_word(name, "services"))
+        return (struct aws_section){SECTION_SERVICES, trim_characters(name + 8, " \t\"'")};
+    return (struct aws_section){SECTION_OTHER, ""};
 }
 
-static bool same_section(struct section a, struct section b)
+static bool same_section(struct aws_section a, struct aws_section b)
 {
     return a.kind == b.kind && strcmp(a.name, b.name) == 0;
 }
 
-static struct section profile_section(const struct aws_config *config)
+static struct aws_section profile_section(const struct aws_config *config)
 {
-    return (struct section){SECTION_PROFILE, config->profile};
+    return (struct aws_section){SECTION_PROFILE, config->profile};
 }
 
 static void add_setting(struct aws_config *config, struct aws_setting setting)
@@ -108,14 +111,14 @@ unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct 
     rest[content.size] = '\0';
     if (strncmp(rest, "\xef\xbb\xbf", 3) == 0) rest += 3; /* a byte order mark */
 
-    struct section section = {SECTION_OTHER, ""};
+    struct aws_section section = {SECTION_OTHER, ""};
     const char *parent = ""; /* a setting without a value; lines that are indented further belong to it */
     size_t parent_indent = 0;
     unsigned malformed_line = 0;
     for (unsigned number = 1; rest != NULL; number++) {
         char *line = strsep(&rest, "\n");
         size_t indent = strspn(line, " \t");
-        line = trim(line, " \t\r");
+        line = trim_characters(line, " \t\r");
         if (line[0] == '\0' || line[0] == '#' || line[0] == ';') continue;
         if (line[0] == '[') {
             section = parse_section(file, line);
@@ -124,13 +127,13 @@ unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct 
             continue;
         }
 
-        char *value = line, *name = trim(strsep(&value, "=:"), " \t");
+        char *value = line, *name = trim_characters(strsep(&value, "=:"), " \t");
         if (value == NULL || name[0] == '\0') {
             if (malformed_line == 0 && same_section(section, profile_section(config))) malformed_line = number;
             continue;
         }
-        if (strcasecmp(name, "credential_process") != 0) cut_trailing_comment(value); /* a shell reads that one */
-        value = trim(value, " \t");
+        if (strcasecmp(name, "credential_process") != 0) strip_trailing_comment(value); /* a shell reads that one */
+        value = trim_characters(value, " \t");
         if (indent <= parent_indent) parent = "";
         if (value[0] != '\0') {
             add_setting(config, (struct aws_setting){NULL, file, section, parent, name, value});
@@ -142,7 +145,7 @@ unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct 
     return malformed_line;
 }
 
-static const char *find_setting(const struct aws_config *config, enum aws_file files, struct section section,
+static const char *find_setting(const struct aws_config *config, enum aws_file files, struct aws_section section,
                                 const char *path)
 {
     const char *dot = strchr(path, '.'), *name = dot != NULL ? dot + 1 : path;
@@ -179,8 +182,8 @@ static bool expand_home(const char *path, char out[static PATH_MAX])
     return home != NULL && snprintf(out, PATH_MAX, "%s%s", home, path) < PATH_MAX;
 }
 
-static enum error load_file(struct aws_config *config, enum aws_file file, const char *variable,
-                            const char *default_path, char *text)
+static enum error load_aws_file(struct aws_config *config, enum aws_file file, const char *variable,
+                                const char *default_path, char *text)
 {
     const char *named = aws_variable(variable);
     char path[PATH_MAX];
@@ -205,9 +208,9 @@ enum error aws_config_load(struct aws_config *out, char *text)
     if (named == NULL) named = aws_variable("AWS_DEFAULT_PROFILE");
     *out = (struct aws_config){.profile = named != NULL ? named : "default"};
 
-    enum error error = load_file(out, AWS_FILE_CONFIG, "AWS_CONFIG_FILE", "~/.aws/config", text);
+    enum error error = load_aws_file(out, AWS_FILE_CONFIG, "AWS_CONFIG_FILE", "~/.aws/config", text);
     if (error != ERR_OK) return error;
-    error = load_file(out, AWS_FILE_CREDENTIALS, "AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials", text);
+    error = load_aws_file(out, AWS_FILE_CREDENTIALS, "AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials", text);
     if (error != ERR_OK) return error;
 
     if (strcmp(out->profile, "default") == 0 || aws_config_get(out, AWS_FILE_ANY, "") != NULL) return ERR_OK;
@@ -236,7 +239,7 @@ enum error aws_config_region(const struct aws_config *config, char out[static AW
 }
 
 /* Moves `size` characters from `rest` to `out`, which is zeroed. Returns false if they don't fit. */
-static bool take(const char **rest, size_t size, char *out, size_t capacity)
+static bool consume_url_part(const char **rest, size_t size, char *out, size_t capacity)
 {
     if (size >= capacity) return false;
     memcpy(out, *rest, size);
@@ -255,13 +258,15 @@ bool aws_url_parse(const char *url, struct aws_url *out)
         host_size = 1 + strspn(rest + 1, "0123456789abcdefABCDEF:.");
         if (rest[host_size++] != ']') return false;
     }
-    if (host_size == 0 || !take(&rest, host_size, out->host, sizeof out->host)) return false;
+    if (host_size == 0 || !consume_url_part(&rest, host_size, out->host, sizeof out->host)) return false;
 
-    if (rest[0] == ':' && !take(&rest, 1 + strspn(rest + 1, "0123456789"), out->port, sizeof out->port)) return false;
+    if (rest[0] == ':' && !consume_url_part(&rest, 1 + strspn(rest + 1, "0123456789"), out->port, sizeof out->port))
+        return false;
     if (strcmp(out->port, out->is_https ? ":443" : ":80") == 0 || strcmp(out->port, ":") == 0) out->port[0] = '\0';
 
     if (rest[0] != '\0' && rest[0] != '/') return false;
-    return take(&rest, strspn(rest, ALPHANUMERIC "-_.~/?&=%:@+,"), out->path, sizeof out->path) && rest[0] == '\0';
+    return consume_url_part(&rest, strspn(rest, ALPHANUMERIC "-_.~/?&=%:@+,"), out->path, sizeof out->path) &&
+           rest[0] == '\0';
 }
 
 const char *aws_url_format(const struct aws_url *url, char out[static AWS_URL_BYTES])
@@ -270,14 +275,14 @@ const char *aws_url_format(const struct aws_url *url, char out[static AWS_URL_BY
     return out;
 }
 
-static const struct service {
+static const struct aws_service_row {
     const char *name, *variable, *setting;
 } services[] = {
     [AWS_SERVICE_S3] = {"s3", "AWS_ENDPOINT_URL_S3", "s3.endpoint_url"},
     [AWS_SERVICE_STS] = {"sts", "AWS_ENDPOINT_URL_STS", "sts.endpoint_url"},
 };
 
-static const char *find_custom_endpoint(const struct aws_config *config, const struct service *service)
+static const char *find_custom_endpoint(const struct aws_config *config, const struct aws_service_row *service)
 {
     const char *ignore =
         aws_config_resolve(config, "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls");
@@ -285,7 +290,7 @@ static const char *find_custom_endpoint(const struct aws_config *config, const s
 
     const char *url = aws_variable(service->variable);
     if (url == NULL) url = aws_variable("AWS_ENDPOINT_URL");
-    struct section section = {SECTION_SERVICES, aws_config_get(config, AWS_FILE_ANY, "services")};
+    struct aws_section section = {SECTION_SERVICES, aws_config_get(config, AWS_FILE_ANY, "services")};
     if (url == NULL && section.name != NULL) url = find_setting(config, AWS_FILE_CONFIG, section, service->setting);
     /* The plugin awscli-plugin-endpoint reads this form, and many vendors' manuals still show it. */
     if (url == NULL) url = aws_config_get(config, AWS_FILE_ANY, service->setting);

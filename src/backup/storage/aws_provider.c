@@ -223,7 +223,7 @@ static enum error read_token_file(const char *path, struct buffer *out, char *te
 
 /* Fetching credentials */
 
-struct call {
+struct credential_request {
     const char *server; /* for messages; a URL's path may be a secret */
     const struct aws_url *url;
     const char *method, *body;
@@ -243,7 +243,7 @@ static size_t call_on_receive(char *data, size_t one, size_t count, void *user)
 }
 
 /* Succeeds if a response has arrived. The caller frees it, also after an error. */
-static enum error call_send(struct call *call, const struct aws_config *config, char *text)
+static enum error call_send(struct credential_request *call, const struct aws_config *config, char *text)
 {
     CURL *curl = libcurl.easy_init();
     CHECK(curl != NULL);
@@ -275,7 +275,8 @@ static enum error error_of_status(long status)
 }
 
 /* The body of a rejection isn't shown, since nothing says what is in it. */
-static enum error call_expect_ok(struct call *call, const struct aws_config *config, const char *remedy, char *text)
+static enum error call_expect_ok(struct credential_request *call, const struct aws_config *config, const char *remedy,
+                                 char *text)
 {
     enum error error = call_send(call, config, text);
     if (error != ERR_OK || call->status == 200) return error;
@@ -289,7 +290,7 @@ static enum error fail_as_malformed(const char *server, char *text)
     return storage_fail(text, ERR_NETWORK, "%s sent no valid credentials; check the server", server);
 }
 
-static enum error explain_sts_rejection(const struct call *call, const char *token, char *text)
+static enum error explain_sts_rejection(const struct credential_request *call, const char *token, char *text)
 {
     char code[64], message[1024];
     s3_xml_text(buffer_bytes(&call->response), "Code", code, sizeof code);
@@ -308,7 +309,7 @@ static enum error fetch_web_identity(const struct aws_provider *provider, const 
 {
     struct aws_url url;
     struct buffer token = {0}, form = {0};
-    struct call call = {.server = provider->source, .url = &url, .method = "POST"};
+    struct credential_request call = {.server = provider->source, .url = &url, .method = "POST"};
     enum error error = aws_config_endpoint(config, AWS_SERVICE_STS, &url, NULL, text);
     if (error == ERR_OK) error = read_token_file(provider->web_identity.token_file, &token, text);
     if (error == ERR_OK) {
@@ -348,12 +349,12 @@ static enum error fetch_from_process(const char *command, struct aws_credentials
 static enum error fetch_from_container(const struct aws_provider *provider, const struct aws_config *config,
                                        struct aws_credentials *out, char *text)
 {
-    struct call call = {.server = provider->source,
-                        .url = &provider->url,
-                        .method = "GET",
-                        .header_name = "Authorization",
-                        .header_value = aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
-                        .is_local = is_container_host(provider->url.host)};
+    struct credential_request call = {.server = provider->source,
+                                      .url = &provider->url,
+                                      .method = "GET",
+                                      .header_name = "Authorization",
+                                      .header_value = aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
+                                      .is_local = is_container_host(provider->url.host)};
     struct buffer token = {0};
     enum error error = ERR_OK;
     const char *token_file = aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
@@ -379,13 +380,13 @@ static enum error fetch_from_imds(const struct aws_provider *provider, const str
                                   struct aws_credentials *out, char *text)
 {
     struct aws_url url = provider->url;
-    struct call call = {.server = provider->source,
-                        .url = &url,
-                        .method = "PUT",
-                        .body = "",
-                        .header_name = "X-aws-ec2-metadata-token-ttl-seconds",
-                        .header_value = "60",
-                        .is_local = true};
+    struct credential_request call = {.server = provider->source,
+                                      .url = &url,
+                                      .method = "PUT",
+                                      .body = "",
+                                      .header_name = "X-aws-ec2-metadata-token-ttl-seconds",
+                                      .header_value = "60",
+                                      .is_local = true};
     char token[1024];
     strcpy(url.path, "/latest/api/token");
     enum error error = call_expect_ok(&call, config, "enable IMDSv2 for the instance", text);

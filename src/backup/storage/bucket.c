@@ -10,8 +10,8 @@
 #include "os/keys.h"
 
 #define BUCKET_NAME_BYTES 64u
-#define FOLDER_BYTES 512u
-#define OBJECT_KEY_BYTES (FOLDER_BYTES + TARGET_NAME_BYTES)
+#define KEY_PREFIX_BYTES 512u
+#define OBJECT_KEY_BYTES (KEY_PREFIX_BYTES + TARGET_NAME_BYTES)
 #define PART_BYTES ((uint64_t)64 << 20)
 #define PARTS_MAX 10000u /* S3's limit; larger files get larger parts */
 #define LISTED_FILES_MAX 10000000u
@@ -20,13 +20,13 @@
 struct bucket {
     struct storage storage;
     struct s3_client *client;
-    char folder[FOLDER_BYTES]; /* "" or ends with '/' */
-    bool is_tested;            /* the server has conditional writes */
+    char key_prefix[KEY_PREFIX_BYTES]; /* "" or ends with '/' */
+    bool is_tested;                    /* the server has conditional writes */
 };
 
-static const char *key_of(const struct bucket *bucket, const char *name, char key[static OBJECT_KEY_BYTES])
+static const char *object_key_of(const struct bucket *bucket, const char *name, char key[static OBJECT_KEY_BYTES])
 {
-    snprintf(key, OBJECT_KEY_BYTES, "%s%.127s", bucket->folder, name);
+    snprintf(key, OBJECT_KEY_BYTES, "%s%.127s", bucket->key_prefix, name);
     return key;
 }
 
@@ -40,22 +40,22 @@ static enum error send_with_query(struct bucket *bucket, struct s3_request *requ
 }
 
 struct paging {
-    const char *folder;
+    const char *key_prefix;
     struct target_listing *listing;
-    char token[S3_TOKEN_BYTES];
+    char token[S3_CONTINUATION_TOKEN_BYTES];
 };
 
 static bool paging_accept(void *user, struct bytes body)
 {
     struct paging *paging = user;
-    return s3_xml_listing(body, paging->folder, paging->listing, paging->token);
+    return s3_xml_listing(body, paging->key_prefix, paging->listing, paging->token);
 }
 
 static enum error bucket_list(struct storage *storage, const char *prefix, const char *after,
                               struct target_listing *out, char *text)
 {
     struct bucket *bucket = CONTAINER_OF(storage, struct bucket, storage);
-    struct paging paging = {.folder = bucket->folder, .listing = out};
+    struct paging paging = {.key_prefix = bucket->key_prefix, .listing = out};
     for (unsigned page = 0; page < PAGES_MAX && out->count < LISTED_FILES_MAX; page++) {
         char key[OBJECT_KEY_BYTES];
         struct buffer query = {0};
@@ -63,8 +63,9 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
         storage_add_parameter(&query, "delimiter", "/");
         storage_add_parameter(&query, "encoding-type", "url"); /* a foreign key may have bytes that XML forbids */
         storage_add_parameter(&query, "list-type", "2");
-        storage_add_parameter(&query, "prefix", key_of(bucket, prefix, key));
-        if (page == 0 && after[0] != '\0') storage_add_parameter(&query, "start-after", key_of(bucket, after, key));
+        storage_add_parameter(&query, "prefix", object_key_of(bucket, prefix, key));
+        if (page == 0 && after[0] != '\0')
+            storage_add_parameter(&query, "start-after", object_key_of(bucket, after, key));
         struct s3_request request = {.method = "GET", .key = "", .accept = paging_accept, .user = &paging};
         enum error error = send_with_query(bucket, &request, &query, text);
         if (error != ERR_OK || paging.token[0] == '\0') return error;
@@ -76,14 +77,15 @@ static enum error bucket_read(struct storage *storage, const char *name, struct 
 {
     struct bucket *bucket = CONTAINER_OF(storage, struct bucket, storage);
     char key[OBJECT_KEY_BYTES];
-    struct s3_request request = {.method = "GET", .key = key_of(bucket, name, key), .sink = sink};
+    struct s3_request request = {.method = "GET", .key = object_key_of(bucket, name, key), .sink = sink};
     return s3_client_send(bucket->client, &request, text);
 }
 
 static enum error test_conditional_writes(struct bucket *bucket, char *text)
 {
     char key[OBJECT_KEY_BYTES];
-    struct s3_request request = {.method = "PUT", .key = key_of(bucket, ".write-test", key), .only_if_new = true};
+    struct s3_request request = {
+        .method = "PUT", .key = object_key_of(bucket, ".write-test", key), .only_if_new = true};
     enum error error = s3_client_send(bucket->client, &request, text);
     if (error == ERR_OK) error = s3_client_send(bucket->client, &request, text);
     if (error == ERR_OK) {
@@ -97,7 +99,7 @@ static enum error test_conditional_writes(struct bucket *bucket, char *text)
 
 static bool accept_upload_id(void *id, struct bytes body)
 {
-    return s3_xml_text(body, "UploadId", id, S3_TOKEN_BYTES);
+    return s3_xml_text(body, "UploadId", id, S3_CONTINUATION_TOKEN_BYTES);
 }
 
 static bool accept_completion(void *unused, struct bytes body)
@@ -108,13 +110,13 @@ static bool accept_completion(void *unused, struct bytes body)
 }
 
 /* `whole` is the request that would upload the file at once. */
-static enum error upload_in_parts(struct bucket *bucket, const struct s3_request *whole, char *text)
+static enum error upload_in_parts(struct bucket *bucket, const struct s3_request *single_put, char *text)
 {
-    char id[S3_TOKEN_BYTES];
+    char id[S3_CONTINUATION_TOKEN_BYTES];
     struct s3_request request = {.method = "POST",
-                                 .key = whole->key,
+                                 .key = single_put->key,
                                  .query = "uploads=",
-                                 .marker = whole->marker,
+                                 .marker = single_put->marker,
                                  .accept = accept_upload_id,
                                  .user = id};
     enum error error = s3_client_send(bucket->client, &request, text);
@@ -122,17 +124,17 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
 
     struct buffer query = {0}, parts = {0};
     buffer_append_string(&parts, "<CompleteMultipartUpload xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">");
-    uint64_t part_bytes = MAX(PART_BYTES, whole->size_bytes / PARTS_MAX + 1);
-    for (uint64_t offset = 0; error == ERR_OK && offset < whole->size_bytes; offset += part_bytes) {
+    uint64_t part_bytes = MAX(PART_BYTES, single_put->size_bytes / PARTS_MAX + 1);
+    for (uint64_t offset = 0; error == ERR_OK && offset < single_put->size_bytes; offset += part_bytes) {
         char number[16];
         snprintf(number, sizeof number, "%u", (unsigned)(offset / part_bytes + 1));
         storage_add_parameter(&query, "partNumber", number);
         storage_add_parameter(&query, "uploadId", id);
         request = (struct s3_request){.method = "PUT",
-                                      .key = whole->key,
-                                      .source = whole->source,
+                                      .key = single_put->key,
+                                      .source = single_put->source,
                                       .offset = offset,
-                                      .size_bytes = MIN(part_bytes, whole->size_bytes - offset)};
+                                      .size_bytes = MIN(part_bytes, single_put->size_bytes - offset)};
         error = send_with_query(bucket, &request, &query, text);
         buffer_append_format(&parts, "<Part><PartNumber>%s</PartNumber><ETag>%s</ETag></Part>", number,
                              request.response_etag);
@@ -142,7 +144,7 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
         struct storage_memory body = storage_memory_of(buffer_bytes(&parts));
         storage_add_parameter(&query, "uploadId", id);
         request = (struct s3_request){.method = "POST",
-                                      .key = whole->key,
+                                      .key = single_put->key,
                                       .only_if_new = true,
                                       .source = &body.source,
                                       .size_bytes = parts.size,
@@ -153,7 +155,7 @@ static enum error upload_in_parts(struct bucket *bucket, const struct s3_request
     if (error != ERR_OK) {
         char ignored[ERROR_TEXT_BYTES];
         storage_add_parameter(&query, "uploadId", id);
-        send_with_query(bucket, &(struct s3_request){.method = "DELETE", .key = whole->key}, &query, ignored);
+        send_with_query(bucket, &(struct s3_request){.method = "DELETE", .key = single_put->key}, &query, ignored);
     }
     return error;
 }
@@ -166,7 +168,7 @@ static enum error bucket_create(struct storage *storage, const char *name, struc
     char key[OBJECT_KEY_BYTES], marker[KEY_TEXT_BYTES];
     os_key_make_text(marker);
     struct s3_request request = {.method = "PUT",
-                                 .key = key_of(bucket, name, key),
+                                 .key = object_key_of(bucket, name, key),
                                  .only_if_new = true,
                                  .marker = marker,
                                  .source = source,
@@ -185,7 +187,7 @@ static enum error bucket_remove(struct storage *storage, const char *name, char 
 {
     struct bucket *bucket = CONTAINER_OF(storage, struct bucket, storage);
     char key[OBJECT_KEY_BYTES];
-    struct s3_request request = {.method = "DELETE", .key = key_of(bucket, name, key)};
+    struct s3_request request = {.method = "DELETE", .key = object_key_of(bucket, name, key)};
     enum error error = s3_client_send(bucket->client, &request, text);
     return error == ERR_NO_FILE ? ERR_OK : error;
 }
@@ -221,13 +223,13 @@ enum error bucket_open(const char *path, struct storage **out, char *text)
     size_t name_size = strcspn(path, "/");
     const char *prefix = path + name_size + (path[name_size] == '/');
     size_t prefix_size = strlen(prefix);
-    if (!is_plain_path(path) || name_size >= sizeof name || prefix_size + 1 >= sizeof bucket.folder) {
+    if (!is_plain_path(path) || name_size >= sizeof name || prefix_size + 1 >= sizeof bucket.key_prefix) {
         return storage_fail(text, ERR_CONFIG,
                             "the form is s3://BUCKET/PREFIX, with letters, digits, '-', '_' and '.' between slashes");
     }
     snprintf(name, sizeof name, "%.*s", (int)name_size, path);
-    memcpy(bucket.folder, prefix, prefix_size);
-    if (prefix_size > 0 && prefix[prefix_size - 1] != '/') bucket.folder[prefix_size] = '/';
+    memcpy(bucket.key_prefix, prefix, prefix_size);
+    if (prefix_size > 0 && prefix[prefix_size - 1] != '/') bucket.key_prefix[prefix_size] = '/';
     enum error error = s3_client_open(name, &bucket.client, text);
     if (error == ERR_OK) *out = memcpy(mem_alloc(sizeof bucket), &bucket, sizeof bucket);
     return error;

@@ -19,9 +19,9 @@
 
 #define CHUNK_BYTES 65536u
 #define SEALED_CHUNK_BYTES (CHUNK_BYTES + AEAD_TAG_BYTES)
-#define WITNESSES_MAX 8u /* files that are asked whether the key is right */
+#define KEY_CHECK_FILES_MAX 8u /* files that are asked whether the key is right */
 
-struct header {
+struct encrypted_header {
     uint8_t magic[ENCRYPTED_MAGIC_BYTES], salt[32], key_check[16], crc[4];
 };
 
@@ -30,32 +30,32 @@ struct encrypted {
     struct storage *inner;
     char key_file[PATH_MAX];
     uint8_t secret[AEAD_KEY_BYTES];
-    atomic_bool is_key_proven; /* the key has fitted a file */
+    atomic_bool is_key_verified; /* the key has fitted a file */
 };
 
 /* The state for encrypting or decrypting one file. */
 struct cipher {
     const char *name;
-    struct header header;
+    struct encrypted_header header;
     uint8_t key[AEAD_KEY_BYTES];
     uint8_t chunk[SEALED_CHUNK_BYTES];
 };
 
 /* Sets the file's key, and returns the header that belongs to the salt. */
-static struct header derive(const struct encrypted *encrypted, struct cipher *cipher)
+static struct encrypted_header derive_file_key(const struct encrypted *encrypted, struct cipher *cipher)
 {
-    struct header header = cipher->header;
+    struct encrypted_header header = cipher->header;
     uint8_t derived[AEAD_KEY_BYTES + sizeof header.key_check];
     aead_derive(bytes_of(encrypted->secret, sizeof encrypted->secret), bytes_of(header.salt, sizeof header.salt),
                 "coracle archive 1", derived, sizeof derived);
     memcpy(cipher->key, derived, AEAD_KEY_BYTES);
     memcpy(header.magic, ENCRYPTED_MAGIC, sizeof header.magic);
     memcpy(header.key_check, derived + AEAD_KEY_BYTES, sizeof header.key_check);
-    put_u32(header.crc, crc32c(0, &header, offsetof(struct header, crc)));
+    put_u32(header.crc, crc32c(0, &header, offsetof(struct encrypted_header, crc)));
     return header;
 }
 
-static void make_nonce(uint64_t number, size_t content_bytes, uint8_t nonce[static AEAD_NONCE_BYTES])
+static void build_chunk_nonce(uint64_t number, size_t content_bytes, uint8_t nonce[static AEAD_NONCE_BYTES])
 {
     memset(nonce, 0, AEAD_NONCE_BYTES);
     put_u64(nonce, number);
@@ -88,7 +88,7 @@ static enum error sealing_read(struct storage_source *source, uint64_t offset, u
             enum error error =
                 sealing->plain->read(sealing->plain, number * CHUNK_BYTES, cipher->chunk, content_bytes, text);
             if (error != ERR_OK) return error;
-            make_nonce(number, content_bytes, nonce);
+            build_chunk_nonce(number, content_bytes, nonce);
             aead_seal(cipher->key, nonce, bytes_of_string(cipher->name), cipher->chunk, content_bytes);
             sealing->number = number;
         }
@@ -102,13 +102,14 @@ static enum error encrypted_create(struct storage *storage, const char *name, st
 {
     struct encrypted *encrypted = CONTAINER_OF(storage, struct encrypted, storage);
     uint64_t tag_bytes = (source->size_bytes / CHUNK_BYTES + 1) * AEAD_TAG_BYTES;
-    struct sealing sealing = {.source = {sizeof(struct header) + source->size_bytes + tag_bytes, sealing_read},
-                              .plain = source,
-                              .number = UINT64_MAX,
-                              .cipher.name = name};
-    struct header *header = &sealing.cipher.header;
+    struct sealing sealing = {
+        .source = {sizeof(struct encrypted_header) + source->size_bytes + tag_bytes, sealing_read},
+        .plain = source,
+        .number = UINT64_MAX,
+        .cipher.name = name};
+    struct encrypted_header *header = &sealing.cipher.header;
     CHECK(getrandom(header->salt, sizeof header->salt, 0) == sizeof header->salt);
-    *header = derive(encrypted, &sealing.cipher);
+    *header = derive_file_key(encrypted, &sealing.cipher);
     return encrypted->inner->create(encrypted->inner, name, &sealing.source, text);
 }
 
@@ -129,14 +130,14 @@ static enum error fail_as_corrupt(char *text)
 
 static enum error check_header(struct opening *opening, char *text)
 {
-    const struct header *found = &opening->cipher.header;
-    struct header right = derive(opening->encrypted, &opening->cipher);
+    const struct encrypted_header *found = &opening->cipher.header;
+    struct encrypted_header right = derive_file_key(opening->encrypted, &opening->cipher);
     if (memcmp(found, &right, sizeof right) == 0) {
-        opening->encrypted->is_key_proven = true;
+        opening->encrypted->is_key_verified = true;
         return opening->plain != NULL ? ERR_OK : ERR_EXISTS; /* any error ends the reading */
     }
     bool has_magic = memcmp(found->magic, right.magic, sizeof right.magic) == 0;
-    if (has_magic ? get_u32(found->crc) != crc32c(0, found, offsetof(struct header, crc))
+    if (has_magic ? get_u32(found->crc) != crc32c(0, found, offsetof(struct encrypted_header, crc))
                   : memcmp(found->key_check, right.key_check, sizeof right.key_check) == 0) {
         return fail_as_corrupt(text);
     }
@@ -152,7 +153,7 @@ static enum error open_chunk(struct opening *opening, char *text)
     if (opening->chunk_bytes < AEAD_TAG_BYTES) return fail_as_corrupt(text);
     size_t content_bytes = opening->chunk_bytes - AEAD_TAG_BYTES;
     uint8_t nonce[AEAD_NONCE_BYTES];
-    make_nonce(opening->number++, content_bytes, nonce);
+    build_chunk_nonce(opening->number++, content_bytes, nonce);
     opening->chunk_bytes = 0;
     if (!aead_open(cipher->key, nonce, bytes_of_string(cipher->name), cipher->chunk, content_bytes)) {
         return fail_as_corrupt(text);
@@ -161,10 +162,10 @@ static enum error open_chunk(struct opening *opening, char *text)
 }
 
 /* Moves bytes from `piece` to `place`. Returns true if that is full. */
-static bool fill(void *place, size_t size, size_t *filled, struct reader *piece)
+static bool fill_from_piece(void *destination, size_t size, size_t *filled, struct reader *piece)
 {
     struct bytes part = reader_bytes(piece, MIN(reader_left(piece), size - *filled));
-    memcpy((uint8_t *)place + *filled, part.data, part.size);
+    memcpy((uint8_t *)destination + *filled, part.data, part.size);
     *filled += part.size;
     return *filled == size;
 }
@@ -176,10 +177,10 @@ static enum error opening_write(struct storage_sink *sink, struct bytes piece, c
     enum error error = ERR_OK;
     for (struct reader rest = reader_of(piece); error == ERR_OK && reader_left(&rest) > 0;) {
         if (opening->header_bytes < sizeof cipher->header) {
-            if (fill(&cipher->header, sizeof cipher->header, &opening->header_bytes, &rest)) {
+            if (fill_from_piece(&cipher->header, sizeof cipher->header, &opening->header_bytes, &rest)) {
                 error = check_header(opening, text);
             }
-        } else if (fill(cipher->chunk, sizeof cipher->chunk, &opening->chunk_bytes, &rest)) {
+        } else if (fill_from_piece(cipher->chunk, sizeof cipher->chunk, &opening->chunk_bytes, &rest)) {
             error = open_chunk(opening, text);
         }
     }
@@ -187,15 +188,15 @@ static enum error opening_write(struct storage_sink *sink, struct bytes piece, c
 }
 
 /* Tries the key on other files of the archive. An error means that it remains unknown whether the key is right. */
-static enum error prove_key(struct encrypted *encrypted, char *text)
+static enum error verify_key_on_other_files(struct encrypted *encrypted, char *text)
 {
-    if (encrypted->is_key_proven) return ERR_OK;
+    if (encrypted->is_key_verified) return ERR_OK;
     struct storage *inner = encrypted->inner;
     struct target_listing listing = {0};
     char cause[ERROR_TEXT_BYTES];
     enum error error = inner->list(inner, "", "", &listing, cause);
-    size_t count = MIN(listing.count, WITNESSES_MAX);
-    for (size_t i = 0; i < count && error == ERR_OK && !encrypted->is_key_proven; i++) {
+    size_t count = MIN(listing.count, KEY_CHECK_FILES_MAX);
+    for (size_t i = 0; i < count && error == ERR_OK && !encrypted->is_key_verified; i++) {
         struct opening opening = {.sink = {opening_write}, .encrypted = encrypted};
         error = inner->read(inner, listing.files[i * listing.count / count].name, &opening.sink, cause);
         if (error != ERR_NETWORK && error != ERR_IO) error = ERR_OK;
@@ -209,16 +210,16 @@ static enum error encrypted_read(struct storage *storage, const char *name, stru
     struct encrypted *encrypted = CONTAINER_OF(storage, struct encrypted, storage);
     struct opening opening = {.sink = {opening_write}, .plain = sink, .encrypted = encrypted, .cipher.name = name};
     enum error error = encrypted->inner->read(encrypted->inner, name, &opening.sink, text);
-    bool is_short = error == ERR_OK && opening.header_bytes < sizeof(struct header);
+    bool is_short = error == ERR_OK && opening.header_bytes < sizeof(struct encrypted_header);
     if (is_short && memcmp(&opening.cipher.header, ENCRYPTED_MAGIC, MIN(opening.header_bytes, ENCRYPTED_MAGIC_BYTES))) {
         error = check_header(&opening, text);
     }
     if (error == ERR_OK) error = open_chunk(&opening, text);
     if (!opening.is_foreign) return error;
 
-    enum error proof_error = prove_key(encrypted, text);
+    enum error proof_error = verify_key_on_other_files(encrypted, text);
     if (proof_error != ERR_OK) return proof_error;
-    if (!encrypted->is_key_proven) return error;
+    if (!encrypted->is_key_verified) return error;
     return storage_fail(text, ERR_CORRUPT_FILE,
                         "the file isn't encrypted with this key, as others are; it was replaced");
 }
@@ -230,7 +231,7 @@ static enum error encrypted_list(struct storage *storage, const char *prefix, co
     enum error error = inner->list(inner, prefix, after, out, text);
     for (size_t i = 0; i < out->count; i++) {
         uint64_t *size = &out->files[i].size_bytes;
-        *size -= MIN(*size, sizeof(struct header));
+        *size -= MIN(*size, sizeof(struct encrypted_header));
         *size -= MIN(*size, (*size / SEALED_CHUNK_BYTES + 1) * AEAD_TAG_BYTES);
     }
     return error;
@@ -242,7 +243,7 @@ static enum error encrypted_remove(struct storage *storage, const char *name, ch
     return inner->remove(inner, name, text);
 }
 
-static enum error read_secret(const char *path, uint8_t secret[static AEAD_KEY_BYTES], char *text)
+static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_KEY_BYTES], char *text)
 {
     char digits[4 * AEAD_KEY_BYTES];
     FILE *file = fopen(path, "re");
@@ -272,7 +273,7 @@ static enum error check_key_file(const struct encrypted *encrypted, char *text)
     if (access(encrypted->key_file, R_OK) != 0) return ERR_OK;
 
     uint8_t secret[AEAD_KEY_BYTES];
-    enum error error = read_secret(encrypted->key_file, secret, text);
+    enum error error = read_archive_key(encrypted->key_file, secret, text);
     if (error == ERR_OK && memcmp(secret, encrypted->secret, sizeof secret) != 0) {
         error = storage_fail(text, ERR_CONFIG,
                              "the key file %.200s has another key now; put the old one back, or use a new target",
@@ -315,7 +316,7 @@ enum error encrypted_open(const char *key_file, struct storage **storage, char *
                                               .allows_concurrent_reads = (*storage)->allows_concurrent_reads},
                                   .inner = *storage};
     snprintf(encrypted.key_file, sizeof encrypted.key_file, "%s", key_file);
-    enum error error = read_secret(key_file, encrypted.secret, text);
+    enum error error = read_archive_key(key_file, encrypted.secret, text);
     if (error == ERR_OK) *storage = memcpy(mem_alloc(sizeof encrypted), &encrypted, sizeof encrypted);
     return error;
 }

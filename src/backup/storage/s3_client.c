@@ -77,7 +77,7 @@ enum error s3_bucket_address(const struct aws_config *config, const char *bucket
     return fits ? ERR_OK : storage_fail(text, ERR_CONFIG, "the endpoint's URL is too long; check AWS_ENDPOINT_URL");
 }
 
-static enum error read_settings(struct s3_client *client, const char *bucket, char *text)
+static enum error read_s3_settings(struct s3_client *client, const char *bucket, char *text)
 {
     struct aws_config config;
     struct aws_provider provider;
@@ -98,7 +98,7 @@ enum error s3_client_open(const char *bucket, struct s3_client **out, char *text
 {
     struct s3_client *client = mem_alloc_zero(sizeof *client);
     pthread_mutex_init(&client->lock, NULL);
-    enum error error = read_settings(client, bucket, text);
+    enum error error = read_s3_settings(client, bucket, text);
     if (error == ERR_OK) error = libcurl_load(text);
     if (error != ERR_OK) s3_client_close(client);
     *out = error == ERR_OK ? client : NULL;
@@ -252,7 +252,7 @@ static size_t exchange_on_receive(char *data, size_t one, size_t count, void *us
 }
 
 /* The caller frees the list. */
-static struct curl_slist *make_signed_headers(const struct exchange *exchange)
+static struct curl_slist *build_signed_headers(const struct exchange *exchange)
 {
     const struct s3_client *client = exchange->client;
     const struct s3_request *request = exchange->request;
@@ -301,7 +301,7 @@ static enum error exchange_perform(struct exchange *exchange)
     buffer_append_format(&url, "%s/%s", client->url, request->key);
     if (request->query != NULL) buffer_append_format(&url, "?%s", request->query);
     buffer_append_byte(&url, '\0');
-    struct curl_slist *headers = make_signed_headers(exchange);
+    struct curl_slist *headers = build_signed_headers(exchange);
 
     CURL *curl = exchange->curl;
     LIBCURL_SET(curl, URL, url.data);
@@ -334,12 +334,12 @@ static enum error exchange_perform(struct exchange *exchange)
 #define REMEDY_LATER "try again later"
 
 /* A rejection is classified by the first row that has a part of its message, else of its code, else its status. */
-static const struct rejection {
+static const struct s3_error_class {
     const char *message, *code;
     long status;
     enum error error;
     const char *remedy; /* NULL if the credentials are wrong */
-} rejections[] = {
+} s3_error_classes[] = {
     /* Backblaze and others say AccessDenied for these. */
     {"storage cap exceeded", NULL, 0, ERR_NO_SPACE, REMEDY_SPACE},
     {"cap exceeded", NULL, 0, ERR_NETWORK, "raise the account's cap"},
@@ -378,35 +378,35 @@ static const struct rejection {
      "allow s3:ListBucket, s3:GetObject, s3:PutObject and s3:DeleteObject"},
 };
 
-static struct rejection look_up_rejection(long status, const char *code, const char *message)
+static struct s3_error_class look_up_s3_error(long status, const char *code, const char *message)
 {
-    const struct rejection *end = rejections + ARRAY_COUNT(rejections);
-    for (const struct rejection *row = rejections; row < end; row++) {
+    const struct s3_error_class *end = s3_error_classes + ARRAY_COUNT(s3_error_classes);
+    for (const struct s3_error_class *row = s3_error_classes; row < end; row++) {
         if (row->message != NULL && strcasestr(message, row->message) != NULL) return *row;
     }
-    for (const struct rejection *row = rejections; row < end; row++) {
+    for (const struct s3_error_class *row = s3_error_classes; row < end; row++) {
         if (row->code != NULL && strstr(code, row->code) != NULL) return *row;
     }
-    for (const struct rejection *row = rejections; row < end; row++) {
+    for (const struct s3_error_class *row = s3_error_classes; row < end; row++) {
         if (row->status == status) return *row;
     }
     if (status >= 500 || status / 100 == 2)
-        return (struct rejection){.error = ERR_NETWORK, .remedy = "check the server"};
-    return (struct rejection){.error = ERR_CONFIG, .remedy = "check AWS_ENDPOINT_URL and AWS_REGION"};
+        return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the server"};
+    return (struct s3_error_class){.error = ERR_CONFIG, .remedy = "check AWS_ENDPOINT_URL and AWS_REGION"};
 }
 
-static struct rejection classify_rejection(const struct s3_request *request, long status, const char *code,
-                                           const char *message)
+static struct s3_error_class classify_s3_error(const struct s3_request *request, long status, const char *code,
+                                               const char *message)
 {
     /* The response to HEAD has no body, and so no code. 400 is what an expired token gets. */
     bool is_head = strcmp(request->method, "HEAD") == 0;
-    if (is_head && status == 404) return (struct rejection){.error = ERR_NO_FILE};
-    if (is_head && status == 400) return (struct rejection){.error = ERR_NO_PERMISSION};
+    if (is_head && status == 404) return (struct s3_error_class){.error = ERR_NO_FILE};
+    if (is_head && status == 400) return (struct s3_error_class){.error = ERR_NO_PERMISSION};
 
     /* Callers remove files after ERR_NO_SPACE. That doesn't help against a quota of requests or traffic. */
-    struct rejection rejection = look_up_rejection(status, code, message);
+    struct s3_error_class rejection = look_up_s3_error(status, code, message);
     if (rejection.error == ERR_NO_SPACE && (!is_upload(request) || status == 429)) {
-        return (struct rejection){.error = ERR_NETWORK, .remedy = "check the account's quotas"};
+        return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the account's quotas"};
     }
     return rejection;
 }
@@ -424,16 +424,16 @@ static bool correct_clock(struct exchange *exchange)
     return true;
 }
 
-static enum error explain_rejection(struct exchange *exchange, long status)
+static enum error explain_s3_error(struct exchange *exchange, long status)
 {
     /* The rest of the response may repeat the request, with its token. */
     char code[64], message[1024], remedy[128];
     s3_xml_text(buffer_bytes(&exchange->response), "Code", code, sizeof code);
     s3_xml_text(buffer_bytes(&exchange->response), "Message", message, sizeof message);
-    struct rejection rejection = classify_rejection(exchange->request, status, code, message);
+    struct s3_error_class rejection = classify_s3_error(exchange->request, status, code, message);
     if (rejection.error == ERR_NO_FILE) return ERR_NO_FILE;
     if ((status == 400 || status == 401 || status == 403) && correct_clock(exchange)) {
-        rejection = (struct rejection){.error = ERR_NETWORK, .remedy = "set this machine's clock"};
+        rejection = (struct s3_error_class){.error = ERR_NETWORK, .remedy = "set this machine's clock"};
     }
     exchange->is_denied = rejection.error == ERR_NO_PERMISSION;
 
@@ -460,7 +460,7 @@ static enum error exchange_attempt(struct exchange *exchange)
     if (status == 416 && request->sink != NULL) return ERR_OK; /* no byte is left, or the object is empty */
     char late_error[64]; /* a server that has begun to respond can't change its status */
     if (status / 100 != 2 || s3_xml_text(response, "Code", late_error, sizeof late_error)) {
-        return explain_rejection(exchange, status);
+        return explain_s3_error(exchange, status);
     }
 
     uint64_t first, total;

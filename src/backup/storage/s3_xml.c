@@ -79,7 +79,7 @@ static bool copy_if_it_fits(char *out, size_t size, const char *text)
     return fits;
 }
 
-struct search {
+struct s3_xml_search {
     struct document document;
     const char *name;
     char *out;
@@ -89,7 +89,7 @@ struct search {
 
 static bool search_on_element(struct document *document, const char *name, const char *text)
 {
-    struct search *search = CONTAINER_OF(document, struct search, document);
+    struct s3_xml_search *search = CONTAINER_OF(document, struct s3_xml_search, document);
     if (search->is_found || strcmp(name, search->name) != 0) return true;
     search->is_found = true;
     return copy_if_it_fits(search->out, search->size, text);
@@ -97,15 +97,15 @@ static bool search_on_element(struct document *document, const char *name, const
 
 bool s3_xml_text(struct bytes xml, const char *name, char *out, size_t size)
 {
-    struct search search = {.document.on_element = search_on_element, .name = name, .out = out, .size = size};
+    struct s3_xml_search search = {.document.on_element = search_on_element, .name = name, .out = out, .size = size};
     bool is_found = document_parse(&search.document, xml) && search.is_found;
     if (!is_found) out[0] = '\0';
     return is_found;
 }
 
-struct page {
+struct s3_listing_page {
     struct document document;
-    const char *folder;
+    const char *key_prefix;
     struct target_listing *listing;
     bool has_encoded_keys;
     char truncated[sizeof "false"], *next;
@@ -129,43 +129,46 @@ static void percent_decode(char *text)
     *out = '\0';
 }
 
-static bool page_add_object(struct page *page)
+static bool page_add_object(struct s3_listing_page *page)
 {
     if (page->key[0] == '\0' || page->size[0] == '\0' || page->size[strspn(page->size, "0123456789")] != '\0') {
         return false;
     }
     if (page->has_encoded_keys) percent_decode(page->key);
-    size_t folder_size = strlen(page->folder);
-    if (strncmp(page->key, page->folder, folder_size) == 0 && storage_name_matches(page->key + folder_size, "", "")) {
-        storage_add_file(page->listing, page->key + folder_size, strtoull(page->size, NULL, 10));
+    size_t prefix_size = strlen(page->key_prefix);
+    if (strncmp(page->key, page->key_prefix, prefix_size) == 0 &&
+        storage_name_matches(page->key + prefix_size, "", "")) {
+        storage_add_file(page->listing, page->key + prefix_size, strtoull(page->size, NULL, 10));
     }
     return true;
 }
 
 static bool page_on_element(struct document *document, const char *name, const char *text)
 {
-    struct page *page = CONTAINER_OF(document, struct page, document);
+    struct s3_listing_page *page = CONTAINER_OF(document, struct s3_listing_page, document);
     if (document->depth == 1) return strcmp(name, "ListBucketResult") == 0;
     if (document->depth == 3 && strcmp(name, "Key") == 0) return copy_if_it_fits(page->key, sizeof page->key, text);
     if (document->depth == 3 && strcmp(name, "Size") == 0) return copy_if_it_fits(page->size, sizeof page->size, text);
     if (document->depth != 2) return true;
 
     if (strcmp(name, "IsTruncated") == 0) return copy_if_it_fits(page->truncated, sizeof page->truncated, text);
-    if (strcmp(name, "NextContinuationToken") == 0) return copy_if_it_fits(page->next, S3_TOKEN_BYTES, text);
+    if (strcmp(name, "NextContinuationToken") == 0)
+        return copy_if_it_fits(page->next, S3_CONTINUATION_TOKEN_BYTES, text);
     bool is_valid = strcmp(name, "Contents") != 0 || page_add_object(page);
     page->key[0] = page->size[0] = '\0';
     return is_valid;
 }
 
-bool s3_xml_listing(struct bytes xml, const char *folder, struct target_listing *out, char next[static S3_TOKEN_BYTES])
+bool s3_xml_listing(struct bytes xml, const char *key_prefix, struct target_listing *out,
+                    char next[static S3_CONTINUATION_TOKEN_BYTES])
 {
-    char encoding[sizeof "url"], token[S3_TOKEN_BYTES] = "";
+    char encoding[sizeof "url"], token[S3_CONTINUATION_TOKEN_BYTES] = "";
     s3_xml_text(xml, "EncodingType", encoding, sizeof encoding); /* may come after the keys */
-    struct page page = {.document.on_element = page_on_element,
-                        .folder = folder,
-                        .listing = out,
-                        .has_encoded_keys = strcmp(encoding, "url") == 0,
-                        .next = token};
+    struct s3_listing_page page = {.document.on_element = page_on_element,
+                                   .key_prefix = key_prefix,
+                                   .listing = out,
+                                   .has_encoded_keys = strcmp(encoding, "url") == 0,
+                                   .next = token};
     size_t count_before = out->count;
     bool is_valid = document_parse(&page.document, xml);
 

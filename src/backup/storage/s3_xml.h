@@ -10,7 +10,7 @@
 #include "backup/storage/target_listing.h"
 #include "base/bytes.h"
 
-#define S3_TOKEN_BYTES 2048u
+#define S3_CONTINUATION_TOKEN_BYTES 2048u
 
 /* Writes the text of the first element with this name, with '?' for each byte that isn't printable ASCII. Returns false
    and writes "" if the document is invalid or has no such element, or if the text doesn't fit. */
@@ -18,6 +18,7 @@ bool s3_xml_text(struct bytes xml, const char *name, char *out, size_t size);
 
 /* Reads one page of ListObjectsV2. Adds the objects that are `folder` followed by a valid name to `out`, and writes the
    token of the next page, or "" if this is the last one. Returns false and adds nothing if the page is invalid. */
-bool s3_xml_listing(struct bytes xml, const char *folder, struct target_listing *out, char next[static S3_TOKEN_BYTES]);
+bool s3_xml_listing(struct bytes xml, const char *key_prefix, struct target_listing *out,
+                    char next[static S3_CONTINUATION_TOKEN_BYTES]);
 
 #endif

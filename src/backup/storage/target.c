@@ -19,54 +19,55 @@
 #define CONCURRENT_READS_MAX 16u
 
 struct target {
-    char *place;
+    char *location;
     struct storage *storage;
     bool has_key;
 };
 
 /* Puts the target and the file in front of the cause. `name` may be NULL. */
-static enum error explain(const char *place, const char *verb, const char *name, enum error error, char *text)
+static enum error add_target_context(const char *location, const char *verb, const char *name, enum error error,
+                                     char *text)
 {
     if (error == ERR_OK) return ERR_OK;
     char cause[ERROR_TEXT_BYTES];
     bool is_plain = name != NULL && (error == ERR_NO_FILE || error == ERR_EXISTS);
     snprintf(cause, sizeof cause, "%s", is_plain ? error_text(error) : text);
-    if (name == NULL) return storage_fail(text, error, "can't %s the archive %.200s: %s", verb, place, cause);
-    return storage_fail(text, error, "can't %s %s in the archive %.200s: %s", verb, name, place, cause);
+    if (name == NULL) return storage_fail(text, error, "can't %s the archive %.200s: %s", verb, location, cause);
+    return storage_fail(text, error, "can't %s %s in the archive %.200s: %s", verb, name, location, cause);
 }
 
-enum error target_open(const char *place, const struct target_options *options, struct target **out,
+enum error target_open(const char *location, const struct target_options *options, struct target **out,
                        char text[static ERROR_TEXT_BYTES])
 {
     struct target *target = mem_alloc_zero(sizeof *target);
-    target->place = mem_copy_string(place);
+    target->location = mem_copy_string(location);
     enum error error = ERR_OK;
-    if (strncmp(place, "s3://", 5) == 0) {
-        error = bucket_open(place + 5, &target->storage, text);
-    } else if (place[0] == '\0' || strstr(place, "://") != NULL) {
+    if (strncmp(location, "s3://", 5) == 0) {
+        error = bucket_open(location + 5, &target->storage, text);
+    } else if (location[0] == '\0' || strstr(location, "://") != NULL) {
         error = storage_fail(text, ERR_CONFIG,
                              "this kind of target isn't supported; name a directory or s3://BUCKET/PREFIX");
     } else {
-        error = directory_open(place, options->writes, &target->storage, text);
+        error = directory_open(location, options->writes, &target->storage, text);
     }
     target->has_key = options->key_file != NULL;
     if (error == ERR_OK && target->has_key) error = encrypted_open(options->key_file, &target->storage, text);
     if (error != ERR_OK) target_close(target);
     *out = error == ERR_OK ? target : NULL;
-    return explain(place, "open", NULL, error, text);
+    return add_target_context(location, "open", NULL, error, text);
 }
 
-struct target *target_of_storage(const char *place, struct storage *storage)
+struct target *target_of_storage(const char *location, struct storage *storage)
 {
     struct target *target = mem_alloc(sizeof *target);
-    *target = (struct target){.place = mem_copy_string(place), .storage = storage};
+    *target = (struct target){.location = mem_copy_string(location), .storage = storage};
     return target;
 }
 
 enum error target_pin(struct target *target, char text[static ERROR_TEXT_BYTES])
 {
     if (target->storage->pin == NULL) return ERR_OK;
-    return explain(target->place, "open", NULL, target->storage->pin(target->storage, text), text);
+    return add_target_context(target->location, "open", NULL, target->storage->pin(target->storage, text), text);
 }
 
 void target_unpin(struct target *target)
@@ -78,7 +79,7 @@ void target_close(struct target *target)
 {
     if (target == NULL) return;
     if (target->storage != NULL) target->storage->close(target->storage);
-    mem_free(target->place);
+    mem_free(target->location);
     mem_free(target);
 }
 
@@ -103,11 +104,11 @@ enum error target_list(struct target *target, const char *prefix, const char *af
         if (storage_name_matches(out->files[i].name, prefix, previous)) out->files[kept++] = out->files[i];
     }
     out->count = kept;
-    return explain(target->place, "list", NULL, error, text);
+    return add_target_context(target->location, "list", NULL, error, text);
 }
 
 /* Where a file's content goes: to `buffer`, or to `next` if that is NULL. */
-struct download {
+struct target_download {
     struct storage_sink sink;
     struct buffer *buffer;
     struct storage_sink *next;
@@ -118,7 +119,7 @@ struct download {
 
 static enum error download_write(struct storage_sink *sink, struct bytes piece, char *text)
 {
-    struct download *download = CONTAINER_OF(sink, struct download, sink);
+    struct target_download *download = CONTAINER_OF(sink, struct target_download, sink);
     for (size_t i = 0; i < piece.size && download->size_bytes + i < sizeof download->start; i++) {
         download->start[download->size_bytes + i] = piece.data[i];
     }
@@ -134,7 +135,8 @@ static enum error download_write(struct storage_sink *sink, struct bytes piece, 
     return ERR_OK;
 }
 
-static enum error read_file(struct target *target, const char *name, struct download *download, char *text)
+static enum error read_target_file(struct target *target, const char *name, struct target_download *download,
+                                   char *text)
 {
     CHECK(storage_name_matches(name, "", ""));
     download->lacks_key = !target->has_key;
@@ -144,13 +146,13 @@ static enum error read_file(struct target *target, const char *name, struct down
 enum error target_read(struct target *target, const char *name, size_t bytes_max, struct buffer *out,
                        char text[static ERROR_TEXT_BYTES])
 {
-    struct download download = {.sink = {download_write}, .buffer = out, .bytes_max = bytes_max};
-    enum error error = read_file(target, name, &download, text);
+    struct target_download download = {.sink = {download_write}, .buffer = out, .bytes_max = bytes_max};
+    enum error error = read_target_file(target, name, &download, text);
     if (error != ERR_OK) out->size -= download.size_bytes;
-    return explain(target->place, "read", name, error, text);
+    return add_target_context(target->location, "read", name, error, text);
 }
 
-struct read_batch {
+struct target_read_batch {
     struct target *target;
     struct target_read *reads;
     size_t count;
@@ -160,7 +162,7 @@ struct read_batch {
 
 static void *read_batch_work(void *user)
 {
-    struct read_batch *batch = user;
+    struct target_read_batch *batch = user;
     for (size_t i; (i = atomic_fetch_add(&batch->next, 1)) < batch->count;) {
         struct target_read *read = &batch->reads[i];
         const struct target_read *unreachable = batch->unreachable;
@@ -176,7 +178,7 @@ static void *read_batch_work(void *user)
 
 void target_read_all(struct target *target, struct target_read *reads, size_t count)
 {
-    struct read_batch batch = {.target = target, .reads = reads, .count = count};
+    struct target_read_batch batch = {.target = target, .reads = reads, .count = count};
     size_t worker_count = target->storage->allows_concurrent_reads ? MIN(count, CONCURRENT_READS_MAX) : 1;
 
     /* The calling thread is a worker, too. So the batch completes even if no thread can be started. */
@@ -192,8 +194,8 @@ void target_read_all(struct target *target, struct target_read *reads, size_t co
 enum error target_read_to_sink(struct target *target, const char *name, uint64_t bytes_max, struct storage_sink *sink,
                                char text[static ERROR_TEXT_BYTES])
 {
-    struct download download = {.sink = {download_write}, .next = sink, .bytes_max = bytes_max};
-    return explain(target->place, "read", name, read_file(target, name, &download, text), text);
+    struct target_download download = {.sink = {download_write}, .next = sink, .bytes_max = bytes_max};
+    return add_target_context(target->location, "read", name, read_target_file(target, name, &download, text), text);
 }
 
 /* A source that is a local file. */
@@ -214,7 +216,7 @@ static enum error upload_read(struct storage_source *source, uint64_t offset, ui
     return ERR_OK;
 }
 
-static enum error create_file(struct target *target, const char *name, struct storage_source *source, char *text)
+static enum error create_target_file(struct target *target, const char *name, struct storage_source *source, char *text)
 {
     CHECK(storage_name_matches(name, "", ""));
     return target->storage->create(target->storage, name, source, text);
@@ -224,7 +226,8 @@ enum error target_create(struct target *target, const char *name, struct bytes c
                          char text[static ERROR_TEXT_BYTES])
 {
     struct storage_memory memory = storage_memory_of(content);
-    return explain(target->place, "create", name, create_file(target, name, &memory.source, text), text);
+    return add_target_context(target->location, "create", name, create_target_file(target, name, &memory.source, text),
+                              text);
 }
 
 enum error target_create_from_fd(struct target *target, const char *name, int fd, char text[static ERROR_TEXT_BYTES])
@@ -233,13 +236,14 @@ enum error target_create_from_fd(struct target *target, const char *name, int fd
     enum error error = fstat(fd, &status) == 0 ? ERR_OK : storage_fail_system(text, "reading the local copy");
     if (error == ERR_OK) {
         struct upload upload = {.source = {(uint64_t)status.st_size, upload_read}, .fd = fd};
-        error = create_file(target, name, &upload.source, text);
+        error = create_target_file(target, name, &upload.source, text);
     }
-    return explain(target->place, "create", name, error, text);
+    return add_target_context(target->location, "create", name, error, text);
 }
 
 enum error target_remove(struct target *target, const char *name, char text[static ERROR_TEXT_BYTES])
 {
     CHECK(storage_name_matches(name, "", ""));
-    return explain(target->place, "remove", name, target->storage->remove(target->storage, name, text), text);
+    return add_target_context(target->location, "remove", name, target->storage->remove(target->storage, name, text),
+                              text);
 }

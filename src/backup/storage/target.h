@@ -40,10 +40,10 @@ struct target_options {
 
 /* Borrows the arguments for the call. Uses no network. The caller closes `out`. ERR_NO_FILE if the directory is missing
    and the caller doesn't write. */
-enum error target_open(const char *place, const struct target_options *options, struct target **out,
+enum error target_open(const char *location, const struct target_options *options, struct target **out,
                        char text[static ERROR_TEXT_BYTES]);
 /* Makes a target of another kind of storage, which it then owns. The simulator uses this. */
-struct target *target_of_storage(const char *place, struct storage *storage);
+struct target *target_of_storage(const char *location, struct storage *storage);
 /* Accepts NULL. */
 void target_close(struct target *target);
 

@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "backup/archive/archive_check.h"
-#include "backup/moment.h"
+#include "backup/timestamp.h"
 #include "cli/backup/archive_load.h"
 #include "cli/cli.h"
 #include "codec/json.h"
@@ -58,15 +58,15 @@ static void print_spans(const struct archive *archive, const struct archive_span
             printf("    gap: %s\n", span->gap);
         }
         printf("  %s to %s   revisions %" PRIu64 " to %" PRIu64 "\n",
-               moment_format((int64_t)(span->from_ms / 1000), from), moment_format((int64_t)(span->to_ms / 1000), to),
-               span->first_revision, span->last_revision);
+               timestamp_format((int64_t)(span->from_ms / 1000), from),
+               timestamp_format((int64_t)(span->to_ms / 1000), to), span->first_revision, span->last_revision);
     }
 }
 
 static void print_check_text(const struct archive *archive, const struct archive_check *check)
 {
-    const struct change_head *newest = &archive->newest;
-    printf("%s: %" PRIu64 " intact file%s, %.1f MB, %zu full cop%s\n", archive->place, check->file_count,
+    const struct change_header *newest = &archive->newest;
+    printf("%s: %" PRIu64 " intact file%s, %.1f MB, %zu full cop%s\n", archive->location, check->file_count,
            cli_plural(check->file_count), (double)check->size_bytes / 1e6, archive->catalog.count,
            archive->catalog.count == 1 ? "y" : "ies");
     puts(check->spans.count > 0 ? "These points in time can be restored:"
@@ -78,12 +78,12 @@ static void print_check_text(const struct archive *archive, const struct archive
 
     char last[CALENDAR_TEXT_BYTES];
     uint64_t now_ms = (uint64_t)time(NULL) * 1000;
-    moment_format((int64_t)(newest->position.cut_ms / 1000), last);
-    if (newest->position.cut_ms > now_ms + ARCHIVE_HEARTBEAT_MS) {
+    timestamp_format((int64_t)(newest->position.cutoff_ms / 1000), last);
+    if (newest->position.cutoff_ms > now_ms + ARCHIVE_HEARTBEAT_MS) {
         printf("The newest file is from the future, %s: the archiver's clock is wrong, or this machine's.\n", last);
     } else if (newest->is_last) {
         printf("The archiver was stopped at %s.\n", last);
-    } else if (now_ms > newest->position.cut_ms + newest->heartbeat_ms + ARCHIVE_HEARTBEAT_MS) {
+    } else if (now_ms > newest->position.cutoff_ms + newest->heartbeat_ms + ARCHIVE_HEARTBEAT_MS) {
         printf("No file is newer than %s: the archiver was killed or cut off, or newer files were removed.\n", last);
     }
 

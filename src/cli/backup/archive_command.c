@@ -143,7 +143,7 @@ int archive_command(int argument_count, char **arguments)
         .positional_max = 1,
         .environment = TARGET_HELP "\n" REMOTE_FLAGS_TEXT,
     };
-    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &archiver->place, NULL);
+    enum options_outcome outcome = cli_read_options(&table, argument_count, arguments, &archiver->location, NULL);
     if (outcome != OPTIONS_OK) return cli_exit_of_options(outcome);
 
     char problem[ERROR_TEXT_BYTES];

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "backup/moment.h"
 #include "backup/restore/drill.h"
+#include "backup/timestamp.h"
 #include "cli/progress.h"
 #include "codec/json.h"
 
@@ -13,7 +13,7 @@ static void drill_print_json(const struct drill_result *result, bool is_reported
 {
     static const char *const outcomes[] = {
         [DRILL_INCOMPLETE] = "incomplete", [DRILL_FAILED] = "failed", [DRILL_PASSED] = "passed"};
-    const struct drill_tally *tally = &result->tally;
+    const struct drill_stats *tally = &result->tally;
     struct buffer out = {0};
     json_append_format(&out, "{'result': %s", outcomes[result->outcome]);
     if (result->outcome != DRILL_PASSED) {
@@ -40,11 +40,11 @@ static void drill_print_json(const struct drill_result *result, bool is_reported
 
 static void drill_print_pass(const struct drill_result *result)
 {
-    const struct drill_tally *tally = &result->tally;
+    const struct drill_stats *tally = &result->tally;
     uint64_t equal_count = tally->key_count - tally->skipped_count;
     char time[CALENDAR_TEXT_BYTES], size[CLI_SIZE_TEXT_BYTES];
     printf("restore drill passed: revision %" PRId64 ", with all changes from before %s\n", result->revision,
-           moment_format((int64_t)(result->time_ms / 1000), time));
+           timestamp_format((int64_t)(result->time_ms / 1000), time));
     printf("  equal to the cluster: %" PRIu64 " key%s, %" PRIu64 " lease%s\n", equal_count, cli_plural(equal_count),
            tally->lease_count, cli_plural(tally->lease_count));
     if (tally->skipped_count > 0) {
@@ -61,7 +61,7 @@ static void drill_print_pass(const struct drill_result *result)
 
 static void drill_print_failure(const struct drill_result *result)
 {
-    const struct drill_tally *tally = &result->tally;
+    const struct drill_stats *tally = &result->tally;
     for (uint64_t i = 0; i < MIN(tally->difference_count, DRILL_EXAMPLES_MAX); i++)
         printf("key %s\n", tally->examples[i]);
     cli_flush();
@@ -75,7 +75,7 @@ int archive_drill(const char *place, const char *key_file, const struct remote_o
     if (!remote_resolve(remote, &cluster)) return CLI_USAGE;
 
     const struct drill_options options = {
-        .place = place, .key_file = key_file, .cluster = &cluster, .observer = cli_observer()};
+        .location = place, .key_file = key_file, .cluster = &cluster, .observer = cli_observer()};
     struct drill_result result;
     drill_run(&options, &result);
 

@@ -11,7 +11,7 @@ struct archive *cli_archive_open(const char *place, const char *key_file)
     return archive;
 }
 
-struct archive_state *cli_archive_load(const char *place, const char *key_file, struct archive_moment moment)
+struct archive_state *cli_archive_load(const char *place, const char *key_file, struct recovery_target moment)
 {
     struct archive *archive = cli_archive_open(place, key_file);
     if (archive == NULL) return NULL;

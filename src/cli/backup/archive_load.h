@@ -4,7 +4,7 @@
 #ifndef CORACLE_CLI_BACKUP_ARCHIVE_LOAD_H
 #define CORACLE_CLI_BACKUP_ARCHIVE_LOAD_H
 
-#include "backup/archive/archive_state.h"
+#include "backup/archive/point_in_time.h"
 #include "base/options.h"
 
 #define ARCHIVE_KEY_ROW(key_file)                                                                                      \
@@ -12,6 +12,6 @@
 
 /* `key_file` may be NULL. Both functions return NULL after printing the reason. */
 struct archive *cli_archive_open(const char *place, const char *key_file);
-struct archive_state *cli_archive_load(const char *place, const char *key_file, struct archive_moment moment);
+struct archive_state *cli_archive_load(const char *place, const char *key_file, struct recovery_target moment);
 
 #endif

@@ -92,14 +92,14 @@ int archive_list_command(int argument_count, char **arguments)
 
     struct arena arena = {0};
     return print_backups_and_disconnect(
-        session, &arena, session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
+        session, &arena, session_call_json(session, "GET", BACKUPS_PATH, "", "archives", &arena), remote.json);
 }
 
 /* `target` is a name from the list, also without its S3 server if that is unambiguous, or a target as its archiver on this
    machine was given it. */
 static const json_t *request_forget_target(struct session *session, struct arena *arena, const char *target)
 {
-    const json_t *root = session_ask_json(session, "GET", BACKUPS_PATH, "", "archives", arena);
+    const json_t *root = session_call_json(session, "GET", BACKUPS_PATH, "", "archives", arena);
     if (root == NULL) return NULL;
     char local[BACKUP_TARGET_BYTES];
     backup_target_name(target, local);
@@ -119,7 +119,7 @@ static const json_t *request_forget_target(struct session *session, struct arena
     buffer_append_string(&path, BACKUPS_PATH "?target=");
     buffer_append_for_url(&path, bytes_of_string(name));
     buffer_append_byte(&path, '\0');
-    root = session_ask_json(session, "DELETE", (const char *)path.data, "", "archives", arena);
+    root = session_call_json(session, "DELETE", (const char *)path.data, "", "archives", arena);
     buffer_free(&path);
     return root;
 }
@@ -159,7 +159,7 @@ int archive_forget_command(int argument_count, char **arguments)
 
     struct arena arena = {0};
     const json_t *root =
-        is_last_backup ? session_ask_json(session, "DELETE", BACKUPS_PATH "?last_backup=true", "", "archives", &arena)
+        is_last_backup ? session_call_json(session, "DELETE", BACKUPS_PATH "?last_backup=true", "", "archives", &arena)
                        : request_forget_target(session, &arena, target);
     return print_backups_and_disconnect(session, &arena, root, remote.json);
 }

@@ -172,7 +172,7 @@ static bool compare_fail_watch(struct comparison *comparison, const struct compa
                           "%s: its history was compacted during the comparison; compare again", side->name);
         return false;
     }
-    session_rejected(side->session, ETCD_WATCH, NULL, end->cancel_reason);
+    session_record_cancellation(side->session, ETCD_WATCH, NULL, end->cancel_reason);
     return compare_fail(comparison, side);
 }
 
@@ -184,7 +184,7 @@ static bool read_next_change(struct comparison *comparison, struct compared_clus
     while (changes->message == NULL || changes->next == changes->message->n_events) {
         if (changes->last >= changes->end) return true;
         changes->next = 0;
-        changes->message = session_stream_next_in_time(changes->stream);
+        changes->message = session_stream_next_with_timeout(changes->stream);
         if (changes->message == NULL) return compare_fail(comparison, side);
         if (changes->message->canceled) return compare_fail_watch(comparison, side, changes->message);
     }
@@ -264,10 +264,10 @@ static bool compare_history(struct comparison *comparison)
         Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
         Etcdserverpb__HashKVRequest hash = ETCDSERVERPB__HASH_KVREQUEST__INIT;
         range.key = (ProtobufCBinaryData){.data = (uint8_t[]){0}, .len = 1};
-        const Etcdserverpb__RangeResponse *now = session_ask(sides[i].session, ETCD_RANGE, &range.base, 0);
+        const Etcdserverpb__RangeResponse *now = session_call(sides[i].session, ETCD_RANGE, &range.base, 0);
         if (now == NULL) return compare_fail(comparison, &sides[i]);
         sides[i].revision = now->header->revision;
-        const Etcdserverpb__HashKVResponse *hashed = session_ask(sides[i].session, ETCD_HASH_KV, &hash.base, 0);
+        const Etcdserverpb__HashKVResponse *hashed = session_call(sides[i].session, ETCD_HASH_KV, &hash.base, 0);
         if (hashed == NULL) return compare_fail(comparison, &sides[i]);
         if (hashed->compact_revision > floor) floor = hashed->compact_revision;
     }
@@ -300,7 +300,8 @@ struct lease_ids {
 static bool list_leases(struct comparison *comparison, struct compared_cluster *side, struct lease_ids *out)
 {
     Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
-    const Etcdserverpb__LeaseLeasesResponse *response = session_ask(side->session, ETCD_LEASE_LEASES, &request.base, 0);
+    const Etcdserverpb__LeaseLeasesResponse *response =
+        session_call(side->session, ETCD_LEASE_LEASES, &request.base, 0);
     if (response == NULL) return compare_fail(comparison, side);
     out->count = response->n_leases;
     out->items = mem_alloc((out->count + 1) * sizeof out->items[0]);
@@ -337,7 +338,7 @@ static bool describe_user(struct compared_cluster *side, const char *name, struc
 {
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
     request.name = (char *)name;
-    const Etcdserverpb__AuthUserGetResponse *response = session_ask(side->session, ETCD_USER_GET, &request.base, 0);
+    const Etcdserverpb__AuthUserGetResponse *response = session_call(side->session, ETCD_USER_GET, &request.base, 0);
     for (size_t i = 0; response != NULL && i < response->n_roles; i++)
         buffer_append_format(out, "%s,", response->roles[i]);
     return response != NULL;
@@ -347,7 +348,7 @@ static bool describe_role(struct compared_cluster *side, const char *name, struc
 {
     Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
     request.role = (char *)name;
-    const Etcdserverpb__AuthRoleGetResponse *response = session_ask(side->session, ETCD_ROLE_GET, &request.base, 0);
+    const Etcdserverpb__AuthRoleGetResponse *response = session_call(side->session, ETCD_ROLE_GET, &request.base, 0);
     for (size_t i = 0; response != NULL && i < response->n_perm; i++) {
         const Authpb__Permission *permission = response->perm[i];
         buffer_append_format(out, "%d", (int)permission->permtype);
@@ -388,12 +389,12 @@ static bool list_users_or_roles(struct comparison *comparison, struct compared_c
     Etcdserverpb__AuthRoleListRequest role_request = ETCDSERVERPB__AUTH_ROLE_LIST_REQUEST__INIT;
     if (users) {
         const Etcdserverpb__AuthUserListResponse *response =
-            session_ask(side->session, ETCD_USER_LIST, &user_request.base, 0);
+            session_call(side->session, ETCD_USER_LIST, &user_request.base, 0);
         if (response == NULL) return compare_fail(comparison, side);
         *out = copy_names(response->users, response->n_users);
     } else {
         const Etcdserverpb__AuthRoleListResponse *response =
-            session_ask(side->session, ETCD_ROLE_LIST, &role_request.base, 0);
+            session_call(side->session, ETCD_ROLE_LIST, &role_request.base, 0);
         if (response == NULL) return compare_fail(comparison, side);
         *out = copy_names(response->roles, response->n_roles);
     }

@@ -53,7 +53,7 @@ static char *absolute_path(const char *path)
 static bool preflight_read_archive(struct recovery_source *source, store_revision revision)
 {
     struct archive_state *state =
-        cli_archive_load(source->path, source->key_file, (struct archive_moment){.revision = revision});
+        cli_archive_load(source->path, source->key_file, (struct recovery_target){.revision = revision});
     if (state == NULL) return false;
 
     struct snapshot_summary summary;
@@ -84,7 +84,7 @@ bool preflight_read_backup(const char *path, const char *key_file, store_revisio
 {
     out->path = absolute_path(path);
     out->key_file = key_file != NULL ? absolute_path(key_file) : NULL;
-    out->is_archive = archive_is_at(path);
+    out->is_archive = archive_exists_at(path);
     if (!out->is_archive && access(path, R_OK) != 0) {
         cli_fail(CLI_FAILED, "--from: can't read %s: %s. Run this command on a machine that has the backup or archive",
                  path, strerror(errno));

@@ -9,7 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "backup/moment.h"
+#include "backup/timestamp.h"
 #include "cli/backup/archive_load.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
@@ -33,7 +33,7 @@ static const char usage[] =
     "Flags, besides those that the node will be started with (`coracle serve --help`):\n"
     "  --at=TIME\n"
     "      Restore an archive with the changes that were made before this second:\n"
-    "      " MOMENT_EXAMPLES ".\n"
+    "      " TIMESTAMP_EXAMPLES ".\n"
     "  --revision=N\n"
     "      Restore an archive with the changes up to this revision.\n"
     "  --timeline=N\n"
@@ -84,12 +84,12 @@ struct archive_flags {
     const char *at, *revision, *timeline, *key_file;
 };
 
-static void parse_restore_point(const struct archive_flags *flags, struct archive_moment *out, struct buffer *problems)
+static void parse_restore_point(const struct archive_flags *flags, struct recovery_target *out, struct buffer *problems)
 {
     uint64_t revision = 0;
     if (flags->at != NULL && flags->revision != NULL) {
         buffer_append_string(problems, "give only one of --at and --revision\n");
-    } else if (flags->at != NULL && !moment_read(flags->at, time(NULL), &out->time_s, problems)) {
+    } else if (flags->at != NULL && !timestamp_parse(flags->at, time(NULL), &out->time_s, problems)) {
         buffer_append_string(problems, " (--at)\n");
     } else if (flags->revision != NULL &&
                (!options_read_number(flags->revision, &revision) || revision == 0 || revision > INT64_MAX)) {
@@ -102,7 +102,7 @@ static void parse_restore_point(const struct archive_flags *flags, struct archiv
     out->revision = (store_revision)revision;
 }
 
-static int restore_archive(const char *place, const char *key_file, struct archive_moment moment, unsigned what,
+static int restore_archive(const char *place, const char *key_file, struct recovery_target moment, unsigned what,
                            const struct config *config, const struct configuration *cluster)
 {
     /* Reading an archive takes long, so the likeliest mistake is looked for first. */
@@ -123,7 +123,7 @@ static int restore_archive(const char *place, const char *key_file, struct archi
     if (exit_code != CLI_OK) return exit_code;
     char text[CALENDAR_TEXT_BYTES];
     printf("  it has the archive's changes up to revision %" PRId64 ", and all from before %s\n", revision,
-           moment_format((int64_t)(time_ms / 1000), text));
+           timestamp_format((int64_t)(time_ms / 1000), text));
     if (cluster->count > 1 && moment.has_time) {
         printf("  restore the other members with --at=%s%s\n", calendar_format(moment.time_s, text), timeline);
     } else if (cluster->count > 1) {
@@ -184,13 +184,13 @@ int restore_command(int argument_count, char **arguments)
     if (extract_switch("--keep-revisions", &argument_count, arguments)) what |= RESTORE_HISTORY;
     if (extract_switch("--without-users", &argument_count, arguments)) what |= RESTORE_WITHOUT_USERS;
     struct archive_flags flags;
-    struct archive_moment moment = {0};
+    struct recovery_target moment = {0};
     flags.at = extract_flag_value("--at", &argument_count, arguments);
     flags.revision = extract_flag_value("--revision", &argument_count, arguments);
     flags.timeline = extract_flag_value("--timeline", &argument_count, arguments);
     flags.key_file = extract_flag_value("--archive-key-file", &argument_count, arguments);
     bool is_archive = flags.at != NULL || flags.revision != NULL || flags.timeline != NULL || flags.key_file != NULL ||
-                      (argument_count > 0 && archive_is_at(arguments[0]));
+                      (argument_count > 0 && archive_exists_at(arguments[0]));
     bool has_certificate = false; /* then --key-file is the node's */
     for (int i = 0; i < argument_count; i++) has_certificate |= strncmp(arguments[i], "--cert-file", 11) == 0;
     if (is_archive && flags.key_file == NULL && !has_certificate) {

@@ -6,7 +6,7 @@
 
 #include "backup/restore/restore.h"
 
-/* `what` has flags of enum restore_what. Prints the result, and returns the command's exit code. */
+/* `what` has flags of enum restore_flags. Prints the result, and returns the command's exit code. */
 int restore_node(const char *file, unsigned what, const struct config *config, const struct configuration *cluster);
 
 #endif

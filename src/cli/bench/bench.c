@@ -344,7 +344,7 @@ static bool delete_keys(struct session *session, const struct bench_content *con
         request.n_success++;
     }
     request.success = success;
-    return request.n_success == 0 || session_ask(session, ETCD_TXN, &request.base, 0) != NULL;
+    return request.n_success == 0 || session_call(session, ETCD_TXN, &request.base, 0) != NULL;
 }
 
 /* Deletes the keys that this run has put, and no others, and revokes its leases. */
@@ -359,7 +359,7 @@ static int bench_clean_up(const struct bench_options *options, const struct benc
     for (size_t at = 0; good && at < content->leases.size; at += sizeof(uint64_t)) {
         Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
         memcpy(&revoke.id, content->leases.data + at, sizeof revoke.id);
-        good = session_ask(session, ETCD_LEASE_REVOKE, &revoke.base, 0) != NULL ||
+        good = session_call(session, ETCD_LEASE_REVOKE, &revoke.base, 0) != NULL ||
                session_error(session) == ERR_LEASE_NOT_FOUND;
     }
     int exit_code = good ? CLI_OK : remote_fail(session, "some of this run's keys or leases are still there");

@@ -79,7 +79,7 @@ static const json_t *query_diagnostics(struct session *session, const struct rem
     const json_t *first = NULL;
     for (; left > 0 && (first == NULL || is_level_bad(first)); left--) {
         if (first != NULL) session_use_next_node(session);
-        const json_t *response = session_ask_json(session, "GET", DIAGNOSTICS_PATH, "", "findings", arena);
+        const json_t *response = session_call_json(session, "GET", DIAGNOSTICS_PATH, "", "findings", arena);
         if (response == NULL) break;
         if (first != NULL && is_level_bad(response)) continue;
         first = response;

@@ -32,7 +32,7 @@ static int query_node_hash(struct call_run *run, struct node_hash *node, bool fo
     time_ns end = session_now(session) + session_timeout(session);
     const Etcdserverpb__HashKVResponse *response;
     request.revision = (int64_t)revision;
-    while ((response = session_ask(session, ETCD_HASH_KV, &request.base, 0)) == NULL && follow &&
+    while ((response = session_call(session, ETCD_HASH_KV, &request.base, 0)) == NULL && follow &&
            session_error(session) == ERR_FUTURE_REVISION && session_now(session) < end) {
         session_wait(session, session_now(session) + FOLLOW_PAUSE);
     }

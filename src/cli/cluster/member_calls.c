@@ -32,7 +32,7 @@ static const json_t *send_members_request(struct call_run *run, struct arena *ar
 {
     if (!call_connect(run, false)) return NULL;
     const char *text = body != NULL ? (const char *)body->data : "";
-    const json_t *root = session_ask_json(run->session, method, path, text, "members", arena);
+    const json_t *root = session_call_json(run->session, method, path, text, "members", arena);
     run->exit_code = root != NULL ? CLI_OK : remote_fail(run->session, NULL);
     return root;
 }

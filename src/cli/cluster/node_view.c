@@ -89,10 +89,10 @@ bool node_view_read(const char *text, struct node_view *out)
 const char *node_view_query(struct session *session)
 {
     struct node_view view;
-    const char *text = session_ask_rest(session, "GET", NODE_VIEW_PATH, "");
+    const char *text = session_call_rest(session, "GET", NODE_VIEW_PATH, "");
     if (text == NULL || !node_view_read(text, &view) || !view.is_witness) return text;
     session_use_next_node(session);
-    return session_ask_rest(session, "GET", NODE_VIEW_PATH, "");
+    return session_call_rest(session, "GET", NODE_VIEW_PATH, "");
 }
 
 bool node_view_json(const char *text, const char *endpoint, struct buffer *out)

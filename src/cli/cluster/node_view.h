@@ -41,7 +41,7 @@ struct node_view {
 
 #define NODE_VIEW_PATH "/v1/cluster"
 
-/* Asks for the answer, as session_ask_rest does. A witness's answer is returned only if no other endpoint gives one. */
+/* Asks for the answer, as session_call_rest does. A witness's answer is returned only if no other endpoint gives one. */
 const char *node_view_query(struct session *session);
 
 /* Returns false if the text isn't such an answer. */

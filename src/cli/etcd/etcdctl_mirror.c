@@ -39,7 +39,7 @@ struct ctl_mirror {
 static enum error make_mirror_send_txn(struct ctl_mirror *mirror, const Etcdserverpb__TxnRequest *request)
 {
     for (unsigned attempt = 1;; attempt++) {
-        if (session_ask(mirror->destination, ETCD_TXN, &request->base, 0) != NULL) return ERR_OK;
+        if (session_call(mirror->destination, ETCD_TXN, &request->base, 0) != NULL) return ERR_OK;
         enum error error = session_error(mirror->destination);
         bool may_retry = error_may_retry(error) || error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED;
         if (!may_retry || attempt == ATTEMPTS_MAX) return error;
@@ -109,7 +109,7 @@ static void make_mirror_copy_change(struct ctl_mirror *mirror, const Mvccpb__Key
 static int64_t make_mirror_copy_all(struct ctl_mirror *mirror)
 {
     struct key_pages pages = key_pages_of(mirror->run->session, bytes_of_string(given.prefix), 0);
-    for (const Mvccpb__KeyValue *kv; (kv = key_pages_peek(&pages)) != NULL; key_pages_take(&pages)) {
+    for (const Mvccpb__KeyValue *kv; (kv = key_pages_peek(&pages)) != NULL; key_pages_advance(&pages)) {
         make_mirror_copy_change(mirror, kv, true, pages.revision);
     }
     key_pages_free(&pages);

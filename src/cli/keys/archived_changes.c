@@ -47,7 +47,7 @@ static bool append_changes_of_file(const struct archived_changes *query, struct 
 static bool archived_changes_open(struct call_run *run, struct archived_changes *query)
 {
     int64_t second = CALENDAR_SECONDS_MAX;
-    if (query->at != NULL && run->problem.size == 0) moment_read(query->at, time(NULL), &second, &run->problem);
+    if (query->at != NULL && run->problem.size == 0) timestamp_parse(query->at, time(NULL), &second, &run->problem);
     if (!call_connect(run, false)) return false;
     query->before_ms = (uint64_t)second * 1000;
     query->archive = cli_archive_open(query->from->place, query->from->key_file);
@@ -63,8 +63,8 @@ static bool archived_changes_open(struct call_run *run, struct archived_changes 
         return false;
     }
     query->number = query->archive->last_number;
-    for (size_t i = catalog->count; timeline != 0 && i > 0 && catalog->copies[i - 1].timeline > timeline; i--) {
-        query->number = catalog_previous_kept(catalog, catalog->copies[i - 1].line - 1);
+    for (size_t i = catalog->count; timeline != 0 && i > 0 && catalog->backups[i - 1].timeline > timeline; i--) {
+        query->number = catalog_previous_kept(catalog, catalog->backups[i - 1].chain - 1);
     }
     return true;
 }
@@ -90,19 +90,19 @@ const json_t *archived_changes_next(struct call_run *run, struct archived_change
         if (error != ERR_OK) continue;
 
         /* Revisions of different timelines would be mixed up, so only one is listed. */
-        const struct change_head *head = &archive->file.head;
+        const struct change_header *head = &archive->file.head;
         if (query->from->timeline != 0 && head->timeline > query->from->timeline) continue;
         found = append_changes_of_file(query, &out);
-        query->has_reached_time |= found || head->position.cut_ms < query->before_ms;
-        if (head->line != head->number || !query->has_reached_time || query->number == 0) continue;
-        if (head->cause == LINE_OTHER_CLUSTER) query->number = 0;
-        if (!change_head_continues_revisions(head)) {
+        query->has_reached_time |= found || head->position.cutoff_ms < query->before_ms;
+        if (head->chain != head->number || !query->has_reached_time || query->number == 0) continue;
+        if (head->cause == CHAIN_OTHER_CLUSTER) query->number = 0;
+        if (!change_header_continues_revisions(head)) {
             observer_warn(archive->observer, "changes up to revision %" PRIu64 " %s: %s", head->revision_before,
                           query->number == 0 ? "are listed only with --timeline" : "may be missing",
-                          line_cause_text((enum line_cause)head->cause));
+                          chain_cause_text((enum chain_cause)head->cause));
         }
     }
-    json_append_format(&out, "],'archive':%s,'next':%s}", archive->place, query->number != 0 ? "more" : "");
+    json_append_format(&out, "],'archive':%s,'next':%s}", archive->location, query->number != 0 ? "more" : "");
     const json_t *page = json_parse(buffer_bytes(&out), arena, NULL);
     buffer_free(&out);
     return page;

@@ -30,7 +30,7 @@ static int campaign_fail(const struct campaign *campaign, const char *what)
 /* Gives back what was held. Returns `exit_code`, or a failure if it was CLI_OK and giving back failed. */
 static int campaign_release(struct campaign *campaign, int exit_code)
 {
-    if (campaign->session != NULL) session_forget_signal(campaign->session);
+    if (campaign->session != NULL) session_clear_signal(campaign->session);
     if (!keep_alive_free(campaign->keep_alive)) {
         remote_fail(campaign->session, "it couldn't be given back, and stays taken until its lease ends");
         if (exit_code == CLI_OK) exit_code = CLI_FAILED;
@@ -51,7 +51,7 @@ static void *campaign_wait_for_win(struct campaign *campaign, enum client_method
         time_ns left = campaign->until;
         if (left != TIME_NS_NEVER) left -= session_now(campaign->session);
         *lease = keep_alive_lease_id(campaign->keep_alive);
-        void *response = session_ask(campaign->session, method, request, left > 0 ? left : 1);
+        void *response = session_call(campaign->session, method, request, left > 0 ? left : 1);
         bool lost = keep_alive_state(campaign->keep_alive) != LEASE_KEPT;
         if (response != NULL || !lost || session_signal(campaign->session) != 0) return response;
         keep_alive_free(campaign->keep_alive);
@@ -97,7 +97,7 @@ static int campaign_hold_key(struct campaign *campaign, const char *what, Protob
     buffer_append(&campaign->key, key.data, key.len); /* a copy, since the next answer replaces the last one */
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(buffer_bytes(&campaign->key));
-    Etcdserverpb__RangeResponse *response = session_ask(campaign->session, ETCD_RANGE, &request.base, 0);
+    Etcdserverpb__RangeResponse *response = session_call(campaign->session, ETCD_RANGE, &request.base, 0);
     if (response == NULL) return remote_fail(campaign->session, NULL);
     if (response->n_kvs == 0)
         return remote_fail_with(campaign->session, ERR_LEASE_NOT_FOUND, "it was won, but lost at once");
@@ -153,7 +153,7 @@ static int campaign_print_leaders(struct campaign *campaign, const char *name)
             response.n_kvs = 1;
             campaign->print(campaign->user, &response);
         }
-        if (session_stream_ended(stream) && !session_stream_broke(stream))
+        if (session_stream_ended(stream) && !session_stream_is_resumable(stream))
             exit_code = remote_fail(campaign->session, NULL);
         session_stream_free(stream);
     }

@@ -127,7 +127,7 @@ static const struct option_row history_flags[] = {
     OPT_SWITCH("prefix", &is_prefix, "Show the changes of all keys that begin with KEY."),
     HISTORY_ARCHIVE_ROWS(&archive),
     OPT_NUMBER("limit", &limit, "N", "Print at most N changes. 0 means no limit.", .high = INT64_MAX),
-    OPT_TEXT("at", &at, "TIME", "Begin with the last change before this time: " MOMENT_EXAMPLES "."),
+    OPT_TEXT("at", &at, "TIME", "Begin with the last change before this time: " TIMESTAMP_EXAMPLES "."),
     OPT_TEXT("audit-log", &audit_files, "FILE,…",
              "Also look in these files of the nodes' audit logs for who made a change."),
 };

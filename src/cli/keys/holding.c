@@ -32,11 +32,11 @@ static void holder_watch_key(struct holder *run)
 static bool holder_key_was_deleted(struct holder *run)
 {
     Etcdserverpb__WatchResponse *response;
-    while (run->watch != NULL && (response = session_stream_take(run->watch)) != NULL) {
+    while (run->watch != NULL && (response = session_stream_poll(run->watch)) != NULL) {
         if (response->n_events > 0) return true;
     }
     if (run->watch != NULL && session_stream_ended(run->watch)) {
-        bool again = session_stream_broke(run->watch);
+        bool again = session_stream_is_resumable(run->watch);
         session_stream_free(run->watch);
         run->watch = NULL;
         if (again) holder_watch_key(run);

@@ -69,7 +69,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
     if (!call_connect(run, false)) return NULL;
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     grant.ttl = (int64_t)ttl_s;
-    const Etcdserverpb__LeaseGrantResponse *lease = session_ask(run->session, ETCD_LEASE_GRANT, &grant.base, 0);
+    const Etcdserverpb__LeaseGrantResponse *lease = session_call(run->session, ETCD_LEASE_GRANT, &grant.base, 0);
     if (lease == NULL) {
         run->exit_code = remote_fail(run->session, "no lease was granted");
         return NULL;
@@ -81,7 +81,7 @@ static const Etcdserverpb__PutResponse *put_with_lease(struct call_run *run, Etc
     if (error != ERR_OK && (error_may_retry(error) || error_http_status(error) < 500)) {
         Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
         revoke.id = request->lease;
-        session_ask(run->session, ETCD_LEASE_REVOKE, &revoke.base, 0);
+        session_call(run->session, ETCD_LEASE_REVOKE, &revoke.base, 0);
     }
     return response;
 }
@@ -381,7 +381,7 @@ static const struct option_row get_flags[] = {
 static const struct option_row own_get_flags[] = {
     OPT_TEXT("separator", &separator, "TEXT",
              "List one level of a tree: the keys that begin with KEY, up to the next separator, such as \"/\"."),
-    OPT_TEXT("at", &at_time, "TIME", "Read the state at the begin of this second: " MOMENT_EXAMPLES "."),
+    OPT_TEXT("at", &at_time, "TIME", "Read the state at the begin of this second: " TIMESTAMP_EXAMPLES "."),
     HISTORY_ARCHIVE_ROWS(&archive),
     OPT_SWITCH("raw", &raw, "Print the value's bytes and no newline after them."),
 };

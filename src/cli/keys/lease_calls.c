@@ -152,7 +152,7 @@ static int renew_lease_forever(struct call_run *run, const Etcdserverpb__LeaseKe
             }
             session_stream_send(stream, &request->base);
         }
-        again = session_stream_broke(stream) && session_signal(session) == 0;
+        again = session_stream_is_resumable(stream) && session_signal(session) == 0;
         if (lease != NULL && lease->ttl <= 0) {
             run->exit_code = report_lease_expired(run, request->id);
         } else if (session_stream_ended(stream) && !again && run->exit_code == CLI_OK) {

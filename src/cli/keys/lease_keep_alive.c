@@ -26,7 +26,7 @@ static void keep_alive_set_state(struct keep_alive *keep_alive, enum keep_alive_
 {
     if (state <= keep_alive->state) return;
     keep_alive->state = state;
-    session_abandon(keep_alive->session, ERR_LEASE_NOT_FOUND);
+    session_abort_call(keep_alive->session, ERR_LEASE_NOT_FOUND);
 }
 
 static void keep_alive_close_stream(struct keep_alive *keep_alive)
@@ -39,7 +39,7 @@ static void keep_alive_close_stream(struct keep_alive *keep_alive)
 static void keep_alive_read_responses(struct keep_alive *keep_alive)
 {
     Etcdserverpb__LeaseKeepAliveResponse *response;
-    while (keep_alive->stream != NULL && (response = session_stream_take(keep_alive->stream)) != NULL) {
+    while (keep_alive->stream != NULL && (response = session_stream_poll(keep_alive->stream)) != NULL) {
         if (response->ttl <= 0) {
             keep_alive_set_state(keep_alive, LEASE_LOST);
         } else if (keep_alive->requested_at != 0) {
@@ -95,7 +95,7 @@ static void *retry_while_outcome_unknown(struct session *session, enum client_me
     if (until < end) end = until;
     for (;;) {
         time_ns left = end - session_now(session);
-        void *response = session_ask(session, method, request, left > 0 ? left : 1);
+        void *response = session_call(session, method, request, left > 0 ? left : 1);
         enum error error = session_error(session);
         bool unknown = response == NULL && (error == ERR_TIMEOUT || error == ERR_LEADER_CHANGED);
         if (!unknown || session_signal(session) != 0 || session_now(session) >= end) return response;

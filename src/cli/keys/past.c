@@ -22,7 +22,7 @@ void history_append_path(struct call_run *run, struct bytes key, bool is_prefix,
     if (path->size > PATH_BYTES_MAX) {
         call_reject(run, CTL_BAD_ARGUMENTS, "KEY is too long for this command; give its beginning, and add --prefix");
     }
-    if (at == NULL || run->problem.size > 0 || !moment_read(at, time(NULL), &second, &run->problem)) return;
+    if (at == NULL || run->problem.size > 0 || !timestamp_parse(at, time(NULL), &second, &run->problem)) return;
     /* "Ten minutes ago" goes by the cluster's clock, which may differ from that of this machine. */
     buffer_append_format(path, "&at=%s", at[0] == '-' ? at : calendar_format(second, text));
 }
@@ -32,7 +32,7 @@ const json_t *history_query(struct call_run *run, struct bytes path, struct aren
     if (!call_connect(run, false)) return NULL;
     char *terminated = memcpy(arena_alloc(arena, path.size + 1), path.data, path.size);
     terminated[path.size] = '\0';
-    const json_t *page = session_ask_json(run->session, "GET", terminated, "", "changes", arena);
+    const json_t *page = session_call_json(run->session, "GET", terminated, "", "changes", arena);
     if (page == NULL) {
         call_fail(run);
         if (session_error(run->session) == ERR_COMPACTED && !run->remote.json) {
@@ -61,8 +61,8 @@ const json_t *history_query_at(struct call_run *run, struct bytes key, const cha
 struct archive_state *history_load_archive(struct call_run *run, const struct history_archive *archive, const char *at,
                                            store_revision revision)
 {
-    struct archive_moment moment = {.revision = revision, .timeline = archive->timeline};
-    if (at != NULL && run->problem.size == 0 && moment_read(at, time(NULL), &moment.time_s, &run->problem)) {
+    struct recovery_target moment = {.revision = revision, .timeline = archive->timeline};
+    if (at != NULL && run->problem.size == 0 && timestamp_parse(at, time(NULL), &moment.time_s, &run->problem)) {
         moment.has_time = true;
     }
     if (!call_connect(run, false)) return NULL;
@@ -74,7 +74,8 @@ struct archive_state *history_load_archive(struct call_run *run, const struct hi
 const char *history_time_text(const json_t *object, const char *name, char out[static CALENDAR_TEXT_BYTES])
 {
     int64_t second;
-    return calendar_read(bytes_of_string(json_get_text(object, name)), 0, &second) ? moment_format(second, out) : NULL;
+    return calendar_read(bytes_of_string(json_get_text(object, name)), 0, &second) ? timestamp_format(second, out)
+                                                                                   : NULL;
 }
 
 void history_append_extent(const json_t *page, struct buffer *out)

@@ -5,7 +5,7 @@
 #ifndef CORACLE_CLI_KEYS_PAST_H
 #define CORACLE_CLI_KEYS_PAST_H
 
-#include "backup/moment.h"
+#include "backup/timestamp.h"
 #include "cli/backup/archive_load.h"
 #include "cli/call.h"
 #include "codec/json_parse.h"

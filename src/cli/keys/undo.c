@@ -84,8 +84,8 @@ static void undo_print_plan(const struct undo_plan *plan, const json_t *page)
                              put_back - PUT_BACK_LINES_MAX);
     }
     buffer_append_string(&out, plan->count > 0 ? "\nBack to " : "Back to ");
-    if (to != NULL && moment_read(to, time(NULL), &second, &out))
-        buffer_append_format(&out, "%s, ", moment_format(second, text));
+    if (to != NULL && timestamp_parse(to, time(NULL), &second, &out))
+        buffer_append_format(&out, "%s, ", timestamp_format(second, text));
     buffer_append_format(&out,
                          "revision %" PRId64 ": %" PRIu64 " to put back, %" PRIu64 " to overwrite, %" PRIu64
                          " to delete, %" PRIu64 " unchanged.\n",
@@ -215,7 +215,7 @@ static int undo_check_archive_cluster(struct call_run *run, const struct archive
 {
     if (archive.timeline != 0) return CLI_OK;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    const Etcdserverpb__StatusResponse *status = session_ask(run->session, ETCD_STATUS, &request.base, 0);
+    const Etcdserverpb__StatusResponse *status = session_call(run->session, ETCD_STATUS, &request.base, 0);
     if (status == NULL) return remote_fail(run->session, NULL);
 
     uint64_t live_id = status->header != NULL ? status->header->cluster_id : 0,
@@ -276,7 +276,7 @@ static int run_undo(struct call_run *run)
 }
 
 static const struct option_row undo_flags[] = {
-    OPT_TEXT("to", &to, "TIME", "Go back to the begin of this second: " MOMENT_EXAMPLES "."),
+    OPT_TEXT("to", &to, "TIME", "Go back to the begin of this second: " TIMESTAMP_EXAMPLES "."),
     OPT_NUMBER("rev", &revision, "REVISION", "Go back to this revision instead. This works with an etcd, too.",
                .high = INT64_MAX),
     OPT_SWITCH("all", &all, "Take back the changes of all keys. Give no PREFIX then."),

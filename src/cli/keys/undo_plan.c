@@ -93,7 +93,7 @@ static bool check_leases(struct undo_plan *plan, struct session *session)
     for (; i < count; i++) {
         if (request.id != leased[i]->lease) {
             request.id = leased[i]->lease;
-            response = session_ask(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
+            response = session_call(session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
         }
         if (response == NULL) break;
         if (response->ttl < 0) {
@@ -169,7 +169,7 @@ static enum error undo_send_txn(struct session *session, struct undo_step *const
     request.compare = compares;
     request.success = ops;
     for (int tries = 1;; tries++) {
-        const Etcdserverpb__TxnResponse *response = session_ask(session, ETCD_TXN, &request.base, 0);
+        const Etcdserverpb__TxnResponse *response = session_call(session, ETCD_TXN, &request.base, 0);
         if (response != NULL) return response->succeeded ? ERR_OK : ERR_PRECONDITION;
         enum error error = session_error(session);
         if ((error != ERR_TIMEOUT && error != ERR_LEADER_CHANGED) || tries == TXN_TRIES) return error;
@@ -182,7 +182,7 @@ static bool check_conflict(struct session *session, struct undo_step *step)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(step->key);
-    const Etcdserverpb__RangeResponse *response = session_ask(session, ETCD_RANGE, &request.base, 0);
+    const Etcdserverpb__RangeResponse *response = session_call(session, ETCD_RANGE, &request.base, 0);
     if (response == NULL) return false;
     const Mvccpb__KeyValue *now = response->n_kvs > 0 ? response->kvs[0] : NULL;
     bool has_version = now != NULL && now->lease == step->lease && bytes_equal(proto_bytes(now->value), step->value);

@@ -12,7 +12,7 @@
 #ifndef CORACLE_CLI_KEYS_UNDO_PLAN_H
 #define CORACLE_CLI_KEYS_UNDO_PLAN_H
 
-#include "backup/archive/archive_state.h"
+#include "backup/archive/point_in_time.h"
 #include "cli/remote.h"
 
 enum undo_action {

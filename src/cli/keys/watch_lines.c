@@ -109,7 +109,7 @@ static void interactive_read_stream(struct interactive_watches *watches, size_t 
 {
     struct session_stream *stream = watches->items[i].stream;
     const Etcdserverpb__WatchResponse *response;
-    while ((response = session_stream_take(stream)) != NULL) {
+    while ((response = session_stream_poll(stream)) != NULL) {
         if (response->canceled) {
             fprintf(stderr, "watch was canceled (%s)\n", response->cancel_reason);
         } else if (watch_handle_response(&watches->items[i].watch, response) != CLI_OK) {
@@ -117,7 +117,7 @@ static void interactive_read_stream(struct interactive_watches *watches, size_t 
         }
     }
     if (!session_stream_ended(stream)) return;
-    bool broke = session_stream_broke(stream);
+    bool broke = session_stream_is_resumable(stream);
     if (!broke) exit(cli_fail(CTL_FAILED, "%s", call_ctl_error(watches->run)));
     session_stream_free(stream);
     interactive_open_stream(watches, i);

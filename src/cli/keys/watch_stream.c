@@ -92,7 +92,8 @@ static int watch_handle_cancel(struct resumable_watch *watch, const Etcdserverpb
                  response->compact_revision);
         return remote_fail_with(session, ERR_COMPACTED, text);
     }
-    watch->again = session_rejected(session, ETCD_WATCH, &request->base, response->cancel_reason) && !watch->renewed;
+    watch->again =
+        session_record_cancellation(session, ETCD_WATCH, &request->base, response->cancel_reason) && !watch->renewed;
     watch->renewed = true;
     watch->cancelled = !watch->again;
     return watch->again ? CLI_OK : remote_fail(session, NULL);
@@ -126,7 +127,7 @@ int watch_follow(struct resumable_watch *watch)
             exit_code = response->canceled ? watch_handle_cancel(watch, &request, response)
                                            : watch_handle_response(watch, response);
         }
-        bool failed = session_stream_ended(stream) && !session_stream_broke(stream) && !watch->again;
+        bool failed = session_stream_ended(stream) && !session_stream_is_resumable(stream) && !watch->again;
         if (failed && exit_code == CLI_OK) exit_code = remote_fail(session, NULL);
         session_stream_free(stream);
     }

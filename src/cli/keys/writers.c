@@ -202,7 +202,7 @@ static store_revision writers_query_members_once(struct writers *writers, const 
         const struct member_view *member = &view->members[i];
         if (writers->skipped[i] || member->is_witness || member->node_id[0] == '\0') continue;
         if (strcmp(member->node_id, view->node_id) == 0) {
-            const char *text = session_ask_rest(session, "GET", path, "");
+            const char *text = session_call_rest(session, "GET", path, "");
             writers->is_denied = text == NULL && session_error(session) == ERR_DENIED;
             writers_handle_response(writers, i, text, &next);
         } else if (member->reachable && node_view_may_query(&writers->run->remote, member)) {

@@ -90,7 +90,7 @@ static void print_revoke_permission(struct call_run *run, const void *response, 
 /* Returns true if the cluster has several members and no secret. Returns false if the server doesn't say, as etcd. */
 static bool lacks_cluster_secret(struct call_run *run)
 {
-    const json_t *root = session_ask_json(run->session, "GET", "/v1/cluster/members", "", "admission", &run->arena);
+    const json_t *root = session_call_json(run->session, "GET", "/v1/cluster/members", "", "admission", &run->arena);
     if (root == NULL) return false;
     bool has_several = json_array_size(json_object_get(root, "members")) > 1;
     return has_several && !json_get_flag(json_object_get(root, "admission"), "secret");

@@ -62,8 +62,12 @@ void cluster_start(enum site_name site, uint64_t id, const struct cluster *sourc
 {
     CHECK(cluster_count < CLUSTERS_MAX);
     struct cluster *cluster = &clusters[cluster_count++];
-    *cluster = (struct cluster){
-        .id = id, .site = site, .began_ms = world.now_ms, .ended_ms = WORLD_NEVER, .users = 2, .store = store_new()};
+    *cluster = (struct cluster){.id = id,
+                                .site = site,
+                                .started_at_ms = world.now_ms,
+                                .ended_ms = WORLD_NEVER,
+                                .users = 2,
+                                .store = store_new()};
     append_revision(cluster, &(struct revision){0});
     while (source != NULL && cluster->revision < revision) {
         append_revision(cluster, &source->revisions[cluster->revision + 1]);
@@ -86,7 +90,7 @@ void cluster_write(struct cluster *cluster, bool must_put)
 {
     struct revision next = cluster->revisions[cluster->revision];
     uint64_t revision = cluster->revision + 1, first = world_between(0, CLUSTER_KEY_COUNT - 1);
-    next.made_ms = world.now_ms;
+    next.finished_ms = world.now_ms;
     for (uint64_t i = 0, count = world_between(1, 3); i < count; i++) {
         struct key_state *key = &next.keys[(first + i) % CLUSTER_KEY_COUNT];
         if (key->version != 0 && !(must_put && i == 0) && world_chance(250)) {
@@ -158,13 +162,13 @@ bool cluster_had_state(const struct cluster *cluster, struct archive_state *stat
 uint64_t cluster_revision_before(const struct cluster *cluster, uint64_t time_ms)
 {
     uint64_t revision = cluster->revision;
-    while (revision > 1 && cluster->revisions[revision].made_ms >= time_ms) revision--;
+    while (revision > 1 && cluster->revisions[revision].finished_ms >= time_ms) revision--;
     return revision;
 }
 
 uint64_t cluster_superseded_ms(const struct cluster *cluster, uint64_t revision)
 {
-    return revision < cluster->revision ? cluster->revisions[revision + 1].made_ms : WORLD_NEVER;
+    return revision < cluster->revision ? cluster->revisions[revision + 1].finished_ms : WORLD_NEVER;
 }
 
 /* ---- the follower ---- */
@@ -193,73 +197,74 @@ static void append_events(const struct cluster *cluster, uint64_t revision, bool
 }
 
 /* Sends the revisions up to `last`, or says that they are compacted. */
-static void send_watch_response(struct model_follower *follower, uint64_t last, uint64_t steady_ms)
+static void send_watch_response(struct model_feed_client *feed_client, uint64_t last, uint64_t monotonic_ms)
 {
-    const struct cluster *cluster = follower->connected;
+    const struct cluster *cluster = feed_client->connected;
     struct buffer response = {0};
     protobuf_append_message_head(&response, WATCH_HEADER, protobuf_size_number(HEADER_CLUSTER, cluster->id));
     protobuf_append_number(&response, HEADER_CLUSTER, cluster->id);
-    if (follower->watch_revision <= last && follower->watch_revision < cluster->compacted) {
+    if (feed_client->watch_revision <= last && feed_client->watch_revision < cluster->compacted) {
         protobuf_append_number(&response, WATCH_CANCELED, 1);
         protobuf_append_number(&response, WATCH_COMPACTED, cluster->compacted);
         last = 0;
     }
-    for (; follower->watch_revision <= last; follower->watch_revision++) {
+    for (; feed_client->watch_revision <= last; feed_client->watch_revision++) {
         /* A compaction in etcd drops the deletions of its own revision. */
-        uint64_t revision = follower->watch_revision;
-        bool is_repeat = revision == follower->feed.status.position.revision;
+        uint64_t revision = feed_client->watch_revision;
+        bool is_repeat = revision == feed_client->feed.status.position.revision;
         append_events(cluster, revision, is_repeat && revision == cluster->compacted, &response);
     }
 
-    enum feed_outcome outcome = change_feed_take_response(&follower->feed, buffer_bytes(&response), steady_ms);
+    enum feed_outcome outcome = change_feed_handle_response(&feed_client->feed, buffer_bytes(&response), monotonic_ms);
     CHECK(outcome == FEED_WATCH_CONTINUES || outcome == FEED_WATCH_ENDS);
-    if (outcome == FEED_WATCH_ENDS) model_follower_disconnect(follower);
+    if (outcome == FEED_WATCH_ENDS) model_feed_client_disconnect(feed_client);
     buffer_free(&response);
 }
 
-void model_follower_disconnect(struct model_follower *follower)
+void model_feed_client_disconnect(struct model_feed_client *feed_client)
 {
-    change_feed_end_watch(&follower->feed);
-    follower->connected = NULL;
-    follower->has_response = false;
-    follower->watch_revision = follower->probe_at_ms = 0;
+    change_feed_end_watch(&feed_client->feed);
+    feed_client->connected = NULL;
+    feed_client->has_response = false;
+    feed_client->watch_revision = feed_client->probe_at_ms = 0;
 }
 
-static void exchange_probe(struct model_follower *follower, uint64_t steady_ms, bool lags)
+static void exchange_probe(struct model_feed_client *feed_client, uint64_t monotonic_ms, bool lags)
 {
-    const struct cluster *cluster = follower->connected;
-    if (!follower->has_response && steady_ms >= follower->probe_at_ms) {
-        follower->probe_at_ms = steady_ms + PROBE_INTERVAL_MS;
-        follower->probe = change_feed_begin_probe(&follower->feed, steady_ms);
-        follower->probed_revision = cluster->revision;
-        follower->probed_users = cluster->users;
-        follower->has_response = true;
+    const struct cluster *cluster = feed_client->connected;
+    if (!feed_client->has_response && monotonic_ms >= feed_client->probe_at_ms) {
+        feed_client->probe_at_ms = monotonic_ms + PROBE_INTERVAL_MS;
+        feed_client->probe = change_feed_begin_probe(&feed_client->feed, monotonic_ms);
+        feed_client->probed_revision = cluster->revision;
+        feed_client->probed_users = cluster->users;
+        feed_client->has_response = true;
     }
-    if (!follower->has_response || (lags && world_chance(200))) return;
-    follower->has_response = false;
-    change_feed_end_probe(&follower->feed, follower->probe, cluster->id, follower->probed_revision,
-                          follower->probed_users);
+    if (!feed_client->has_response || (lags && world_chance(200))) return;
+    feed_client->has_response = false;
+    change_feed_end_probe(&feed_client->feed, feed_client->probe, cluster->id, feed_client->probed_revision,
+                          feed_client->probed_users);
 }
 
-void model_follower_tick(struct model_follower *follower, uint64_t steady_ms, bool lags)
+void model_feed_client_tick(struct model_feed_client *feed_client, uint64_t monotonic_ms, bool lags)
 {
-    const struct site *site = &sites[follower->site];
+    const struct site *site = &sites[feed_client->site];
     const struct cluster *cluster = world.now_ms < site->unreachable_until_ms ? NULL : site->cluster;
-    enum feed_state state = follower->feed.status.state;
-    bool has_ended = follower->feed.may_watch && (state == FEED_COMPACTED || state == FEED_OTHER_HISTORY);
-    if (follower->connected != cluster || has_ended || (lags && world_chance(5))) model_follower_disconnect(follower);
-    follower->connected = cluster;
+    enum feed_state state = feed_client->feed.status.state;
+    bool has_ended = feed_client->feed.may_watch && (state == FEED_COMPACTED || state == FEED_OTHER_HISTORY);
+    if (feed_client->connected != cluster || has_ended || (lags && world_chance(5)))
+        model_feed_client_disconnect(feed_client);
+    feed_client->connected = cluster;
     if (cluster == NULL) return;
 
-    exchange_probe(follower, steady_ms, lags);
-    if (follower->feed.may_watch && follower->watch_revision == 0) {
-        follower->watch_revision = change_feed_begin_watch(&follower->feed);
-        send_watch_response(follower, 0, steady_ms);
+    exchange_probe(feed_client, monotonic_ms, lags);
+    if (feed_client->feed.may_watch && feed_client->watch_revision == 0) {
+        feed_client->watch_revision = change_feed_begin_watch(&feed_client->feed);
+        send_watch_response(feed_client, 0, monotonic_ms);
     }
-    if (follower->watch_revision == 0 || follower->watch_revision > cluster->revision) return;
+    if (feed_client->watch_revision == 0 || feed_client->watch_revision > cluster->revision) return;
 
     /* The first response isn't late: change_feed.c takes a second of silence for a compaction at the position. */
-    uint64_t first = follower->watch_revision - !follower->feed.expects_repeat;
+    uint64_t first = feed_client->watch_revision - !feed_client->feed.expects_repeat;
     uint64_t last = lags && world_chance(300) ? world_between(first, cluster->revision) : cluster->revision;
-    if (last >= follower->watch_revision) send_watch_response(follower, last, steady_ms);
+    if (last >= feed_client->watch_revision) send_watch_response(feed_client, last, monotonic_ms);
 }

@@ -7,8 +7,8 @@
 #ifndef CORACLE_TEST_SIM_ARCHIVE_CLUSTER_H
 #define CORACLE_TEST_SIM_ARCHIVE_CLUSTER_H
 
-#include "backup/archive/archive_state.h"
 #include "backup/archive/change_feed.h"
+#include "backup/archive/point_in_time.h"
 
 #define CLUSTER_KEY_COUNT 6u
 #define CLUSTERS_MAX 8u
@@ -22,13 +22,13 @@ struct key_state {
 
 struct revision {
     struct key_state keys[CLUSTER_KEY_COUNT];
-    uint64_t made_ms;
+    uint64_t finished_ms;
 };
 
 struct cluster {
     uint64_t id;
     enum site_name site;
-    uint64_t began_ms, ended_ms; /* when it was behind the site's endpoints */
+    uint64_t started_at_ms, ended_ms; /* when it was behind the site's endpoints */
     uint64_t revision, compacted, users;
     struct revision *revisions; /* indexed by revision */
     size_t capacity;
@@ -62,7 +62,7 @@ uint64_t cluster_revision_before(const struct cluster *cluster, uint64_t time_ms
 /* Returns when the next revision was made, or WORLD_NEVER. */
 uint64_t cluster_superseded_ms(const struct cluster *cluster, uint64_t revision);
 
-struct model_follower {
+struct model_feed_client {
     struct change_feed feed;
     enum site_name site;
     const struct cluster *connected; /* NULL if there is no connection */
@@ -74,8 +74,8 @@ struct model_follower {
 };
 
 /* Cancels the watch and the probe. */
-void model_follower_disconnect(struct model_follower *follower);
+void model_feed_client_disconnect(struct model_feed_client *feed_client);
 /* Exchanges the messages that are due. Some of them are late if `lags` is set. */
-void model_follower_tick(struct model_follower *follower, uint64_t steady_ms, bool lags);
+void model_feed_client_tick(struct model_feed_client *feed_client, uint64_t monotonic_ms, bool lags);
 
 #endif

@@ -30,8 +30,8 @@ struct ledger {
     size_t count, capacity;
     struct claim newest; /* of the highest timeline; all zero if there is none */
     bool is_restorable;
-    bool has_lost_boundary;  /* an object was destroyed after a job had verified it, so older ones may expire in vain */
-    struct change_head head; /* the highest change file; all zero after damage */
+    bool has_lost_boundary; /* an object was destroyed after a job had verified it, so older ones may expire in vain */
+    struct change_header head; /* the highest change file; all zero after damage */
     uint64_t checked_removal_count, corruption_count;
 };
 
@@ -67,13 +67,13 @@ static void count_warning(void *user, const char *text)
 {
     struct restored *restored = user;
     restored->warning_count += strstr(text, "changes may be missing") != NULL;
-    if (strstr(text, "looking for an older full copy") != NULL) PROBE(RESTORED_FROM_OLDER_COPY);
+    if (strstr(text, "looking for an older full copy") != NULL) PROBE(RESTORED_FROM_OLDER_BACKUP);
 }
 
-static void load_state(struct archive *archive, struct archive_moment moment, struct restored *out)
+static void load_state(struct archive *archive, struct recovery_target target_point, struct restored *out)
 {
     struct buffer problem = {0};
-    struct archive_state *state = archive_state_load(archive, moment, &problem);
+    struct archive_state *state = archive_state_load(archive, target_point, &problem);
     for (size_t i = 0; i < problem.size && i + 1 < sizeof out->problem; i++) {
         out->problem[i] = problem.data[i] == '\n' ? ' ' : (char)problem.data[i];
     }
@@ -91,33 +91,33 @@ static void load_state(struct archive *archive, struct archive_moment moment, st
         world_fail("exact", "no cluster had what revision %" PRIu64 " of timeline %" PRIu64 " restores", out->revision,
                    out->timeline);
     }
-    if ((moment.revision != 0 && out->revision != (uint64_t)moment.revision) ||
-        (moment.timeline != 0 && out->timeline != moment.timeline)) {
+    if ((target_point.revision != 0 && out->revision != (uint64_t)target_point.revision) ||
+        (target_point.timeline != 0 && out->timeline != target_point.timeline)) {
         world_fail("exact", "revision %" PRId64 " of timeline %" PRIu64 " restores %" PRIu64 " of %" PRIu64,
-                   moment.revision, moment.timeline, out->revision, out->timeline);
+                   target_point.revision, target_point.timeline, out->revision, out->timeline);
     }
 }
 
-static struct restored restore(struct volume *volume, struct volume_client *client, struct archive_moment moment)
+static struct restored restore(struct volume *volume, struct volume_client *client, struct recovery_target target_point)
 {
     struct restored restored = {0};
     struct observer observer = {.warn = count_warning, .user = &restored};
-    struct archive *archive = archive_new(WORLD_PLACE, volume_open(volume, client), &observer);
+    struct archive *archive = archive_new(WORLD_LOCATION, volume_open(volume, client), &observer);
     if (archive_scan(archive) != ERR_OK) {
         snprintf(restored.problem, sizeof restored.problem, "%.399s", archive->text);
     } else if (archive->last_number == 0) {
         snprintf(restored.problem, sizeof restored.problem, "the archive is empty");
     } else {
-        load_state(archive, moment, &restored);
+        load_state(archive, target_point, &restored);
     }
     if (restored.has_state && archive->has_changed && !volume->is_tampered) PROBE(RESTORE_BESIDE_REMOVAL);
     archive_close(archive);
     return restored;
 }
 
-static struct archive_moment moment_of(const struct claim *claim)
+static struct recovery_target moment_of(const struct claim *claim)
 {
-    return (struct archive_moment){.revision = (store_revision)claim->revision, .timeline = claim->timeline};
+    return (struct recovery_target){.revision = (store_revision)claim->revision, .timeline = claim->timeline};
 }
 
 static bool is_state_of(const struct restored *restored, const struct cluster *cluster)
@@ -127,7 +127,7 @@ static bool is_state_of(const struct restored *restored, const struct cluster *c
 
 struct archive *oracle_scan(struct volume *volume)
 {
-    struct archive *archive = archive_new(WORLD_PLACE, volume_open(volume, &inspector), NULL);
+    struct archive *archive = archive_new(WORLD_LOCATION, volume_open(volume, &inspector), NULL);
     if (archive_scan(archive) == ERR_OK) return archive;
     archive_close(archive);
     return NULL;
@@ -135,7 +135,7 @@ struct archive *oracle_scan(struct volume *volume)
 
 bool oracle_restores_newest(const struct cluster *cluster, uint64_t revision)
 {
-    struct restored restored = restore(volumes.mounted, &inspector, (struct archive_moment){0});
+    struct restored restored = restore(volumes.mounted, &inspector, (struct recovery_target){0});
     return is_state_of(&restored, cluster) && restored.revision >= revision;
 }
 
@@ -145,7 +145,7 @@ bool oracle_restores_newest(const struct cluster *cluster, uint64_t revision)
 static bool was_current(const struct restored *restored, uint64_t from_ms, uint64_t to_ms)
 {
     for (const struct cluster *cluster = clusters; cluster < clusters + cluster_count; cluster++) {
-        if (is_state_of(restored, cluster) && cluster->revisions[restored->revision].made_ms < to_ms &&
+        if (is_state_of(restored, cluster) && cluster->revisions[restored->revision].finished_ms < to_ms &&
             from_ms <= cluster_superseded_ms(cluster, restored->revision)) {
             return true;
         }
@@ -158,12 +158,12 @@ static bool was_current(const struct restored *restored, uint64_t from_ms, uint6
    may also mean anything between the two readings. */
 static bool is_state_at(const struct restored *restored, uint64_t time_ms)
 {
-    uint64_t unseen_ms = restored->warning_count > 0 ? ARCHIVE_UNSEEN_MS_MAX : ARCHIVE_EXACT_MS;
+    uint64_t unobserved_ms = restored->warning_count > 0 ? ARCHIVE_UNOBSERVED_MS_MAX : ARCHIVE_EXACT_MS;
     int64_t skew_ms_max = SHORT_DOWNTIME_MS + 2 * (int64_t)world.interval_ms;
     for (const int64_t *ahead = clock_errors_ms; ahead < clock_errors_ms + clock_count; ahead++) {
         for (const int64_t *behind = clock_errors_ms; behind < clock_errors_ms + clock_count; behind++) {
             if (*ahead >= *behind && *ahead - *behind <= skew_ms_max &&
-                was_current(restored, time_ms - (uint64_t)*ahead - unseen_ms, time_ms - (uint64_t)*behind)) {
+                was_current(restored, time_ms - (uint64_t)*ahead - unobserved_ms, time_ms - (uint64_t)*behind)) {
                 return true;
             }
         }
@@ -190,7 +190,7 @@ static bool is_inside_keep(const struct claim *claim)
 {
     const struct cluster *cluster = claim->cluster;
     if (claim->timeline <= released_timeline)
-        return cluster->revisions[claim->revision].made_ms + keep_ms > world.now_ms;
+        return cluster->revisions[claim->revision].finished_ms + keep_ms > world.now_ms;
 
     for (const struct cluster *other = clusters; other < clusters + cluster_count; other++) {
         if (other->id == cluster->id && cluster_shares_revision(other, cluster, claim->revision) &&
@@ -297,18 +297,18 @@ void oracle_note_corruption(struct volume *volume, bool may_be_relied_on)
     ledger->count = kept;
     ledger->newest = kept > 0 ? ledger->claims[kept - 1] : (struct claim){0};
     ledger->is_restorable = kept > 0;
-    ledger->head = (struct change_head){0};
+    ledger->head = (struct change_header){0};
     ledger->corruption_count++;
     ledger->has_lost_boundary |= may_be_relied_on;
 }
 
-static void count_line(enum line_cause cause)
+static void count_chain(enum chain_cause cause)
 {
-    if (cause == LINE_COMPACTED) PROBE(LINE_AFTER_COMPACTION);
-    if (cause == LINE_OTHER_CLUSTER) PROBE(NEW_TIMELINE);
-    if (cause == LINE_CORRUPTION) PROBE(LINE_AFTER_CORRUPTION);
-    if (cause == LINE_CLOCK) PROBE(LINE_AFTER_CLOCK_STEP);
-    if (cause == LINE_DOWNTIME) PROBE(LINE_AFTER_DOWNTIME);
+    if (cause == CHAIN_COMPACTED) PROBE(CHAIN_AFTER_COMPACTION);
+    if (cause == CHAIN_OTHER_CLUSTER) PROBE(NEW_TIMELINE);
+    if (cause == CHAIN_CORRUPTION) PROBE(CHAIN_AFTER_CORRUPTION);
+    if (cause == CHAIN_CLOCK) PROBE(CHAIN_AFTER_CLOCK_STEP);
+    if (cause == CHAIN_DOWNTIME) PROBE(CHAIN_AFTER_DOWNTIME);
 }
 
 void oracle_note_create(struct volume *volume, const struct stored_object *object, uint64_t timeline_max)
@@ -324,16 +324,16 @@ void oracle_note_create(struct volume *volume, const struct stored_object *objec
     CHECK(change_file_decode(&reader, &file) == NULL);
     buffer_free(&content);
 
-    const struct change_head *head = &file.head;
-    struct change_head *previous = &ledger_of(volume)->head;
+    const struct change_header *head = &file.head;
+    struct change_header *previous = &ledger_of(volume)->head;
     world_trace("",
                 "file %" PRIu64 ": timeline %" PRIu64 ", line %" PRIu64 ", revision %" PRIu64 ", uptime %" PRIu64 " ms",
-                head->number, head->timeline, head->line, head->position.revision, head->uptime_ms);
+                head->number, head->timeline, head->chain, head->position.revision, head->uptime_ms);
     if (head->number <= previous->number) {
         PROBE(STALE_FILE);
         return;
     }
-    if (head->line == head->number) count_line((enum line_cause)head->cause);
+    if (head->chain == head->number) count_chain((enum chain_cause)head->cause);
 
     bool is_told = head->timeline > previous->timeline && head->timeline == timeline_max;
     bool continues = head->timeline == previous->timeline && head->position.cluster_id == previous->position.cluster_id;
@@ -348,7 +348,7 @@ void oracle_note_create(struct volume *volume, const struct stored_object *objec
 
 static bool was_followed(const struct process *process, const struct cluster *cluster)
 {
-    return cluster->site == process->follower.site && cluster->ended_ms >= process->started_ms;
+    return cluster->site == process->feed_client.site && cluster->ended_ms >= process->started_ms;
 }
 
 /* The process may have been paused for longer than --keep, and then reports an old point with its true age. */
@@ -383,7 +383,7 @@ static void check_new_claim(struct process *process)
     /* Most people restore without naming a revision. */
     bool is_newest_timeline = ledger_of(volumes.mounted)->head.timeline == claim.timeline;
     if (is_newest_timeline && !process->is_misled && !volumes.mounted->is_tampered && world_chance(200)) {
-        restored = restore(volumes.mounted, &inspector, (struct archive_moment){0});
+        restored = restore(volumes.mounted, &inspector, (struct recovery_target){0});
         if (restored.revision < claim.revision) {
             world_fail("safe",
                        "%s reports revision %" PRIu64 " as safe, but the newest state is revision %" PRIu64 ": %s",
@@ -399,12 +399,13 @@ static void check_new_claim(struct process *process)
 
 static void check_safe_time(const struct process *process)
 {
-    uint64_t time_ms = process->machine->booted_ms + (uint64_t)process->status.safe_steady_ms;
+    uint64_t time_ms = process->machine->booted_ms + (uint64_t)process->status.safe_monotonic_ms;
     if (time_ms > world.now_ms) world_fail("honest", "%s reports a safe time in the future", process->client.name);
 
     const struct cluster *claimed = process->checked_cluster;
     for (const struct cluster *cluster = claimed; cluster < clusters + cluster_count; cluster++) {
-        if (!was_followed(process, cluster) || time_ms <= cluster->began_ms || time_ms >= cluster->ended_ms) continue;
+        if (!was_followed(process, cluster) || time_ms <= cluster->started_at_ms || time_ms >= cluster->ended_ms)
+            continue;
 
         /* A probe can't tell two histories apart that have the same id and revision. The next watch does. */
         uint64_t revision = cluster_revision_before(cluster, time_ms);
@@ -416,7 +417,7 @@ static void check_safe_time(const struct process *process)
                    "%s reports all changes up to %" PRIu64 " ms ago with revision %" PRIu64
                    ", which lacks revision %" PRIu64 " of %" PRIu64 " ms ago",
                    process->client.name, world.now_ms - time_ms, process->checked_revision, revision,
-                   world.now_ms - cluster->revisions[revision].made_ms);
+                   world.now_ms - cluster->revisions[revision].finished_ms);
     }
 }
 
@@ -471,8 +472,8 @@ static void check_some_span(struct volume *volume, const struct archive_spans *s
     if (span->from_ms == span->to_ms) return;
 
     int64_t time_s = (int64_t)(world_between(span->from_ms, span->to_ms) / 1000);
-    struct archive_moment moment = {.time_s = time_s, .has_time = true, .timeline = span->timeline};
-    struct restored restored = restore(volume, &inspector, moment);
+    struct recovery_target target_point = {.time_s = time_s, .has_time = true, .timeline = span->timeline};
+    struct restored restored = restore(volume, &inspector, target_point);
     check_time(&restored, time_s);
     if (restored.has_state || strstr(restored.problem, "ambiguous") != NULL ||
         strstr(restored.problem, "but not their times") != NULL) {
@@ -542,7 +543,7 @@ static void restore_some_time(struct volume *volume, struct volume_client *reade
 {
     uint64_t true_ms = world.now_ms - world_intervals_ms(0, world_chance(700) ? 15 : 100);
     int64_t time_s = ((int64_t)true_ms + clock_errors_ms[world_between(0, clock_count - 1)]) / 1000;
-    struct restored restored = restore(volume, reader, (struct archive_moment){.time_s = time_s, .has_time = true});
+    struct restored restored = restore(volume, reader, (struct recovery_target){.time_s = time_s, .has_time = true});
     check_time(&restored, time_s);
 }
 
@@ -556,7 +557,7 @@ void oracle_restore_concurrently(void)
         restore_some_time(volume, &reader);
     } else if (ledger->count == 0 || world_chance(200)) {
         uint64_t revision = world_between(0, sites[SITE_PRODUCTION].cluster->revision);
-        restore(volume, &reader, (struct archive_moment){.revision = (store_revision)revision});
+        restore(volume, &reader, (struct recovery_target){.revision = (store_revision)revision});
     } else {
         struct claim claim = ledger->claims[world_between(0, ledger->count - 1)];
         uint64_t corruption_count = ledger->corruption_count;

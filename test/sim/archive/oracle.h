@@ -5,7 +5,7 @@
  *
  *   safe        A new claim restores exactly, and is a state of the archiver's own cluster. After the target was swapped
  *               or damaged, an archiver may go on claiming until its next audit and scrub are due.
- *   honest      A claim has every change that was made before safe_steady_ms.
+ *   honest      A claim has every change that was made before safe_monotonic_ms.
  *   kept        A claim stays restorable from its volume while it is inside --keep, or its timeline has ended and isn't
  *               released. Claims that the simulator itself has destroyed are dropped.
  *   last copy   Once something can be restored from a volume, something always can.

@@ -14,8 +14,8 @@ Bug = collections.namedtuple("Bug", "name invariants file right wrong")
 
 BUGS = [
     # "Safe" means that a restore would find it.
-    Bug("copy-not-read-back", ["safe"], "full_copy.c",
-        "error = full_copy_verify(archive, copy);", "error = BUG ? ERR_OK : full_copy_verify(archive, copy);"),
+    Bug("copy-not-read-back", ["safe"], "base_backup.c",
+        "error = base_backup_verify(archive, backup);", "error = BUG ? ERR_OK : base_backup_verify(archive, backup);"),
     Bug("audit-ignored", ["safe", "recovers"], "archiver.c",
         "case AUDIT_BROKEN:", "case AUDIT_BROKEN: if (BUG) return;"),
     # An archive belongs to one cluster.
@@ -24,13 +24,13 @@ BUGS = [
     Bug("history-not-compared", ["safe", "one cluster", "exact"], "change_feed.c",
         "if (is_repeat && position->digest != 0", "if (!BUG && is_repeat && position->digest != 0"),
     Bug("old-timeline-expires", ["kept"], "retention.c",
-        "return copy->timeline != catalog_newest", "return !BUG && copy->timeline != catalog_newest"),
+        "return backup->timeline != catalog_newest", "return !BUG && backup->timeline != catalog_newest"),
     # Retention never deletes because of one clock reading.
     Bug("retention-by-wall-clock", ["kept"], "archiver.c",
-        ".uptime_ms = archive_uptime_ms(archiver),", ".uptime_ms = BUG ? archiver->now.wall_ms : archive_uptime_ms(archiver),"),
+        ".uptime_ms = archiver_archive_uptime_ms(archiver),", ".uptime_ms = BUG ? archiver->now.wall_ms : archiver_archive_uptime_ms(archiver),"),
     # No automatic step destroys the last copy.
     Bug("boundary-not-verified", ["kept", "last copy"], "jobs.c",
-        "error = full_copy_verify(job->archive, copy);", "error = BUG ? ERR_OK : full_copy_verify(job->archive, copy);"),
+        "error = base_backup_verify(job->archive, backup);", "error = BUG ? ERR_OK : base_backup_verify(job->archive, backup);"),
     Bug("merge-not-verified", ["kept", "last copy", "safe"], "jobs.c",
         "error = archive_read_object(archive, merged);", "error = BUG ? ERR_OK : archive_read_object(archive, merged);"),
 ]  # fmt: skip

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "world.h"
 
-static uint64_t steady_ms(const struct process *process)
+static uint64_t monotonic_ms(const struct process *process)
 {
     return world.now_ms - process->machine->booted_ms;
 }
@@ -15,14 +15,14 @@ static uint64_t steady_ms(const struct process *process)
 static struct archiver_clocks process_read_clocks(struct archiver_port *port)
 {
     const struct process *process = (struct process *)port;
-    return (struct archiver_clocks){world.now_ms + (uint64_t)process->machine->clock_error_ms, steady_ms(process)};
+    return (struct archiver_clocks){world.now_ms + (uint64_t)process->machine->clock_error_ms, monotonic_ms(process)};
 }
 
 static enum error process_download_snapshot(struct archiver_port *port, uint64_t cluster_id, struct scratch_file *out,
                                             char text[static ERROR_TEXT_BYTES])
 {
     struct process *process = (struct process *)port;
-    const struct site *site = &sites[process->follower.site];
+    const struct site *site = &sites[process->feed_client.site];
     if (!process->client.is_dead) world.block(false);
     if (process->client.is_dead || world.now_ms < site->unreachable_until_ms) {
         return storage_fail(text, ERR_NETWORK, "the cluster is unreachable");
@@ -45,20 +45,20 @@ static uint64_t process_random(struct archiver_port *port)
 
 static void process_reset_feed(struct archiver_port *port, enum feed_mode mode, const struct archive_position *position)
 {
-    struct model_follower *follower = &((struct process *)port)->follower;
-    change_feed_reset(&follower->feed, mode, position);
-    model_follower_disconnect(follower);
+    struct model_feed_client *feed_client = &((struct process *)port)->feed_client;
+    change_feed_reset(&feed_client->feed, mode, position);
+    model_feed_client_disconnect(feed_client);
 }
 
 static void process_set_clock_offset(struct archiver_port *port, int64_t offset_ms)
 {
-    change_feed_set_clock_offset(&((struct process *)port)->follower.feed, offset_ms);
+    change_feed_set_clock_offset(&((struct process *)port)->feed_client.feed, offset_ms);
 }
 
 static struct feed_status process_take_feed(struct archiver_port *port, struct buffer *records)
 {
     struct process *process = (struct process *)port;
-    return change_feed_take(&process->follower.feed, records, steady_ms(process));
+    return change_feed_take(&process->feed_client.feed, records, monotonic_ms(process));
 }
 
 static bool process_start_job(struct archiver_port *port, struct archive_job *job)
@@ -91,13 +91,13 @@ struct process *process_start(const char *name, const struct archiver_options *o
                  .random = process_random,
                  .reset_feed = process_reset_feed,
                  .set_clock_offset = process_set_clock_offset,
-                 .take_feed = process_take_feed,
+                 .read_feed = process_take_feed,
                  .start_job = process_start_job},
         .logger = {LOGGER_LEVEL_INFO, process_log},
         .options = *options,
         .machine = machine,
         .client.timeline_max = options->new_timeline,
-        .follower.site = site,
+        .feed_client.site = site,
         .started_ms = world.now_ms,
     };
     struct volume_client *client = &process->client;
@@ -110,7 +110,7 @@ struct process *process_start(const char *name, const struct archiver_options *o
 void process_free(struct process *process)
 {
     archiver_free(process->archiver);
-    change_feed_free(&process->follower.feed);
+    change_feed_free(&process->feed_client.feed);
     mem_free(process);
 }
 
@@ -144,7 +144,7 @@ static void trace_status(const struct process *process, const struct archiver_st
 bool process_step(struct process *process, bool has_faults)
 {
     if (!can_run(process)) return false;
-    model_follower_tick(&process->follower, steady_ms(process), has_faults);
+    model_feed_client_tick(&process->feed_client, monotonic_ms(process), has_faults);
     if (process->is_stepping) return false;
 
     process->is_stepping = true;
@@ -163,7 +163,7 @@ bool process_step(struct process *process, bool has_faults)
 
 void process_run_jobs(struct process *process, bool has_faults)
 {
-    for (enum job_kind kind = JOB_COPY; kind <= JOB_MAINTENANCE; kind++) {
+    for (enum job_kind kind = JOB_BASE_BACKUP; kind <= JOB_MAINTENANCE; kind++) {
         struct archive_job *job = process->waiting_jobs[kind];
         if (job == NULL || !can_run(process) || (has_faults && world_chance(400))) continue;
 

@@ -22,7 +22,7 @@ struct process {
     struct archiver_options options;
     const struct machine *machine;
     struct volume_client client;
-    struct model_follower follower;
+    struct model_feed_client feed_client;
     struct archiver *archiver;
     struct archiver_status status; /* after the last step */
     uint64_t started_ms, paused_until_ms;

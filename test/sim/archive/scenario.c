@@ -73,7 +73,7 @@ static void set_keep(struct archiver_options *options, uint64_t keep_ms)
 
 static void choose_options(struct archiver_options *options)
 {
-    options->place = WORLD_PLACE;
+    options->location = WORLD_LOCATION;
     options->interval_ms = world.interval_ms * (world_chance(150) ? 2 : 1);
     options->copy_interval_ms = world_intervals_ms(4, 25);
     options->merge_file_count = (uint32_t)world_between(2, 12);
@@ -238,11 +238,11 @@ static void corruption_volume(void)
     if (volume->count == 0) return;
     size_t index = world_between(0, volume->count - 1);
     for (unsigned tries = world_chance(400) ? 20 : 0; tries > 0; tries--) {
-        if (volume->objects[index]->object.kind != OBJECT_COPY) index = world_between(0, volume->count - 1);
+        if (volume->objects[index]->object.kind != OBJECT_BASE_BACKUP) index = world_between(0, volume->count - 1);
     }
     struct stored_object *object = volume->objects[index];
     bool may_be_relied_on = (object->object.kind == OBJECT_MERGED && run.blocked_count > 0) ||
-                            (object->object.kind == OBJECT_COPY && may_be_boundary(object));
+                            (object->object.kind == OBJECT_BASE_BACKUP && may_be_boundary(object));
     const struct volume *other = &volumes.items[world_between(0, volumes.count - 1)];
 
     if (other != volume && other->count > 0 && world_chance(200)) {
@@ -281,7 +281,7 @@ static void add_stray_object(void)
     struct archive_object stray =
         archive_object_of((enum object_kind)world_between(OBJECT_CHANGES, OBJECT_MERGED), number);
     if (stray.kind == OBJECT_MERGED) stray.last += world_between(0, 20);
-    if (stray.kind == OBJECT_COPY) stray.copy_id = random_u64(&world.random);
+    if (stray.kind == OBJECT_BASE_BACKUP) stray.backup_id = random_u64(&world.random);
 
     char name[TARGET_NAME_BYTES];
     world_trace("fault", "a stray %s appears", archive_object_name(stray, name));
@@ -401,15 +401,15 @@ static uint64_t block_actor(bool is_reader)
     unsigned rate = is_reader ? READER_BLOCK_RATE : run.block_rate;
     if (!run.has_faults || run.blocked_count == BLOCKED_ACTORS_MAX || !world_chance(rate)) return 0;
 
-    uint64_t began_ms = world.now_ms,
-             until_ms = began_ms + (world_chance(is_reader ? 200 : 700) ? 1 : fault_duration_ms() / 2);
+    uint64_t started_at_ms = world.now_ms,
+             until_ms = started_at_ms + (world_chance(is_reader ? 200 : 700) ? 1 : fault_duration_ms() / 2);
     if (world_chance(100)) run.fault_at_ms = 0;
     world_trace("", "a call blocks");
     run.blocked_count++;
     while (world.now_ms < until_ms) tick();
     run.blocked_count--;
-    world_trace("", "the call that blocked at %.3f continues", (double)(began_ms - WORLD_START_MS) / 1000);
-    return world.now_ms - began_ms;
+    world_trace("", "the call that blocked at %.3f continues", (double)(started_at_ms - WORLD_START_MS) / 1000);
+    return world.now_ms - started_at_ms;
 }
 
 static void run_for(uint64_t duration_ms)
@@ -481,8 +481,8 @@ static void expect_expiry(void)
     struct archive *archive = oracle_scan(volumes.mounted);
     uint64_t number = archive->newest.number, timeline_from = 0;
     for (size_t i = 0; i < archive->catalog.count; i++) {
-        const struct archive_copy *copy = &archive->catalog.copies[i];
-        if (copy->timeline != archive->newest.timeline) timeline_from = copy->kept_to + 1;
+        const struct base_backup *backup = &archive->catalog.backups[i];
+        if (backup->timeline != archive->newest.timeline) timeline_from = backup->kept_to + 1;
     }
     archive_close(archive);
 
@@ -540,17 +540,17 @@ static void put_encoded(const char *name, struct buffer *content)
 static void forge_almost_full_catalog(void)
 {
     struct catalog catalog = {0};
-    while (catalog.count < CATALOG_COPIES_MAX - 2) {
-        catalog_add(&catalog, &(struct archive_copy){
-                                  .line = 1, .first_file = catalog.count + 1, .timeline = 1, .plain_bytes = 1});
+    while (catalog.count < CATALOG_BACKUPS_MAX - 2) {
+        catalog_add(&catalog, &(struct base_backup){
+                                  .chain = 1, .first_file = catalog.count + 1, .timeline = 1, .plain_bytes = 1});
     }
-    struct change_head head = {
-        .number = CATALOG_COPIES_MAX,
-        .line = CATALOG_COPIES_MAX,
-        .cause = LINE_OTHER_CLUSTER,
+    struct change_header head = {
+        .number = CATALOG_BACKUPS_MAX,
+        .chain = CATALOG_BACKUPS_MAX,
+        .cause = CHAIN_OTHER_CLUSTER,
         .is_last = true,
         .revision_before = clusters[0].revision,
-        .position = {.cluster_id = clusters[0].id, .revision = clusters[0].revision, .cut_ms = world.now_ms},
+        .position = {.cluster_id = clusters[0].id, .revision = clusters[0].revision, .cutoff_ms = world.now_ms},
         .archive_id = 1,
         .timeline = 2,
     };

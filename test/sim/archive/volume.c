@@ -273,7 +273,7 @@ static enum error volume_remove(struct storage *storage, const char *name, char 
     if (object != NULL) {
         world_trace(handle->client->name, "removes %s from volume %zu", name, volume_index(volume));
         world_digest(bytes_hash(bytes_of_string(name), 0));
-        if (object->object.kind == OBJECT_COPY) PROBE(COPY_EXPIRED);
+        if (object->object.kind == OBJECT_BASE_BACKUP) PROBE(BACKUP_EXPIRED);
         volume->removal_count += object->object.kind != OBJECT_END;
         volume_delete(volume, find_from(volume, name));
     }
@@ -315,5 +315,5 @@ struct target *volume_open(struct volume *volume, struct volume_client *client)
         handle->storage.pin = volume_pin;
         handle->storage.unpin = volume_unpin;
     }
-    return target_of_storage(WORLD_PLACE, &handle->storage);
+    return target_of_storage(WORLD_LOCATION, &handle->storage);
 }

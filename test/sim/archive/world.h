@@ -12,7 +12,7 @@
 
 #define WORLD_START_MS UINT64_C(1800000000000)
 #define WORLD_NEVER (UINT64_MAX / 2)
-#define WORLD_PLACE "/backup"
+#define WORLD_LOCATION "/backup"
 
 /* X(NAME, "what was reached") */
 #define PROBES(X)                                                                                                      \
@@ -23,7 +23,7 @@
     X(RESTORED_BY_WRONG_CLOCK, "a point in time was restored after a clock had been wrong")                            \
     X(TIME_AMBIGUOUS, "a point in time was rejected as ambiguous")                                                     \
     X(RESTORE_BESIDE_REMOVAL, "a restore found that an object had been merged or expired under it")                    \
-    X(RESTORED_FROM_OLDER_COPY, "a restore skipped a corrupt full copy")                                               \
+    X(RESTORED_FROM_OLDER_BACKUP, "a restore skipped a corrupt full copy")                                             \
     X(ARCHIVE_CHECKED, "`archive check` was compared with the claims")                                                 \
     X(CLAIM_WITHDRAWN, "an archiver stopped claiming what was destroyed")                                              \
     X(TAKEOVER, "an archiver that stood by began to write")                                                            \
@@ -34,7 +34,7 @@
     X(KILLED_IN_CALL, "an archiver was killed inside a call to the target")                                            \
     X(SWAPPED_WHILE_PINNED, "the target was swapped while it was pinned")                                              \
     X(MERGED, "change files were merged")                                                                              \
-    X(COPY_EXPIRED, "a full copy was removed")                                                                         \
+    X(BACKUP_EXPIRED, "a full copy was removed")                                                                       \
     X(CORRUPT_BOUNDARY, "retention kept an older copy, because the boundary was corrupt")                              \
     X(FULL_TARGET_FREED, "a lower --keep freed a full target")                                                         \
     X(FULL_CATALOG, "a full catalog stopped copies until a timeline was released")                                     \
@@ -43,10 +43,10 @@
     X(SAME_ID_REJECTED, "another history with the same cluster id was rejected")                                       \
     X(NEW_TIMELINE, "a new timeline began")                                                                            \
     X(TIMELINE_RELEASED, "an archiver ran with --expire-timeline")                                                     \
-    X(LINE_AFTER_COMPACTION, "a line began after a compaction")                                                        \
-    X(LINE_AFTER_CORRUPTION, "a line began after a corrupt change file")                                               \
-    X(LINE_AFTER_CLOCK_STEP, "a line began after a step of the clock")                                                 \
-    X(LINE_AFTER_DOWNTIME, "a line began after a downtime")                                                            \
+    X(CHAIN_AFTER_COMPACTION, "a line began after a compaction")                                                       \
+    X(CHAIN_AFTER_CORRUPTION, "a line began after a corrupt change file")                                              \
+    X(CHAIN_AFTER_CLOCK_STEP, "a line began after a step of the clock")                                                \
+    X(CHAIN_AFTER_DOWNTIME, "a line began after a downtime")                                                           \
     X(PERMANENT_ERROR, "an archiver exited after a permanent error")                                                   \
     X(DAYS, "a run took more than a simulated day")
 

@@ -4,6 +4,6 @@ backup_tests = [
     'etcd_data',
     'retention',
     'mirror_position',
-    'moment',
+    'timestamp',
     'target',
 ]

@@ -31,7 +31,7 @@ static void a_page_counts_only_if_it_is_complete(void **state)
         "<!-- <Contents><Key>p/three</Key><Size>1</Size></Contents> -->"
         "<Contents><Key>q/four</Key><Size>1</Size></Contents><EncodingType>url</EncodingType></ListBucketResult>");
     struct target_listing listing = {0};
-    char next[S3_TOKEN_BYTES];
+    char next[S3_CONTINUATION_TOKEN_BYTES];
     for (size_t size = 0; size < page.size; size++) {
         assert_false(s3_xml_listing(bytes_of(page.data, size), "p/", &listing, next));
     }

@@ -28,7 +28,7 @@ static void test_no_key_is_newer_than_the_first_entry(void **state)
         keys[key].is_leased = rand_r(&seed) % 5 == 0;
         const Mvccpb__KeyValue kv = {
             .key = {.len = 1, .data = &key}, .create_revision = keys[key].created, .lease = keys[key].is_leased};
-        mirror_newest_keys_note(&position.newest, &kv, is_put);
+        mirror_newest_keys_update(&position.newest, &kv, is_put);
 
         char text[MIRROR_POSITION_BYTES];
         assert_true(mirror_position_parse(bytes_of_string(mirror_position_format(&position, text)), &position));

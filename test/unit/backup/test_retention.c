@@ -31,17 +31,17 @@ static uint64_t file_at(uint64_t uptime_ms)
 
 static void expire(uint64_t uptime_ms)
 {
-    const struct archive_copy *boundary = retention_boundary(&retention, &catalog, uptime_ms, UINT64_MAX);
+    const struct base_backup *boundary = retention_boundary(&retention, &catalog, uptime_ms, UINT64_MAX);
     retention_apply(&retention, uptime_ms, boundary != NULL ? boundary->first_file : 0, &catalog);
 }
 
 static void add_copy(uint64_t timeline, uint64_t uptime_ms)
 {
-    catalog_add(&catalog, &(struct archive_copy){.line = 1,
-                                                 .timeline = timeline,
-                                                 .first_file = file_at(uptime_ms),
-                                                 .plain_bytes = 1,
-                                                 .listed_uptime_ms = uptime_ms});
+    catalog_add(&catalog, &(struct base_backup){.chain = 1,
+                                                .timeline = timeline,
+                                                .first_file = file_at(uptime_ms),
+                                                .plain_bytes = 1,
+                                                .listed_uptime_ms = uptime_ms});
 }
 
 static void run_days(uint64_t timeline, uint64_t first, uint64_t last)
@@ -60,7 +60,7 @@ static bool keeps_changes_of(uint64_t day)
 static void assert_copies(const uint64_t *days, size_t count)
 {
     assert_int_equal(catalog.count, count);
-    for (size_t i = 0; i < count; i++) assert_int_equal(catalog.copies[i].listed_uptime_ms, days[i] * DAY_MS);
+    for (size_t i = 0; i < count; i++) assert_int_equal(catalog.backups[i].listed_uptime_ms, days[i] * DAY_MS);
 }
 
 static void seven_days_and_four_weeks_stay(void **state)
@@ -88,7 +88,7 @@ static void nothing_expires_without_a_verified_boundary(void **state)
     run_days(1, 0, 3);
     assert_false(retention_apply(&retention, 1000 * DAY_MS, 0, &catalog));
 
-    const struct archive_copy *earlier = retention_boundary(&retention, &catalog, 1000 * DAY_MS, file_at(3 * DAY_MS));
+    const struct base_backup *earlier = retention_boundary(&retention, &catalog, 1000 * DAY_MS, file_at(3 * DAY_MS));
     assert_true(retention_apply(&retention, 1000 * DAY_MS, earlier->first_file, &catalog));
     assert_copies((uint64_t[]){2, 3}, 2);
 }
@@ -112,11 +112,11 @@ static void a_copy_each_minute_costs_no_day_and_never_fills_the_catalog(void **s
 {
     (void)state;
     for (uint64_t now_ms = 0; now_ms <= 20 * DAY_MS; now_ms += MINUTE_MS) {
-        const struct archive_copy *newest = catalog_newest(&catalog);
-        if (newest == NULL || now_ms - newest->listed_uptime_ms >= retention_copy_spacing_ms(&retention, &catalog))
+        const struct base_backup *newest = catalog_newest(&catalog);
+        if (newest == NULL || now_ms - newest->listed_uptime_ms >= retention_backup_spacing_ms(&retention, &catalog))
             add_copy(1, now_ms);
         if (now_ms % (60 * MINUTE_MS) == 0) expire(now_ms);
-        assert_true(catalog.count < CATALOG_COPIES_MAX);
+        assert_true(catalog.count < CATALOG_BACKUPS_MAX);
         assert_true(keeps_changes_of(now_ms > 7 * DAY_MS ? now_ms / DAY_MS - 6 : 0));
     }
 }
@@ -125,11 +125,11 @@ static void an_unlisted_copy_is_obsolete_only_after_a_later_one(void **state)
 {
     (void)state;
     run_days(1, 0, 1);
-    struct archive_object upload = {OBJECT_COPY, file_at(DAY_MS) + 1, file_at(DAY_MS) + 1, 7};
+    struct archive_object upload = {OBJECT_BASE_BACKUP, file_at(DAY_MS) + 1, file_at(DAY_MS) + 1, 7};
     assert_false(catalog_is_obsolete(&catalog, upload));
     run_days(1, 2, 2);
     assert_true(catalog_is_obsolete(&catalog, upload));
-    assert_false(catalog_is_obsolete(&catalog, archive_copy_object(&catalog.copies[0])));
+    assert_false(catalog_is_obsolete(&catalog, base_backup_object(&catalog.backups[0])));
 }
 
 static void rules_that_cant_be_meant_are_rejected(void **state)

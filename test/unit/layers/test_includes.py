@@ -73,7 +73,7 @@ class Checker(unittest.TestCase):
         ("src/node/a.c", '#include "cli/main.h"', False),
         ("src/node/a.c", '#include "replog/files/slots.h"', False),
         ("src/backup/archive/a.c", '#include "cli/cli.h"', False),
-        ("src/session/a.c", '#include "backup/moment.h"', False),
+        ("src/session/a.c", '#include "backup/timestamp.h"', False),
         ("src/cli/a.c", '#include "test/sim/cluster.h"', False),
         ("test/sim/program/a.c", '#include "cli/cli.h"', True),
         ("src/cli/a.c", '#include "server/server.h"', False),

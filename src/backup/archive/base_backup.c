@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#include "backup/archive/full_copy.h"
+#include "backup/archive/base_backup.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -44,24 +44,24 @@ enum error scratch_file_append(struct scratch_file *file, struct bytes data, cha
 
 /* ---- fetching ---- */
 
-struct download {
+struct backup_download {
     struct storage_sink sink;
     struct archive *archive;
-    const struct archive_copy *copy;
+    const struct base_backup *backup;
     struct scratch_file *snapshot; /* NULL if the content is only hashed */
     ZSTD_DCtx *decompressor;       /* NULL if nothing is decompressed */
     struct digest *sha;
     uint64_t size_bytes;
 };
 
-static enum error decompress_piece(struct download *download, struct bytes piece, char *text)
+static enum error decompress_piece(struct backup_download *download, struct bytes piece, char *text)
 {
     uint8_t plain[STORAGE_PIECE_BYTES];
     ZSTD_inBuffer in = {piece.data, piece.size, 0};
     for (bool is_full = false; in.pos < in.size || is_full;) {
         ZSTD_outBuffer out = {plain, sizeof plain, 0};
         if (ZSTD_isError(ZSTD_decompressStream(download->decompressor, &out, &in)) ||
-            out.pos > download->copy->plain_bytes - download->snapshot->size_bytes) {
+            out.pos > download->backup->plain_bytes - download->snapshot->size_bytes) {
             return storage_fail(text, ERR_CORRUPT_FILE, "it is corrupt, and can't be decompressed");
         }
         enum error error = scratch_file_append(download->snapshot, bytes_of(plain, out.pos), text);
@@ -73,29 +73,31 @@ static enum error decompress_piece(struct download *download, struct bytes piece
 
 static enum error download_piece(struct storage_sink *sink, struct bytes piece, char *text)
 {
-    struct download *download = CONTAINER_OF(sink, struct download, sink);
+    struct backup_download *download = CONTAINER_OF(sink, struct backup_download, sink);
     if (piece.size == 0) return ERR_OK;
     digest_add(download->sha, piece);
     download->size_bytes += piece.size;
     observer_progress(download->archive->observer, "downloading", PROGRESS_BYTES, download->size_bytes,
-                      download->copy->size_bytes);
+                      download->backup->size_bytes);
     if (download->snapshot == NULL) return ERR_OK;
     return download->decompressor != NULL ? decompress_piece(download, piece, text)
                                           : scratch_file_append(download->snapshot, piece, text);
 }
 
-static enum error download_copy(struct archive *archive, const struct archive_copy *copy, struct scratch_file *snapshot)
+static enum error download_base_backup(struct archive *archive, const struct base_backup *backup,
+                                       struct scratch_file *snapshot)
 {
-    struct download download = {.sink = {download_piece}, .archive = archive, .copy = copy, .snapshot = snapshot};
-    struct archive_object object = archive_copy_object(copy);
+    struct backup_download download = {
+        .sink = {download_piece}, .archive = archive, .backup = backup, .snapshot = snapshot};
+    struct archive_object object = base_backup_object(backup);
     char name[TARGET_NAME_BYTES];
     download.sha = digest_new_sha256();
-    if (snapshot != NULL && copy->plain_bytes != 0) {
+    if (snapshot != NULL && backup->plain_bytes != 0) {
         download.decompressor = ZSTD_createDCtx();
         CHECK(download.decompressor != NULL);
     }
     archive->missing = (struct archive_object){0};
-    enum error error = target_read_to_sink(archive->target, archive_object_name(object, name), copy->size_bytes,
+    enum error error = target_read_to_sink(archive->target, archive_object_name(object, name), backup->size_bytes,
                                            &download.sink, archive->text);
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES];
     digest_get(download.sha, checksum, sizeof checksum);
@@ -106,44 +108,45 @@ static enum error download_copy(struct archive *archive, const struct archive_co
     archive->has_changed |= error == ERR_NO_FILE;
     if (error != ERR_OK) return error == ERR_NO_FILE ? archive_fail_missing(archive, object) : error;
 
-    if (memcmp(checksum, copy->checksum, sizeof checksum) == 0) return ERR_OK;
+    if (memcmp(checksum, backup->checksum, sizeof checksum) == 0) return ERR_OK;
     return archive_fail_object(archive, object,
-                               download.size_bytes < copy->size_bytes ? "it is truncated"
-                                                                      : "it is corrupt: its SHA-256 doesn't match");
+                               download.size_bytes < backup->size_bytes ? "it is truncated"
+                                                                        : "it is corrupt: its SHA-256 doesn't match");
 }
 
-enum error full_copy_verify(struct archive *archive, const struct archive_copy *copy)
+enum error base_backup_verify(struct archive *archive, const struct base_backup *backup)
 {
-    return download_copy(archive, copy, NULL);
+    return download_base_backup(archive, backup, NULL);
 }
 
-struct load {
+struct backup_load {
     const struct observer *observer;
-    snapshot_taker *take;
+    snapshot_taker *consume;
     void *user;
     uint64_t done_bytes, total_bytes;
 };
 
-static bool load_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool forward_backup_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
-    struct load *load = user;
+    struct backup_load *load = user;
     load->done_bytes = MIN(load->done_bytes + chunk->payload.size, load->total_bytes);
     observer_progress(load->observer, "loading", PROGRESS_BYTES, load->done_bytes, load->total_bytes);
-    return load->take == NULL || load->take(load->user, header, chunk);
+    return load->consume == NULL || load->consume(load->user, header, chunk);
 }
 
-enum error full_copy_load(struct archive *archive, const struct archive_copy *copy, snapshot_taker *take, void *user)
+enum error base_backup_load(struct archive *archive, const struct base_backup *backup, snapshot_taker *consume,
+                            void *user)
 {
     struct scratch_file snapshot;
     enum error error = scratch_file_open(&snapshot, archive->text);
     if (error != ERR_OK) return error;
 
-    error = download_copy(archive, copy, &snapshot);
-    struct load load = {archive->observer, take, user, 0, snapshot.size_bytes};
+    error = download_base_backup(archive, backup, &snapshot);
+    struct backup_load load = {archive->observer, consume, user, 0, snapshot.size_bytes};
     struct snapshot_summary summary;
     char text[ERROR_TEXT_BYTES];
-    if (error == ERR_OK && snapshot_file_read(snapshot.path, load_chunk, &load, &summary, text) != ERR_OK) {
-        error = archive_fail_object(archive, archive_copy_object(copy),
+    if (error == ERR_OK && snapshot_file_read(snapshot.path, forward_backup_chunk, &load, &summary, text) != ERR_OK) {
+        error = archive_fail_object(archive, base_backup_object(backup),
                                     text[0] != '\0' ? text : "its keys or leases can't be loaded");
     }
     close(snapshot.fd);
@@ -185,24 +188,24 @@ static enum error compress_snapshot(const struct scratch_file *snapshot, struct 
     return error;
 }
 
-enum error full_copy_store(struct archive *archive, const struct scratch_file *snapshot, struct archive_copy *copy)
+enum error base_backup_store(struct archive *archive, const struct scratch_file *snapshot, struct base_backup *backup)
 {
     struct scratch_file compressed;
     enum error error = scratch_file_open(&compressed, archive->text);
     if (error != ERR_OK) return error;
 
-    error = compress_snapshot(snapshot, &compressed, copy->checksum, archive->text);
-    copy->id = archive_copy_id(archive->identity.archive_id, get_u32(copy->checksum));
-    copy->plain_bytes = snapshot->size_bytes;
-    copy->size_bytes = compressed.size_bytes;
+    error = compress_snapshot(snapshot, &compressed, backup->checksum, archive->text);
+    backup->id = base_backup_id(archive->identity.archive_id, get_u32(backup->checksum));
+    backup->plain_bytes = snapshot->size_bytes;
+    backup->size_bytes = compressed.size_bytes;
     char name[TARGET_NAME_BYTES], ignored[ERROR_TEXT_BYTES];
-    archive_object_name(archive_copy_object(copy), name);
+    archive_object_name(base_backup_object(backup), name);
     if (error == ERR_OK) error = target_create_from_fd(archive->target, name, compressed.fd, archive->text);
     close(compressed.fd);
     if (error != ERR_OK && error != ERR_EXISTS) return error;
 
     /* The next attempt may have the same content, and so the same name. */
-    error = full_copy_verify(archive, copy);
+    error = base_backup_verify(archive, backup);
     if (error == ERR_CORRUPT_FILE) target_remove(archive->target, name, ignored);
     return error;
 }

@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1 /* for tm_gmtoff */
-#include "backup/moment.h"
+#include "backup/timestamp.h"
 
 #include <limits.h>
 #include <regex.h>
@@ -18,7 +18,7 @@
 #define OFFSET_MAX_S (25 * HOUR_S)
 #define SYSTEM_ZONE "/etc/localtime"
 
-static bool matches(const char *pattern, const char *text, size_t group_count, regmatch_t *groups)
+static bool matches_regex(const char *pattern, const char *text, size_t group_count, regmatch_t *groups)
 {
     regex_t regex;
     CHECK(regcomp(&regex, pattern, REG_EXTENDED) == 0);
@@ -29,7 +29,7 @@ static bool matches(const char *pattern, const char *text, size_t group_count, r
 
 /* ---- this machine's zone ---- */
 
-static int64_t offset_at(int64_t seconds)
+static int64_t utc_offset_at(int64_t seconds)
 {
     struct tm parts;
     return localtime_r(&(time_t){seconds}, &parts) != NULL ? parts.tm_gmtoff : 0;
@@ -63,10 +63,11 @@ static bool check_zone(struct buffer *problem)
         buffer_append_string(problem, "this machine's time zone can't be read from " SYSTEM_ZONE);
     } else {
         const char *name = zone + (zone[0] == ':');
-        if (has_zone_file(name) || matches("^((Etc/)?(UTC|GMT))?$", name, 0, NULL)) return true;
-        if (matches("^(UTC|GMT)[+-]?[0:]*[1-9][0-9:]*$", name, 0, NULL)) {
+        if (has_zone_file(name) || matches_regex("^((Etc/)?(UTC|GMT))?$", name, 0, NULL)) return true;
+        if (matches_regex("^(UTC|GMT)[+-]?[0:]*[1-9][0-9:]*$", name, 0, NULL)) {
             buffer_append_format(problem, "TZ=%s is ambiguous, since POSIX counts offsets west of Greenwich", zone);
-        } else if (matches("^" TZ_NAME TZ_OFFSET "(" TZ_NAME "(" TZ_OFFSET ")?" TZ_RULE TZ_RULE ")?$", name, 0, NULL)) {
+        } else if (matches_regex("^" TZ_NAME TZ_OFFSET "(" TZ_NAME "(" TZ_OFFSET ")?" TZ_RULE TZ_RULE ")?$", name, 0,
+                                 NULL)) {
             return true;
         } else {
             buffer_append_format(problem, "this machine doesn't know the time zone TZ=%s (is tzdata installed?)", zone);
@@ -91,7 +92,7 @@ struct typed_time {
 enum { DATE = 2, HOUR = 5, MINUTE = 6, SECOND = 8, OFFSET = 11, SIGN, OFFSET_HOURS, OFFSET_MINUTES, GROUP_COUNT };
 
 /* Returns 0 for a group that is absent. */
-static int number_of(const char *text, regmatch_t group)
+static int parse_match_digits(const char *text, regmatch_t group)
 {
     int number = 0;
     for (regoff_t at = group.rm_so; at < group.rm_eo; at++) number = number * 10 + (text[at] - '0');
@@ -101,16 +102,18 @@ static int number_of(const char *text, regmatch_t group)
 static bool parse_time(const char *text, struct typed_time *out)
 {
     regmatch_t groups[GROUP_COUNT];
-    if (!matches(TIME_PATTERN, text, GROUP_COUNT, groups)) return false;
+    if (!matches_regex(TIME_PATTERN, text, GROUP_COUNT, groups)) return false;
     *out = (struct typed_time){.has_date = groups[DATE].rm_so >= 0, .has_offset = groups[OFFSET].rm_so >= 0};
     if (groups[HOUR].rm_so < 0 && groups[DATE].rm_eo != (regoff_t)strlen(text)) return false;
 
-    out->offset_s = number_of(text, groups[OFFSET_HOURS]) * HOUR_S + number_of(text, groups[OFFSET_MINUTES]) * MINUTE_S;
+    out->offset_s = parse_match_digits(text, groups[OFFSET_HOURS]) * HOUR_S +
+                    parse_match_digits(text, groups[OFFSET_MINUTES]) * MINUTE_S;
     if (groups[SIGN].rm_so >= 0 && text[groups[SIGN].rm_so] == '-') out->offset_s = -out->offset_s;
 
     char as_utc[64];
     snprintf(as_utc, sizeof as_utc, "%.10sT%02d:%02d:%02dZ", out->has_date ? text : "1970-01-01",
-             number_of(text, groups[HOUR]), number_of(text, groups[MINUTE]), number_of(text, groups[SECOND]));
+             parse_match_digits(text, groups[HOUR]), parse_match_digits(text, groups[MINUTE]),
+             parse_match_digits(text, groups[SECOND]));
     return calendar_read(bytes_of_string(as_utc), 0, &out->wall_s);
 }
 
@@ -129,9 +132,9 @@ static struct candidates find_candidates(const struct typed_time *typed)
     if (typed->has_offset) return (struct candidates){{typed->wall_s - typed->offset_s}, 1};
     struct candidates found = {.count = 0};
     for (int64_t probe = typed->wall_s - OFFSET_MAX_S; probe <= typed->wall_s + OFFSET_MAX_S; probe += HOUR_S) {
-        int64_t offset_s = offset_at(probe), seconds = typed->wall_s - offset_s;
+        int64_t offset_s = utc_offset_at(probe), seconds = typed->wall_s - offset_s;
         bool is_new = found.count == 0 || (found.count == 1 && found.seconds[0] != seconds);
-        if (is_new && offset_at(seconds) == offset_s) found.seconds[found.count++] = seconds;
+        if (is_new && utc_offset_at(seconds) == offset_s) found.seconds[found.count++] = seconds;
     }
     return found;
 }
@@ -139,7 +142,7 @@ static struct candidates find_candidates(const struct typed_time *typed)
 /* Gives a time of day today's date, or yesterday's if it is still to come. Returns true for yesterday. */
 static bool choose_day(struct typed_time *typed, int64_t now_s)
 {
-    int64_t offset_s = typed->has_offset ? typed->offset_s : offset_at(now_s);
+    int64_t offset_s = typed->has_offset ? typed->offset_s : utc_offset_at(now_s);
     typed->wall_s += (now_s + offset_s) / DAY_S * DAY_S;
     struct candidates today = find_candidates(typed);
     /* The leader's clock may be a little ahead of this one, and so may the times that `history` shows. */
@@ -148,17 +151,17 @@ static bool choose_day(struct typed_time *typed, int64_t now_s)
     return true;
 }
 
-static bool reject_text(const char *text, struct buffer *problem)
+static bool reject_timestamp(const char *text, struct buffer *problem)
 {
-    buffer_append_format(problem, "\"%s\" isn't a time; write it like " MOMENT_EXAMPLES, text);
+    buffer_append_format(problem, "\"%s\" isn't a time; write it like " TIMESTAMP_EXAMPLES, text);
     return false;
 }
 
-bool moment_read(const char *text, int64_t now_s, int64_t *out, struct buffer *problem)
+bool timestamp_parse(const char *text, int64_t now_s, int64_t *out, struct buffer *problem)
 {
     struct typed_time typed;
-    if (text[0] == '-') return calendar_read(bytes_of_string(text), now_s, out) || reject_text(text, problem);
-    if (!parse_time(text, &typed)) return reject_text(text, problem);
+    if (text[0] == '-') return calendar_read(bytes_of_string(text), now_s, out) || reject_timestamp(text, problem);
+    if (!parse_time(text, &typed)) return reject_timestamp(text, problem);
     if (!typed.has_offset && !check_zone(problem)) return false;
 
     tzset();
@@ -172,29 +175,29 @@ bool moment_read(const char *text, int64_t now_s, int64_t *out, struct buffer *p
         return false;
     }
     int64_t first = found.seconds[0], last = found.seconds[found.count - 1];
-    if (first < 0 || last > CALENDAR_SECONDS_MAX) return reject_text(text, problem);
+    if (first < 0 || last > CALENDAR_SECONDS_MAX) return reject_timestamp(text, problem);
 
     char one[CALENDAR_TEXT_BYTES], other[CALENDAR_TEXT_BYTES];
     if (found.count > 1) {
         buffer_append_format(problem,
                              "%s is ambiguous: it exists twice in this machine's time zone, whose clocks were set back "
                              "then; write %s for the first, or %s for the second",
-                             text, moment_format(first, one), moment_format(last, other));
+                             text, timestamp_format(first, one), timestamp_format(last, other));
         return false;
     }
     if (is_yesterday && first < now_s - DAY_S / 2) {
         buffer_append_format(problem, "%s is still to come today; for yesterday, write %s", text,
-                             moment_format(first, one));
+                             timestamp_format(first, one));
         return false;
     }
     *out = first;
     return true;
 }
 
-const char *moment_format(int64_t seconds, char out[static CALENDAR_TEXT_BYTES])
+const char *timestamp_format(int64_t seconds, char out[static CALENDAR_TEXT_BYTES])
 {
     tzset();
-    int64_t offset_s = offset_at(seconds), wall_s = seconds + offset_s, minutes = llabs(offset_s) / MINUTE_S;
+    int64_t offset_s = utc_offset_at(seconds), wall_s = seconds + offset_s, minutes = llabs(offset_s) / MINUTE_S;
     bool fits_rfc_3339 =
         offset_s % MINUTE_S == 0 && llabs(offset_s) < DAY_S && wall_s >= 0 && wall_s <= CALENDAR_SECONDS_MAX;
     if (!fits_rfc_3339) return calendar_format(seconds, out);

@@ -1,9 +1,9 @@
 /*
- * full_copy.h - stores and fetches an archive's full copies. An object copy-… is the response of Maintenance.Snapshot as
+ * base_backup.h - stores and fetches an archive's full copies. An object copy-… is the response of Maintenance.Snapshot as
  * one zstd frame (RFC 8878), so `zstd -d` turns it into an ordinary backup. Errors are as in archive.h.
  */
-#ifndef CORACLE_BACKUP_ARCHIVE_FULL_COPY_H
-#define CORACLE_BACKUP_ARCHIVE_FULL_COPY_H
+#ifndef CORACLE_BACKUP_ARCHIVE_BASE_BACKUP_H
+#define CORACLE_BACKUP_ARCHIVE_BASE_BACKUP_H
 
 #include "backup/archive/archive.h"
 #include "replog/snapshot/snapshot.h"
@@ -20,13 +20,14 @@ enum error scratch_file_append(struct scratch_file *file, struct bytes data, cha
 
 /* Compresses the snapshot, uploads it, and reads it back. Needs copy->first_file, and sets the id, the sizes and the
    checksum. */
-enum error full_copy_store(struct archive *archive, const struct scratch_file *snapshot, struct archive_copy *copy);
+enum error base_backup_store(struct archive *archive, const struct scratch_file *snapshot, struct base_backup *backup);
 
 /* Reads the whole object, and compares its checksum with the catalog's. Needs no scratch space. */
-enum error full_copy_verify(struct archive *archive, const struct archive_copy *copy);
+enum error base_backup_verify(struct archive *archive, const struct base_backup *backup);
 
 /* Does that, validates the snapshot, and passes its chunks to `take`, unless that is NULL. If `take` returns false, the
    copy counts as corrupt. Reports progress. */
-enum error full_copy_load(struct archive *archive, const struct archive_copy *copy, snapshot_taker *take, void *user);
+enum error base_backup_load(struct archive *archive, const struct base_backup *backup, snapshot_taker *consume,
+                            void *user);
 
 #endif

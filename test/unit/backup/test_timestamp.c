@@ -1,4 +1,4 @@
-#include "backup/moment.h"
+#include "backup/timestamp.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +16,7 @@ static int64_t read_time(const char *text)
 {
     int64_t seconds;
     struct buffer problem = {0};
-    bool good = moment_read(text, NOW, &seconds, &problem);
+    bool good = timestamp_parse(text, NOW, &seconds, &problem);
     assert_int_equal(good, problem.size == 0);
     buffer_free(&problem);
     return good ? seconds : -1;
@@ -26,7 +26,7 @@ static void times_are_local_unless_they_name_a_zone(void **state)
 {
     (void)state;
     char text[CALENDAR_TEXT_BYTES];
-    assert_string_equal(moment_format(NOW, text), "2026-12-25T15:02:17+01:00");
+    assert_string_equal(timestamp_format(NOW, text), "2026-12-25T15:02:17+01:00");
     assert_int_equal(read_time(text), NOW);
     assert_int_equal(read_time("15:02"), NOW - 17);
     assert_int_equal(read_time("2026-12-24 15:02"), NOW - 17 - 86400);
@@ -45,7 +45,7 @@ static void a_time_that_is_still_to_come_is_yesterdays_only_if_that_is_nearer(vo
     assert_int_equal(read_time("2026-12-25 17:02:17"), NOW + 2 * 3600);
     int64_t seconds, after_midnight = NOW + 9 * 3600;
     struct buffer problem = {0};
-    assert_true(moment_read("23:02:17", after_midnight, &seconds, &problem));
+    assert_true(timestamp_parse("23:02:17", after_midnight, &seconds, &problem));
     assert_int_equal(seconds, after_midnight - 3600);
 }
 
@@ -67,7 +67,7 @@ static void assert_rejected(const char *text, const char *now, const char *reaso
 {
     int64_t seconds;
     struct buffer problem = {0};
-    assert_false(moment_read(text, read_time(now), &seconds, &problem));
+    assert_false(timestamp_parse(text, read_time(now), &seconds, &problem));
     buffer_append_byte(&problem, 0);
     if (strstr((const char *)problem.data, reason) == NULL) fail_msg("%s: %s", text, (const char *)problem.data);
     buffer_free(&problem);
@@ -103,7 +103,7 @@ static void what_is_printed_reads_back_in_any_zone(void **state)
         const int64_t samples[] = {0, change - 1800, change + 1800, NOW, CALENDAR_SECONDS_MAX};
         for (size_t j = 0; j < sizeof samples / sizeof samples[0]; j++) {
             setenv("TZ", zones[i], 1);
-            moment_format(samples[j], text);
+            timestamp_format(samples[j], text);
             setenv("TZ", BERLIN, 1);
             assert_int_equal(read_time(text), samples[j]);
         }

@@ -1,11 +1,11 @@
-#include "backup/archive/archive_state.h"
+#include "backup/archive/point_in_time.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "backup/archive/full_copy.h"
-#include "backup/moment.h"
+#include "backup/archive/base_backup.h"
+#include "backup/timestamp.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -30,7 +30,7 @@ struct archive_state {
     bool lacks_users;
     bool has_old_users;           /* they were changed after the copy */
     uint64_t guessed_lease_count; /* leases with keys whose TTL is unknown */
-    uint64_t good_ms;             /* the store has all changes that were made before this time */
+    uint64_t complete_until_ms;   /* the store has all changes that were made before this time */
     struct arena response;        /* of the last range */
 };
 
@@ -47,17 +47,17 @@ struct replay {
     struct archive *archive;
     struct archive_state *state;
     uint64_t revision_max, before_ms; /* the moment; UINT64_MAX if there is no such limit */
-    uint64_t timeline, line;          /* where to look for it; line is 0 for any */
-    bool takes_any_copy;              /* see may_begin_with */
+    uint64_t timeline, chain;         /* where to look for it; line is 0 for any */
+    bool allows_unlisted_backup;      /* see can_start_from_backup */
     uint64_t revision;
     uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
     enum replay_end end;
-    bool has_skipped_copy; /* a newer copy is corrupt or missing */
+    bool has_skipped_backup; /* a newer copy is corrupt or missing */
 };
 
 /* ---- the full copy ---- */
 
-static bool load_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
+static bool load_base_backup_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     struct archive_state *state = user;
     switch (chunk->type) {
@@ -103,13 +103,13 @@ void archive_state_free(struct archive_state *state)
 
 /* ---- the changes ---- */
 
-static void forget_history(struct store *store)
+static void compact_all_history(struct store *store)
 {
     store_compact(store, store_current_revision(store));
     while (store_compact_step(store, SIZE_MAX)) continue;
 }
 
-static void take_leases(struct archive_state *state, struct bytes records)
+static void collect_lease_ttls(struct archive_state *state, struct bytes records)
 {
     struct reader reader = reader_of(records);
     for (uint64_t id, ttl_s; change_next_lease(&reader, &id, &ttl_s);) {
@@ -119,7 +119,7 @@ static void take_leases(struct archive_state *state, struct bytes records)
 }
 
 /* Returns false if the key's version isn't the one that the cluster had. */
-static bool apply_change(struct archive_state *state, const struct archive_change *change)
+static bool replay_change(struct archive_state *state, const struct archive_change *change)
 {
     const struct store_record *previous;
     if (change->key.size > STORE_KEY_BYTES_MAX) return false;
@@ -132,28 +132,28 @@ static bool apply_change(struct archive_state *state, const struct archive_chang
 }
 
 /* Applies the file that was read last. Returns false if it doesn't fit the state, which is then useless. */
-static bool apply_file(struct replay *replay)
+static bool replay_change_file(struct replay *replay)
 {
     struct store *store = replay->state->store;
     struct reader reader = reader_of(replay->archive->file.records);
     struct archive_change change = {0};
-    take_leases(replay->state, replay->archive->file.records);
+    collect_lease_ttls(replay->state, replay->archive->file.records);
     bool fits = replay->archive->file.head.revision_before <= replay->revision, more = change_next(&reader, &change);
     while (more && change.revision <= replay->revision) more = change_next(&reader, &change);
     while (fits && more && change.revision <= replay->revision_max && change.seen_ms < replay->before_ms) {
         replay->revision++;
         store_begin(store);
         for (; fits && more && change.revision == replay->revision; more = change_next(&reader, &change)) {
-            fits = apply_change(replay->state, &change);
+            fits = replay_change(replay->state, &change);
         }
         store_end(store);
-        if (replay->revision % COMPACTION_REVISIONS == 0) forget_history(store);
+        if (replay->revision % COMPACTION_REVISIONS == 0) compact_all_history(store);
     }
     const struct archive_position *position = &replay->archive->file.head.position;
-    uint64_t good_ms = more ? change.after_ms : position->good_ms;
-    if (good_ms > replay->state->good_ms) replay->state->good_ms = good_ms;
+    uint64_t complete_until_ms = more ? change.after_ms : position->complete_until_ms;
+    if (complete_until_ms > replay->state->complete_until_ms) replay->state->complete_until_ms = complete_until_ms;
     replay->next_ms = more ? change.seen_ms : 0;
-    if (more || replay->revision == replay->revision_max || position->good_ms >= replay->before_ms) {
+    if (more || replay->revision == replay->revision_max || position->complete_until_ms >= replay->before_ms) {
         replay->end = REPLAY_REACHED;
     }
     return fits;
@@ -161,7 +161,7 @@ static bool apply_file(struct replay *replay)
 
 /* A lease ends unseen, and is renewed unseen. So each lease gets its whole TTL. Leases that came after the copy are only
    known by their keys, and end with them. */
-static void settle_leases(struct archive_state *state)
+static void finalize_leases(struct archive_state *state)
 {
     struct buffer ended = {0};
     for (size_t i = 0; i < store_lease_count(state->store); i++) {
@@ -178,83 +178,83 @@ static void settle_leases(struct archive_state *state)
     buffer_free(&ended);
 }
 
-static const char *time_text(uint64_t time_ms, char out[static CALENDAR_TEXT_BYTES])
+static const char *format_time_ms(uint64_t time_ms, char out[static CALENDAR_TEXT_BYTES])
 {
-    return moment_format((int64_t)(time_ms / 1000), out);
+    return timestamp_format((int64_t)(time_ms / 1000), out);
 }
 
 /* Returns true if the replay goes on with the file that was read last, which is the first one of a line. */
-static bool enter_line(struct replay *replay)
+static bool enter_next_chain(struct replay *replay)
 {
-    const struct change_head *head = &replay->archive->file.head;
-    if (replay->before_ms == UINT64_MAX && change_head_continues_revisions(head)) {
-        replay->state->good_ms = 0; /* it came from another clock */
+    const struct change_header *head = &replay->archive->file.head;
+    if (replay->before_ms == UINT64_MAX && change_header_continues_revisions(head)) {
+        replay->state->complete_until_ms = 0; /* it came from another clock */
         return true;
     }
-    replay->end = head->cause == LINE_OTHER_CLUSTER ? REPLAY_TIMELINE_END : REPLAY_GAP;
+    replay->end = head->cause == CHAIN_OTHER_CLUSTER ? REPLAY_TIMELINE_END : REPLAY_GAP;
     return false;
 }
 
-static enum error replay_changes(struct replay *replay, const struct archive_copy *copy)
+static enum error replay_changes(struct replay *replay, const struct base_backup *backup)
 {
     struct archive *archive = replay->archive;
-    const struct change_head *head = &archive->file.head;
+    const struct change_header *head = &archive->file.head;
     uint64_t start_bytes = archive->read_bytes,
-             total_bytes = archive_listed_bytes(archive, copy->first_file, copy->kept_to);
+             total_bytes = archive_listed_bytes(archive, backup->first_file, backup->kept_to);
     uint8_t previous[ARCHIVE_CHECKSUM_BYTES];
     archive->read_ahead_to = archive->last_number;
     replay->end = REPLAY_ARCHIVE_END;
-    for (uint64_t number = copy->first_file; number <= archive->last_number && replay->end == REPLAY_ARCHIVE_END;
+    for (uint64_t number = backup->first_file; number <= archive->last_number && replay->end == REPLAY_ARCHIVE_END;
          number++) {
         if (catalog_next_kept(&archive->catalog, number) != number) {
             replay->end = REPLAY_GAP;
             break;
         }
-        enum error error = archive_read(archive, number, number > copy->first_file ? previous : NULL);
+        enum error error = archive_read(archive, number, number > backup->first_file ? previous : NULL);
         if (error == ERR_CORRUPT_FILE) replay->end = REPLAY_CORRUPTION;
         if (error != ERR_OK) return error == ERR_CORRUPT_FILE ? ERR_OK : error;
 
         observer_progress(archive->observer, "replaying", PROGRESS_BYTES,
                           MIN(archive->read_bytes - start_bytes, total_bytes), total_bytes);
         memcpy(previous, head->checksum, sizeof previous);
-        if (head->line == number && !enter_line(replay)) break;
-        if (!apply_file(replay)) {
+        if (head->chain == number && !enter_next_chain(replay)) break;
+        if (!replay_change_file(replay)) {
             char problem[80];
             snprintf(problem, sizeof problem, "revision %" PRIu64 " doesn't fit the full copy", replay->revision);
             return archive_fail_object(archive, archive_object_of(OBJECT_CHANGES, number), problem);
         }
         replay->state->cluster_id = head->position.cluster_id;
-        if (replay->next_ms == 0 && head->position.cut_ms < replay->before_ms) {
-            replay->state->has_old_users = copy->users != 0 && head->position.users != copy->users;
+        if (replay->next_ms == 0 && head->position.cutoff_ms < replay->before_ms) {
+            replay->state->has_old_users = backup->users != 0 && head->position.users != backup->users;
         }
     }
     return ERR_OK;
 }
 
 /* Goes from the copy towards the point. Returns ERR_CORRUPT_FILE if the copy can't be used at all. */
-static enum error replay_from(struct replay *replay, const struct archive_copy *copy)
+static enum error replay_from(struct replay *replay, const struct base_backup *backup)
 {
     archive_state_free(replay->state);
     struct archive_state *state = replay->state = mem_alloc(sizeof *state);
     *state = (struct archive_state){
-        .cluster_id = copy->cluster_id,
-        .timeline = copy->timeline,
+        .cluster_id = backup->cluster_id,
+        .timeline = backup->timeline,
         .newest_timeline = replay->archive->newest.timeline,
         .store = store_new(),
         .later_leases = store_new(),
-        .good_ms = copy->began_ms,
+        .complete_until_ms = backup->started_at_ms,
     };
-    enum error error = full_copy_load(replay->archive, copy, load_chunk, state);
+    enum error error = base_backup_load(replay->archive, backup, load_base_backup_chunk, state);
     if (error != ERR_OK) return error;
 
     replay->revision = (uint64_t)store_current_revision(state->store);
     replay->next_ms = 0;
-    if ((error = replay_changes(replay, copy)) != ERR_OK) return error;
+    if ((error = replay_changes(replay, backup)) != ERR_OK) return error;
 
     if (replay->revision == replay->revision_max) replay->end = REPLAY_REACHED;
-    if (replay->revision > copy->revision) forget_history(state->store);
-    settle_leases(state);
-    state->header.snapshot_id = random_mix(copy->id ^ random_mix(replay->revision)) | 1;
+    if (replay->revision > backup->revision) compact_all_history(state->store);
+    finalize_leases(state);
+    state->header.snapshot_id = random_mix(backup->id ^ random_mix(replay->revision)) | 1;
     return ERR_OK;
 }
 
@@ -263,43 +263,44 @@ static enum error replay_from(struct replay *replay, const struct archive_copy *
 /* Returns true if the replay may begin with this copy. A copy counts from the point at which it was listed, so that one
    whose upload ends between two restores doesn't change their result. The first copy of a line has no older one to
    stand in for it, and neither has one whose predecessors have turned out to be corrupt. */
-static bool may_begin_with(const struct replay *replay, size_t index)
+static bool can_start_from_backup(const struct replay *replay, size_t index)
 {
-    const struct archive_copy *copy = &replay->archive->catalog.copies[index];
-    if ((replay->timeline != 0 && copy->timeline != replay->timeline) ||
-        (replay->line != 0 && copy->line != replay->line))
+    const struct base_backup *backup = &replay->archive->catalog.backups[index];
+    if ((replay->timeline != 0 && backup->timeline != replay->timeline) ||
+        (replay->chain != 0 && backup->chain != replay->chain))
         return false;
-    if (replay->takes_any_copy || index == 0 || copy[-1].line != copy->line || copy[-1].kept_from == 0) {
-        return copy->revision <= replay->revision_max && copy->made_ms < replay->before_ms;
+    if (replay->allows_unlisted_backup || index == 0 || backup[-1].chain != backup->chain ||
+        backup[-1].kept_from == 0) {
+        return backup->revision <= replay->revision_max && backup->finished_ms < replay->before_ms;
     }
-    return copy->listed_revision <= replay->revision_max && copy->listed_ms < replay->before_ms;
+    return backup->listed_revision <= replay->revision_max && backup->listed_ms < replay->before_ms;
 }
 
-static uint64_t line_end_ms(const struct archive *archive, const struct archive_copy *copy)
+static uint64_t chain_end_ms(const struct archive *archive, const struct base_backup *backup)
 {
-    return copy->line == archive->newest.line ? archive->newest.position.cut_ms : copy->until_ms;
+    return backup->chain == archive->newest.chain ? archive->newest.position.cutoff_ms : backup->until_ms;
 }
 
 /* Timestamps order nothing across lines: after a step of the clock, two lines may have the same ones, and a later line
    may have earlier ones. So each line is asked by itself. Returns false, with `problem`, if several have the time. */
-static bool choose_line_by_time(struct replay *replay, struct buffer *problem)
+static bool choose_chain_by_time(struct replay *replay, struct buffer *problem)
 {
     const struct archive *archive = replay->archive;
-    const struct archive_copy *copies = archive->catalog.copies, *chosen = NULL, *nearest = NULL;
+    const struct base_backup *backups = archive->catalog.backups, *chosen = NULL, *nearest = NULL;
     struct buffer others = {0};
-    for (size_t i = archive->catalog.count, tried_line = 0; i > 0; i--) {
-        const struct archive_copy *copy = &copies[i - 1];
-        if (copy->line == tried_line || !may_begin_with(replay, i - 1)) continue;
-        tried_line = copy->line;
+    for (size_t i = archive->catalog.count, tried_chain = 0; i > 0; i--) {
+        const struct base_backup *backup = &backups[i - 1];
+        if (backup->chain == tried_chain || !can_start_from_backup(replay, i - 1)) continue;
+        tried_chain = backup->chain;
 
-        uint64_t end_ms = line_end_ms(archive, copy);
+        uint64_t end_ms = chain_end_ms(archive, backup);
         if (end_ms < replay->before_ms) {
-            if (nearest == NULL || end_ms > line_end_ms(archive, nearest)) nearest = copy;
+            if (nearest == NULL || end_ms > chain_end_ms(archive, nearest)) nearest = backup;
         } else if (chosen == NULL) {
-            chosen = copy;
+            chosen = backup;
         } else {
-            buffer_append_format(&others, ", and after revision %" PRIu64 " of timeline %" PRIu64, copy->revision,
-                                 copy->timeline);
+            buffer_append_format(&others, ", and after revision %" PRIu64 " of timeline %" PRIu64, backup->revision,
+                                 backup->timeline);
         }
     }
 
@@ -315,18 +316,18 @@ static bool choose_line_by_time(struct replay *replay, struct buffer *problem)
     if (chosen == NULL) chosen = nearest;
     if (chosen == NULL || is_ambiguous) return !is_ambiguous;
 
-    replay->line = chosen->line;
+    replay->chain = chosen->chain;
     if (chosen->ends_with_clock_step) {
         char step[CALENDAR_TEXT_BYTES];
         observer_warn(
             archive->observer,
             "the archiver's clock was stepped when it showed %s. If it was wrong until then, this is the state "
             "of another time; check the result, or choose a revision",
-            time_text(chosen->until_ms, step));
+            format_time_ms(chosen->until_ms, step));
         return true;
     }
-    for (const struct archive_copy *earlier = copies; earlier->line != chosen->line; earlier++) {
-        if (earlier->until_ms <= replay->before_ms + ARCHIVE_UNSEEN_MS_MAX) continue;
+    for (const struct base_backup *earlier = backups; earlier->chain != chosen->chain; earlier++) {
+        if (earlier->until_ms <= replay->before_ms + ARCHIVE_UNOBSERVED_MS_MAX) continue;
         observer_warn(archive->observer,
                       "older files of the archive have later times, so the archiver's clock was wrong, then or at this "
                       "time; check the result, or choose a revision");
@@ -341,10 +342,11 @@ static uint64_t choose_timeline_by_revision(const struct replay *replay)
     const struct archive *archive = replay->archive;
     uint64_t chosen = 0, timeline = archive->newest.timeline, last_revision = archive->newest.position.revision;
     for (size_t i = archive->catalog.count; i > 0; i--) {
-        const struct archive_copy *copy = &archive->catalog.copies[i - 1];
-        if (copy->timeline != timeline) last_revision = copy->until_revision;
-        timeline = copy->timeline;
-        if (timeline == chosen || replay->revision_max > last_revision || !may_begin_with(replay, i - 1)) continue;
+        const struct base_backup *backup = &archive->catalog.backups[i - 1];
+        if (backup->timeline != timeline) last_revision = backup->until_revision;
+        timeline = backup->timeline;
+        if (timeline == chosen || replay->revision_max > last_revision || !can_start_from_backup(replay, i - 1))
+            continue;
         if (chosen != 0) {
             observer_warn(archive->observer,
                           "timelines %" PRIu64 " and %" PRIu64 " both have that revision, and this is timeline %" PRIu64
@@ -358,32 +360,33 @@ static uint64_t choose_timeline_by_revision(const struct replay *replay)
 }
 
 /* Returns true if the replay has reached the point. Otherwise appends the reason to `problem`. */
-static bool judge_replay(const struct replay *replay, struct buffer *problem)
+static bool check_target_reached(const struct replay *replay, struct buffer *problem)
 {
     const struct archive *archive = replay->archive;
     char good[CALENDAR_TEXT_BYTES], next[CALENDAR_TEXT_BYTES];
     bool by_time = replay->before_ms != UINT64_MAX, by_revision = replay->revision_max != UINT64_MAX;
-    uint64_t good_ms = replay->state->good_ms, unseen_ms = replay->before_ms - MIN(replay->before_ms, good_ms);
-    time_text(good_ms, good);
+    uint64_t complete_until_ms = replay->state->complete_until_ms,
+             unobserved_ms = replay->before_ms - MIN(replay->before_ms, complete_until_ms);
+    format_time_ms(complete_until_ms, good);
     if (replay->end == REPLAY_CORRUPTION) {
         buffer_append_format(problem, "%s\n", archive->text);
     } else if (replay->end == REPLAY_ARCHIVE_END &&
-               (by_revision || (by_time && archive->newest.position.cut_ms < replay->before_ms))) {
-        buffer_append_format(problem, "%s ends before that point\n", archive->place);
-    } else if (by_time && unseen_ms > ARCHIVE_UNSEEN_MS_MAX && replay->next_ms != 0) {
+               (by_revision || (by_time && archive->newest.position.cutoff_ms < replay->before_ms))) {
+        buffer_append_format(problem, "%s ends before that point\n", archive->location);
+    } else if (by_time && unobserved_ms > ARCHIVE_UNOBSERVED_MS_MAX && replay->next_ms != 0) {
         buffer_append_format(problem,
                              "no archiver saw the cluster from %s to %s. The archive has the changes of that time, "
                              "but not their times; choose a revision instead\n",
-                             good, time_text(replay->next_ms, next));
-    } else if (by_time ? unseen_ms > ARCHIVE_UNSEEN_MS_MAX : by_revision && replay->end != REPLAY_REACHED) {
+                             good, format_time_ms(replay->next_ms, next));
+    } else if (by_time ? unobserved_ms > ARCHIVE_UNOBSERVED_MS_MAX : by_revision && replay->end != REPLAY_REACHED) {
         buffer_append_format(problem, "%s has a gap at that point; `coracle archive check` lists what it has\n",
-                             archive->place);
-    } else if (!by_time && replay->end == REPLAY_GAP && replay->has_skipped_copy) {
+                             archive->location);
+    } else if (!by_time && replay->end == REPLAY_GAP && replay->has_skipped_backup) {
         buffer_append_format(problem,
                              "the newest changes in %s can't be restored, since they have no intact full copy\n",
-                             archive->place);
+                             archive->location);
     } else {
-        if (by_time && unseen_ms > ARCHIVE_EXACT_MS) {
+        if (by_time && unobserved_ms > ARCHIVE_EXACT_MS) {
             observer_warn(archive->observer, "no archiver saw the cluster after %s, so later changes may be missing",
                           good);
         } else if (!by_time && replay->end == REPLAY_GAP) {
@@ -398,67 +401,68 @@ static bool judge_replay(const struct replay *replay, struct buffer *problem)
 }
 
 /* Tries the copies from the newest one. Returns false with the reason in `problem`. */
-static bool replay_best_copy(struct replay *replay, struct buffer *problem)
+static bool replay_best_backup(struct replay *replay, struct buffer *problem)
 {
     struct archive *archive = replay->archive;
     for (size_t i = archive->catalog.count; i > 0; i--) {
-        if (!may_begin_with(replay, i - 1)) continue;
-        enum error error = replay_from(replay, &archive->catalog.copies[i - 1]);
+        if (!can_start_from_backup(replay, i - 1)) continue;
+        enum error error = replay_from(replay, &archive->catalog.backups[i - 1]);
         observer_progress_end(archive->observer);
-        if (error == ERR_OK) return judge_replay(replay, problem);
+        if (error == ERR_OK) return check_target_reached(replay, problem);
         if (error != ERR_CORRUPT_FILE) {
             buffer_append_format(problem, "%s\n", archive->text);
             return false;
         }
-        replay->has_skipped_copy = true;
+        replay->has_skipped_backup = true;
         observer_warn(archive->observer, "%s; looking for an older full copy, whose users may differ", archive->text);
     }
     buffer_append_format(
         problem, "%s has no intact full copy from before that point; `coracle archive check` lists what it has\n",
-        archive->place);
+        archive->location);
     return false;
 }
 
-static struct replay replay_of(struct archive *archive, struct archive_moment moment, bool takes_any_copy)
+static struct replay replay_of(struct archive *archive, struct recovery_target target_point,
+                               bool allows_unlisted_backup)
 {
     return (struct replay){
         .archive = archive,
-        .revision_max = moment.revision > 0 ? (uint64_t)moment.revision : UINT64_MAX,
-        .before_ms = moment.has_time ? (uint64_t)MAX(moment.time_s, 0) * 1000 : UINT64_MAX,
-        .timeline = moment.timeline,
-        .takes_any_copy = takes_any_copy,
+        .revision_max = target_point.revision > 0 ? (uint64_t)target_point.revision : UINT64_MAX,
+        .before_ms = target_point.has_time ? (uint64_t)MAX(target_point.time_s, 0) * 1000 : UINT64_MAX,
+        .timeline = target_point.timeline,
+        .allows_unlisted_backup = allows_unlisted_backup,
     };
 }
 
 /* Returns true if the point lies between the making and the listing of a copy. */
-static bool is_during_upload(struct archive *archive, struct archive_moment moment)
+static bool is_during_upload(struct archive *archive, struct recovery_target target_point)
 {
-    struct replay listed = replay_of(archive, moment, false), any = replay_of(archive, moment, true);
+    struct replay listed = replay_of(archive, target_point, false), any = replay_of(archive, target_point, true);
     for (size_t i = 0; i < archive->catalog.count; i++) {
-        if (may_begin_with(&any, i) && !may_begin_with(&listed, i)) return true;
+        if (can_start_from_backup(&any, i) && !can_start_from_backup(&listed, i)) return true;
     }
     return false;
 }
 
-static struct archive_state *load_once(struct archive *archive, struct archive_moment moment, bool takes_any_copy,
-                                       struct buffer *problem)
+static struct archive_state *load_state_once(struct archive *archive, struct recovery_target target_point,
+                                             bool allows_unlisted_backup, struct buffer *problem)
 {
-    struct replay replay = replay_of(archive, moment, takes_any_copy);
-    if (moment.timeline > archive->newest.timeline) {
-        buffer_append_format(problem, "%s has no timeline %" PRIu64 "; its newest one is %" PRIu64 "\n", archive->place,
-                             moment.timeline, archive->newest.timeline);
+    struct replay replay = replay_of(archive, target_point, allows_unlisted_backup);
+    if (target_point.timeline > archive->newest.timeline) {
+        buffer_append_format(problem, "%s has no timeline %" PRIu64 "; its newest one is %" PRIu64 "\n",
+                             archive->location, target_point.timeline, archive->newest.timeline);
         return NULL;
     }
-    if (moment.has_time && !choose_line_by_time(&replay, problem)) return NULL;
-    if (!moment.has_time && moment.timeline == 0) {
-        replay.timeline = moment.revision > 0 ? choose_timeline_by_revision(&replay) : archive->newest.timeline;
+    if (target_point.has_time && !choose_chain_by_time(&replay, problem)) return NULL;
+    if (!target_point.has_time && target_point.timeline == 0) {
+        replay.timeline = target_point.revision > 0 ? choose_timeline_by_revision(&replay) : archive->newest.timeline;
     }
-    if (!replay_best_copy(&replay, problem)) {
+    if (!replay_best_backup(&replay, problem)) {
         archive_state_free(replay.state);
         return NULL;
     }
 
-    if (moment.timeline == 0 && replay.state->timeline != archive->newest.timeline) {
+    if (target_point.timeline == 0 && replay.state->timeline != archive->newest.timeline) {
         observer_warn(archive->observer,
                       "this is the state of timeline %" PRIu64 ", from before the cluster was restored or replaced",
                       replay.state->timeline);
@@ -466,15 +470,16 @@ static struct archive_state *load_once(struct archive *archive, struct archive_m
     return replay.state;
 }
 
-struct archive_state *archive_state_load(struct archive *archive, struct archive_moment moment, struct buffer *problem)
+struct archive_state *archive_state_load(struct archive *archive, struct recovery_target target_point,
+                                         struct buffer *problem)
 {
     size_t problem_size = problem->size;
     for (uint32_t attempt = 1;; attempt++) {
-        struct change_head before = archive->newest;
-        struct archive_state *state = load_once(archive, moment, false, problem);
-        if (state == NULL && is_during_upload(archive, moment)) {
+        struct change_header before = archive->newest;
+        struct archive_state *state = load_state_once(archive, target_point, false, problem);
+        if (state == NULL && is_during_upload(archive, target_point)) {
             problem->size = problem_size;
-            state = load_once(archive, moment, true, problem);
+            state = load_state_once(archive, target_point, true, problem);
         }
         if (state != NULL || !archive->has_changed || attempt == ATTEMPTS_MAX) return state;
         if (archive_scan(archive) != ERR_OK || archive->newest.number == 0) return NULL;
@@ -485,13 +490,13 @@ struct archive_state *archive_state_load(struct archive *archive, struct archive
 
 uint64_t archive_state_input_bytes(const struct archive *archive)
 {
-    const struct archive_copy *copy = catalog_newest(&archive->catalog);
-    if (copy == NULL) return 0;
+    const struct base_backup *backup = catalog_newest(&archive->catalog);
+    if (backup == NULL) return 0;
 
     /* Most changes overwrite keys, so much traffic doesn't mean much growth. */
-    uint64_t copy_bytes = MAX(copy->plain_bytes, copy->size_bytes);
-    return copy_bytes +
-           MIN(archive_listed_bytes(archive, copy->first_file, archive->last_number), copy_bytes / 2 + (64u << 20));
+    uint64_t backup_bytes = MAX(backup->plain_bytes, backup->size_bytes);
+    return backup_bytes +
+           MIN(archive_listed_bytes(archive, backup->first_file, archive->last_number), backup_bytes / 2 + (64u << 20));
 }
 
 uint64_t archive_state_timeline(const struct archive_state *state)
@@ -516,7 +521,7 @@ store_revision archive_state_revision(const struct archive_state *state)
 
 uint64_t archive_state_time_ms(const struct archive_state *state)
 {
-    return state->good_ms;
+    return state->complete_until_ms;
 }
 
 void archive_state_warn(const struct archive_state *state, const struct observer *observer)
@@ -574,7 +579,7 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
 
 /* ---- the state as a snapshot ---- */
 
-enum error archive_state_write(struct archive_state *state, snapshot_taker *take, void *user,
+enum error archive_state_write(struct archive_state *state, snapshot_taker *consume, void *user,
                                struct snapshot_summary *out)
 {
     struct snapshot_header *header = &state->header;
@@ -582,28 +587,29 @@ enum error archive_state_write(struct archive_state *state, snapshot_taker *take
     header->floor = store_compacted_revision(state->store);
     *out = (struct snapshot_summary){
         .header = *header, .key_count = store_key_count(state->store), .lacks_users = state->lacks_users};
-#define GIVE(kind, content) take(user, header, &(struct snapshot_chunk){.type = (kind), .payload = (content)})
-    bool taken =
-        GIVE(SNAPSHOT_CHUNK_HEADER, bytes_of("", 0)) && GIVE(SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&state->sessions));
+#define EMIT(kind, content) consume(user, header, &(struct snapshot_chunk){.type = (kind), .payload = (content)})
+    bool accepted =
+        EMIT(SNAPSHOT_CHUNK_HEADER, bytes_of("", 0)) && EMIT(SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&state->sessions));
     struct buffer payload = {0};
     store_leases_encode(state->store, &payload);
     const size_t step = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES;
-    for (size_t at = 0; taken && at < payload.size; at += step) {
-        taken = GIVE(KV_CHUNK_LEASES, bytes_of(payload.data + at, payload.size - at < step ? payload.size - at : step));
+    for (size_t at = 0; accepted && at < payload.size; at += step) {
+        accepted =
+            EMIT(KV_CHUNK_LEASES, bytes_of(payload.data + at, payload.size - at < step ? payload.size - at : step));
     }
-    for (struct reader others = reader_of(buffer_bytes(&state->others)); taken && reader_left(&others) > 0;) {
+    for (struct reader others = reader_of(buffer_bytes(&state->others)); accepted && reader_left(&others) > 0;) {
         uint8_t type = reader_u8(&others);
-        taken = GIVE(type, reader_bytes(&others, reader_u32(&others)));
+        accepted = EMIT(type, reader_bytes(&others, reader_u32(&others)));
     }
     struct store_snapshot_writer writer = {0};
     store_snapshot_begin(state->store, &writer);
-    while (taken && !writer.done) {
+    while (accepted && !writer.done) {
         buffer_clear(&payload);
         store_snapshot_next(state->store, &writer, SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, &payload);
-        taken = payload.size == 0 || GIVE(KV_CHUNK_KEYS, buffer_bytes(&payload));
+        accepted = payload.size == 0 || EMIT(KV_CHUNK_KEYS, buffer_bytes(&payload));
     }
     store_snapshot_end(state->store, &writer);
     buffer_free(&payload);
-    return taken && GIVE(SNAPSHOT_CHUNK_END, bytes_of("", 0)) ? ERR_OK : ERR_IO;
-#undef GIVE
+    return accepted && EMIT(SNAPSHOT_CHUNK_END, bytes_of("", 0)) ? ERR_OK : ERR_IO;
+#undef EMIT
 }

@@ -1,4 +1,4 @@
-#include "backup/restore/damaged_snapshot.h"
+#include "backup/restore/snapshot_salvage.h"
 
 #include "backup/restore/slots_file.h"
 #include "base/mem.h"
@@ -8,19 +8,19 @@
 #include "replog/files/disk_tools.h"
 #include "store/snapshot_item.h"
 
-#define SLICE_BYTES (1024u * 1024)
+#define READ_BLOCK_BYTES (1024u * 1024)
 #define CHUNK_BYTES_MAX (SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
 #define WINDOW_BYTES (4 * CHUNK_BYTES_MAX)
 
 /* ---- the good chunks of a file ---- */
 
-struct chunks {
+struct chunk_scanner {
     struct disk *disk;
     struct disk_file *file;
     const struct observer *observer;
     const char *phase;
     uint64_t size_bytes;
-    uint8_t *slice;
+    uint8_t *block;
     uint64_t offset; /* the file was read up to here */
     bool at_end;
     struct buffer window;
@@ -31,26 +31,26 @@ struct chunks {
     bool lost;  /* something is missing between the last chunk that was returned and the one before it */
 };
 
-static enum error chunks_open(struct chunks *chunks, struct disk *disk, const char *path,
+static enum error chunks_open(struct chunk_scanner *chunks, struct disk *disk, const char *path,
                               const struct observer *observer, const char *phase)
 {
-    *chunks = (struct chunks){.disk = disk, .observer = observer, .phase = phase};
+    *chunks = (struct chunk_scanner){.disk = disk, .observer = observer, .phase = phase};
     enum error error = disk_open(disk, path, DISK_READ, &chunks->file);
     if (error != ERR_OK) return error;
     disk_size(disk, chunks->file, &chunks->size_bytes); /* only for the progress */
-    chunks->slice = mem_alloc_aligned(DISK_ALIGNMENT, SLICE_BYTES);
+    chunks->block = mem_alloc_aligned(DISK_ALIGNMENT, READ_BLOCK_BYTES);
     return ERR_OK;
 }
 
-static void chunks_close(struct chunks *chunks)
+static void chunks_close(struct chunk_scanner *chunks)
 {
     disk_close(chunks->disk, chunks->file);
-    mem_free(chunks->slice);
+    mem_free(chunks->block);
     buffer_free(&chunks->window);
 }
 
 /* Makes sure that the window has at least one whole chunk, unless the file ends before. */
-static void fill_window(struct chunks *chunks)
+static void fill_window(struct chunk_scanner *chunks)
 {
     if (chunks->at_end || chunks->window.size - chunks->front >= CHUNK_BYTES_MAX) return;
     buffer_consume(&chunks->window, chunks->front);
@@ -58,10 +58,10 @@ static void fill_window(struct chunks *chunks)
     while (!chunks->at_end && chunks->window.size < WINDOW_BYTES) {
         struct disk_unreadable unreadable = {0};
         size_t got = 0;
-        enum error error =
-            disk_read_around(chunks->disk, chunks->file, chunks->offset, chunks->slice, SLICE_BYTES, &got, &unreadable);
-        chunks->at_end = error != ERR_OK || got < SLICE_BYTES;
-        if (error == ERR_OK) buffer_append(&chunks->window, chunks->slice, got);
+        enum error error = disk_read_around(chunks->disk, chunks->file, chunks->offset, chunks->block, READ_BLOCK_BYTES,
+                                            &got, &unreadable);
+        chunks->at_end = error != ERR_OK || got < READ_BLOCK_BYTES;
+        if (error == ERR_OK) buffer_append(&chunks->window, chunks->block, got);
         chunks->offset += got;
         observer_progress(chunks->observer, chunks->phase, PROGRESS_BYTES, chunks->offset, chunks->size_bytes);
     }
@@ -69,7 +69,7 @@ static void fill_window(struct chunks *chunks)
 
 /* Finds the next good chunk. `lost` says whether others were skipped. Returns false if there is none; then `lost` says
    whether there should have been one. */
-static bool chunks_next(struct chunks *chunks, struct snapshot_chunk *out)
+static bool chunks_next(struct chunk_scanner *chunks, struct snapshot_chunk *out)
 {
     chunks->lost = false;
     while (!chunks->ended) {
@@ -93,7 +93,7 @@ static bool chunks_next(struct chunks *chunks, struct snapshot_chunk *out)
 
 /* Starts again at the beginning of the file. The header chunk is checked with id 0, and the others with the id that it
    names. If the header is damaged, the search for it has gone through the whole file. */
-static void begin_after_header(struct chunks *chunks, uint64_t snapshot_id)
+static void begin_after_header(struct chunk_scanner *chunks, uint64_t snapshot_id)
 {
     chunks->offset = 0;
     chunks->at_end = chunks->ended = false;
@@ -104,15 +104,15 @@ static void begin_after_header(struct chunks *chunks, uint64_t snapshot_id)
 
 /* ---- finding snapshots ---- */
 
-struct search {
+struct snapshot_search {
     struct disk *disk;
     const char *directory;
     const struct observer *observer;
     struct snapshot_metadata metadata; /* epoch 0 if they can't be read */
-    struct found_snapshot *whole, *corrupt;
+    struct found_snapshot *intact, *corrupt;
 };
 
-static void read_metadata(struct search *search)
+static void read_snapshot_metadata(struct snapshot_search *search)
 {
     char *path = path_join(search->directory, "metadata");
     struct buffer file = {0};
@@ -125,7 +125,7 @@ static void read_metadata(struct search *search)
     mem_free(path);
 }
 
-static void note_revisions(struct bytes payload, struct snapshot_header *header)
+static void infer_revision_from_keys(struct bytes payload, struct snapshot_header *header)
 {
     struct reader reader = reader_of(payload);
     struct snapshot_item item;
@@ -135,9 +135,9 @@ static void note_revisions(struct bytes payload, struct snapshot_header *header)
 }
 
 /* Reads the whole file once. Returns false if it can't be used. The metadata describe a snapshot without its header. */
-static bool examine(const struct search *search, uint64_t epoch, struct found_snapshot *snapshot)
+static bool examine_snapshot(const struct snapshot_search *search, uint64_t epoch, struct found_snapshot *snapshot)
 {
-    struct chunks chunks;
+    struct chunk_scanner chunks;
     struct snapshot_chunk chunk;
     const struct snapshot_metadata *metadata = &search->metadata;
     if (chunks_open(&chunks, search->disk, snapshot->path, search->observer, "checking") != ERR_OK) return false;
@@ -147,29 +147,29 @@ static bool examine(const struct search *search, uint64_t epoch, struct found_sn
         snapshot->header = (struct snapshot_header){
             .snapshot_id = metadata->snapshot_id, .index = metadata->index, .term = metadata->term};
     }
-    snapshot->whole = has_header;
+    snapshot->intact = has_header;
     if (known) begin_after_header(&chunks, snapshot->header.snapshot_id);
     while (known && chunks_next(&chunks, &chunk)) {
-        snapshot->whole = snapshot->whole && !chunks.lost;
-        if (!has_header && chunk.type == KV_CHUNK_KEYS) note_revisions(chunk.payload, &snapshot->header);
+        snapshot->intact = snapshot->intact && !chunks.lost;
+        if (!has_header && chunk.type == KV_CHUNK_KEYS) infer_revision_from_keys(chunk.payload, &snapshot->header);
     }
-    snapshot->whole = snapshot->whole && chunks.ended;
+    snapshot->intact = snapshot->intact && chunks.ended;
     chunks_close(&chunks);
     return known;
 }
 
-static void take_if_newer(struct found_snapshot *place, struct found_snapshot *found)
+static void keep_if_newer(struct found_snapshot *slot, struct found_snapshot *found)
 {
-    if (place->path != NULL && place->header.index >= found->header.index) return;
-    found_snapshot_free(place);
-    *place = *found;
+    if (slot->path != NULL && slot->header.index >= found->header.index) return;
+    found_snapshot_free(slot);
+    *slot = *found;
     found->path = NULL;
 }
 
 /* Files that a start has set aside have the same name, followed by .damaged-<n>. */
 static void visit_snapshot(void *user, const char *name)
 {
-    struct search *search = user;
+    struct snapshot_search *search = user;
     static const char aside[] = ".damaged-";
     char own_name[SNAPSHOT_NAME_BYTES];
     size_t size = strlen(name);
@@ -180,22 +180,22 @@ static void visit_snapshot(void *user, const char *name)
     own_name[size] = '\0';
     if (!snapshot_name_parse(own_name, &epoch)) return;
     struct found_snapshot found = {.path = path_join(search->directory, name)};
-    bool known = examine(search, epoch, &found);
+    bool known = examine_snapshot(search, epoch, &found);
     /* The node ended while it was making this snapshot. The log has everything that the snapshot lacks. */
-    bool is_unfinished = !found.whole && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
-    if (known && !is_unfinished) take_if_newer(found.whole ? search->whole : search->corrupt, &found);
+    bool is_unfinished = !found.intact && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
+    if (known && !is_unfinished) keep_if_newer(found.intact ? search->intact : search->corrupt, &found);
     found_snapshot_free(&found);
 }
 
 void snapshots_find(struct disk *disk, const char *directory, const struct observer *observer,
-                    struct found_snapshot *whole, struct found_snapshot *corrupt)
+                    struct found_snapshot *intact, struct found_snapshot *corrupt)
 {
-    struct search search = {
-        .disk = disk, .directory = directory, .observer = observer, .whole = whole, .corrupt = corrupt};
-    *whole = *corrupt = (struct found_snapshot){.path = NULL};
-    read_metadata(&search);
+    struct snapshot_search search = {
+        .disk = disk, .directory = directory, .observer = observer, .intact = intact, .corrupt = corrupt};
+    *intact = *corrupt = (struct found_snapshot){.path = NULL};
+    read_snapshot_metadata(&search);
     disk_list(disk, directory, visit_snapshot, &search);
-    bool outdated = whole->path != NULL && whole->header.index >= corrupt->header.index;
+    bool outdated = intact->path != NULL && intact->header.index >= corrupt->header.index;
     if (outdated) found_snapshot_free(corrupt);
 }
 
@@ -212,7 +212,7 @@ void found_snapshot_free(struct found_snapshot *snapshot)
  * everything before its revision is compacted. Every change of that revision itself must exist
  * (store/store_snapshot.h). Lost changes are replaced by deletions of keys that nobody has.
  */
-struct mending {
+struct snapshot_salvage {
     struct replog *replog;
     struct store *leases; /* has only the leases that were found */
     struct buffer *missing;
@@ -226,61 +226,61 @@ struct mending {
     bool users_lost; /* chunks before the first key were lost; they may have had users */
 };
 
-static void note_key(struct mending *mending, const struct snapshot_item *item)
+static void report_key_gap(struct snapshot_salvage *salvage, const struct snapshot_item *item)
 {
-    if (mending->lost) {
-        buffer_append_string(mending->missing,
-                             mending->last_key.size > 0 ? "snapshot: keys " : "snapshot: leases, or keys ");
-        if (mending->last_key.size > 0) {
-            buffer_append_string(mending->missing, "after ");
-            buffer_append_quoted(mending->missing, buffer_bytes(&mending->last_key));
-            buffer_append_string(mending->missing, " and ");
+    if (salvage->lost) {
+        buffer_append_string(salvage->missing,
+                             salvage->last_key.size > 0 ? "snapshot: keys " : "snapshot: leases, or keys ");
+        if (salvage->last_key.size > 0) {
+            buffer_append_string(salvage->missing, "after ");
+            buffer_append_quoted(salvage->missing, buffer_bytes(&salvage->last_key));
+            buffer_append_string(salvage->missing, " and ");
         }
-        buffer_append_string(mending->missing, "before ");
-        buffer_append_quoted(mending->missing, item->key);
-        buffer_append_byte(mending->missing, '\n');
+        buffer_append_string(salvage->missing, "before ");
+        buffer_append_quoted(salvage->missing, item->key);
+        buffer_append_byte(salvage->missing, '\n');
     }
-    mending->lost = false;
-    buffer_clear(&mending->last_key);
-    buffer_append(&mending->last_key, item->key.data, item->key.size);
+    salvage->lost = false;
+    buffer_clear(&salvage->last_key);
+    buffer_append(&salvage->last_key, item->key.data, item->key.size);
 }
 
-static enum error mend_keys(struct mending *mending, struct bytes payload)
+static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes payload)
 {
     struct reader reader = reader_of(payload);
     struct snapshot_item item;
-    buffer_clear(&mending->kept);
+    buffer_clear(&salvage->kept);
     while (snapshot_item_next(&reader, &item)) {
-        if (item.key.size > 0) note_key(mending, &item);
+        if (item.key.size > 0) report_key_gap(salvage, &item);
         if (!snapshot_item_exists(&item)) continue;
         /* A later lease with the same id would get the key, but only on members that load a snapshot. */
-        if (store_lease_find(mending->leases, item.lease) == NULL) item.lease = 0;
-        snapshot_item_append(&mending->kept, &item);
-        if (item.mod_revision != mending->revision) continue;
-        while (mending->subs.size <= item.sub_revision) buffer_append_byte(&mending->subs, 0);
-        mending->subs.data[item.sub_revision] = 1;
+        if (store_lease_find(salvage->leases, item.lease) == NULL) item.lease = 0;
+        snapshot_item_append(&salvage->kept, &item);
+        if (item.mod_revision != salvage->revision) continue;
+        while (salvage->subs.size <= item.sub_revision) buffer_append_byte(&salvage->subs, 0);
+        salvage->subs.data[item.sub_revision] = 1;
     }
     if (reader.failed) return ERR_CORRUPT_FILE;
-    return replog_load_chunk(mending->replog, KV_CHUNK_KEYS, buffer_bytes(&mending->kept));
+    return replog_load_chunk(salvage->replog, KV_CHUNK_KEYS, buffer_bytes(&salvage->kept));
 }
 
-static enum error stand_in(struct mending *mending)
+static enum error load_placeholders(struct snapshot_salvage *salvage)
 {
-    buffer_clear(&mending->kept);
-    if (mending->subs.size == 0) buffer_append_byte(&mending->subs, 0);
-    for (size_t sub = 0; sub < mending->subs.size; sub++) {
-        if (mending->subs.data[sub] != 0) continue;
-        buffer_append_byte(&mending->last_key, 0); /* a key after all others */
-        struct snapshot_item stand_in = {.is_deletion = true,
-                                         .key = buffer_bytes(&mending->last_key),
-                                         .mod_revision = mending->revision,
-                                         .sub_revision = (uint32_t)sub};
-        snapshot_item_append(&mending->kept, &stand_in);
+    buffer_clear(&salvage->kept);
+    if (salvage->subs.size == 0) buffer_append_byte(&salvage->subs, 0);
+    for (size_t sub = 0; sub < salvage->subs.size; sub++) {
+        if (salvage->subs.data[sub] != 0) continue;
+        buffer_append_byte(&salvage->last_key, 0); /* a key after all others */
+        struct snapshot_item placeholder = {.is_deletion = true,
+                                            .key = buffer_bytes(&salvage->last_key),
+                                            .mod_revision = salvage->revision,
+                                            .sub_revision = (uint32_t)sub};
+        snapshot_item_append(&salvage->kept, &placeholder);
     }
-    return replog_load_chunk(mending->replog, KV_CHUNK_KEYS, buffer_bytes(&mending->kept));
+    return replog_load_chunk(salvage->replog, KV_CHUNK_KEYS, buffer_bytes(&salvage->kept));
 }
 
-static enum error load_sessions_of_nobody(struct replog *replog)
+static enum error load_empty_sessions(struct replog *replog)
 {
     struct buffer payload = {0};
     struct sessions none;
@@ -293,57 +293,57 @@ static enum error load_sessions_of_nobody(struct replog *replog)
 }
 
 /* Users are loaded only if all of them were found. Otherwise the new cluster begins without users. */
-static enum error load_users(struct mending *mending)
+static enum error load_salvaged_users(struct snapshot_salvage *salvage)
 {
     struct users *users = NULL;
-    bool is_whole = users_decode(buffer_bytes(&mending->users), &users) == ERR_OK;
+    bool is_complete = users_decode(buffer_bytes(&salvage->users), &users) == ERR_OK;
     users_free(users);
-    if (is_whole) return replog_load_chunk(mending->replog, KV_CHUNK_USERS, buffer_bytes(&mending->users));
-    if (mending->users_lost) {
-        buffer_append_string(mending->missing,
+    if (is_complete) return replog_load_chunk(salvage->replog, KV_CHUNK_USERS, buffer_bytes(&salvage->users));
+    if (salvage->users_lost) {
+        buffer_append_string(salvage->missing,
                              "snapshot: users and roles, if there were any; without them, authentication is off\n");
     }
     return ERR_OK;
 }
 
-static enum error mend_chunk(struct mending *mending, const struct snapshot_chunk *chunk)
+static enum error salvage_chunk(struct snapshot_salvage *salvage, const struct snapshot_chunk *chunk)
 {
-    if (chunk->type == KV_CHUNK_KEYS) return mend_keys(mending, chunk->payload);
+    if (chunk->type == KV_CHUNK_KEYS) return salvage_keys(salvage, chunk->payload);
     if (chunk->type == KV_CHUNK_USERS) {
-        buffer_append(&mending->users, chunk->payload.data, chunk->payload.size);
+        buffer_append(&salvage->users, chunk->payload.data, chunk->payload.size);
         return ERR_OK;
     }
     /* If some of the times were lost, their changes would count for an earlier second, and `undo` would keep them. */
     if (chunk->type == KV_CHUNK_TIMES) return ERR_OK;
-    if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) mending->has_sessions = true;
+    if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) salvage->has_sessions = true;
     if (chunk->type == KV_CHUNK_LEASES) {
-        enum error error = store_leases_decode(mending->leases, chunk->payload);
+        enum error error = store_leases_decode(salvage->leases, chunk->payload);
         if (error != ERR_OK) return error;
     }
-    return replog_load_chunk(mending->replog, chunk->type, chunk->payload);
+    return replog_load_chunk(salvage->replog, chunk->type, chunk->payload);
 }
 
-static enum error load_corrupt(struct chunks *chunks, struct mending *mending)
+static enum error load_corrupt_snapshot(struct chunk_scanner *chunks, struct snapshot_salvage *salvage)
 {
     struct snapshot_chunk chunk;
     enum error error = ERR_OK;
     while (error == ERR_OK && chunks_next(chunks, &chunk)) {
-        mending->lost |= chunks->lost;
-        mending->users_lost |= chunks->lost && mending->last_key.size == 0;
-        if (chunk.type != SNAPSHOT_CHUNK_END) error = mend_chunk(mending, &chunk);
+        salvage->lost |= chunks->lost;
+        salvage->users_lost |= chunks->lost && salvage->last_key.size == 0;
+        if (chunk.type != SNAPSHOT_CHUNK_END) error = salvage_chunk(salvage, &chunk);
     }
-    if (chunks->lost || mending->lost) {
-        buffer_append_string(mending->missing, "snapshot: keys after ");
-        buffer_append_quoted(mending->missing, buffer_bytes(&mending->last_key));
-        buffer_append_byte(mending->missing, '\n');
-        mending->users_lost |= mending->last_key.size == 0;
+    if (chunks->lost || salvage->lost) {
+        buffer_append_string(salvage->missing, "snapshot: keys after ");
+        buffer_append_quoted(salvage->missing, buffer_bytes(&salvage->last_key));
+        buffer_append_byte(salvage->missing, '\n');
+        salvage->users_lost |= salvage->last_key.size == 0;
     }
-    if (error == ERR_OK) error = load_users(mending);
-    if (error == ERR_OK && !mending->has_sessions) error = load_sessions_of_nobody(mending->replog);
-    return error == ERR_OK ? stand_in(mending) : error;
+    if (error == ERR_OK) error = load_salvaged_users(salvage);
+    if (error == ERR_OK && !salvage->has_sessions) error = load_empty_sessions(salvage->replog);
+    return error == ERR_OK ? load_placeholders(salvage) : error;
 }
 
-static enum error load_whole(struct chunks *chunks, struct replog *replog)
+static enum error load_intact_snapshot(struct chunk_scanner *chunks, struct replog *replog)
 {
     struct snapshot_chunk chunk;
     enum error error = ERR_OK;
@@ -356,24 +356,24 @@ static enum error load_whole(struct chunks *chunks, struct replog *replog)
 enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *snapshot, struct replog *replog,
                                const struct observer *observer, struct buffer *missing)
 {
-    struct chunks chunks;
+    struct chunk_scanner chunks;
     struct snapshot_header header = snapshot->header;
-    if (!snapshot->whole) header.floor = header.position;
+    if (!snapshot->intact) header.floor = header.position;
     enum error error = chunks_open(&chunks, disk, snapshot->path, observer, "loading");
     if (error != ERR_OK) return error;
     begin_after_header(&chunks, header.snapshot_id);
     error = replog_load_begin(replog, &header);
-    if (error == ERR_OK && snapshot->whole) {
-        error = load_whole(&chunks, replog);
+    if (error == ERR_OK && snapshot->intact) {
+        error = load_intact_snapshot(&chunks, replog);
     } else if (error == ERR_OK) {
-        struct mending mending = {
+        struct snapshot_salvage salvage = {
             .replog = replog, .leases = store_new(), .missing = missing, .revision = header.position};
-        error = load_corrupt(&chunks, &mending);
-        store_free(mending.leases);
-        buffer_free(&mending.kept);
-        buffer_free(&mending.last_key);
-        buffer_free(&mending.subs);
-        buffer_free(&mending.users);
+        error = load_corrupt_snapshot(&chunks, &salvage);
+        store_free(salvage.leases);
+        buffer_free(&salvage.kept);
+        buffer_free(&salvage.last_key);
+        buffer_free(&salvage.subs);
+        buffer_free(&salvage.users);
     }
     chunks_close(&chunks);
     if (error == ERR_OK) error = replog_load_finish(replog);

@@ -1,18 +1,18 @@
 /*
- * archive_state.h - the keys, leases and users that an archive has for a moment: a full copy, and the changes after it.
+ * point_in_time.h - the keys, leases and users that an archive has for a moment: a full copy, and the changes after it.
  *
  * The same archive and moment give the same bytes, also after the archive has grown. So members that are restored one
  * by one form one cluster.
  */
-#ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVE_STATE_H
-#define CORACLE_BACKUP_ARCHIVE_ARCHIVE_STATE_H
+#ifndef CORACLE_BACKUP_ARCHIVE_POINT_IN_TIME_H
+#define CORACLE_BACKUP_ARCHIVE_POINT_IN_TIME_H
 
 #include "backup/archive/archive.h"
 #include "backup/restore/snapshot_file.h"
 #include "client/methods.h"
 
-/* A revision, or a time in seconds since 1970 (backup/moment.h). With neither, the newest state is meant. */
-struct archive_moment {
+/* A revision, or a time in seconds since 1970 (backup/timestamp.h). With neither, the newest state is meant. */
+struct recovery_target {
     store_revision revision;
     int64_t time_s;
     bool has_time;
@@ -23,7 +23,8 @@ struct archive_state;
 
 /* Returns NULL after appending lines to `problem` that say why the archive doesn't have this point, and which one it
    has. Progress and warnings go to the archive's observer. The state doesn't borrow the archive. */
-struct archive_state *archive_state_load(struct archive *archive, struct archive_moment moment, struct buffer *problem);
+struct archive_state *archive_state_load(struct archive *archive, struct recovery_target target_point,
+                                         struct buffer *problem);
 /* Returns an estimate of the newest state's size: that of its full copy, uncompressed, and some growth if changes
    follow. */
 uint64_t archive_state_input_bytes(const struct archive *archive);
@@ -45,7 +46,7 @@ void archive_state_warn(const struct archive_state *state, const struct observer
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request);
 /* Passes the state to `take` as the chunks of a snapshot. Returns ERR_IO if `take` returned false. */
-enum error archive_state_write(struct archive_state *state, snapshot_taker *take, void *user,
+enum error archive_state_write(struct archive_state *state, snapshot_taker *consume, void *user,
                                struct snapshot_summary *out);
 
 #endif

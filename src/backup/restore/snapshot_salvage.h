@@ -1,8 +1,8 @@
 /*
- * damaged_snapshot.h - finds a node's snapshots, and loads them as far as they can be read. Used by node_data.c only.
+ * snapshot_salvage.h - finds a node's snapshots, and loads them as far as they can be read. Used by node_data.c only.
  */
-#ifndef CORACLE_BACKUP_RESTORE_DAMAGED_SNAPSHOT_H
-#define CORACLE_BACKUP_RESTORE_DAMAGED_SNAPSHOT_H
+#ifndef CORACLE_BACKUP_RESTORE_SNAPSHOT_SALVAGE_H
+#define CORACLE_BACKUP_RESTORE_SNAPSHOT_SALVAGE_H
 
 #include "backup/observer.h"
 #include "port/disk.h"
@@ -12,13 +12,13 @@
 struct found_snapshot {
     char *path; /* owned; NULL if there is none */
     struct snapshot_header header;
-    bool whole;
+    bool intact;
 };
 
 /* Finds the newest undamaged snapshot, and the newest damaged one that is newer than it. Either may be missing. The
    caller frees both with found_snapshot_free. */
 void snapshots_find(struct disk *disk, const char *directory, const struct observer *observer,
-                    struct found_snapshot *whole, struct found_snapshot *corrupt);
+                    struct found_snapshot *intact, struct found_snapshot *corrupt);
 void found_snapshot_free(struct found_snapshot *snapshot);
 
 /* Loads the snapshot into a replog that wasn't booted yet. Appends a line to `missing` for each loss. Returns

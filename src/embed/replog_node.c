@@ -75,10 +75,9 @@ struct replog_node {
     struct member *member;
     enum node_phase phase;
     time_ns stop_deadline;
-    struct calls asked;          /* not passed to the log yet */
-    struct calls given;          /* passed to the log */
-    struct calls answered;       /* `done` not called yet */
-    const struct entry *reading; /* the command that the log has read last */
+    struct calls asked;    /* not passed to the log yet */
+    struct calls given;    /* passed to the log */
+    struct calls answered; /* `done` not called yet */
 
     struct replog_snapshot making;
     struct buffer loading;
@@ -162,43 +161,17 @@ static void tell(struct replog_node *node)
 
 /* ---- the state machine ---- */
 
-static void replog_node_on_attach(void *machine, struct replog *log)
-{
-    (void)machine;
-    (void)log;
-}
-
-static bool replog_node_on_read(void *machine, const struct entry *entry)
-{
-    struct replog_node *node = machine;
-    node->reading = entry;
-    return true;
-}
-
-static uint64_t replog_node_on_weigh(const void *machine)
-{
-    (void)machine;
-    return 1;
-}
-
 static uint64_t replog_node_on_apply(void *machine, struct replog_entry *entry)
 {
     struct replog_node *node = machine;
-    if (entry->has_command) {
+    if (entry->command != NULL) {
         struct call *call = entry->awaited ? (struct call *)(uintptr_t)entry->request : NULL;
-        struct bytes payload = entry_payload_bytes(node->reading);
+        struct bytes payload = entry_payload_bytes(entry->command);
         node->functions->apply(node->user, payload.data + ENTRY_IDENTITY_BYTES, payload.size - ENTRY_IDENTITY_BYTES,
                                call != NULL ? call->request : NULL);
         if (call != NULL) response(node, &node->given, call, REPLOG_OK);
     }
     return random_mix(entry->hash ^ entry->chain);
-}
-
-static bool replog_node_on_is_over(const void *machine, uint64_t what)
-{
-    (void)machine;
-    (void)what;
-    return true;
 }
 
 static void replog_node_on_answer(void *machine, const struct replog_answer *from)
@@ -208,52 +181,6 @@ static void replog_node_on_answer(void *machine, const struct replog_answer *fro
     bool is_others = from->error == ERR_DIVERGED && !replog_time(member_log(node->member))->diverged;
     response(node, &node->given, (struct call *)(uintptr_t)from->request,
              is_others ? REPLOG_UNKNOWN : result_of(from->error));
-}
-
-static void replog_node_on_event(void *machine, const struct replog_event *event, struct replog_effects *effects)
-{
-    (void)machine;
-    (void)event;
-    (void)effects;
-}
-
-static void replog_node_on_confirmed(void *machine, uint64_t request, bool leads, struct replog_effects *effects)
-{
-    (void)machine;
-    (void)request;
-    (void)leads;
-    (void)effects;
-}
-
-static void replog_node_on_message(void *machine, const struct peer_message *message, struct replog_effects *effects)
-{
-    (void)machine;
-    (void)message;
-    (void)effects;
-}
-
-static void replog_node_on_reject(void *machine, enum error error, struct replog_effects *effects)
-{
-    (void)machine;
-    (void)error;
-    (void)effects;
-}
-
-static void replog_node_on_moment(void *machine, struct replog_effects *effects)
-{
-    (void)machine;
-    (void)effects;
-}
-
-static void replog_node_on_recovered(void *machine)
-{
-    (void)machine;
-}
-
-static time_ns no_deadline(const void *machine)
-{
-    (void)machine;
-    return TIME_NS_NEVER;
 }
 
 static uint64_t replog_node_on_bytes(const void *machine)
@@ -328,32 +255,17 @@ static void replog_node_on_load_take(void *machine)
 }
 
 static const struct replog_machine machine_functions = {
-    .attach = replog_node_on_attach,
-    .read = replog_node_on_read,
-    .weigh = replog_node_on_weigh,
     .apply = replog_node_on_apply,
-    .is_over = replog_node_on_is_over,
-    .response = replog_node_on_answer,
-    .request = replog_node_on_event,
-    .confirmed = replog_node_on_confirmed,
-    .message = replog_node_on_message,
-    .reject = replog_node_on_reject,
-    .disown = replog_node_on_moment,
-    .tick = replog_node_on_moment,
-    .turn = replog_node_on_moment,
-    .settle = replog_node_on_moment,
-    .leader_changed = replog_node_on_moment,
-    .recovered = replog_node_on_recovered,
-    .deadline = no_deadline,
-    .bytes = replog_node_on_bytes,
-    .snapshot_begin = replog_node_on_snapshot_begin,
-    .snapshot_next = replog_node_on_snapshot_next,
-    .snapshot_end = replog_node_on_snapshot_end,
-    .load_begin = replog_node_on_load_begin,
-    .load_chunk = replog_node_on_load_chunk,
-    .load_finish = replog_node_on_load_finish,
-    .load_take = replog_node_on_load_take,
-    .load_abandon = replog_node_on_load_abandon,
+    .respond = replog_node_on_answer,
+    .snapshot = {.state_bytes = replog_node_on_bytes,
+                 .begin = replog_node_on_snapshot_begin,
+                 .next = replog_node_on_snapshot_next,
+                 .end = replog_node_on_snapshot_end},
+    .restore = {.begin = replog_node_on_load_begin,
+                .chunk = replog_node_on_load_chunk,
+                .finish = replog_node_on_load_finish,
+                .commit = replog_node_on_load_take,
+                .abort = replog_node_on_load_abandon},
 };
 
 /* ---- requests ---- */
@@ -402,10 +314,9 @@ static void submit_asked(struct replog_node *node)
         }
         TAILQ_REMOVE(&node->asked, call, next);
         TAILQ_INSERT_TAIL(&node->given, call, next);
-        struct replog_event event = {.type = call->command != NULL ? REPLOG_PROPOSE : REPLOG_READ,
-                                     .request = (uintptr_t)call,
-                                     .deadline = call->deadline,
-                                     .entry = call->command};
+        struct replog_event event = {
+            .type = call->command != NULL ? REPLOG_PROPOSE : REPLOG_READ,
+            .request = {.id = (uintptr_t)call, .deadline = call->deadline, .proposal.entry = call->command}};
         call->command = NULL;
         member_step(node->member, &event);
     }

@@ -194,10 +194,9 @@ uint64_t kv_weigh(const struct kv *kv, const struct command *command)
     return TXN_CHANGE_VISITS;
 }
 
-uint64_t apply_weigh(const void *machine)
+uint64_t apply_weigh(const void *machine, const void *command)
 {
-    const struct kv *kv = machine;
-    return kv_weigh(kv, &kv->command);
+    return kv_weigh(machine, command);
 }
 
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count)
@@ -225,7 +224,7 @@ bool apply_lease_is_over(const void *machine, uint64_t lease_id)
 static bool begin_observing(const struct kv *kv, const struct replog_entry *entry, struct kv_applied *out)
 {
     if (kv->observer.applied == NULL || entry->identity.origin != kv->log_settings->raft.self) return false;
-    const struct command *command = entry->has_command ? &kv->command : NULL;
+    const struct command *command = entry->command;
     bool revokes = command != NULL && command->kind == COMMAND_LEASE_REVOKE;
     *out = (struct kv_applied){.entry = entry,
                                .command = command,
@@ -249,8 +248,8 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
     struct kv_applied observed;
     bool is_observed = begin_observing(kv, entry, &observed);
     if (entry->unreadable) result.error = ERR_CORRUPT_FILE;
-    if (entry->has_command) {
-        const struct command *command = &kv->command;
+    const struct command *command = entry->command;
+    if (command != NULL) {
         apply_command(kv, command, entry->awaited, &result);
         bool revoked = command->kind == COMMAND_LEASE_REVOKE && result.error == ERR_OK;
         if (revoked && !apply_lease_is_over(kv, command->revoke)) {

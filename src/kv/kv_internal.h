@@ -39,7 +39,7 @@ struct lease_request {
     enum lease_request_state state;
     bool renew;       /* false: asks for the lease's remaining time */
     uint64_t request; /* the host's number for a request of its own client */
-    uint64_t owner;   /* see replog_event; 0 for a request of another member */
+    uint64_t owner;   /* see replog_request; 0 for a request of another member */
     /* 0 for a request of this member's client. Else the member that sent it, with its context and incarnation: */
     member_id from;
     uint64_t context;
@@ -149,8 +149,7 @@ struct kv {
     struct revision_times times;
     struct log_clock clock;
 
-    struct command command; /* the command that was read last */
-    struct arena command_arena;
+    struct arena command_arena; /* holds the operations of a decoded transaction, until the next one is decoded */
 
     /* Leases */
     struct shares lease_shares; /* the number of leases by owner: a hash of caller_owner; 0 if a snapshot had them */
@@ -201,7 +200,7 @@ enum error kv_propose(struct kv *kv, const struct command *command, struct replo
 /* Returns the work of applying the command, in looks at keys. */
 uint64_t kv_weigh(const struct kv *kv, const struct command *command);
 /* These functions are described at struct replog_machine. */
-uint64_t apply_weigh(const void *machine);
+uint64_t apply_weigh(const void *machine, const void *command);
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count);
 uint64_t apply_entry(void *machine, struct replog_entry *entry);
 /* Returns true if the lease was revoked and all of its keys are deleted. */
@@ -245,7 +244,7 @@ time_ns lessor_deadline(const struct kv *kv);
 void lessor_free(struct kv *kv);
 
 /* ---- lease_requests.c ---- */
-void lease_requests_add(struct kv *kv, const struct replog_event *event, struct replog_effects *effects);
+void lease_requests_add(void *machine, const struct replog_request *submitted, struct replog_effects *effects);
 void lease_requests_on_message(struct kv *kv, const struct peer_message *message, struct replog_effects *effects);
 void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, struct replog_effects *effects);
 /* The result of the barrier. Confirmed means that this member led after the request arrived, and has applied everything
@@ -257,14 +256,14 @@ void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects
 /* Called when more entries are applied. */
 void lease_requests_settle(struct kv *kv, struct replog_effects *effects);
 /* Sends the requests to the leader again, if there is one, because earlier messages may be lost. */
-void lease_requests_send_again(struct kv *kv, struct replog_effects *effects);
+void lease_requests_send_again(void *machine, struct replog_effects *effects);
 /* Starts or stops the lessor when leadership begins or ends. Called with the current raft status before anything that
    depends on it. */
 void lease_requests_follow(struct kv *kv, const struct raft_status *status, struct replog_effects *effects);
 /* Stops the lessor, and asks the next leader what waited for it. */
-void lease_requests_deposed(struct kv *kv, struct replog_effects *effects);
-void lease_requests_expire(struct kv *kv, struct replog_effects *effects);
-void lease_requests_reject_all(struct kv *kv, enum error error, struct replog_effects *effects);
+void lease_requests_deposed(void *machine, struct replog_effects *effects);
+void lease_requests_expire(void *machine, struct replog_effects *effects);
+void lease_requests_reject_all(void *machine, enum error error, struct replog_effects *effects);
 time_ns lease_requests_deadline(const struct kv *kv);
 void lease_requests_free(struct kv *kv);
 

@@ -48,13 +48,17 @@ void kv_free(struct kv *kv)
 
 /* ---- calls from the log ---- */
 
-static void kv_on_proposal(void *machine, struct replog_effects *effects)
+static bool kv_before_append(void *machine, const struct entry *entry, struct replog_effects *effects)
 {
     struct kv *kv = machine;
-    enum command_kind kind = kv->command.kind;
+    struct command command;
+    if (command_decode(entry, &kv->command_arena, &command) != ERR_OK) return false;
+
+    enum command_kind kind = command.kind;
     bool may_change =
         kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_TXN || kind == COMMAND_LEASE_REVOKE;
     if (may_change) log_clock_precede_change(kv, effects);
+    return true;
 }
 
 static void kv_on_answer(void *machine, const struct replog_answer *response)
@@ -70,10 +74,10 @@ static void kv_on_answer(void *machine, const struct replog_answer *response)
     kv_add_result(kv, &result);
 }
 
-static bool kv_on_read(void *machine, const struct entry *entry)
+static bool kv_decode(void *machine, const struct entry *entry, void *command)
 {
     struct kv *kv = machine;
-    return command_decode(entry, &kv->command_arena, &kv->command) == ERR_OK;
+    return command_decode(entry, &kv->command_arena, command) == ERR_OK;
 }
 
 static enum error kv_on_admit(const void *machine, uint64_t requester)
@@ -81,11 +85,6 @@ static enum error kv_on_admit(const void *machine, uint64_t requester)
     const struct kv *kv = machine;
     struct caller caller = kv_caller_of(requester);
     return users_check_admin(kv->users, &caller);
-}
-
-static void kv_on_request(void *machine, const struct replog_event *event, struct replog_effects *effects)
-{
-    lease_requests_add(machine, event, effects);
 }
 
 static void kv_on_confirmed(void *machine, uint64_t request, bool leads, struct replog_effects *effects)
@@ -106,21 +105,6 @@ static void kv_on_message(void *machine, const struct peer_message *message, str
     }
 }
 
-static void kv_on_reject(void *machine, enum error error, struct replog_effects *effects)
-{
-    lease_requests_reject_all(machine, error, effects);
-}
-
-static void kv_on_disown(void *machine, struct replog_effects *effects)
-{
-    lease_requests_deposed(machine, effects);
-}
-
-static void kv_on_tick(void *machine, struct replog_effects *effects)
-{
-    lease_requests_expire(machine, effects);
-}
-
 static void kv_on_turn(void *machine, struct replog_effects *effects)
 {
     log_clock_turn(machine, effects);
@@ -139,11 +123,6 @@ static void kv_on_settle(void *machine, struct replog_effects *effects)
     kv->leases_settled_at = kv->moment->applied;
     lessor_settle(kv);
     lease_requests_settle(kv, effects);
-}
-
-static void kv_on_leader_changed(void *machine, struct replog_effects *effects)
-{
-    lease_requests_send_again(machine, effects);
 }
 
 /* History slots that are freed after each part of the log that is applied at recovery. */
@@ -171,33 +150,34 @@ static uint64_t state_bytes(const void *machine)
 }
 
 const struct replog_machine kv_machine = {
-    .attach = attach,
-    .read = kv_on_read,
-    .precede = kv_on_proposal,
-    .weigh = apply_weigh,
-    .prefetch = apply_prefetch,
     .apply = apply_entry,
-    .is_over = apply_lease_is_over,
-    .response = kv_on_answer,
-    .admit = kv_on_admit,
-    .request = kv_on_request,
-    .confirmed = kv_on_confirmed,
-    .message = kv_on_message,
-    .reject = kv_on_reject,
-    .disown = kv_on_disown,
-    .tick = kv_on_tick,
-    .turn = kv_on_turn,
-    .settle = kv_on_settle,
-    .leader_changed = kv_on_leader_changed,
-    .recovered = kv_on_recovered,
-    .deadline = deadline,
-    .bytes = state_bytes,
-    .snapshot_begin = kv_snapshot_begin,
-    .snapshot_next = kv_snapshot_next,
-    .snapshot_end = kv_snapshot_end,
-    .load_begin = kv_load_begin,
-    .load_chunk = kv_load_chunk,
-    .load_finish = kv_load_finish,
-    .load_take = kv_load_take,
-    .load_abandon = kv_load_abandon,
+    .respond = kv_on_answer,
+    .snapshot = {.state_bytes = state_bytes,
+                 .begin = kv_snapshot_begin,
+                 .next = kv_snapshot_next,
+                 .end = kv_snapshot_end},
+    .restore = {.begin = kv_load_begin,
+                .chunk = kv_load_chunk,
+                .finish = kv_load_finish,
+                .commit = kv_load_take,
+                .abort = kv_load_abandon},
+    .commands = {.decode = kv_decode,
+                 .decoded_bytes = sizeof(struct command),
+                 .before_append = kv_before_append,
+                 .cost = apply_weigh,
+                 .prefetch = apply_prefetch,
+                 .is_complete = apply_lease_is_over},
+    .requests = {.submit = lease_requests_add,
+                 .leadership_checked = kv_on_confirmed,
+                 .receive = kv_on_message,
+                 .fail_all = lease_requests_reject_all},
+    .hooks = {.attach = attach,
+              .proposals_abandoned = lease_requests_deposed,
+              .tick = lease_requests_expire,
+              .before_flush = kv_on_turn,
+              .after_step = kv_on_settle,
+              .leader_changed = lease_requests_send_again,
+              .after_replay = kv_on_recovered,
+              .deadline = deadline},
+    .authorize_change = kv_on_admit,
 };

@@ -236,22 +236,23 @@ static void dispatch(struct kv *kv, struct lease_request *request, struct replog
     }
 }
 
-void lease_requests_add(struct kv *kv, const struct replog_event *event, struct replog_effects *effects)
+void lease_requests_add(void *machine, const struct replog_request *submitted, struct replog_effects *effects)
 {
-    const struct kv_lease_request *asked = event->machine_request;
+    struct kv *kv = machine;
+    const struct kv_lease_request *asked = submitted->payload;
     const struct lease_requests *requests = &kv->lease_requests;
     uint32_t max = kv->log_settings->requests_max;
-    if (requests->own_count >= max || !shares_allow(&requests->shares, event->owner, 1, max)) {
-        kv_add_result(kv, &(struct kv_result){.request = event->request, .error = ERR_OVERLOADED});
+    if (requests->own_count >= max || !shares_allow(&requests->shares, submitted->owner, 1, max)) {
+        kv_add_result(kv, &(struct kv_result){.request = submitted->id, .error = ERR_OVERLOADED});
         return;
     }
     struct lease_request request = {.state = LEASE_UNSENT,
                                     .renew = asked->renew,
-                                    .request = event->request,
-                                    .owner = event->owner,
+                                    .request = submitted->id,
+                                    .owner = submitted->owner,
                                     .lease = asked->lease,
-                                    .requester = event->requester,
-                                    .deadline = event->deadline};
+                                    .requester = submitted->requester,
+                                    .deadline = submitted->deadline};
     dispatch(kv, add(&kv->lease_requests, &request), effects);
 }
 
@@ -338,13 +339,15 @@ static void dispatch_all(struct kv *kv, enum lease_request_state a, enum lease_r
     }
 }
 
-void lease_requests_send_again(struct kv *kv, struct replog_effects *effects)
+void lease_requests_send_again(void *machine, struct replog_effects *effects)
 {
+    struct kv *kv = machine;
     dispatch_all(kv, LEASE_FORWARDED, LEASE_UNSENT, effects);
 }
 
-void lease_requests_deposed(struct kv *kv, struct replog_effects *effects)
+void lease_requests_deposed(void *machine, struct replog_effects *effects)
 {
+    struct kv *kv = machine;
     if (!kv->lessor.leads) return;
     lessor_stop(kv);
     dispatch_all(kv, LEASE_UNTIL_RESET, LEASE_UNTIL_REVOKED, effects);
@@ -430,8 +433,9 @@ static void expire_all(struct kv *kv, struct replog_effects *effects)
     }
 }
 
-void lease_requests_expire(struct kv *kv, struct replog_effects *effects)
+void lease_requests_expire(void *machine, struct replog_effects *effects)
 {
+    struct kv *kv = machine;
     struct lease_requests *requests = &kv->lease_requests;
     if (requests->own_count + requests->peer_count == 0) return;
     if (requests->deadline <= kv->moment->now) expire_all(kv, effects);
@@ -440,8 +444,9 @@ void lease_requests_expire(struct kv *kv, struct replog_effects *effects)
     dispatch_all(kv, LEASE_UNSENT, LEASE_UNSENT, effects);
 }
 
-void lease_requests_reject_all(struct kv *kv, enum error error, struct replog_effects *effects)
+void lease_requests_reject_all(void *machine, enum error error, struct replog_effects *effects)
 {
+    struct kv *kv = machine;
     struct lease_requests *requests = &kv->lease_requests;
     for (uint32_t i = requests->head; i < requests->count; i++) {
         if (requests->items[i].state != LEASE_DONE) reject(kv, &requests->items[i], error, effects);

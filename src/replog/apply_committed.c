@@ -51,8 +51,21 @@ static void apply_members(struct replog *log, const struct entry *entry)
     sessions_retain(&log->sessions, &log->members);
 }
 
-/* `readable` is true if the machine has read the entry. */
-static void apply(struct replog *log, const struct entry *entry, bool readable)
+/* Validates and decodes a committed entry. Returns false if it is invalid. *command is NULL unless the entry is a valid
+   command. */
+static bool decode_committed(struct replog *log, const struct entry *entry, const void **command)
+{
+    *command = NULL;
+    if (!requests_entry_is_valid(entry)) return false;
+    if (entry_type_of(entry) != ENTRY_COMMAND) return true;
+
+    const struct replog_command_callbacks *commands = &log->functions->commands;
+    if (commands->decode != NULL && !commands->decode(log->machine, entry, log->decode_buffer)) return false;
+    *command = commands->decode != NULL ? log->decode_buffer : (const void *)entry;
+    return true;
+}
+
+static void apply(struct replog *log, const struct entry *entry, bool readable, const void *command)
 {
     struct replog_entry applying = {.index = entry_index(entry), .chain = entry_chain(entry), .hash = log->apply_hash};
     struct entry_identity identity = entry_identity(entry);
@@ -72,13 +85,13 @@ static void apply(struct replog *log, const struct entry *entry, bool readable)
         sessions_make_room(&log->sessions, &log->members);
         bool first = sessions_admit(&log->sessions, identity.origin, identity.incarnation, identity.sequence);
         if (!first) PROBE(REPEAT_DROPPED);
-        applying.has_command = first;
-        applying.awaited = applying.has_command && requests_awaited(log, &identity, &applying.request);
+        applying.command = first ? command : NULL;
+        applying.awaited = applying.command != NULL && requests_awaited(log, &identity, &applying.request);
         log->proposals_applied++;
     }
     log->apply_hash = log->functions->apply(log->machine, &applying);
     if (is_awaited_change) replog_answer(log, applying.request, ERR_OK);
-    if (is_change || applying.has_command) requests_applied(log, &identity, applying.waits_for);
+    if (is_change || applying.command != NULL) requests_applied(log, &identity, applying.waits_for);
     log->moment.applied = applying.index;
     log->moment.applied_term = entry_term(entry);
     log->applied_chain = applying.chain;
@@ -91,7 +104,7 @@ static void prefetch(struct replog *log, raft_index index, raft_index last)
     const struct entry *entries[PREFETCHED_MAX];
     unsigned count = 0;
     for (; count < PREFETCHED_MAX && index <= last; index++) entries[count++] = raft_committed_entry(log->raft, index);
-    log->functions->prefetch(log->machine, entries, count);
+    log->functions->commands.prefetch(log->machine, entries, count);
 }
 
 void apply_committed(struct replog *log, struct replog_effects *effects)
@@ -107,19 +120,20 @@ void apply_committed(struct replog *log, struct replog_effects *effects)
     /* Entries leave raft's memory only after RAFT_APPLIED. */
     raft_index first = log->moment.applied + 1;
     for (raft_index index = first; index <= last; index++) {
-        if ((index - first) % PREFETCHED_MAX == 0 && log->functions->prefetch) prefetch(log, index, last);
+        if ((index - first) % PREFETCHED_MAX == 0 && log->functions->commands.prefetch) prefetch(log, index, last);
         const struct entry *entry = raft_committed_entry(log->raft, index);
-        bool readable = requests_read_entry(log, entry);
-        bool is_command = readable && entry_type_of(entry) == ENTRY_COMMAND;
-        log->apply_waits = !has_its_turn(log, index, is_command ? log->functions->weigh(log->machine) : 1);
+        const void *command;
+        bool readable = decode_committed(log, entry, &command);
+        bool has_cost = command != NULL && log->functions->commands.cost != NULL;
+        log->apply_waits =
+            !has_its_turn(log, index, has_cost ? log->functions->commands.cost(log->machine, command) : 1);
         if (log->apply_waits) {
             PROBE(APPLIED_IN_TURNS);
             break;
         }
-        apply(log, entry, readable);
+        apply(log, entry, readable, command);
     }
-    struct raft_event event = {.type = RAFT_APPLIED, .index = log->moment.applied};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_APPLIED, .index = log->moment.applied}, effects);
     requests_settle(log);
     reads_applied(log, effects);
 }

@@ -42,11 +42,10 @@ static void stop_serving(struct replog *log, raft_index index, struct replog_eff
     log->moment.diverged = true;
     requests_disown(log, ERR_DIVERGED);
     requests_reject_waiting(log, ERR_DIVERGED);
-    log->functions->disown(log->machine, effects);
-    log->functions->reject(log->machine, ERR_DIVERGED, effects);
+    replog_call_hook(log, log->functions->hooks.proposals_abandoned, effects);
+    replog_fail_machine_requests(log, ERR_DIVERGED, effects);
     reads_stop(log, ERR_DIVERGED, effects);
-    struct raft_event event = {.type = RAFT_STEP_DOWN};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_STEP_DOWN}, effects);
 }
 
 static void tell(struct replog *log, struct peer_view *peer_view, raft_index index, struct replog_effects *effects)

@@ -49,24 +49,23 @@ static bool can_lead(const struct replog *log, member_id member)
            (is_able(&peer) && configuration_may_lead(raft_members(log->raft), member));
 }
 
-void leadership_move(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+void leadership_move(struct replog *log, const struct replog_request *request, struct replog_effects *effects)
 {
     struct raft_status status = raft_status(log->raft);
     enum error rejected = ERR_OK;
-    if (!can_lead(log, event->peer)) rejected = ERR_NOT_READY;
+    if (!can_lead(log, request->target)) rejected = ERR_NOT_READY;
     if (status.role != RAFT_LEADER) rejected = ERR_NO_LEADER;
     if (log->move_request != 0) rejected = ERR_OVERLOADED;
     if (rejected != ERR_OK) {
-        replog_answer(log, event->request, rejected);
+        replog_answer(log, request->id, rejected);
         return;
     }
-    log->move_request = event->request;
-    log->move_target = event->peer;
+    log->move_request = request->id;
+    log->move_target = request->target;
     log->move_deadline = log->moment.now + log->config.request_timeout;
-    if (event->peer == status.leader) return;
+    if (request->target == status.leader) return;
     log->stands_back_until = log->moment.now + STAND_BACK_PAUSES * log->config.priority_pause;
-    struct raft_event transfer = {.type = RAFT_TRANSFER, .peer = event->peer};
-    replog_step_raft(log, &transfer, effects);
+    replog_step_raft(log, &(struct raft_event){RAFT_TRANSFER, .target = request->target}, effects);
 }
 
 void leadership_settle(struct replog *log)
@@ -179,8 +178,7 @@ void leadership_leave_disk(struct replog *log, struct replog_effects *effects)
     }
     log->handover_after = log->moment.now + HANDOVER_PAUSE(log);
     log->stands_back_until = back_off(log, STAND_BACK_PAUSES, &log->disk_handover_count);
-    struct raft_event transfer = {.type = RAFT_TRANSFER, .peer = target};
-    replog_step_raft(log, &transfer, effects);
+    replog_step_raft(log, &(struct raft_event){RAFT_TRANSFER, .target = target}, effects);
 }
 
 /* ---- priorities ---- */
@@ -228,6 +226,5 @@ void leadership_follow_priority(struct replog *log, struct replog_effects *effec
                 best->priority, log->config.priority, best->handover_count);
     log->priority_move_after = now + log->config.priority_pause;
     best->handover_after = back_off(log, 2, &best->handover_count);
-    struct raft_event transfer = {.type = RAFT_TRANSFER, .peer = best->id};
-    replog_step_raft(log, &transfer, effects);
+    replog_step_raft(log, &(struct raft_event){RAFT_TRANSFER, .target = best->id}, effects);
 }

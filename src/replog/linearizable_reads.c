@@ -26,7 +26,7 @@ static void fail(struct replog *log, const struct pending_reader *reader, enum e
                  struct replog_effects *effects)
 {
     if (reader->kind == READER_LEADER) {
-        log->functions->confirmed(log->machine, reader->request, false, effects);
+        log->functions->requests.leadership_checked(log->machine, reader->request, false, effects);
     } else {
         response(log, reader, error);
     }
@@ -44,7 +44,7 @@ static void gather(struct replog *log, struct pending_reader reader)
     push(&log->gathered, reader);
 }
 
-void reads_add(struct replog *log, const struct replog_event *event, enum reader_kind kind)
+void reads_add(struct replog *log, const struct replog_request *request, enum reader_kind kind)
 {
     uint32_t under_way = log->gathered.count + log->in_round.count + log->waiting.count;
     /* Requests for a snapshot may wait for a long time, even after their clients gave up. So they count against the
@@ -52,18 +52,18 @@ void reads_add(struct replog *log, const struct replog_event *event, enum reader
     if (kind == READER_SNAPSHOT) under_way += log->want_count;
     enum error rejected = ERR_OK;
     if (under_way >= log->config.requests_max) rejected = ERR_OVERLOADED;
-    if (!shares_allow(&log->read_shares, event->owner, 1, log->config.requests_max)) rejected = ERR_OVERLOADED;
+    if (!shares_allow(&log->read_shares, request->owner, 1, log->config.requests_max)) rejected = ERR_OVERLOADED;
     if (log->moment.diverged) rejected = ERR_DIVERGED;
     if (log->stopped) rejected = ERR_SHUTTING_DOWN;
     if (rejected != ERR_OK) {
-        replog_answer(log, event->request, rejected);
+        replog_answer(log, request->id, rejected);
         return;
     }
     log->reads++;
-    shares_take(&log->read_shares, event->owner, 1);
-    gather(log, (struct pending_reader){.request = event->request,
-                                        .owner = event->owner,
-                                        .deadline = replog_request_deadline(log, event),
+    shares_take(&log->read_shares, request->owner, 1);
+    gather(log, (struct pending_reader){.request = request->id,
+                                        .owner = request->owner,
+                                        .deadline = replog_request_deadline(log, request),
                                         .kind = kind});
 }
 
@@ -101,8 +101,7 @@ void reads_flush(struct replog *log, struct replog_effects *effects)
     if (log->in_round.count > 1) PROBE(READ_SHARED);
     log->round_active = true;
     log->read_rounds++;
-    struct raft_event event = {.type = RAFT_READ, .context = ++log->read_context};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_READ, .context = ++log->read_context}, effects);
 }
 
 void reads_take_answers(struct replog *log, struct replog_effects *effects)
@@ -141,7 +140,7 @@ void reads_applied(struct replog *log, struct replog_effects *effects)
             snapshot_want(log, reader.request);
             break;
         case READER_LEADER:
-            log->functions->confirmed(log->machine, reader.request, true, effects);
+            log->functions->requests.leadership_checked(log->machine, reader.request, true, effects);
             break;
         }
         done++;

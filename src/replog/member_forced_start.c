@@ -14,7 +14,7 @@ static void save_state_now(struct member *member)
 static void save_state(struct member *member)
 {
     log_manager_save_identity(member->log_files);
-    member_step(member, &(struct replog_event){.type = REPLOG_SAVE_STATE});
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
 /* Makes this member the only one, whatever the log says. It leads only once its next term is durable, and that save
@@ -43,7 +43,7 @@ static void remove_other_members(struct member *member)
     member->config->force_new_cluster = false;
     member->state.spent_settings |= SPENT_FORCE_NEW_CLUSTER;
     member->state.members = alone;
-    member_step(member, &(struct replog_event){.type = REPLOG_MEMBERS_LEARNED, .members = &alone});
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = &alone}});
     save_state(member);
 }
 

@@ -53,7 +53,8 @@ static void member_get_status(void *user, struct peer_status *out)
 /* Proposes a change of the members. Nobody waits for the answer: a change that is still needed is proposed again. */
 static void propose_change(struct member *member, const struct member_change *change, uint64_t requester)
 {
-    struct replog_event event = {.type = REPLOG_PROPOSE, .entry = member_change_entry(change), .requester = requester};
+    struct replog_event event = {REPLOG_PROPOSE,
+                                 .request = {.proposal.entry = member_change_entry(change), .requester = requester}};
     member_step(member, &event);
 }
 
@@ -81,8 +82,7 @@ static bool learn_members(struct member *member, const struct peer_identity *pee
     if (peer->members == NULL || !membership_hear(&member->membership, peer->members, member->log)) return false;
     if (member->log == NULL) return true;
     PROBE(MEMBERS_LEARNED);
-    struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = peer->members};
-    member_step(member, &event);
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = peer->members}});
     return true;
 }
 
@@ -268,8 +268,7 @@ void member_follow_members(struct member *member)
         }
         member->state.members = *status.members;
         log_manager_save_identity(member->log_files);
-        struct replog_event save = {.type = REPLOG_SAVE_STATE};
-        member_step(member, &save);
+        member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
     }
     peers_refresh(member->peers);
 }
@@ -297,9 +296,9 @@ static void begin_later_life(struct member *member, const struct membership_meet
     }
     uint64_t known = meeting->known_incarnation, now = member->state.incarnation, random;
     loop_entropy(member->ports.loop, &random, sizeof random);
-    struct replog_event event = {.type = REPLOG_LATER_LIFE,
-                                 .incarnation = life_after(known > now ? known : now, 0, random),
-                                 .forgot = meeting->forgotten != NULL};
+    struct replog_event event = {REPLOG_LATER_LIFE,
+                                 .restart = {.incarnation = life_after(known > now ? known : now, 0, random),
+                                             .stale_disk = meeting->forgotten != NULL}};
     member_step(member, &event);
 }
 
@@ -320,7 +319,7 @@ static enum handshake_state member_judge_peer(void *user, const struct peer_iden
 
     struct membership_meeting meeting = membership_meet(&member->membership, peer, member->log);
     if (meeting.later_life) begin_later_life(member, &meeting);
-    struct replog_event save = {.type = REPLOG_SAVE_STATE};
+    struct replog_event save = {REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}};
     if (meeting.save) member_step(member, &save);
     return meeting.met ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
 }
@@ -341,8 +340,7 @@ void member_start_log(struct member *member)
     member->membership.report_at = member_now(member) + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
     member_forced_start_begin(member);
     if (member->failed) return;
-    struct replog_event tick = {.type = REPLOG_TICK};
-    member_step(member, &tick);
+    member_step(member, &(struct replog_event){.type = REPLOG_TICK});
 }
 
 /* Founds the cluster, or finds out that this member's disk was wiped, if enough members are known for that. */
@@ -370,11 +368,11 @@ static void member_on_peer_connected(void *user, const struct peer_identity *pee
         member_try_to_found(member);
     } else if (state == HANDSHAKE_ESTABLISHED) {
         snapshot_handler_peer_lost(member->snapshots, peer->hello.member);
-        struct replog_event event = {.type = REPLOG_PEER_CONNECTED,
-                                     .peer = peer->hello.member,
-                                     .incarnation = peer->hello.incarnation,
-                                     .term = peer->history.term,
-                                     .release = release_of(peer->hello.version)};
+        struct replog_event event = {REPLOG_RAFT,
+                                     .raft = {RAFT_PEER_CONNECTED, .connected = {.peer = peer->hello.member,
+                                                                                 .incarnation = peer->hello.incarnation,
+                                                                                 .term = peer->history.term}},
+                                     .peer_release = release_of(peer->hello.version)};
         member_step(member, &event);
         if (peer->admitted.credential == ADMITTED_BY_KEY) return;
         member->policy_after = 0;
@@ -388,7 +386,7 @@ static void member_on_peer_lost(void *user, member_id peer, bool crashed)
     membership_lost(&member->membership, peer);
     if (member->log == NULL || member->failed) return;
     snapshot_handler_peer_lost(member->snapshots, peer);
-    struct replog_event event = {.type = REPLOG_PEER_LOST, .peer = peer, .crashed = crashed};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = peer, .crashed = crashed}}};
     member_step(member, &event);
 }
 

@@ -37,7 +37,8 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t file_byt
     member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
     member->write_number = 0;
     if (member->failed || member->log == NULL) return;
-    struct replog_event event = {.type = REPLOG_LOG_WRITTEN, .number = number, .bytes = file_bytes};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = number},
+                                 .written_bytes = file_bytes};
     member_step(member, &event);
     if (member->install_waits) continue_install(member);
 }
@@ -55,8 +56,7 @@ static void member_on_log_full(void *user, bool full)
         logger_info(member->ports.logger, "there is room on the disk again", "path=%s", member->config->log_directory);
     }
     if (member->log == NULL) return;
-    struct replog_event event = {.type = REPLOG_DISK_FULL, .full = full};
-    member_step(member, &event);
+    member_step(member, &(struct replog_event){.type = REPLOG_DISK_FULL, .full = full});
 }
 
 static void member_on_segment_corrupt(void *user)
@@ -77,8 +77,8 @@ static void member_on_state_saved(void *user, uint64_t number)
     duration_histogram_add(&member->stats.state_sync, duration);
     member_warn_if_slow(member, "the disk is slow", "saving term and vote", duration);
     if (member->failed || member->log == NULL || number == SAVE_OF_STOP) return;
-    struct replog_event event = {
-        .type = REPLOG_STATE_SAVED, .number = number, .incarnation = member->state.incarnation};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_STATE_SAVED, .number = number},
+                                 .saved_incarnation = member->state.incarnation};
     member_step(member, &event);
     peers_refresh(member->peers); /* sends news about the other members or about its own life */
 }
@@ -96,7 +96,8 @@ static void member_on_log_read(void *user, uint64_t token, struct entry *const *
 {
     struct member *member = user;
     if (member->failed || member->log == NULL) return;
-    struct replog_event event = {.type = REPLOG_LOG_READ, .peer = token, .entries = entries, .entry_count = count};
+    struct replog_event event = {
+        REPLOG_RAFT, .raft = {RAFT_LOG_READ, .log_read = {.peer = token, .entries = entries, .entry_count = count}}};
     member_step(member, &event);
 }
 
@@ -128,7 +129,7 @@ static raft_index remove_log(struct member *member)
     replog_consensus(member->log, &status);
     if (index > status.applied) index = status.applied; /* a leader's snapshot that wasn't needed */
     raft_index first = log_manager_remove_before(member->log_files, index, log_tail(member, index));
-    struct replog_event event = {.type = REPLOG_LOG_REMOVED, .index = first};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
     if (first > status.first_index) member_step(member, &event);
     return first;
 }
@@ -138,8 +139,7 @@ static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_
     struct member *member = user;
     if (member->failed || member->log == NULL) return;
     member->stats.snapshots_made++;
-    struct replog_event event = {.type = REPLOG_SNAPSHOT_SAVED, .index = index};
-    member_step(member, &event);
+    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
     raft_index first = remove_log(member);
     logger_info(member->ports.logger, "made a snapshot", "index=%llu bytes=%llu log_begins_at=%llu",
                 (unsigned long long)index, (unsigned long long)size_bytes, (unsigned long long)first);
@@ -153,8 +153,7 @@ static void member_on_snapshot_not_made(void *user, const char *text)
     logger_warn(member->ports.logger, "a snapshot was given up", "cause=\"%s\"", text);
     repair_snapshot_failed(&member->repair, member_now(member));
     if (member->failed || member->log == NULL) return;
-    struct replog_event event = {.type = REPLOG_SNAPSHOT_FAILED};
-    member_step(member, &event);
+    member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED});
 }
 
 static void member_on_snapshot_send(void *user, const struct peer_message *message)
@@ -167,7 +166,9 @@ static void member_on_snapshot_sent(void *user, member_id peer, raft_index index
 {
     struct member *member = user;
     if (member->failed || member->log == NULL) return;
-    struct replog_event event = {.type = REPLOG_SNAPSHOT_SENT, .peer = peer, .index = index, .rejected = rejected};
+    struct replog_event event = {
+        REPLOG_RAFT,
+        .raft = {RAFT_SNAPSHOT_SENT, .snapshot_sent = {.peer = peer, .index = index, .rejected = rejected}}};
     member_step(member, &event);
 }
 
@@ -283,7 +284,7 @@ static void tidy_witness(struct member *member)
     case WITNESS_NOTHING:
         break;
     case WITNESS_SAVE_STATE:
-        member_step(member, &(struct replog_event){.type = REPLOG_SAVE_STATE});
+        member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
         break;
     case WITNESS_REMOVE_LOG:
         remove_log(member);
@@ -396,8 +397,7 @@ bool member_carry_out(struct member *member)
     if (!member->stepped || member->failed || member->log == NULL) return false;
     member_forced_start_step(member);
     member->stepped = false;
-    struct replog_event flush = {.type = REPLOG_FLUSH};
-    member_step_log(member, &flush);
+    member_step_log(member, &(struct replog_event){.type = REPLOG_FLUSH});
     struct replog_effects swap = member->carrying;
     member->carrying = member->effects;
     member->effects = swap;
@@ -442,7 +442,7 @@ static void save_upgrade_wait_if_due(struct member *member)
                   unsaved_s * TIME_NS_PER_S > member->config->upgrade_wait / 32;
     if (!is_due) return;
     note_upgrade_wait(member);
-    member_step(member, &(struct replog_event){.type = REPLOG_SAVE_STATE});
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
 void member_tick(struct member *member)
@@ -462,8 +462,7 @@ void member_tick(struct member *member)
     member_correct_own_entry(member);
     member_update_admission(member);
     membership_report_leader(&member->membership, member->log, member->peers, now);
-    struct replog_event tick = {.type = REPLOG_TICK};
-    member_step(member, &tick);
+    member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
 }
 
@@ -616,8 +615,7 @@ struct replog *member_log(const struct member *member)
 
 void member_hand_over(struct member *member)
 {
-    struct replog_event transfer = {.type = REPLOG_TRANSFER};
-    member_step(member, &transfer);
+    member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_TRANSFER}});
 }
 
 void member_close(struct member *member)

@@ -27,11 +27,11 @@ static struct pending_write *find(struct replog *log, uint64_t sequence)
 }
 
 /* Returns what the command counts for: as many requests as have the same part of a limit. */
-static uint64_t share_of(const struct replog_config *config, const struct replog_event *event)
+static uint64_t share_of(const struct replog_config *config, const struct replog_request *request)
 {
     uint64_t work_each = config->apply_work_max / config->requests_max * REPLOG_QUEUE_TURNS + 1;
     uint64_t bytes_each = config->raft.unapplied_bytes_max / config->requests_max + 1;
-    return 1 + event->work / work_each + event->entry->record_bytes / bytes_each;
+    return 1 + request->proposal.work / work_each + request->proposal.entry->record_bytes / bytes_each;
 }
 
 static void forget(struct replog *log, struct pending_write *write)
@@ -63,7 +63,7 @@ static void give_up(struct replog *log, struct pending_write *write, enum error 
                                      .given_up = entry_identity(write->what.entry),
                                      .term = write->term};
     log->proposals_failed++;
-    if (response.request != 0) log->functions->response(log->machine, &response);
+    if (response.request != 0) log->functions->respond(log->machine, &response);
     forget(log, write);
 }
 
@@ -74,13 +74,13 @@ static uint64_t take_sequence(struct replog *log)
     return log->next_sequence++;
 }
 
-bool requests_read_entry(const struct replog *log, const struct entry *entry)
+bool requests_entry_is_valid(const struct entry *entry)
 {
     struct entry_identity identity = entry_identity(entry);
     /* A command without an identity belongs to nobody. A snapshot can't be loaded if its window of repeats has a
        session without a member. */
     if (identity.origin == 0 || identity.sequence == 0) return false;
-    if (entry_type_of(entry) == ENTRY_COMMAND) return log->functions->read(log->machine, entry);
+    if (entry_type_of(entry) == ENTRY_COMMAND) return true;
     struct configuration members;
     return configuration_of_entry(entry, &members);
 }
@@ -104,15 +104,16 @@ static enum error propose_here(struct replog *log, struct entry *entry, uint64_t
         entry_unref(request);
         if (error != ERR_OK) return error;
     }
-    if (!requests_read_entry(log, entry)) {
+    bool is_valid = requests_entry_is_valid(entry);
+    if (is_valid && entry_type_of(entry) == ENTRY_COMMAND && log->functions->commands.before_append != NULL) {
+        is_valid = log->functions->commands.before_append(log->machine, entry, effects);
+    }
+    if (!is_valid) {
         logger_error(log->logger, "refused a command that can't be read", "bytes=%zu", entry_payload_bytes(entry).size);
         entry_unref(entry);
         return ERR_BAD_REQUEST;
     }
-    bool is_command = entry_type_of(entry) == ENTRY_COMMAND;
-    if (is_command && log->functions->precede != NULL) log->functions->precede(log->machine, effects);
-    struct raft_event event = {.type = RAFT_PROPOSE, .entry = entry};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_PROPOSE, .entry = entry}, effects);
     return effects->raft.propose_error;
 }
 
@@ -244,21 +245,21 @@ static void dispatch(struct replog *log, const struct write *what, struct replog
     expire_by(log, write->expires);
 }
 
-void requests_propose(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+void requests_propose(struct replog *log, const struct replog_request *request, struct replog_effects *effects)
 {
     struct waiting_writes *waiting = &log->waiting_writes;
     enum error rejected = ERR_OK;
-    struct write what = {.request = event->request,
-                         .entry = event->entry,
-                         .requester = event->requester,
-                         .deadline = replog_request_deadline(log, event),
-                         .owner = event->owner,
-                         .share = share_of(&log->config, event)};
+    struct write what = {.request = request->id,
+                         .entry = request->proposal.entry,
+                         .requester = request->requester,
+                         .deadline = replog_request_deadline(log, request),
+                         .owner = request->owner,
+                         .share = share_of(&log->config, request)};
     if (log->moment.diverged) rejected = ERR_DIVERGED;
     if (leads_with_full_disk(log) || requests_blocked_by_disk(log)) rejected = ERR_NO_SPACE;
     if (log->write_count + waiting->count >= log->config.requests_max) rejected = ERR_OVERLOADED;
     if (log->write_bytes > log->config.raft.unapplied_bytes_max) rejected = ERR_OVERLOADED;
-    if (waiting->count > 0 && waiting->bytes + event->entry->record_bytes > REPLOG_WAITING_BYTES_MAX) {
+    if (waiting->count > 0 && waiting->bytes + request->proposal.entry->record_bytes > REPLOG_WAITING_BYTES_MAX) {
         rejected = ERR_OVERLOADED;
     }
     if (what.owner != 0 && !shares_allow(&log->write_shares, what.owner, what.share, log->config.requests_max)) {
@@ -266,9 +267,9 @@ void requests_propose(struct replog *log, const struct replog_event *event, stru
     }
     if (log->stopped) rejected = ERR_SHUTTING_DOWN;
     if (rejected != ERR_OK) {
-        entry_unref(event->entry);
+        entry_unref(request->proposal.entry);
         log->proposals_failed++;
-        replog_answer(log, event->request, rejected);
+        replog_answer(log, request->id, rejected);
         return;
     }
     shares_take(&log->write_shares, what.owner, what.share);
@@ -412,7 +413,7 @@ void requests_settle(struct replog *log)
     for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
         struct pending_write *write = find(log, sequence);
         if (write == NULL || write->waits_for == 0) continue;
-        if (!log->functions->is_over(log->machine, write->waits_for)) continue;
+        if (!log->functions->commands.is_complete(log->machine, write->waits_for)) continue;
         replog_answer(log, write->what.request, ERR_OK);
         forget(log, write);
     }

@@ -41,7 +41,6 @@
 
 struct replog;
 struct replog_effects;
-struct replog_event;
 
 /* ---- the state machine ---- */
 
@@ -60,16 +59,17 @@ struct replog_entry {
     raft_index index;
     uint32_t chain; /* the entry's chain value (replog/log/entry.h) */
     uint64_t hash;  /* hash of everything that was applied before */
-    /* If this is set, `apply` applies the command that was read last. Otherwise the entry doesn't change the machine:
-       it is a leader's first entry, a change of the members, a repeat, or unreadable. */
-    bool has_command;
+    /* The command to apply: the output of commands.decode, or the struct entry itself if there is no such callback.
+       Borrowed for the call. NULL if the entry doesn't change the state machine: it is a leader's no-op, a membership
+       change, a duplicate, or undecodable. */
+    const void *command;
     bool unreadable;                     /* no member can read the entry, so it changes nothing */
     bool awaited;                        /* a request of this member waits for the answer */
     uint64_t request;                    /* the number of that request; also set for a change of the members; else 0 */
     struct entry_identity identity;      /* who proposed the entry */
     const struct configuration *members; /* the new members if the entry changes them, else NULL */
-    /* `apply` sets this to a value other than 0 if the answer has to wait until is_over(waits_for). Then `answer` gives
-       the answer. */
+    /* Output. If `apply` sets a nonzero value, the response is deferred until commands.is_complete returns true for that
+       value, and is then delivered through `respond`. */
     uint64_t waits_for;
 };
 
@@ -84,80 +84,120 @@ struct replog_answer {
     raft_term term;
 };
 
+/* The requester of an unauthenticated client. */
+#define REPLOG_NOBODY 1u
+
+/* A client's request. It gets exactly one response, no later than its deadline. */
+struct replog_request {
+    uint64_t id;      /* chosen by the host, and returned with the response; 0 if no response is wanted */
+    time_ns deadline; /* 0: request_timeout from now */
+    uint64_t owner;   /* whose share of requests_max the request uses (base/shares.h); 0: none */
+    /* Identifies the user in a way that only the state machine interprets, and is forwarded to the leader with the
+       request. 0 if the leader has nothing to authorize. */
+    uint64_t requester;
+    union {
+        struct {
+            struct entry *entry; /* moved; its identity isn't set yet */
+            uint64_t work;       /* the command's cost, as commands.cost would return it; 0 if it is small */
+        } proposal;              /* REPLOG_PROPOSE */
+        const void *payload;     /* REPLOG_MACHINE_REQUEST: defined by the state machine; borrowed */
+        member_id target;        /* REPLOG_MOVE_LEADER */
+    };
+};
+
+/* Required: writes a snapshot in steps, while entries continue to be applied. */
+struct replog_snapshot_callbacks {
+    /* Returns the size of the state in bytes, which determines when the next snapshot is due. */
+    uint64_t (*state_bytes)(const void *machine);
+    /* Pins the current state, and fills in the state machine's fields of the header. */
+    void (*begin)(void *machine, struct snapshot_header *header);
+    /* Appends the next chunks to `out`. Sets *done with the last one. */
+    void (*next)(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done);
+    /* Releases the pin, whether or not the snapshot is complete. */
+    void (*end)(void *machine);
+};
+
+/* Required: restores a snapshot while the old state still serves. The order is begin, chunks, finish, commit. */
+struct replog_restore_callbacks {
+    void (*begin)(void *machine, const struct snapshot_header *header);
+    enum error (*chunk)(void *machine, uint8_t type, struct bytes payload);
+    /* Validates the restored state. Returns ERR_OK or ERR_CORRUPT_FILE. */
+    enum error (*finish)(void *machine);
+    /* Replaces the old state with the restored one. */
+    void (*commit)(void *machine);
+    /* Discards the restored state. May be called at any point between begin and commit. */
+    void (*abort)(void *machine);
+};
+
+/* Optional: for commands that have an encoding to validate, or that differ in cost. */
+struct replog_command_callbacks {
+    /* Called on the leader before a command is appended. Returns false to reject a command that no member could decode.
+       Commands that this callback proposes are appended first. */
+    bool (*before_append)(void *machine, const struct entry *entry, struct replog_effects *effects);
+    /* Announces the entries that will be applied next, in order, so that the memory they need can be prefetched. */
+    void (*prefetch)(const void *machine, const struct entry *const *entries, unsigned count);
+    /* Decodes a committed entry into `command`, a buffer of decoded_bytes that the log owns and passes on to `cost` and
+       `apply`. Returns false if the entry is invalid; every member then skips it. */
+    bool (*decode)(void *machine, const struct entry *entry, void *command);
+    size_t decoded_bytes;
+    /* Returns the cost of applying the command, at least 1, in the units of replog_config.apply_work_max. Default: 1. */
+    uint64_t (*cost)(const void *machine, const void *command);
+    /* Returns true once a deferred response can be sent. Required if `apply` sets replog_entry.waits_for. */
+    bool (*is_complete)(const void *machine, uint64_t waits_for);
+};
+
+/* Optional: for requests that the leader serves without a log entry, such as lease renewals. */
+struct replog_request_callbacks {
+    /* Receives a REPLOG_MACHINE_REQUEST, whose deadline is set. Required if the host submits such requests. */
+    void (*submit)(void *machine, const struct replog_request *request, struct replog_effects *effects);
+    /* Receives a PEER_MACHINE_REQUEST or PEER_MACHINE_REPLY. */
+    void (*receive)(void *machine, const struct peer_message *message, struct replog_effects *effects);
+    /* Completes replog_confirm, and is required if that is used. `leads` is true if this member was the leader at some
+       time after the call, and has applied everything that was committed by then. */
+    void (*leadership_checked)(void *machine, uint64_t request, bool leads, struct replog_effects *effects);
+    /* Fails all pending requests, because this member is stopping or has diverged. */
+    void (*fail_all)(void *machine, enum error error, struct replog_effects *effects);
+};
+
+typedef void replog_hook(void *machine, struct replog_effects *effects);
+
+/* Optional: notifications, for a state machine that has timers or proposes commands of its own. */
+struct replog_hooks {
+    /* Called once, by replog_new. */
+    void (*attach)(void *machine, struct replog *log);
+    /* Called at startup after each batch of the log is replayed, so that unused memory can be released. */
+    void (*after_replay)(void *machine);
+    replog_hook *tick;           /* on REPLOG_TICK */
+    replog_hook *before_flush;   /* at the end of a loop iteration; proposals still join the current batch */
+    replog_hook *after_step;     /* the applied index or the leader may have changed */
+    replog_hook *leader_changed; /* also after a reconnect to the leader: earlier messages to it may be lost */
+    /* This member no longer tracks its unapplied proposals, so the state machine must not rely on their effect. */
+    replog_hook *proposals_abandoned;
+    /* Returns the latest time at which the next tick is needed. */
+    time_ns (*deadline)(const void *machine);
+};
+
 /*
- * The functions get the `machine` that was given to replog_new, and are called on the thread that steps the log.
- * Functions that get `effects` may propose, confirm and send. No function may step the log.
+ * The state machine's callbacks. Each one gets the `machine` that was passed to replog_new, and runs on the thread that
+ * steps the log. A callback that gets `effects` may propose, confirm leadership and send messages. No callback may step
+ * the log. On a witness, only hooks.attach and `respond` are called.
  */
 struct replog_machine {
-    /* Called once, by replog_new. On a witness, only `answer` is called after that, for reads and errors. */
-    void (*attach)(void *machine, struct replog *log);
-
-    /* Reads a command and keeps the result for `weigh` and `apply`, which are called next or not at all. Returns false
-       if no member can apply the command. Such a command is neither proposed nor applied. */
-    bool (*read)(void *machine, const struct entry *entry);
-    /* Called on the leader before the last read command goes into the log. A command that the machine proposes now comes
-       before it. May be NULL. */
-    void (*precede)(void *machine, struct replog_effects *effects);
-    /* Returns the work that the last read command takes, in units of replog_config.apply_work_max; at least 1. */
-    uint64_t (*weigh)(const void *machine);
-    /* Announces entries that are about to be read and applied, in this order, so that the machine can prefetch the
-       memory they need. May be NULL. */
-    void (*prefetch)(const void *machine, const struct entry *const *entries, unsigned count);
-    /* Applies an entry, with the same outcome on every member. Returns the hash of everything that was applied,
-       including this entry and its outcome. If the command is awaited, the machine gives the answer itself, or sets
-       `waits_for`. */
+    /* Applies an entry deterministically. Returns the hash of everything applied so far, including this entry and its
+       result. If entry->awaited is set, this callback either responds to the request or sets entry->waits_for. */
     uint64_t (*apply)(void *machine, struct replog_entry *entry);
-    bool (*is_over)(const void *machine, uint64_t what);
-    /* Answers a request that `apply` hasn't answered: a read that can be served now, a command whose answer had to
-       wait, or an error. */
-    void (*response)(void *machine, const struct replog_answer *response);
+    /* Delivers every response that `apply` doesn't: a read that can now be served, a deferred response, or an error. */
+    void (*respond)(void *machine, const struct replog_answer *response);
+    struct replog_snapshot_callbacks snapshot;
+    struct replog_restore_callbacks restore;
 
-    /* Returns ERR_OK if the requester (see replog_event) may change the members. Only the leader calls this function,
-       when it has applied everything that is committed. NULL means that anybody may. */
-    enum error (*admit)(const void *machine, uint64_t requester);
-
-    /* Takes a REPLOG_MACHINE_REQUEST event, with the deadline filled in. */
-    void (*request)(void *machine, const struct replog_event *event, struct replog_effects *effects);
-    /* Takes the answer to replog_confirm. `leads` is true if this member was the leader after it asked, and has applied
-       everything that was committed by then. */
-    void (*confirmed)(void *machine, uint64_t request, bool leads, struct replog_effects *effects);
-    /* Takes a PEER_MACHINE_REQUEST or PEER_MACHINE_REPLY. */
-    void (*message)(void *machine, const struct peer_message *message, struct replog_effects *effects);
-    /* Answers everything that waits in the machine with this error. */
-    void (*reject)(void *machine, enum error error, struct replog_effects *effects);
-    /* Called when this member gives up the commands that it proposed and that aren't applied yet. The machine must not
-       count on their effect. */
-    void (*disown)(void *machine, struct replog_effects *effects);
-
-    void (*tick)(void *machine, struct replog_effects *effects);
-    /* Called at the end of a turn, before the flush. */
-    void (*turn)(void *machine, struct replog_effects *effects);
-    /* Called when more entries may have been applied, or the leader may have changed. */
-    void (*settle)(void *machine, struct replog_effects *effects);
-    /* Called when there is another leader, or a new connection to the leader. Earlier messages to it may be lost. */
-    void (*leader_changed)(void *machine, struct replog_effects *effects);
-    /* Called during recovery after a part of the log was applied, so that the machine can give back unused memory. */
-    void (*recovered)(void *machine);
-    /* Returns the latest time at which the next turn is needed. */
-    time_ns (*deadline)(const void *machine);
-    /* Returns the size of the state in bytes. */
-    uint64_t (*bytes)(const void *machine);
-
-    /* Pins the state for a snapshot, and fills in the machine's fields of the header. */
-    void (*snapshot_begin)(void *machine, struct snapshot_header *header);
-    /* Appends the next chunks. Sets *done with the last one. */
-    void (*snapshot_next)(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done);
-    void (*snapshot_end)(void *machine);
-
-    /* Begins to load a snapshot beside the state that serves. `header` is borrowed. */
-    void (*load_begin)(void *machine, const struct snapshot_header *header);
-    enum error (*load_chunk)(void *machine, uint8_t type, struct bytes payload);
-    /* Called after the last chunk. Returns ERR_OK or ERR_CORRUPT_FILE. */
-    enum error (*load_finish)(void *machine);
-    /* Called after load_finish: replaces the old state by the loaded one. */
-    void (*load_take)(void *machine);
-    /* Discards what was loaded so far. */
-    void (*load_abandon)(void *machine);
+    /* The rest is optional: each callback may be NULL. */
+    struct replog_command_callbacks commands;
+    struct replog_request_callbacks requests;
+    struct replog_hooks hooks;
+    /* Returns ERR_OK if the requester may change the membership. The leader calls it once it has applied everything
+       that is committed. NULL allows all changes. */
+    enum error (*authorize_change)(const void *machine, uint64_t requester);
 };
 
 /* ---- settings, events, effects ---- */
@@ -168,7 +208,7 @@ struct replog_config {
     uint64_t incarnation;            /* of this member's commands; see replog_incarnation */
     uint64_t snapshot_log_bytes_min; /* a snapshot is due if the log since the last one is longer than this, */
     uint32_t snapshot_state_percent; /* and longer than this percentage of the state's size */
-    /* The approximate work that is applied between two ticks, in the units of replog_machine.weigh; at least 1. */
+    /* The approximate work that is applied between two ticks, in the units of commands.cost; at least 1. */
     uint64_t apply_work_max;
     uint64_t offer; /* see replog_smallest_offer */
     /* Leadership moves to the voter with the highest priority that has been healthy and up to date for steady_time. It
@@ -194,74 +234,55 @@ struct replog_config {
     time_ns steady_time;
 };
 
+/* Each comment begins with the member of struct replog_event's union that the event uses, if any. */
 enum replog_event_type {
     REPLOG_TICK,
     REPLOG_FLUSH,
-    REPLOG_MESSAGE, /* message: of any type but GOODBYE; borrowed */
-    /* request (0 if nobody waits), entry (moved; without identity): a command, or a request to change the members */
-    REPLOG_PROPOSE,
-    REPLOG_MEMBERS_LEARNED, /* members: committed, according to another member */
+    REPLOG_MESSAGE, /* message: of any type except PEER_GOODBYE */
+    /* raft: an event for consensus. The host may send RAFT_STATE_SAVED, RAFT_LOG_WRITTEN, RAFT_LOG_READ,
+       RAFT_LOG_REMOVED, RAFT_MEMBERS_LEARNED, RAFT_SNAPSHOT_SENT, RAFT_PEER_CONNECTED, RAFT_PEER_LOST, RAFT_TRANSFER and
+       RAFT_SAVE_STATE. The log generates all others itself. */
+    REPLOG_RAFT,
+    REPLOG_PROPOSE,         /* request: a command or a membership change */
     REPLOG_READ,            /* request: a linearizable read */
-    REPLOG_MACHINE_REQUEST, /* request, machine_request: a request that the machine answers */
-    /* request: for a snapshot of this member that contains everything that was acknowledged before. The answer comes
-       once the snapshot counts. The answer is ERR_NOT_READY if the snapshot was given up, or if this member is
-       recovering. */
+    REPLOG_MACHINE_REQUEST, /* request: passed to the state machine's requests.submit */
+    /* request: asks for a local snapshot that includes every write acknowledged so far, and succeeds once that snapshot
+       is durable. Fails with ERR_NOT_READY if the snapshot is aborted or this member is recovering. */
     REPLOG_WANT_SNAPSHOT,
-    REPLOG_STATE_SAVED,     /* number, incarnation: the saved values */
-    REPLOG_LOG_WRITTEN,     /* number; bytes: the size of the write on the disk */
-    REPLOG_LOG_READ,        /* peer, entries (borrowed), count; 0 entries if the log doesn't have them any more */
-    REPLOG_SNAPSHOT_SAVED,  /* index: the member's own snapshot counts (contract rule 5) */
-    REPLOG_SNAPSHOT_FAILED, /* the snapshot under way was given up */
-    REPLOG_LOG_REMOVED,     /* index: the first one that is left in the log; a snapshot covers what was removed */
-    REPLOG_SNAPSHOT_SENT,   /* peer, index, rejected */
-    REPLOG_PEER_CONNECTED,  /* peer; incarnation, term and release of the peer */
-    REPLOG_PEER_LOST,       /* peer, crashed */
-    /* incarnation: this member had a life that its files don't know, and continues as this later life. forgot: its
-       files lack something that the earlier life has told others, so the member must behave as if its disk had been
-       wiped. */
-    REPLOG_LATER_LIFE,
-    /* The host has something to save together with term and vote. A save follows. */
-    REPLOG_SAVE_STATE,
-    REPLOG_TRANSFER, /* hands leadership over, if this member leads */
-    /* request, peer: hands leadership to this peer. The answer comes once the peer leads. Errors: ERR_NO_LEADER if this
-       member doesn't lead; ERR_NOT_READY if the peer isn't connected, doesn't vote, or lacks too many entries;
-       ERR_OVERLOADED if another such request is under way; ERR_TIMEOUT. */
+    /* request: transfers leadership, and succeeds once the target leads. Errors: ERR_NO_LEADER if this member isn't the
+       leader; ERR_NOT_READY if the target is disconnected, can't lead, or is too far behind; ERR_OVERLOADED if another
+       transfer is in progress; ERR_TIMEOUT. */
     REPLOG_MOVE_LEADER,
-    REPLOG_DISK_FULL, /* full: commands are refused if true, and accepted again if false */
-    /* The host stops. All requests that wait, and all that come later, are answered at once with ERR_SHUTTING_DOWN, or
-       with ERR_TIMEOUT if the outcome of a command isn't known. */
+    REPLOG_SNAPSHOT_SAVED,  /* snapshot_index: this member's own snapshot is durable and verified (contract rule 5) */
+    REPLOG_SNAPSHOT_FAILED, /* the snapshot in progress was aborted */
+    REPLOG_LATER_LIFE,      /* restart: peers know an incarnation of this member that its files don't record */
+    REPLOG_DISK_FULL,       /* full: commands are rejected while this is true */
+    /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
+       a command's outcome is unknown. */
     REPLOG_STOP,
 };
 
-#define REPLOG_NOBODY 1u
 struct replog_event {
     enum replog_event_type type;
     time_ns now;
-    time_ns deadline; /* of a request: the latest time for its answer; 0: request_timeout from now */
-    uint64_t request;
-    uint64_t owner; /* of a request: whose share it takes up; 0 if nobody's */
-    uint64_t work;  /* PROPOSE: of a client's command, as replog_machine.weigh would return it; 0 if it is small */
-    const void *machine_request; /* MACHINE_REQUEST: belongs to the machine; borrowed */
-    struct entry *entry;
-    /* PROPOSE, MACHINE_REQUEST: a number for the user who made the request. Only machines know its meaning. It goes to
-       the leader with the request. 0 if the leader has nobody to judge. REPLOG_NOBODY stands for somebody who hasn't
-       said who he is. */
-    uint64_t requester;
-    const struct peer_message *message;
-    const struct configuration *members; /* borrowed */
-    uint64_t number;
-    uint64_t bytes;
-    member_id peer;
-    uint64_t incarnation;
-    raft_term term; /* PEER_CONNECTED: the peer's durable term, from the handshake */
-    uint32_t release;
-    raft_index index;
-    struct entry *const *entries;
-    uint32_t entry_count;
-    bool crashed;
-    bool rejected;
-    bool full;
-    bool forgot;
+    union {
+        const struct peer_message *message; /* borrowed */
+        struct replog_request request;
+        struct {
+            struct raft_event raft;
+            union {
+                uint64_t saved_incarnation; /* RAFT_STATE_SAVED: the incarnation that was saved with term and vote */
+                uint64_t written_bytes;     /* RAFT_LOG_WRITTEN: the size of the write on disk */
+                uint32_t peer_release;      /* RAFT_PEER_CONNECTED: the release of the peer's binary */
+            };
+        };
+        raft_index snapshot_index;
+        struct {
+            uint64_t incarnation; /* the one to continue with */
+            bool stale_disk;      /* the files lack state that peers have seen, so the member is treated as wiped */
+        } restart;
+        bool full;
+    };
 };
 
 struct replog_effects {
@@ -371,7 +392,7 @@ uint64_t replog_window_digest(const struct replog *log);
 void replog_identity(const struct replog *log, uint64_t *cluster_id, member_id *self, raft_term *term);
 /*
  * Returns the incarnation that this member's commands have, or will have once it is saved. The host saves the
- * incarnation with each save, and reports it with REPLOG_STATE_SAVED. The incarnation grows if the member learns, from
+ * incarnation with each save, and reports it with RAFT_STATE_SAVED. The incarnation grows if the member learns, from
  * an applied entry or from other members, that it once had a later one. In that case its disk was wiped or is an old
  * copy, and its commands would count as repeats.
  */

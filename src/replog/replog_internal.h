@@ -126,6 +126,7 @@ struct replog {
     struct replog_config config;
     const struct replog_machine *functions;
     void *machine;
+    void *decode_buffer; /* for commands.decode; holds a command only while that command is being applied */
     struct logger *logger;
     struct raft *raft; /* NULL before replog_boot */
     struct replog_time moment;
@@ -217,9 +218,9 @@ struct replog {
 };
 
 /* Returns the deadline for a request of this member's clients. */
-static inline time_ns replog_request_deadline(const struct replog *log, const struct replog_event *event)
+static inline time_ns replog_request_deadline(const struct replog *log, const struct replog_request *request)
 {
-    return event->deadline != 0 ? event->deadline : log->moment.now + log->config.request_timeout;
+    return request->deadline != 0 ? request->deadline : log->moment.now + log->config.request_timeout;
 }
 
 /* ---- replog_state.c ---- */
@@ -231,8 +232,11 @@ bool replog_runs(const struct replog *log, member_id id);
 bool replog_disk_hangs(const struct replog *log);
 /* Has the machine answer a request. */
 void replog_answer(struct replog *log, uint64_t request, enum error error);
-/* Steps raft with the log's time. */
-void replog_step_raft(struct replog *log, struct raft_event *event, struct replog_effects *effects);
+/* Calls a hook of the state machine, unless it is NULL. */
+void replog_call_hook(struct replog *log, replog_hook *hook, struct replog_effects *effects);
+void replog_fail_machine_requests(struct replog *log, enum error error, struct replog_effects *effects);
+/* Steps Raft at the time of the current event. */
+void replog_step_raft(struct replog *log, const struct raft_event *event, struct replog_effects *effects);
 /* Called when another configuration is in effect. */
 void replog_follow_members(struct replog *log);
 /* Notes the apply hash, for comparison with the other members. */
@@ -253,9 +257,9 @@ bool release_may_rise(struct replog *log, uint32_t release);
 /* Returns true if the disk is full and this member's log has stopped. In that case the member applies nothing, so it
    can't answer writes or reads. */
 bool requests_blocked_by_disk(const struct replog *log);
-void requests_propose(struct replog *log, const struct replog_event *event, struct replog_effects *effects);
-/* Returns true if members can apply the entry. If the entry is a command, the machine has read it then. */
-bool requests_read_entry(const struct replog *log, const struct entry *entry);
+void requests_propose(struct replog *log, const struct replog_request *request, struct replog_effects *effects);
+/* Validates the identity of an entry, and its configuration if it has one. The state machine validates commands. */
+bool requests_entry_is_valid(const struct entry *entry);
 /* Proposes the commands that wait for a leader, if there is one. Called at the end of a turn. */
 void requests_propose_waiting(struct replog *log, struct replog_effects *effects);
 /* Makes requests_propose_waiting try again at the end of this turn. */
@@ -295,7 +299,7 @@ void snapshot_wants_fail(struct replog *log, enum error error);
 
 /* ---- linearizable_reads.c ---- */
 /* `kind` is READER_READ or READER_SNAPSHOT. */
-void reads_add(struct replog *log, const struct replog_event *event, enum reader_kind kind);
+void reads_add(struct replog *log, const struct replog_request *request, enum reader_kind kind);
 void reads_flush(struct replog *log, struct replog_effects *effects);
 /* Takes raft's answers from effects->raft.reads. */
 void reads_take_answers(struct replog *log, struct replog_effects *effects);
@@ -346,7 +350,7 @@ void witness_hear(struct replog *log, const struct peer_message *message);
 void witness_supply(struct replog *log, struct replog_effects *effects);
 
 /* ---- leadership_transfer.c ---- */
-void leadership_move(struct replog *log, const struct replog_event *event, struct replog_effects *effects);
+void leadership_move(struct replog *log, const struct replog_request *request, struct replog_effects *effects);
 /* Answers the request for a move of leadership if leadership has moved, or if that takes too long. Called after each
    step. */
 void leadership_settle(struct replog *log);

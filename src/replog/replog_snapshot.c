@@ -29,7 +29,7 @@ enum error replog_snapshot_begin(struct replog *log, uint64_t snapshot_id, struc
         .apply_hash = log->apply_hash,
         .members = log->members,
     };
-    log->functions->snapshot_begin(log->machine, header);
+    log->functions->snapshot.begin(log->machine, header);
     log->making_position = header->position;
     return ERR_OK;
 }
@@ -47,13 +47,13 @@ void replog_snapshot_next(struct replog *log, struct snapshot_writer *writer, st
         log->snapshot_sessions_written = true;
         snapshot_write_chunk(writer, SNAPSHOT_CHUNK_SESSIONS, buffer_bytes(&log->snapshot_sessions), out);
     }
-    log->functions->snapshot_next(log->machine, writer, out, done);
+    log->functions->snapshot.next(log->machine, writer, out, done);
 }
 
 void replog_snapshot_end(struct replog *log)
 {
     if (!log->snapshot_active) return;
-    log->functions->snapshot_end(log->machine);
+    log->functions->snapshot.end(log->machine);
     log->snapshot_active = false;
     buffer_free(&log->snapshot_sessions);
 }
@@ -65,7 +65,7 @@ void replog_snapshot_end(struct replog *log)
 void replog_load_abandon(struct replog *log)
 {
     if (!log->loading) return;
-    log->functions->load_abandon(log->machine);
+    log->functions->restore.abort(log->machine);
     sessions_free(&log->load_sessions);
     log->loading = false;
 }
@@ -79,14 +79,14 @@ enum error replog_load_begin(struct replog *log, const struct snapshot_header *h
     log->load_header = *header;
     log->load_sessions_seen = false;
     sessions_init(&log->load_sessions, 0);
-    log->functions->load_begin(log->machine, header);
+    log->functions->restore.begin(log->machine, header);
     return ERR_OK;
 }
 
 enum error replog_load_chunk(struct replog *log, uint8_t type, struct bytes payload)
 {
     CHECK(log->loading);
-    if (type != SNAPSHOT_CHUNK_SESSIONS) return log->functions->load_chunk(log->machine, type, payload);
+    if (type != SNAPSHOT_CHUNK_SESSIONS) return log->functions->restore.chunk(log->machine, type, payload);
     if (log->load_sessions_seen) return ERR_CORRUPT_FILE;
     log->load_sessions_seen = true;
     return sessions_decode(&log->load_sessions, payload);
@@ -95,7 +95,7 @@ enum error replog_load_chunk(struct replog *log, uint8_t type, struct bytes payl
 static enum error finish_load(struct replog *log)
 {
     CHECK(log->loading);
-    return log->load_sessions_seen ? log->functions->load_finish(log->machine) : ERR_CORRUPT_FILE;
+    return log->load_sessions_seen ? log->functions->restore.finish(log->machine) : ERR_CORRUPT_FILE;
 }
 
 /* Replaces the old state by the loaded one. */
@@ -103,7 +103,7 @@ static void take_loaded(struct replog *log)
 {
     const struct snapshot_header *header = &log->load_header;
     replog_snapshot_end(log);
-    log->functions->load_take(log->machine);
+    log->functions->restore.commit(log->machine);
     sessions_free(&log->sessions);
     log->sessions = log->load_sessions;
     log->loading = false;
@@ -149,8 +149,7 @@ bool replog_install_prepare(struct replog *log)
     if (status.last_index >= header->index) PROBE(SNAPSHOT_OVER_CONFLICT);
     log->installing = true;
     struct replog_effects none = {0};
-    struct raft_event event = {.type = RAFT_INSTALL_BEGIN};
-    replog_step_raft(log, &event, &none);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_INSTALL_BEGIN}, &none);
     replog_effects_free(&none);
     return true;
 }
@@ -165,16 +164,16 @@ enum error replog_install_finish(struct replog *log, time_ns now, struct replog_
         return error;
     }
     take_loaded(log);
-    struct raft_event event = {.type = RAFT_SNAPSHOT_INSTALLED,
-                               .index = log->moment.applied,
-                               .log_term = log->moment.applied_term,
-                               .chain = log->applied_chain,
-                               .members = &log->members};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log,
+                     &(struct raft_event){RAFT_SNAPSHOT_INSTALLED, .installed = {.index = log->moment.applied,
+                                                                                 .term = log->moment.applied_term,
+                                                                                 .chain = log->applied_chain,
+                                                                                 .members = &log->members}},
+                     effects);
     requests_after_install(log);
     requests_new_term(log, log->moment.applied_term);
     snapshot_wants_saved(log);
     reads_applied(log, effects);
-    log->functions->settle(log->machine, effects);
+    replog_call_hook(log, log->functions->hooks.after_step, effects);
     return ERR_OK;
 }

@@ -14,16 +14,25 @@ void replog_effects_free(struct replog_effects *effects)
     *effects = (struct replog_effects){0};
 }
 
-void replog_step_raft(struct replog *log, struct raft_event *event, struct replog_effects *effects)
+void replog_step_raft(struct replog *log, const struct raft_event *event, struct replog_effects *effects)
 {
-    event->now = log->moment.now;
-    raft_step(log->raft, event, &effects->raft);
+    raft_step(log->raft, log->moment.now, event, &effects->raft);
+}
+
+void replog_call_hook(struct replog *log, replog_hook *hook, struct replog_effects *effects)
+{
+    if (hook != NULL) hook(log->machine, effects);
+}
+
+void replog_fail_machine_requests(struct replog *log, enum error error, struct replog_effects *effects)
+{
+    if (log->functions->requests.fail_all != NULL) log->functions->requests.fail_all(log->machine, error, effects);
 }
 
 void replog_answer(struct replog *log, uint64_t request, enum error error)
 {
     if (request == 0) return;
-    log->functions->response(log->machine, &(struct replog_answer){.request = request, .error = error});
+    log->functions->respond(log->machine, &(struct replog_answer){.request = request, .error = error});
 }
 
 struct peer_view *replog_peer_view(struct replog *log, member_id id)

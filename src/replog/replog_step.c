@@ -25,7 +25,8 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
     log->waiting_writes.retry_at = TIME_NS_NEVER;
     log->writes_deadline = TIME_NS_NEVER;
     log->readers_deadline = TIME_NS_NEVER;
-    functions->attach(machine, log);
+    if (functions->commands.decode != NULL) log->decode_buffer = mem_alloc_zero(functions->commands.decoded_bytes);
+    if (functions->hooks.attach != NULL) functions->hooks.attach(machine, log);
     if (config->raft.witness) witness_begin(log);
     return log;
 }
@@ -38,6 +39,7 @@ void replog_free(struct replog *log)
     requests_free(log);
     reads_free(log);
     mem_free(log->wants);
+    mem_free(log->decode_buffer);
     raft_free(log->raft);
     sessions_free(&log->sessions);
     sessions_free(&log->forwards_taken);
@@ -72,7 +74,7 @@ void replog_recover_commit(struct replog *log, raft_index commit, uint64_t file_
     raft_recover_commit(log->raft, commit);
     struct replog_effects effects = {0};
     apply_committed(log, &effects);
-    log->functions->recovered(log->machine);
+    if (log->functions->hooks.after_replay != NULL) log->functions->hooks.after_replay(log->machine);
     replog_effects_free(&effects);
 }
 
@@ -103,17 +105,17 @@ static void on_message(struct replog *log, const struct peer_message *message, s
         return;
     }
     if (message->type == PEER_MACHINE_REQUEST || (message->type == PEER_MACHINE_REPLY && message->rejected)) {
-        functions->message(log->machine, message, effects);
+        if (functions->requests.receive != NULL) functions->requests.receive(log->machine, message, effects);
         return;
     }
-    struct raft_event event = {.type = RAFT_MESSAGE, .message = message};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_MESSAGE, .message = message}, effects);
     witness_hear(log, message);
     if (message->type == PEER_APPEND_REPLY) {
         leadership_hear(log, message);
         divergence_compare(log, message, effects);
     }
-    if (message->type == PEER_MACHINE_REPLY) functions->message(log->machine, message, effects);
+    if (message->type == PEER_MACHINE_REPLY && functions->requests.receive != NULL)
+        functions->requests.receive(log->machine, message, effects);
     if (message->type == PEER_SNAPSHOT) {
         struct raft_status status = raft_status(log->raft);
         effects->snapshot_chunk = status.leader == message->from && status.term == message->term;
@@ -136,22 +138,20 @@ static void notice_standstill(struct replog *log, struct replog_effects *effects
     log->awake_at = now;
     if (!stood_still) return;
     PROBE(STOOD_STILL);
-    struct raft_event event = {.type = RAFT_STOOD_STILL};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_STOOD_STILL}, effects);
 }
 
 static void flush(struct replog *log, struct replog_effects *effects)
 {
     requests_propose_waiting(log, effects);
-    log->functions->turn(log->machine, effects);
+    replog_call_hook(log, log->functions->hooks.before_flush, effects);
     snapshot_note_due(log, effects);
     reads_flush(log, effects);
-    struct raft_event event = {.type = RAFT_FLUSH};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_FLUSH}, effects);
     if (effects->raft.write.entry_count > 0) log->log_write_began = log->moment.now;
     apply_committed(log, effects);
     reads_take_answers(log, effects);
-    log->functions->settle(log->machine, effects);
+    replog_call_hook(log, log->functions->hooks.after_step, effects);
     requests_flush(log, effects);
     divergence_stamp(log, effects);
     leadership_tell(log, effects);
@@ -160,9 +160,9 @@ static void flush(struct replog *log, struct replog_effects *effects)
     log->announced = status.commit;
 }
 
-static void on_snapshot_saved(struct replog *log, const struct replog_event *event)
+static void on_snapshot_saved(struct replog *log, raft_index index)
 {
-    log->snapshot_index = event->index;
+    log->snapshot_index = index;
     log->snapshot_position = log->making_position;
     log->witness_waits = false;
     snapshot_wants_saved(log);
@@ -173,42 +173,14 @@ static void on_snapshot_saved(struct replog *log, const struct replog_event *eve
 static void tick(struct replog *log, struct replog_effects *effects)
 {
     apply_turn_begin(log);
-    struct raft_event event = {.type = RAFT_TICK};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_TICK}, effects);
     requests_expire(log);
     reads_expire(log);
-    log->functions->tick(log->machine, effects);
+    replog_call_hook(log, log->functions->hooks.tick, effects);
     promotion_continue(log, effects);
     leadership_leave_disk(log, effects);
     witness_supply(log, effects);
     leadership_follow_priority(log, effects);
-}
-
-/* Passes an event on to raft unchanged. */
-static void pass_on(struct replog *log, enum raft_event_type type, const struct replog_event *event,
-                    struct replog_effects *effects)
-{
-    struct raft_event raft_event = {.type = type,
-                                    .number = event->number,
-                                    .peer = event->peer,
-                                    .incarnation = event->incarnation,
-                                    .index = event->index,
-                                    .log_term = event->term,
-                                    .entries = event->entries,
-                                    .entry_count = event->entry_count,
-                                    .members = event->members,
-                                    .crashed = event->crashed,
-                                    .rejected = event->rejected};
-    replog_step_raft(log, &raft_event, effects);
-}
-
-/* A log that was never cut can be unreadable for a moment, for example if too many files are open. A witness can't make a
-   snapshot instead, so it always tries again. */
-static void on_log_read(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
-{
-    struct replog_event response = *event;
-    response.rejected = event->entry_count == 0 && (log->snapshot_index == 0 || log->config.raft.witness);
-    pass_on(log, RAFT_LOG_READ, &response, effects);
 }
 
 static void begin_later_life(struct replog *log, uint64_t incarnation, struct replog_effects *effects)
@@ -218,8 +190,7 @@ static void begin_later_life(struct replog *log, uint64_t incarnation, struct re
                 "incarnation=%016llx next=%016llx", (unsigned long long)replog_incarnation(log),
                 (unsigned long long)incarnation);
     log->wanted_incarnation = incarnation;
-    struct raft_event event = {.type = RAFT_SAVE_STATE};
-    replog_step_raft(log, &event, effects);
+    replog_step_raft(log, &(struct raft_event){.type = RAFT_SAVE_STATE}, effects);
 }
 
 /* Begins a later life if the log knows a newer incarnation of this member than its own. Commands of the older
@@ -232,24 +203,37 @@ static void raise_incarnation(struct replog *log, const struct raft_status *stat
     begin_later_life(log, life_after(known, 0, random_mix(log->config.raft.seed ^ known)), effects);
 }
 
-static void on_later_life(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+static void on_incarnation_saved(struct replog *log, uint64_t incarnation, struct replog_effects *effects)
 {
-    if (event->forgot) {
-        struct raft_event forgot = {.type = RAFT_FORGOT};
-        replog_step_raft(log, &forgot, effects);
-    }
-    begin_later_life(log, event->incarnation, effects);
+    if (incarnation <= log->config.incarnation) return;
+    log->config.incarnation = incarnation;
+    if (incarnation >= log->wanted_incarnation) log->wanted_incarnation = 0;
+    requests_disown(log, ERR_TIMEOUT); /* these proposals carry the old incarnation */
+    replog_call_hook(log, log->functions->hooks.proposals_abandoned, effects);
 }
 
-static void on_state_saved(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+/* Updates the log's own state for a REPLOG_RAFT event, and then passes the event to Raft. */
+static void on_raft_event(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
 {
-    if (event->incarnation > log->config.incarnation) {
-        log->config.incarnation = event->incarnation;
-        if (event->incarnation >= log->wanted_incarnation) log->wanted_incarnation = 0;
-        requests_disown(log, ERR_TIMEOUT); /* they were sent with the old incarnation */
-        log->functions->disown(log->machine, effects);
+    const struct raft_event *raft = &event->raft;
+    if (raft->type == RAFT_STATE_SAVED) {
+        on_incarnation_saved(log, event->saved_incarnation, effects);
+    } else if (raft->type == RAFT_LOG_WRITTEN) {
+        log->log_bytes_since_snapshot += event->written_bytes;
+        log->log_write_began = 0;
+    } else if (raft->type == RAFT_PEER_CONNECTED) {
+        divergence_forget(log, raft->connected.peer);
+        struct peer_view *peer_view = replog_peer_view(log, raft->connected.peer);
+        if (peer_view != NULL) peer_view->release = event->peer_release;
+    } else if (raft->type == RAFT_LOG_READ && raft->log_read.entry_count == 0) {
+        /* If the log was never compacted, the failure is transient, such as too many open files. A witness can't create
+           a snapshot to send instead, so it always retries. */
+        bool retry = log->snapshot_index == 0 || log->config.raft.witness;
+        struct raft_event failure = {RAFT_LOG_READ, .log_read = {.peer = raft->log_read.peer, .retry = retry}};
+        replog_step_raft(log, &failure, effects);
+        return;
     }
-    pass_on(log, RAFT_STATE_SAVED, event, effects);
+    replog_step_raft(log, raft, effects);
 }
 
 static void on_stop(struct replog *log, struct replog_effects *effects)
@@ -257,20 +241,19 @@ static void on_stop(struct replog *log, struct replog_effects *effects)
     log->stopped = true;
     requests_disown(log, ERR_TIMEOUT);
     requests_reject_waiting(log, ERR_SHUTTING_DOWN);
-    log->functions->reject(log->machine, ERR_SHUTTING_DOWN, effects);
+    replog_fail_machine_requests(log, ERR_SHUTTING_DOWN, effects);
     reads_stop(log, ERR_SHUTTING_DOWN, effects);
 }
 
-static void pass_to_machine(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+static void pass_to_machine(struct replog *log, struct replog_request request, struct replog_effects *effects)
 {
     if (log->stopped || log->moment.diverged) {
-        replog_answer(log, event->request, log->stopped ? ERR_SHUTTING_DOWN : ERR_DIVERGED);
+        replog_answer(log, request.id, log->stopped ? ERR_SHUTTING_DOWN : ERR_DIVERGED);
         return;
     }
     CHECK(!log->config.raft.witness);
-    struct replog_event request = *event;
-    request.deadline = replog_request_deadline(log, event);
-    log->functions->request(log->machine, &request, effects);
+    request.deadline = replog_request_deadline(log, &request);
+    log->functions->requests.submit(log->machine, &request, effects);
 }
 
 static void take(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
@@ -286,33 +269,22 @@ static void take(struct replog *log, const struct replog_event *event, struct re
         on_message(log, event->message, effects);
         break;
     case REPLOG_PROPOSE:
-        requests_propose(log, event, effects);
+        requests_propose(log, &event->request, effects);
         break;
-    case REPLOG_MEMBERS_LEARNED:
-        pass_on(log, RAFT_MEMBERS_LEARNED, event, effects);
+    case REPLOG_RAFT:
+        on_raft_event(log, event, effects);
         break;
     case REPLOG_READ:
-        reads_add(log, event, READER_READ);
+        reads_add(log, &event->request, READER_READ);
         break;
     case REPLOG_MACHINE_REQUEST:
-        pass_to_machine(log, event, effects);
+        pass_to_machine(log, event->request, effects);
         break;
     case REPLOG_WANT_SNAPSHOT:
-        reads_add(log, event, READER_SNAPSHOT);
-        break;
-    case REPLOG_STATE_SAVED:
-        on_state_saved(log, event, effects);
-        break;
-    case REPLOG_LOG_WRITTEN:
-        log->log_bytes_since_snapshot += event->bytes;
-        log->log_write_began = 0;
-        pass_on(log, RAFT_LOG_WRITTEN, event, effects);
-        break;
-    case REPLOG_LOG_READ:
-        on_log_read(log, event, effects);
+        reads_add(log, &event->request, READER_SNAPSHOT);
         break;
     case REPLOG_SNAPSHOT_SAVED:
-        on_snapshot_saved(log, event);
+        on_snapshot_saved(log, event->snapshot_index);
         break;
     case REPLOG_SNAPSHOT_FAILED:
         /* Don't try again at once: the log has to grow by a quarter of its size since the last snapshot first. */
@@ -320,31 +292,12 @@ static void take(struct replog *log, const struct replog_event *event, struct re
         log->log_bytes_at_begin = 0;
         snapshot_wants_fail(log, ERR_NOT_READY);
         break;
-    case REPLOG_LOG_REMOVED:
-        pass_on(log, RAFT_LOG_REMOVED, event, effects);
-        break;
-    case REPLOG_SNAPSHOT_SENT:
-        pass_on(log, RAFT_SNAPSHOT_SENT, event, effects);
-        break;
-    case REPLOG_PEER_CONNECTED:
-        divergence_forget(log, event->peer);
-        if (replog_peer_view(log, event->peer) != NULL) replog_peer_view(log, event->peer)->release = event->release;
-        pass_on(log, RAFT_PEER_CONNECTED, event, effects);
-        break;
-    case REPLOG_PEER_LOST:
-        pass_on(log, RAFT_PEER_LOST, event, effects);
-        break;
     case REPLOG_LATER_LIFE:
-        on_later_life(log, event, effects);
-        break;
-    case REPLOG_SAVE_STATE:
-        pass_on(log, RAFT_SAVE_STATE, event, effects);
-        break;
-    case REPLOG_TRANSFER:
-        pass_on(log, RAFT_TRANSFER, event, effects);
+        if (event->restart.stale_disk) replog_step_raft(log, &(struct raft_event){.type = RAFT_FORGOT}, effects);
+        begin_later_life(log, event->restart.incarnation, effects);
         break;
     case REPLOG_MOVE_LEADER:
-        leadership_move(log, event, effects);
+        leadership_move(log, &event->request, effects);
         break;
     case REPLOG_DISK_FULL:
         log->moment.disk_full = event->full;
@@ -359,7 +312,8 @@ static void take(struct replog *log, const struct replog_event *event, struct re
 static void follow_leader(struct replog *log, member_id leader, member_id connected, struct replog_effects *effects)
 {
     bool changed = leader != log->moment.leader;
-    if (changed || (connected != 0 && connected == leader)) log->functions->leader_changed(log->machine, effects);
+    if (changed || (connected != 0 && connected == leader))
+        replog_call_hook(log, log->functions->hooks.leader_changed, effects);
     if (!changed) return;
     requests_leader_changed(log);
     if (leader != 0) log->leader_changes++;
@@ -373,7 +327,7 @@ static void follow_leader(struct replog *log, member_id leader, member_id connec
 static bool only_gathers(const struct replog_event *event)
 {
     return event->type == REPLOG_READ ||
-           (event->type == REPLOG_PROPOSE && entry_type_of(event->entry) == ENTRY_COMMAND);
+           (event->type == REPLOG_PROPOSE && entry_type_of(event->request.proposal.entry) == ENTRY_COMMAND);
 }
 
 void replog_step(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
@@ -389,7 +343,7 @@ void replog_step(struct replog *log, const struct replog_event *event, struct re
     if (gathers) return;
     apply_committed(log, effects);
     reads_take_answers(log, effects);
-    log->functions->settle(log->machine, effects);
+    replog_call_hook(log, log->functions->hooks.after_step, effects);
     struct raft_status status = raft_status(log->raft);
     raise_incarnation(log, &status, effects);
     if (status.contradicted_index != 0) divergence_contradicted(log, status.contradicted_index, effects);
@@ -398,7 +352,8 @@ void replog_step(struct replog *log, const struct replog_event *event, struct re
         promotion_continue(log, effects);
     }
     finish_upgrade(log, effects); /* not only in ticks, which a follower doesn't need */
-    follow_leader(log, status.leader, event->type == REPLOG_PEER_CONNECTED ? event->peer : 0, effects);
+    bool is_connect = event->type == REPLOG_RAFT && event->raft.type == RAFT_PEER_CONNECTED;
+    follow_leader(log, status.leader, is_connect ? event->raft.connected.peer : 0, effects);
     leadership_settle(log);
 }
 
@@ -406,8 +361,9 @@ time_ns replog_deadline(const struct replog *log)
 {
     /* Entries still have to be applied, and no event will come for them, so the next turn is due now. */
     if (log->apply_waits) return log->moment.now;
+    const struct replog_hooks *hooks = &log->functions->hooks;
     const time_ns deadlines[] = {next_sign_of_life(log), requests_deadline(log), reads_deadline(log),
-                                 log->functions->deadline(log->machine),
+                                 hooks->deadline != NULL ? hooks->deadline(log->machine) : TIME_NS_NEVER,
                                  log->move_request != 0 ? log->move_deadline : TIME_NS_NEVER};
     time_ns earliest = raft_deadline(log->raft);
     for (size_t i = 0; i < ARRAY_COUNT(deadlines); i++) {

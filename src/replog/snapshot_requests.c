@@ -4,7 +4,7 @@
 void snapshot_note_due(struct replog *log, struct replog_effects *effects)
 {
     if (log->config.raft.witness) return;
-    uint64_t due = log->functions->bytes(log->machine) / 100 * log->config.snapshot_state_percent;
+    uint64_t due = log->functions->snapshot.state_bytes(log->machine) / 100 * log->config.snapshot_state_percent;
     if (due < log->config.snapshot_log_bytes_min) due = log->config.snapshot_log_bytes_min;
     bool wanted = log->log_bytes_since_snapshot >= due || log->want_count > 0 || log->witness_waits;
     bool is_making = log->snapshot_active || log->log_bytes_at_begin > 0; /* being written, or being saved */
@@ -18,7 +18,7 @@ static void answer_want(struct replog *log, uint64_t request)
 {
     struct replog_answer response = {
         .request = request, .index = log->snapshot_index, .position = log->snapshot_position};
-    log->functions->response(log->machine, &response);
+    log->functions->respond(log->machine, &response);
 }
 
 void snapshot_want(struct replog *log, uint64_t request)

@@ -17,38 +17,10 @@
 
 /* ---- the empty machine ---- */
 
-static bool empty_read(void *machine, const struct entry *entry)
-{
-    (void)machine, (void)entry;
-    return true;
-}
-
-static uint64_t empty_number(const void *machine)
-{
-    (void)machine;
-    return 1;
-}
-
 static uint64_t empty_apply(void *machine, struct replog_entry *entry)
 {
     (void)machine, (void)entry;
     return 0;
-}
-
-static time_ns empty_deadline(const void *machine)
-{
-    (void)machine;
-    return TIME_NS_NEVER;
-}
-
-static void empty_step(void *machine, struct replog_effects *effects)
-{
-    (void)machine, (void)effects;
-}
-
-static void empty_reject(void *machine, enum error error, struct replog_effects *effects)
-{
-    (void)machine, (void)error, (void)effects;
 }
 
 static void empty_notice(void *machine)
@@ -73,27 +45,17 @@ static enum error empty_load_finish(void *machine)
     return ERR_OK;
 }
 
-/* The functions that are missing here are never called on a witness. */
+/* A witness never creates a snapshot, so it needs no snapshot callbacks. It keeps `respond` for health checks. */
 void witness_begin(struct replog *log)
 {
     log->empty_machine = (struct replog_machine){
-        .read = empty_read,
-        .weigh = empty_number,
         .apply = empty_apply,
-        .response = log->functions->response, /* for health checks */
-        .reject = empty_reject,
-        .disown = empty_step,
-        .tick = empty_step,
-        .turn = empty_step,
-        .settle = empty_step,
-        .leader_changed = empty_step,
-        .recovered = empty_notice,
-        .deadline = empty_deadline,
-        .load_begin = empty_load_begin,
-        .load_chunk = empty_load_chunk,
-        .load_finish = empty_load_finish,
-        .load_take = empty_notice,
-        .load_abandon = empty_notice,
+        .respond = log->functions->respond,
+        .restore = {.begin = empty_load_begin,
+                    .chunk = empty_load_chunk,
+                    .finish = empty_load_finish,
+                    .commit = empty_notice,
+                    .abort = empty_notice},
     };
     log->functions = &log->empty_machine;
 }
@@ -170,8 +132,8 @@ void witness_tell(const struct replog *log, struct replog_effects *effects)
         } else if (message->type == PEER_APPEND && !log->config.raft.witness &&
                    configuration_is_witness(raft_members(log->raft), message->to)) {
             message->held_index = held_by_data_members(log);
-            message->open =
-                log->functions->admit == NULL || log->functions->admit(log->machine, REPLOG_NOBODY) == ERR_OK;
+            message->open = log->functions->authorize_change == NULL ||
+                            log->functions->authorize_change(log->machine, REPLOG_NOBODY) == ERR_OK;
         }
     }
 }

@@ -151,15 +151,18 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
         return send_to_passwords(server, number, request);
     }
     struct kv_lease_request lease = {.lease = request->lease, .renew = request->wait == API_LEASE_RENEW};
-    struct replog_event event = {.type = types[request->wait],
-                                 .request = number,
-                                 .owner = caller_owner(&request->caller),
-                                 .work = request->work,
-                                 .deadline = deadline_of(server, request->deadline),
-                                 .entry = request->command,
-                                 .requester = kv_requester(&request->caller),
-                                 .machine_request = &lease,
-                                 .peer = request->member};
+    struct replog_event event = {types[request->wait], .request = {.id = number,
+                                                                   .deadline = deadline_of(server, request->deadline),
+                                                                   .owner = caller_owner(&request->caller),
+                                                                   .requester = kv_requester(&request->caller)}};
+    if (event.type == REPLOG_PROPOSE) {
+        event.request.proposal.entry = request->command;
+        event.request.proposal.work = request->work;
+    } else if (event.type == REPLOG_MACHINE_REQUEST) {
+        event.request.payload = &lease;
+    } else if (event.type == REPLOG_MOVE_LEADER) {
+        event.request.target = request->member;
+    }
     member_step(server->member, &event);
     return ERR_OK;
 }
@@ -171,7 +174,7 @@ static void ask_for_read_index(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
     server->awaits_read_index = true;
-    member_step(server->member, &(struct replog_event){.type = REPLOG_READ, .request = CATCH_UP_REQUEST});
+    member_step(server->member, &(struct replog_event){REPLOG_READ, .request = {.id = CATCH_UP_REQUEST}});
 }
 
 static void take_read_index(struct server *server, enum error error)

@@ -71,8 +71,7 @@ static struct configured_member node_of(member_id id)
 
 static void step_raft(struct member *member, struct raft_event event, struct raft_effects *effects)
 {
-    event.now = member->now;
-    raft_step(member->raft, &event, effects);
+    raft_step(member->raft, member->now, &event, effects);
 }
 
 /* The last founders are the learners. A witness is the last voter. */
@@ -287,8 +286,8 @@ static struct raft_event greeting_of(const struct member *member, uint32_t argum
 {
     member_id peer = GREETING_PEER(argument);
     uint64_t incarnation = raft_peer_life(member->raft, peer).incarnation + (argument >> 3 & 1);
-    return (struct raft_event){RAFT_PEER_CONNECTED, .peer = peer, .incarnation = incarnation,
-                               .log_term = argument >> 4};
+    return (struct raft_event){RAFT_PEER_CONNECTED,
+                               .connected = {.peer = peer, .incarnation = incarnation, .term = argument >> 4}};
 }
 
 static void take_input(const struct turn *turn, struct raft_effects *effects)
@@ -317,8 +316,8 @@ static void take_input(const struct turn *turn, struct raft_effects *effects)
         log_disk_write(&member->disk, &member->write);
         break;
     case INPUT_LOG_READ:
-        event = (struct raft_event){RAFT_LOG_READ, .peer = member->log_reads[0].peer};
-        event.entry_count = log_disk_read(&member->disk, &member->log_reads[0], &event.entries);
+        event = (struct raft_event){RAFT_LOG_READ, .log_read = {.peer = member->log_reads[0].peer}};
+        event.log_read.entry_count = log_disk_read(&member->disk, &member->log_reads[0], &event.log_read.entries);
         memmove(member->log_reads, member->log_reads + 1, --member->log_read_count * sizeof member->log_reads[0]);
         break;
     case INPUT_PROPOSE:
@@ -328,7 +327,7 @@ static void take_input(const struct turn *turn, struct raft_effects *effects)
         event = (struct raft_event){RAFT_READ, .context = argument};
         break;
     case INPUT_TRANSFER:
-        event = (struct raft_event){RAFT_TRANSFER, .peer = argument};
+        event = (struct raft_event){RAFT_TRANSFER, .target = argument};
         break;
     case INPUT_CHANGE:
         event = (struct raft_event){RAFT_PROPOSE, .entry = change_of(member, argument)};
@@ -340,7 +339,7 @@ static void take_input(const struct turn *turn, struct raft_effects *effects)
         return;
     case INPUT_GREETING:
         event = greeting_of(member, argument);
-        step_raft(member, (struct raft_event){RAFT_PEER_LOST, .peer = event.peer}, effects);
+        step_raft(member, (struct raft_event){RAFT_PEER_LOST, .lost = {.peer = event.connected.peer}}, effects);
         break;
     }
     step_raft(member, event, effects);

@@ -267,8 +267,9 @@ bool release_may_rise(struct replog *log, uint32_t release)
 static enum error admit(const struct replog *log, uint64_t requester)
 {
     struct raft_status status = raft_status(log->raft);
-    if (requester == 0 || log->functions->admit == NULL) return ERR_OK;
-    return log->moment.applied < status.commit ? ERR_NO_LEADER : log->functions->admit(log->machine, requester);
+    if (requester == 0 || log->functions->authorize_change == NULL) return ERR_OK;
+    return log->moment.applied < status.commit ? ERR_NO_LEADER
+                                               : log->functions->authorize_change(log->machine, requester);
 }
 
 static bool are_valid(const struct member_urls *urls)

@@ -119,15 +119,15 @@ static void replicate_to(struct raft *raft, struct progress *peer, struct raft_e
 
 void leader_log_read(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
 {
-    struct progress *peer = raft_peer(raft, event->peer);
+    struct progress *peer = raft_peer(raft, event->log_read.peer);
     if (peer == NULL || raft->role != RAFT_LEADER || !peer->log_read_pending) return;
     peer->log_read_pending = false;
     if (peer->state != PROGRESS_REPLICATE || !peer->connected) return;
-    if (event->entry_count == 0) {
+    if (event->log_read.entry_count == 0) {
         PROBE(LOG_READ_GONE);
         progress_probe(peer);
         peer->probe_sent = true; /* until the next heartbeat */
-        if (event->rejected) return;
+        if (event->log_read.retry) return;
         /* The entries are removed or damaged, so the follower needs a snapshot. */
         peer->state = PROGRESS_SNAPSHOT;
         peer->next = raft->log.first_index - 1; /* as if the follower needed entries from before the log */
@@ -135,17 +135,17 @@ void leader_log_read(struct raft *raft, const struct raft_event *event, struct r
         return;
     }
     /* The answer may belong to a request from before a reconnect, or from an earlier leadership. */
-    if (entry_index(event->entries[0]) != peer->next) return;
+    if (entry_index(event->log_read.entries[0]) != peer->next) return;
     uint64_t bytes = 0;
     uint32_t count = 0;
-    while (count < event->entry_count) {
-        const struct entry *entry = event->entries[count];
+    while (count < event->log_read.entry_count) {
+        const struct entry *entry = event->log_read.entries[count];
         if (entry_term(entry) != raft_log_term(&raft->log, entry_index(entry))) break;
         bytes += entry->record_bytes;
         count++;
     }
     if (count > 0) PROBE(LOG_READ_BACK);
-    if (count > 0) send_append(raft, peer, event->entries, count, bytes, effects);
+    if (count > 0) send_append(raft, peer, event->log_read.entries, count, bytes, effects);
 }
 
 /* Tells the follower the new commit index if no append has carried it. Otherwise the follower would apply the entries,
@@ -376,26 +376,27 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
 
 void leader_snapshot_sent(struct raft *raft, const struct raft_event *event)
 {
-    struct progress *peer = raft_peer(raft, event->peer);
+    struct progress *peer = raft_peer(raft, event->snapshot_sent.peer);
     if (raft->role != RAFT_LEADER || peer == NULL || peer->state != PROGRESS_SNAPSHOT) return;
-    if (event->rejected) return; /* the host is asked again at the next heartbeat */
+    if (event->snapshot_sent.rejected) return; /* the host is asked again at the next heartbeat */
     progress_probe(peer);
-    if (event->index + 1 > peer->next) peer->next = event->index + 1;
+    if (event->snapshot_sent.index + 1 > peer->next) peer->next = event->snapshot_sent.index + 1;
     if (peer->next > raft->log.last_index + 1) peer->next = raft->log.last_index + 1;
 }
 
 void leader_peer_connected(struct raft *raft, const struct raft_event *event)
 {
-    struct progress *peer = raft_peer(raft, event->peer);
+    struct progress *peer = raft_peer(raft, event->connected.peer);
     if (peer == NULL) return;
     if (!peer->connected) peer->connected_since = raft->now;
     peer->connected = true;
     peer->log_read_pending = false;
-    bool restarted = peer->life.incarnation != event->incarnation;
-    if (restarted) peer->life = (struct life){.incarnation = event->incarnation};
-    if (event->peer == raft->leader) raft->last_ack_at = ACK_AT_ONCE; /* the leader probes, and needs an answer */
+    bool restarted = peer->life.incarnation != event->connected.incarnation;
+    if (restarted) peer->life = (struct life){.incarnation = event->connected.incarnation};
+    if (event->connected.peer == raft->leader)
+        raft->last_ack_at = ACK_AT_ONCE; /* the leader probes, and needs an answer */
     if (raft->role != RAFT_LEADER) return;
-    read_index_forget(raft, event->peer);
+    read_index_forget(raft, event->connected.peer);
     /* Messages in flight are lost. A new incarnation may have lost more, so the leader finds out again what it has. */
     if (restarted) peer->match = 0;
     if (peer->match > 0) peer->next = peer->match + 1;

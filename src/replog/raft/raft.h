@@ -131,55 +131,74 @@ struct raft_uncertainty {
     raft_term known_last_term;
 };
 
+/* Each comment begins with the member of struct raft_event's union that the event uses, if any. */
 enum raft_event_type {
-    RAFT_TICK,        /* time has passed; needed at raft_deadline at the latest */
-    RAFT_FLUSH,       /* the end of a turn: send and write what has gathered */
-    RAFT_MESSAGE,     /* message: any type; from snapshots and forwarding, raft takes only term, leader and commit */
-    RAFT_PROPOSE,     /* entry, moved */
-    RAFT_READ,        /* context: a read barrier for all reads that the host has gathered; on any member */
-    RAFT_STATE_SAVED, /* number */
-    RAFT_LOG_WRITTEN, /* number */
-    /* peer, entries (borrowed): answers raft_effects.log_reads. If there are no entries, they are gone, and the peer
-       needs a snapshot. If `rejected`, there is no snapshot either, so raft asks again. */
-    RAFT_LOG_READ,
-    RAFT_APPLIED,     /* index: the host has applied the entries up to it */
-    RAFT_LOG_REMOVED, /* index: a snapshot counts, and the log now begins at this index */
-    /* A leader's snapshot is about to replace the log. Raft takes no append and issues no write until
+    RAFT_TICK,    /* time has passed; required no later than raft_deadline */
+    RAFT_FLUSH,   /* end of a loop iteration: send and write the current batch */
+    RAFT_MESSAGE, /* message: any type; of snapshot and forwarding messages, only term, leader and commit are used */
+    RAFT_PROPOSE, /* entry */
+    RAFT_READ,    /* context: requests a read index for one batch of reads; valid on any member */
+    RAFT_STATE_SAVED, /* number: this raft_save is durable */
+    RAFT_LOG_WRITTEN, /* number: this raft_write is durable */
+    RAFT_LOG_READ,    /* log_read: completes one of raft_effects.log_reads */
+    RAFT_APPLIED,     /* index: the host has applied all entries up to this one */
+    RAFT_LOG_REMOVED, /* index: the log was compacted and now begins at this index */
+    /* A leader's snapshot is about to replace the log. Raft accepts no append and issues no write until
        RAFT_SNAPSHOT_INSTALLED. */
     RAFT_INSTALL_BEGIN,
-    RAFT_SNAPSHOT_INSTALLED, /* index, log_term, chain, members: the snapshot has replaced state and log, durably */
-    RAFT_MEMBERS_LEARNED,    /* members: committed, as another member says; this log may end before them */
-    RAFT_SNAPSHOT_SENT,      /* peer, index: the peer has this snapshot or, if `rejected`, sending failed */
-    RAFT_PEER_CONNECTED, /* peer, incarnation, log_term (durable, from the handshake); messages in flight are lost */
-    RAFT_PEER_LOST,      /* peer; crashed: its connection was reset or ended without a goodbye */
-    RAFT_TRANSFER,       /* peer (0 for the best follower): hand leadership over */
-    /* The host's state differs from the other members' state. This member doesn't lead any more in this life. Its votes
-       and acknowledgements still count, since its log is complete. */
+    RAFT_SNAPSHOT_INSTALLED, /* installed: the snapshot has durably replaced the state and the log */
+    RAFT_MEMBERS_LEARNED,    /* members: a peer reports this configuration as committed; it may be ahead of this log */
+    RAFT_SNAPSHOT_SENT,      /* snapshot_sent */
+    RAFT_PEER_CONNECTED,     /* connected: messages in flight on an earlier connection are lost */
+    RAFT_PEER_LOST,          /* lost */
+    RAFT_TRANSFER,           /* target: transfers leadership to this member; 0 selects the most up-to-date follower */
+    /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
+       acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
-    RAFT_FORGOT, /* the disk is older than what this member has said: the member is treated as a wiped one */
-    /* This member heard nobody for a while, because it was busy or stopped. The member gives the others a new election
-       timeout, but only once until it hears from them. Must come before all other events that have gathered. */
+    RAFT_FORGOT, /* the disk is stale: it lacks state that peers have seen, so the member is treated as wiped */
+    /* This process was paused or busy, so the silence of its peers proves nothing. The election and CheckQuorum timers
+       are extended, but only once until the next message from them. Must precede all events that have queued up. */
     RAFT_STOOD_STILL,
-    RAFT_SAVE_STATE, /* the host must make something durable besides term and vote, so raft issues a save */
+    RAFT_SAVE_STATE, /* forces a save, because the host has other state to persist along with term and vote */
 };
 
 struct raft_event {
     enum raft_event_type type;
-    time_ns now;
-    const struct peer_message *message; /* borrowed; raft takes a reference to each entry that it keeps */
-    struct entry *entry;
-    struct entry *const *entries;
-    uint32_t entry_count;
-    member_id peer;
-    uint64_t context;
-    uint64_t number;
-    uint64_t incarnation;
-    raft_index index;
-    raft_term log_term;
-    uint32_t chain;
-    const struct configuration *members; /* borrowed */
-    bool crashed;
-    bool rejected;
+    union {
+        const struct peer_message *message;  /* borrowed; Raft takes a reference to each entry that it keeps */
+        struct entry *entry;                 /* moved */
+        const struct configuration *members; /* borrowed */
+        uint64_t context;
+        uint64_t number;
+        raft_index index;
+        member_id target;
+        struct {
+            member_id peer;
+            struct entry *const *entries; /* borrowed */
+            uint32_t entry_count;         /* 0: the entries are unavailable, so the peer needs a snapshot */
+            bool retry;                   /* with entry_count 0: there is no snapshot either, so read again later */
+        } log_read;
+        struct {
+            raft_index index;
+            raft_term term;
+            uint32_t chain;
+            const struct configuration *members; /* borrowed */
+        } installed;
+        struct {
+            member_id peer;
+            raft_index index;
+            bool rejected; /* the transfer failed */
+        } snapshot_sent;
+        struct {
+            member_id peer;
+            uint64_t incarnation;
+            raft_term term; /* the peer's durable term, from the handshake */
+        } connected;
+        struct {
+            member_id peer;
+            bool crashed; /* the connection was reset, or closed without PEER_GOODBYE */
+        } lost;
+    };
 };
 
 /* Bytes of records in one write, unless a single one is longer. */
@@ -255,7 +274,8 @@ void raft_recover_entry(struct raft *raft, struct entry *entry);
 void raft_recover_commit(struct raft *raft, raft_index commit);
 void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncertainty);
 
-void raft_step(struct raft *raft, const struct raft_event *event, struct raft_effects *effects);
+/* Processes one event and appends to `effects`. `now` is monotonic time; Raft ignores a value that goes backward. */
+void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, struct raft_effects *effects);
 
 /* Returns when the next RAFT_TICK is needed at the latest. */
 time_ns raft_deadline(const struct raft *raft);

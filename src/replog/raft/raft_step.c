@@ -175,41 +175,42 @@ static void forget_asked(struct raft *raft, member_id peer, struct raft_effects 
 
 static void on_peer_connected(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
 {
-    const struct progress *peer = raft_peer(raft, event->peer);
-    if (peer == NULL) peer = raft_add_guest(raft, event->peer);
+    const struct progress *peer = raft_peer(raft, event->connected.peer);
+    if (peer == NULL) peer = raft_add_guest(raft, event->connected.peer);
     if (peer == NULL) return;
-    if (peer->life.incarnation != event->incarnation) raft_forget_votes(raft, event->peer);
+    if (peer->life.incarnation != event->connected.incarnation) raft_forget_votes(raft, event->connected.peer);
     leader_peer_connected(raft, event);
-    if (!raft_leaps_ahead(raft, event->peer, event->log_term)) raft_hear_term(raft, event->peer, event->log_term);
-    forget_asked(raft, event->peer, effects);
+    if (!raft_leaps_ahead(raft, event->connected.peer, event->connected.term))
+        raft_hear_term(raft, event->connected.peer, event->connected.term);
+    forget_asked(raft, event->connected.peer, effects);
 }
 
 static void on_peer_lost(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
 {
-    struct progress *peer = raft_peer(raft, event->peer);
+    struct progress *peer = raft_peer(raft, event->lost.peer);
     if (peer == NULL) return;
     peer->connected = false;
     peer->connected_since = TIME_NS_NEVER;
     peer->log_read_pending = false;
-    forget_asked(raft, event->peer, effects);
-    election_peer_lost(raft, event->peer, event->crashed);
+    forget_asked(raft, event->lost.peer, effects);
+    election_peer_lost(raft, event->lost.peer, event->lost.crashed);
 }
 
 static void on_installed(struct raft *raft, const struct raft_event *event)
 {
-    CHECK(event->index > raft->commit);
+    CHECK(event->installed.index > raft->commit);
     /* Otherwise, entries after it in the log would be lost although they may be acknowledged. */
-    bool in_log = raft_log_term(&raft->log, event->index) == event->log_term;
+    bool in_log = raft_log_term(&raft->log, event->installed.index) == event->installed.term;
     CHECK(!in_log);
     raft->installing = false;
-    raft_log_reset(&raft->log, event->index, event->log_term, event->chain);
+    raft_log_reset(&raft->log, event->installed.index, event->installed.term, event->installed.chain);
     raft_members_cut(raft, 0);
-    raft_learn_members(raft, event->members);
-    raft_commit_up_to(raft, event->index);
-    raft->applied = event->index;
+    raft_learn_members(raft, event->installed.members);
+    raft_commit_up_to(raft, event->installed.index);
+    raft->applied = event->installed.index;
     raft->unapplied_bytes = 0;
     /* The snapshot came from a leader, so every later leader's log contains it. */
-    raft->verified = raft->leader != 0 ? event->index : 0;
+    raft->verified = raft->leader != 0 ? event->installed.index : 0;
     raft->ack_due = true;
 }
 
@@ -225,9 +226,9 @@ static void on_tick(struct raft *raft, struct raft_effects *effects)
     if (raft->recovering) recovering_continue(raft, effects);
 }
 
-void raft_step(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
+void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, struct raft_effects *effects)
 {
-    if (event->now > raft->now) raft->now = event->now;
+    if (now > raft->now) raft->now = now;
     switch (event->type) {
     case RAFT_TICK:
         on_tick(raft, effects);
@@ -283,7 +284,7 @@ void raft_step(struct raft *raft, const struct raft_event *event, struct raft_ef
         on_peer_lost(raft, event, effects);
         break;
     case RAFT_TRANSFER:
-        leader_transfer(raft, event->peer, effects);
+        leader_transfer(raft, event->target, effects);
         break;
     case RAFT_STEP_DOWN:
         raft->must_not_lead = true;

@@ -55,7 +55,7 @@ struct snapshot_handler_callbacks {
     void (*not_made)(void *user, const char *text);
     /* Send a message to a peer. The message is borrowed, and its data are valid until the call returns. */
     void (*send)(void *user, const struct peer_message *message);
-    /* A peer has the whole snapshot, or, if `rejected`, sending ended early: step REPLOG_SNAPSHOT_SENT. */
+    /* A peer has the whole snapshot, or, if `rejected`, sending ended early: step RAFT_SNAPSHOT_SENT. */
     void (*sent)(void *user, member_id peer, raft_index index, bool rejected);
     /* A leader's snapshot is durable, counts, and is loaded beside the serving state. The owner resets the log
        (log_manager_reset), then calls replog_install_finish, then snapshot_handler_installed. */

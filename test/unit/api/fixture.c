@@ -29,8 +29,9 @@ void fixture_turn(struct fixture *fixture)
         write = effects->write.entry_count > 0 ? effects->write.number : 0;
         replog_effects_clear(&fixture->effects);
         if (save != 0)
-            step(fixture, (struct replog_event){.type = REPLOG_STATE_SAVED, .number = save, .incarnation = 1});
-        if (write != 0) step(fixture, (struct replog_event){.type = REPLOG_LOG_WRITTEN, .number = write});
+            step(fixture, (struct replog_event){REPLOG_RAFT, .raft = {RAFT_STATE_SAVED, .number = save},
+                                                .saved_incarnation = 1});
+        if (write != 0) step(fixture, (struct replog_event){REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = write}});
     } while (save != 0 || write != 0);
 }
 
@@ -77,7 +78,8 @@ struct kv_result fixture_apply(struct fixture *fixture, struct entry *entry)
     bool fails = fixture->failing == 0 || fixture->failing == fixture->proposed;
     if (fixture->error != ERR_OK && fails) return (struct kv_result){.error = fixture->error};
     uint64_t request = ++fixture->requests;
-    step(fixture, (struct replog_event){.type = REPLOG_PROPOSE, .request = request, .entry = entry_ref(entry)});
+    step(fixture,
+         (struct replog_event){REPLOG_PROPOSE, .request = {.id = request, .proposal.entry = entry_ref(entry)}});
     fixture_turn(fixture);
     kv_take_results(fixture->kv, &fixture->results);
     CHECK(fixture->results.count == 1 && fixture->results.items[0].request == request);

@@ -179,7 +179,7 @@ void harness_step(struct harness *harness, member_id id, struct replog_event *ev
 {
     struct harness_member *member = harness_member(harness, id);
     if (member->replog == NULL) {
-        if (event->entry != NULL) entry_unref(event->entry);
+        if (event->type == REPLOG_PROPOSE) entry_unref(event->request.proposal.entry);
         return;
     }
     event->now = harness->now + member->ahead;

@@ -35,7 +35,8 @@ bool harness_complete_save(struct harness *harness, member_id id, bool report)
     harness_print(harness, "%" PRIu64 " save %" PRIu64 " is done", id, number);
     member->save = (struct raft_save){0};
     member->incarnation = replog_incarnation(member->replog);
-    struct replog_event event = {.type = REPLOG_STATE_SAVED, .number = number, .incarnation = member->incarnation};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_STATE_SAVED, .number = number},
+                                 .saved_incarnation = member->incarnation};
     if (report) harness_step(harness, id, &event);
     return true;
 }
@@ -47,8 +48,8 @@ bool harness_complete_write(struct harness *harness, member_id id, bool report)
     if (member->replog == NULL || write->entry_count == 0) return false;
     CHECK(log_disk_fits(&member->disk, write));
     harness_print(harness, "%" PRIu64 " write %" PRIu64 " is done", id, write->number);
-    struct replog_event event = {.type = REPLOG_LOG_WRITTEN, .number = write->number};
-    event.bytes = log_disk_write(&member->disk, write);
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = write->number}};
+    event.written_bytes = log_disk_write(&member->disk, write);
     if (report) harness_step(harness, id, &event);
     return true;
 }
@@ -60,9 +61,10 @@ bool harness_answer_log_read(struct harness *harness, member_id id, bool gone)
     struct raft_read_log read = member->log_reads[0];
     member->log_read_count--;
     memmove(member->log_reads, member->log_reads + 1, member->log_read_count * sizeof member->log_reads[0]);
-    struct replog_event event = {.type = REPLOG_LOG_READ, .peer = read.peer};
-    if (!gone) event.entry_count = log_disk_read(&member->disk, &read, &event.entries);
-    harness_print(harness, "%" PRIu64 " has read %u entries from %" PRIu64, id, event.entry_count, read.first_index);
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_READ, .log_read = {.peer = read.peer}}};
+    if (!gone) event.raft.log_read.entry_count = log_disk_read(&member->disk, &read, &event.raft.log_read.entries);
+    harness_print(harness, "%" PRIu64 " has read %u entries from %" PRIu64, id, event.raft.log_read.entry_count,
+                  read.first_index);
     harness_step(harness, id, &event);
     return true;
 }

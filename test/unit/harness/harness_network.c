@@ -50,7 +50,9 @@ void harness_receive(struct harness *harness, const struct peer_message *message
     if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk) harness_take_chunk(harness, member, message);
     if (message->type != PEER_SNAPSHOT_REPLY) return;
     struct replog_event sent = {
-        .type = REPLOG_SNAPSHOT_SENT, .peer = message->from, .index = message->index, .rejected = message->rejected};
+        REPLOG_RAFT,
+        .raft = {RAFT_SNAPSHOT_SENT,
+                 .snapshot_sent = {.peer = message->from, .index = message->index, .rejected = message->rejected}}};
     harness_step(harness, member->id, &sent);
 }
 
@@ -125,11 +127,11 @@ void harness_drop_between(struct harness *harness, member_id a, member_id b)
 static void connect_side(struct harness *harness, struct harness_member *member, struct harness_member *peer)
 {
     member->links[peer->id] = true;
-    struct replog_event event = {.type = REPLOG_PEER_CONNECTED,
-                                 .peer = peer->id,
-                                 .incarnation = peer->incarnation,
-                                 .term = peer->disk.term,
-                                 .release = peer->config.release};
+    struct replog_event event = {
+        REPLOG_RAFT,
+        .raft = {RAFT_PEER_CONNECTED,
+                 .connected = {.peer = peer->id, .incarnation = peer->incarnation, .term = peer->disk.term}},
+        .peer_release = peer->config.release};
     harness_step(harness, member->id, &event);
 }
 
@@ -138,7 +140,7 @@ void harness_lose_connection(struct harness *harness, member_id id, member_id pe
     struct harness_member *member = harness_member(harness, id);
     if (member->replog == NULL || !member->links[peer]) return;
     member->links[peer] = false;
-    struct replog_event event = {.type = REPLOG_PEER_LOST, .peer = peer, .crashed = crashed};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = peer, .crashed = crashed}}};
     harness_step(harness, id, &event);
 }
 

@@ -38,12 +38,11 @@ static uint64_t ask(struct harness *harness, enum harness_kind kind, member_id i
 
 static uint64_t propose(struct harness *harness, uint64_t number, struct entry *entry)
 {
-    struct replog_event event = {.type = REPLOG_PROPOSE,
-                                 .request = number,
-                                 .owner = harness->owner,
-                                 .work = harness->work,
-                                 .requester = harness->requester,
-                                 .entry = entry};
+    struct replog_event event = {REPLOG_PROPOSE, .request = {.id = number,
+                                                             .owner = harness->owner,
+                                                             .proposal.work = harness->work,
+                                                             .requester = harness->requester,
+                                                             .proposal.entry = entry}};
     harness_step(harness, harness->requests[number].member, &event);
     return number;
 }
@@ -103,7 +102,7 @@ uint64_t harness_delete(struct harness *harness, member_id id, uint32_t key)
 uint64_t harness_read(struct harness *harness, member_id id, uint32_t key)
 {
     uint64_t number = ask(harness, HARNESS_READ, id, key);
-    struct replog_event event = {.type = REPLOG_READ, .request = number, .owner = harness->owner};
+    struct replog_event event = {REPLOG_READ, .request = {.id = number, .owner = harness->owner}};
     harness_step(harness, id, &event);
     return number;
 }
@@ -137,8 +136,8 @@ static uint64_t ask_leader(struct harness *harness, enum harness_kind kind, memb
 {
     uint64_t number = ask_for_lease(harness, kind, id, lease);
     struct kv_lease_request request = {.lease = lease, .renew = kind == HARNESS_RENEW};
-    struct replog_event event = {
-        .type = REPLOG_MACHINE_REQUEST, .request = number, .owner = harness->owner, .machine_request = &request};
+    struct replog_event event = {REPLOG_MACHINE_REQUEST,
+                                 .request = {.id = number, .owner = harness->owner, .payload = &request}};
     harness_step(harness, id, &event);
     return number;
 }
@@ -164,7 +163,7 @@ uint64_t harness_command(struct harness *harness, member_id id, struct entry *en
 uint64_t harness_want_snapshot(struct harness *harness, member_id id)
 {
     uint64_t number = ask(harness, HARNESS_SNAPSHOT, id, 0);
-    struct replog_event event = {.type = REPLOG_WANT_SNAPSHOT, .request = number};
+    struct replog_event event = {REPLOG_WANT_SNAPSHOT, .request = {.id = number}};
     harness_step(harness, id, &event);
     return number;
 }
@@ -172,7 +171,7 @@ uint64_t harness_want_snapshot(struct harness *harness, member_id id)
 uint64_t harness_move_leader(struct harness *harness, member_id id, member_id target)
 {
     uint64_t number = ask(harness, HARNESS_MOVE, id, 0);
-    struct replog_event event = {.type = REPLOG_MOVE_LEADER, .request = number, .peer = target};
+    struct replog_event event = {REPLOG_MOVE_LEADER, .request = {.id = number, .target = target}};
     harness_step(harness, id, &event);
     return number;
 }

@@ -102,9 +102,9 @@ bool harness_snapshot_slice(struct harness *harness, member_id id)
     log_disk_rebase(disk, keep_after);
     harness_print(harness, "%" PRIu64 " has a snapshot up to %" PRIu64 ", its log begins at %" PRIu64, id, index,
                   disk->base_index + 1);
-    struct replog_event saved = {.type = REPLOG_SNAPSHOT_SAVED, .index = index};
+    struct replog_event saved = {.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index};
     harness_step(harness, id, &saved);
-    struct replog_event removed = {.type = REPLOG_LOG_REMOVED, .index = disk->base_index + 1};
+    struct replog_event removed = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = disk->base_index + 1}};
     harness_step(harness, id, &removed);
     return true;
 }

@@ -35,7 +35,7 @@ bool requests_is_applied(const struct harness *harness, uint64_t number)
 
 void requests_transfer(struct harness *harness, member_id from, member_id to)
 {
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = to};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = to}};
     harness_step(harness, from, &event);
     harness_run(harness, 30 * TIME_NS_PER_MS);
     assert_int_equal(harness_leader(harness), to);

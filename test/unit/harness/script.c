@@ -125,10 +125,10 @@ static void do_disk(struct script *script)
 
 static void do_greet(struct script *script)
 {
-    struct replog_event event = {.type = REPLOG_PEER_CONNECTED,
-                                 .peer = id_at(script, 2),
-                                 .incarnation = member_at(script, 2)->incarnation,
-                                 .term = number(script, 3)};
+    struct replog_event event = {
+        REPLOG_RAFT, .raft = {RAFT_PEER_CONNECTED, .connected = {.peer = id_at(script, 2),
+                                                                 .incarnation = member_at(script, 2)->incarnation,
+                                                                 .term = number(script, 3)}}};
     harness_step(script->harness, id_at(script, 1), &event);
 }
 
@@ -297,7 +297,8 @@ static bool make_snapshot(struct harness *harness, member_id id, raft_index keep
 
 static void do_fail_snapshot(struct script *script)
 {
-    struct replog_event event = {.type = REPLOG_SNAPSHOT_SENT, .peer = number(script, 2), .rejected = true};
+    struct replog_event event = {
+        REPLOG_RAFT, .raft = {RAFT_SNAPSHOT_SENT, .snapshot_sent = {.peer = number(script, 2), .rejected = true}}};
     harness_step(script->harness, id_at(script, 1), &event);
 }
 
@@ -313,7 +314,7 @@ static void do_propose(struct script *script)
 
 static void do_transfer(struct script *script)
 {
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = number(script, 2)};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = number(script, 2)}};
     harness_step(script->harness, id_at(script, 1), &event);
 }
 
@@ -333,7 +334,7 @@ static struct configuration read_members(const struct script *script)
 static void do_learn(struct script *script)
 {
     struct configuration members = read_members(script);
-    struct replog_event event = {.type = REPLOG_MEMBERS_LEARNED, .members = &members};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = &members}};
     harness_step(script->harness, id_at(script, 1), &event);
 }
 
@@ -462,8 +463,9 @@ static bool do_disk_work(struct script *script)
     } else if (is(script, "write") || is(script, "write-unheard")) {
         done = harness_complete_write(harness, id, is(script, "write"));
     } else if (is(script, "report-save") || is(script, "report-write")) {
-        struct replog_event event = {.type = is(script, "report-save") ? REPLOG_STATE_SAVED : REPLOG_LOG_WRITTEN,
-                                     .number = number(script, 2)};
+        struct replog_event event = {
+            REPLOG_RAFT,
+            .raft = {is(script, "report-save") ? RAFT_STATE_SAVED : RAFT_LOG_WRITTEN, .number = number(script, 2)}};
         harness_step(harness, id, &event);
     } else if (is(script, "read-log")) {
         done = harness_answer_log_read(harness, id, flag(script, "gone"));

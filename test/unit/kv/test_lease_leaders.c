@@ -19,7 +19,7 @@ static member_id depose(struct harness *harness, member_id old)
     harness_isolate(harness, old);
     member_id heir = old % 3 + 1;
     for (int i = 0; harness_leader(harness) == old && i < 50; i++) {
-        struct replog_event lost = {.type = REPLOG_PEER_LOST, .peer = old, .crashed = true};
+        struct replog_event lost = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = old, .crashed = true}}};
         harness_step(harness, heir, &lost);
         harness_step(harness, requests_third(old, heir), &lost);
         harness_run(harness, 15 * MS);
@@ -334,7 +334,7 @@ static void test_reset_while_leadership_is_handed_over(void **state)
     member_id leader = harness_elect(harness), next = leader % 3 + 1;
     lease_grant(harness, leader, 1, 40);
     harness_run(harness, 30 * S);
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = next};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = next}};
     harness_step(harness, leader, &event);
     harness_flush(harness, leader);
     assert_int_equal(harness_drop_all(harness, PEER_TIMEOUT_NOW, leader, next), 1);

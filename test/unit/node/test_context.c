@@ -18,7 +18,7 @@
 
 #include "node/config_read.h"
 #include "node/context.h"
-#include "node/own_directory.h"
+#include "own_directory.h"
 
 /* Finds a free port, and returns the socket that holds it. The caller closes the socket. */
 static int take_port(uint16_t *port)

@@ -42,27 +42,10 @@ struct machine {
     enum error load_error; /* the result for the next chunk */
 };
 
-static inline void machine_attach(void *user, struct replog *log)
-{
-    (void)user;
-    (void)log;
-}
-
 static inline uint64_t machine_apply(void *user, struct replog_entry *entry)
 {
     (void)user;
     return entry->hash;
-}
-
-static inline void machine_recovered(void *user)
-{
-    (void)user;
-}
-
-static inline void machine_settle(void *user, struct replog_effects *effects)
-{
-    (void)user;
-    (void)effects;
 }
 
 static inline void machine_snapshot_begin(void *user, struct snapshot_header *header)
@@ -128,18 +111,15 @@ static inline void machine_load_abandon(void *user)
     ((struct machine *)user)->loading = false;
 }
 
-static const struct replog_machine machine_functions = {.attach = machine_attach,
-                                                        .apply = machine_apply,
-                                                        .recovered = machine_recovered,
-                                                        .settle = machine_settle,
-                                                        .snapshot_begin = machine_snapshot_begin,
-                                                        .snapshot_next = machine_snapshot_next,
-                                                        .snapshot_end = machine_snapshot_end,
-                                                        .load_begin = machine_load_begin,
-                                                        .load_chunk = machine_load_chunk,
-                                                        .load_finish = machine_load_finish,
-                                                        .load_take = machine_load_take,
-                                                        .load_abandon = machine_load_abandon};
+static const struct replog_machine machine_functions = {
+    .apply = machine_apply,
+    .snapshot = {.begin = machine_snapshot_begin, .next = machine_snapshot_next, .end = machine_snapshot_end},
+    .restore = {.begin = machine_load_begin,
+                .chunk = machine_load_chunk,
+                .finish = machine_load_finish,
+                .commit = machine_load_take,
+                .abort = machine_load_abandon},
+};
 
 /* ---- a node ---- */
 

@@ -153,7 +153,7 @@ static void test_a_leader_that_differs_steps_down(void **state)
         harness_stabilize(harness);
         assert_result(harness, write, ERR_OK);
         /* The old leader doesn't lead even if it is asked to, or if the next leader crashes. */
-        struct replog_event transfer = {.type = REPLOG_TRANSFER, .peer = leader};
+        struct replog_event transfer = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = leader}};
         harness_step(harness, next, &transfer);
         harness_flush(harness, next);
         harness_stabilize(harness);

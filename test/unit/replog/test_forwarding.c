@@ -61,7 +61,7 @@ static void test_duplicate_after_it_was_applied(void **state)
 /* Makes `to` the leader, which only `voter` knows. The empty entry of the new term isn't committed yet. */
 static void begin_to_lead(struct harness *harness, member_id from, member_id to, member_id voter)
 {
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = to};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = to}};
     harness_step(harness, from, &event);
     harness_flush(harness, from);
     requests_deliver_first(harness, PEER_TIMEOUT_NOW, from, to);
@@ -119,7 +119,7 @@ static void test_second_copy_is_not_rejected(void **state)
     struct harness_frame second = harness_take(harness, harness_find(harness, PEER_FORWARD, follower, leader));
     harness_isolate(harness, other);
     requests_deliver_first(harness, PEER_FORWARD, follower, leader);
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = other};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = other}};
     /* The target lacks the entry, so the transfer waits, and nothing is proposed. */
     harness_step(harness, leader, &event);
     harness_add(harness, &second);
@@ -147,7 +147,7 @@ static void test_second_copy_of_what_was_rejected_is_rejected(void **state)
     harness_duplicate(harness, harness_find(harness, PEER_FORWARD, follower, leader));
     struct harness_frame second = harness_take(harness, harness_find(harness, PEER_FORWARD, follower, leader));
     harness_isolate(harness, other);
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = other};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = other}};
     harness_step(harness, leader, &event); /* the target can't be reached, so nothing is proposed for a while */
     requests_deliver_first(harness, PEER_FORWARD, follower, leader);
     harness_flush(harness, leader);
@@ -270,7 +270,7 @@ static void test_rejected_with_no_other_leader(void **state)
     member_id leader = harness_elect(harness), follower = harness_follower(harness);
     /* During a leadership transfer, the leader accepts no proposals. */
     harness_isolate(harness, requests_third(leader, follower));
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = requests_third(leader, follower)};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = requests_third(leader, follower)}};
     harness_put(harness, leader, 0); /* the target lacks this entry, so the transfer waits */
     harness_step(harness, leader, &event);
     uint64_t here = harness_put(harness, leader, 2);
@@ -330,8 +330,8 @@ static void put_until(struct harness *harness, member_id id, uint64_t request, s
         entry = command_put(bytes_of_string("k"), bytes_of(value, value_bytes), 0);
         mem_free(value);
     }
-    struct replog_event event = {
-        .type = REPLOG_PROPOSE, .now = harness->now, .request = request, .deadline = deadline, .entry = entry};
+    struct replog_event event = {REPLOG_PROPOSE, .now = harness->now,
+                                 .request = {.id = request, .deadline = deadline, .proposal.entry = entry}};
     replog_step(harness->members[id].replog, &event, &harness->members[id].effects);
 }
 

@@ -217,7 +217,7 @@ static void test_deposed_leader_answers_nothing(void **state)
         /* Makes sure that there is another leader before the old one steps down by itself. */
         member_id heir = old % 3 + 1;
         for (int i = 0; harness_leader(harness) == old && i < 50; i++) {
-            struct replog_event lost = {.type = REPLOG_PEER_LOST, .peer = old, .crashed = true};
+            struct replog_event lost = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = old, .crashed = true}}};
             harness_step(harness, heir, &lost);
             harness_step(harness, requests_third(old, heir), &lost);
             harness_run(harness, 15 * MS);
@@ -292,7 +292,7 @@ static void test_leader_changes_under_a_barrier(void **state)
     harness_flush_all(harness);
     harness_drop_all(harness, PEER_READ, follower, leader);
     harness_drop_all(harness, PEER_APPEND, leader, 0);
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = requests_third(leader, follower)};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = requests_third(leader, follower)}};
     harness_step(harness, leader, &event);
     harness_run(harness, 100 * MS);
     assert_int_equal(harness_leader(harness), requests_third(leader, follower));
@@ -311,7 +311,7 @@ static void test_new_leader_waits_for_its_first_entry(void **state)
     uint64_t put = harness_put(harness, leader, 1);
     harness_stabilize(harness);
     requests_assert_done(harness, put, ERR_OK);
-    struct replog_event event = {.type = REPLOG_TRANSFER, .peer = follower};
+    struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = follower}};
     harness_step(harness, leader, &event);
     harness_flush(harness, leader);
     for (int i = 0; i < 200 && harness_leader(harness) != follower; i++) {

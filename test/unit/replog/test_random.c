@@ -156,7 +156,7 @@ static void cause_fault(struct run *run)
         change_links(run);
         break;
     case 4: {
-        struct replog_event event = {.type = REPLOG_TRANSFER, .peer = random_below(&run->random, 4)};
+        struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_TRANSFER, .target = random_below(&run->random, 4)}};
         if (harness_leader(harness) != 0) harness_step(harness, harness_leader(harness), &event);
         break;
     }

@@ -173,7 +173,7 @@ static void test_wanted_in_vain(void **state)
     harness_stabilize(harness);
     assert_int_equal(harness_request(harness, want)->error, ERR_NOT_READY);
     /* On a full disk, the log behind an older snapshot is removed. This doesn't cause another attempt. */
-    struct replog_event removed = {.type = REPLOG_LOG_REMOVED, .index = 1};
+    struct replog_event removed = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = 1}};
     harness_step(harness, leader, &removed);
     harness_stabilize(harness);
     assert_false(harness->members[leader].due);

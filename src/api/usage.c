@@ -33,7 +33,7 @@ static int64_t find_recent(const struct api *api, store_revision *since)
 
 /* ---- GET /v1/usage ---- */
 
-static void write_stats(const struct usage *usage, struct buffer *out)
+static void write_stats(const struct usage_counts *usage, struct buffer *out)
 {
     buffer_append_format(
         out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"bytes_with_history\":%" PRIu64 ",\"changes\":%" PRIu64,
@@ -125,7 +125,7 @@ static void end_level(struct api *api)
     const struct usage_scan *level = &folders->above;
     if (folders->running.largest_count > 0) {
         move_scan(&folders->running, &folders->above);
-        const struct usage *largest = &level->largest[0].usage;
+        const struct usage_counts *largest = &level->largest[0].usage;
         bool holds_most =
             largest->bytes + largest->history_bytes > (level->total.bytes + level->total.history_bytes) * 9 / 10;
         if (holds_most && folders->depth < METRICS_DEPTH_MAX) {
@@ -196,13 +196,13 @@ enum error api_write_folder_metrics(const struct api_call *call, const struct ht
         api_scan_folders(api);
     }
     const struct usage_scan *scan = &folders->shown;
-    write_metric(scan, "coracle_folder_keys", offsetof(struct usage, keys), "Keys in each of the largest folders.",
-                 out);
-    write_metric(scan, "coracle_folder_bytes", offsetof(struct usage, bytes),
+    write_metric(scan, "coracle_folder_keys", offsetof(struct usage_counts, keys),
+                 "Keys in each of the largest folders.", out);
+    write_metric(scan, "coracle_folder_bytes", offsetof(struct usage_counts, bytes),
                  "Bytes of keys and values in each of the largest folders.", out);
-    write_metric(scan, "coracle_folder_history_bytes", offsetof(struct usage, history_bytes),
+    write_metric(scan, "coracle_folder_history_bytes", offsetof(struct usage_counts, history_bytes),
                  "Bytes of old versions in each of the largest folders.", out);
-    write_metric(scan, "coracle_folder_recent_changes", offsetof(struct usage, changes),
+    write_metric(scan, "coracle_folder_recent_changes", offsetof(struct usage_counts, changes),
                  "Changes within five minutes in each of the largest folders.", out);
     return ERR_OK;
 }

@@ -18,7 +18,6 @@
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 #include "replog/command_sessions.h"
-#include "store/snapshot_item.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 

@@ -15,8 +15,8 @@
 #include "kv/users.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
-#include "store/snapshot_item.h"
 #include "store/store_leases.h"
+#include "store/store_snapshot.h"
 
 /* A step ends after this many bytes were read or written, or this many versions were measured. */
 #define STEP_BYTES (128u * 1024)

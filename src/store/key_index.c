@@ -1,9 +1,10 @@
 #include "store/key_index.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/work.h"
-#include "store/key_hint.h"
 
 /* The work of a search of the tree (base/work.h). */
 #define SEEK_VISITS 4u
@@ -44,6 +45,54 @@ struct index_inner {
     void *children[INDEX_INNER_SLOTS];
     uint64_t live[INDEX_INNER_SLOTS]; /* live keys below each child */
 };
+
+/* ---- key hints ---- */
+
+/* Returns the hint of a key that shares its first `skip` bytes with the others. A smaller key never has a larger
+   hint. */
+static int32_t key_hint(struct bytes key, uint32_t skip)
+{
+    uint32_t hint = 0;
+    size_t left = key.size > skip ? key.size - skip : 0;
+    for (size_t i = 0; i < sizeof hint; i++) hint = hint << 8 | (i < left ? key.data[skip + i] : 0);
+    /* CPUs compare several signed numbers at a time, so move the unsigned range to the signed one. */
+    return (int32_t)(hint ^ 0x80000000u);
+}
+
+#define LANES 4u
+typedef int32_t lanes __attribute__((vector_size(LANES * sizeof(int32_t))));
+
+/* Returns the number of `hints` below `hint`. The hints must be sorted. Looks at all hints. A binary search would wait at each step, for memory and for a branch that can't be predicted. */
+static unsigned key_hints_below(const int32_t *hints, unsigned count, int32_t hint)
+{
+    lanes below = {0}, next, wanted = {hint, hint, hint, hint};
+    unsigned i = 0;
+    for (; i + LANES <= count; i += LANES) {
+        memcpy(&next, hints + i, sizeof next);
+        below -= next < wanted; /* true is -1 */
+    }
+    unsigned sum = (unsigned)(below[0] + below[1] + below[2] + below[3]);
+    for (; i < count; i++) sum += hints[i] < hint;
+    return sum;
+}
+
+/* Compares two keys that share their first `skip` bytes. The result is that of bytes_compare. */
+static int key_compare_after(struct bytes a, struct bytes b, uint32_t skip)
+{
+    size_t common = MIN(a.size, b.size) - skip;
+    int order = common > 0 ? memcmp(a.data + skip, b.data + skip, common) : 0; /* an empty key may be NULL */
+    if (order != 0) return order;
+    return a.size < b.size ? -1 : a.size > b.size;
+}
+
+/* Returns the length of the keys' common prefix. */
+static uint32_t key_common_prefix(struct bytes a, struct bytes b)
+{
+    size_t limit = MIN(a.size, b.size);
+    size_t size = 0;
+    while (size < limit && a.data[size] == b.data[size]) size++;
+    return (uint32_t)size;
+}
 
 /* ---- searching a node ---- */
 
@@ -756,7 +805,7 @@ uint32_t index_first(const struct index *index, const struct store_record **out,
     struct index_path path;
     index_seek(index, bytes_of(NULL, 0), &path);
     while (count < max && index_path_record(index, &path) != NULL) {
-        uint32_t left = path.leaf->count - path.slot, copied = left < max - count ? left : max - count;
+        uint32_t left = path.leaf->count - path.slot, copied = MIN(left, max - count);
         memcpy(out + count, path.leaf->records + path.slot, copied * sizeof out[0]);
         path.slot += copied;
         count += copied;

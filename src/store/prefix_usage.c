@@ -55,7 +55,7 @@ static void usage_finish_item(struct usage_scan *scan)
     /* An item has no size if all of it was deleted and compacted, and only waits to be freed. */
     scan->item_count += usage_item_bytes(item) > 0;
     if (item->is_prefix || !scan->only_prefixes) usage_rank_item(scan, item);
-    item->usage = (struct usage){0};
+    item->usage = (struct usage_counts){0};
     buffer_clear(&item->name);
 }
 
@@ -78,7 +78,7 @@ static void usage_enter_item(struct usage_scan *scan, struct bytes key)
 static store_revision usage_count_changes(struct usage_scan *scan, const struct store *store,
                                           const struct store_record *version, uint64_t work_end)
 {
-    struct usage *usage = &scan->item.usage;
+    struct usage_counts *usage = &scan->item.usage;
     while (version != NULL && version->mod_revision > store->compacted_revision) {
         const struct store_record *older = store_record_previous(version);
         usage->changes += version->mod_revision > scan->since;

@@ -15,7 +15,7 @@
 #define USAGE_NAMES_BYTES_MAX (256u * 1024)
 
 /* Bytes are those of keys and values, without the memory around them. */
-struct usage {
+struct usage_counts {
     uint64_t keys, bytes;   /* that exist now */
     uint64_t history_bytes; /* of old versions and deletions that aren't compacted */
     uint64_t changes;       /* puts and deletions after usage_scan.since that aren't compacted */
@@ -24,7 +24,7 @@ struct usage {
 struct usage_item {
     struct buffer name; /* with the prefix; a folder's name ends with the separator */
     bool is_prefix;
-    struct usage usage;
+    struct usage_counts usage;
 };
 
 struct usage_scan {
@@ -35,7 +35,7 @@ struct usage_scan {
     bool only_prefixes; /* for `largest` */
 
     /* The result. Items are ordered by their bytes with history, and equal ones by name. */
-    struct usage total;
+    struct usage_counts total;
     uint64_t item_count;
     struct usage_item *largest;
     uint32_t largest_count;

@@ -1,5 +1,7 @@
 #include "store/range_evaluation.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/sort.h"
@@ -240,7 +242,7 @@ enum error range_collect_limited(const struct store *store, const struct range_r
     bool counted = range_count_keys(store, &span, request->revision, &out->count);
     if (counted && request->count_only) return ERR_OK;
     uint64_t keep = request->count_only ? 0 : range_records_needed(request);
-    uint64_t records_min = keep < out->count ? keep : out->count;
+    uint64_t records_min = MIN(keep, out->count);
     if (records_min > work_max / WORK_KEY_VISIT ||
         !range_read_records(store, request, &span, keep, !counted, work_end, out) ||
         !range_sort(request, work_end, out)) {
@@ -366,7 +368,7 @@ size_t range_scan_next(struct range_scan *scan, const struct store *store, const
     CHECK(scan->prepared && max > 0);
     if (range_scan_done(scan)) return 0;
     uint64_t left = scan->record_count - scan->at;
-    size_t count = left < max ? (size_t)left : max;
+    size_t count = MIN(left, max);
     if (scan->gathers) {
         memcpy(records, scan->sort.array + scan->at, count * sizeof records[0]);
         for (size_t i = 0; i < count; i++) __builtin_prefetch(records[i]); /* the records are spread over memory */

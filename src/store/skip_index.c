@@ -67,12 +67,6 @@ bool skip_index_selects(const struct skip_index *skip_index, const struct store_
     return random_mix(change ^ skip_index->seed) % SKIP_INDEX_INTERVAL == 0;
 }
 
-static bool record_is_newer(const struct store_record *a, const struct store_record *b)
-{
-    return a->mod_revision != b->mod_revision ? a->mod_revision > b->mod_revision
-                                              : store_record_sub_revision(a) > store_record_sub_revision(b);
-}
-
 void skip_index_add(struct skip_index *skip_index, struct store_record *record)
 {
     if (!skip_index_selects(skip_index, record)) return;
@@ -83,9 +77,9 @@ void skip_index_add(struct skip_index *skip_index, struct store_record *record)
         hash_table_insert(&skip_index->keys, &key->in_keys, skip_key_hash, skip_index->seed);
         skip_index->memory_bytes += sizeof *key;
     }
-    bool newest = key->count == 0 || record_is_newer(record, key->items[key->first + key->count - 1]);
+    bool newest = key->count == 0 || store_record_is_older(key->items[key->first + key->count - 1], record);
     if (newest ? key->first + key->count == key->capacity : key->first == 0) skip_key_resize(skip_index, key);
-    if (!newest) CHECK(record_is_newer(key->items[key->first--], record));
+    if (!newest) CHECK(store_record_is_older(record, key->items[key->first--]));
     key->items[newest ? key->first + key->count : key->first] = record;
     key->count++;
     skip_index->count++;

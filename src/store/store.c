@@ -1,5 +1,7 @@
 #include "store/store.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
@@ -404,7 +406,7 @@ static bool compaction_can_pop(const struct store *store, store_revision limit)
 static bool compaction_can_release(const struct store *store, store_revision limit)
 {
     const struct history *history = &store->history;
-    uint64_t sequence = store->released > history->begin ? store->released : history->begin;
+    uint64_t sequence = MAX(store->released, history->begin);
     return sequence < history->compacted && history_record(history, sequence)->mod_revision <= limit;
 }
 
@@ -546,12 +548,6 @@ uint64_t store_used_bytes(const struct store *store)
 
 /* ---- verifying ---- */
 
-static bool record_is_older(const struct store_record *a, const struct store_record *b)
-{
-    return a->mod_revision != b->mod_revision ? a->mod_revision < b->mod_revision
-                                              : store_record_sub_revision(a) < store_record_sub_revision(b);
-}
-
 struct store_verify_totals {
     uint64_t live_bytes;
     uint64_t record_bytes;
@@ -574,7 +570,7 @@ static void store_verify_record(const struct store *store, const struct store_re
     }
     const struct store_record *previous = store_record_previous(record);
     if (!previous) return;
-    CHECK(record_is_older(previous, record));
+    CHECK(store_record_is_older(previous, record));
     CHECK(bytes_equal(store_record_key(previous), store_record_key(record)));
     if (store_record_is_tombstone(record)) {
         CHECK(!store_record_is_tombstone(previous));
@@ -604,7 +600,7 @@ void store_verify(const struct store *store)
             store_verify_record(store, record);
             totals.record_bytes += store_record_bytes(record);
             totals.record_count++;
-            bool has_slot = oldest && !record_is_older(record, oldest);
+            bool has_slot = oldest && !store_record_is_older(record, oldest);
             totals.slots += has_slot;
             totals.skip_index += has_slot && skip_index_selects(&store->skip_index, record);
             /* Once its slot was processed, a record has no older version, and the tombstone of a deleted key is

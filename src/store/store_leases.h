@@ -14,7 +14,7 @@
 #ifndef CORACLE_STORE_STORE_LEASES_H
 #define CORACLE_STORE_STORE_LEASES_H
 
-#include "store/lease.h"
+#include "store/lease_table.h"
 #include "store/store.h"
 
 /* A lease with more keys is revoked in parts, since deleting all keys at once would make all clients wait. */

@@ -114,6 +114,13 @@ static inline uint64_t store_payload_bytes(const struct store_record *record)
     return (uint64_t)record->key_bytes + record->value_bytes;
 }
 
+/* Returns true if `a` precedes `b` in (mod_revision, sub_revision) order. */
+static inline bool store_record_is_older(const struct store_record *a, const struct store_record *b)
+{
+    return a->mod_revision != b->mod_revision ? a->mod_revision < b->mod_revision
+                                              : store_record_sub_revision(a) < store_record_sub_revision(b);
+}
+
 /* ---- life ---- */
 
 struct store_record_numbers {

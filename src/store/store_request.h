@@ -16,7 +16,17 @@
 #include "base/types.h"
 
 /* Appends the range_end for all keys that begin with `prefix`: the first key after them, or "\0" if there is none. */
-void range_append_prefix_end(struct bytes prefix, struct buffer *out);
+static inline void range_append_prefix_end(struct bytes prefix, struct buffer *out)
+{
+    while (prefix.size > 0 && prefix.data[prefix.size - 1] == 0xff) prefix.size--;
+    if (prefix.size == 0) {
+        buffer_append_byte(out, 0);
+        return;
+    }
+    buffer_append(out, prefix.data, prefix.size);
+    out->data[out->size - 1]++;
+}
+
 /* Returns true if a range with this range_end has no end. In that case the range_end is exactly "\0"; a longer text
    that begins with a zero byte is a normal end. */
 static inline bool range_is_endless(struct bytes range_end)

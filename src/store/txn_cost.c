@@ -1,5 +1,7 @@
 #include "store/txn_cost.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/sort.h"
@@ -26,22 +28,14 @@ struct txn_cost {
     uint64_t visits; /* number of looks at keys and changes so far */
 };
 
-/* Collects the range and counts the work. For ranges whose work can't be calculated in advance. */
-static void collect(struct txn_cost *cost, const struct range_request *request, struct range_result *found)
-{
-    *found = (struct range_result){.record_count = 0};
-    if (cost->visits > TXN_VISITS_MAX) return;
-    uint64_t begun = work_done();
-    enum error error =
-        range_collect_limited(cost->store, request, (TXN_VISITS_MAX - cost->visits) * WORK_KEY_VISIT, found);
-    cost->visits += error == ERR_TOO_LARGE ? TXN_VISITS_MAX + 1 : (work_done() - begun) / WORK_KEY_VISIT;
-}
-
-/* Counts the work of sorting by value, which takes longer if the values begin alike. */
+/* Charges the cost of sorting by value. It depends on the values' common prefixes, so it is measured by a trial run. */
 static void charge_sort_by_value(struct txn_cost *cost, const struct range_request *request)
 {
+    if (cost->visits > TXN_VISITS_MAX) return;
     struct range_result found;
-    collect(cost, request, &found);
+    uint64_t begun = work_done(), work_max = (TXN_VISITS_MAX - cost->visits) * WORK_KEY_VISIT;
+    enum error error = range_collect_limited(cost->store, request, work_max, &found);
+    cost->visits += error == ERR_TOO_LARGE ? TXN_VISITS_MAX + 1 : (work_done() - begun) / WORK_KEY_VISIT;
     range_result_free(&found);
 }
 
@@ -213,7 +207,7 @@ static uint64_t txn_response_bytes(struct txn_cost *cost, const struct txn *txn)
         cost->visits += txn_compare_visits(cost->store, &txn->compares[i]);
     uint64_t success = branch_response_bytes(cost, txn->success, txn->success_count);
     uint64_t failure = branch_response_bytes(cost, txn->failure, txn->failure_count);
-    return success > failure ? success : failure;
+    return MAX(success, failure);
 }
 
 bool txn_exceeds_limits(const struct store *store, const struct txn *txn)
@@ -264,5 +258,5 @@ uint64_t txn_visits(const struct store *store, const struct txn *txn)
     for (uint32_t i = 0; i < txn->compare_count; i++) visits += txn_compare_visits(store, &txn->compares[i]);
     uint64_t success = branch_visits(store, txn->success, txn->success_count);
     uint64_t failure = branch_visits(store, txn->failure, txn->failure_count);
-    return visits + (success > failure ? success : failure);
+    return visits + MAX(success, failure);
 }

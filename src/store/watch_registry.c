@@ -1,9 +1,11 @@
 #include "store/watch_registry.h"
 
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/probe.h"
-#include "store/watch_gather.h"
+#include "store/watch_cursor.h"
 
 /* ---- states ---- */
 
@@ -389,7 +391,7 @@ static void watch_deliver_piece(struct watch_registry *registry, struct watch_de
     uint32_t left = registry->delivery.event_count - registry->delivered_count;
     delivery->events += registry->delivered_count;
     delivery->events_before = registry->delivered_count;
-    delivery->event_count = left < WATCH_PIECE_EVENTS_MAX ? left : WATCH_PIECE_EVENTS_MAX;
+    delivery->event_count = MIN(left, WATCH_PIECE_EVENTS_MAX);
     delivery->is_last = delivery->event_count == left;
     registry->delivered_count += delivery->event_count;
 }
@@ -497,11 +499,6 @@ const struct watch_event *watch_event(const struct watch_registry *registry, uin
 {
     CHECK(number < registry->batch.event_count);
     return &registry->batch.events[number];
-}
-
-uint32_t watch_event_count(const struct watch_registry *registry)
-{
-    return registry->batch.event_count;
 }
 
 bool watch_has_work(const struct watch_registry *registry)
@@ -713,7 +710,7 @@ void watch_verify(const struct watch_registry *registry)
     uint32_t watchers = 0;
     struct watch_target *target;
     TAILQ_FOREACH (target, &registry->index.targets, in_index) {
-        if (!registry->gathering) CHECK(target->group == 0);
+        if (!registry->gathering) CHECK(target->group == WATCH_GROUP_NONE);
         if (registry->phase != WATCH_PHASE_CATCH_UP) CHECK(!target->catch_up_ring);
         watchers += target->watcher_count;
         struct watcher *watcher;

@@ -103,8 +103,6 @@ void watch_iteration_begin(struct watch_registry *registry);
 bool watch_next(struct watch_registry *registry, struct watch_delivery *delivery);
 /* Returns an event of the current batch. */
 const struct watch_event *watch_event(const struct watch_registry *registry, uint32_t number);
-/* Returns the number of events in the current batch. For tests. */
-uint32_t watch_event_count(const struct watch_registry *registry);
 /* Returns true if another turn would have something to do now, even if only for paused owners. */
 bool watch_has_work(const struct watch_registry *registry);
 

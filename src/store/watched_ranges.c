@@ -47,13 +47,24 @@ static int target_compare_ends(const struct watch_target *a, const struct watch_
     return bytes_compare(target_end(a), target_end(b));
 }
 
+static int target_compare_range(const struct watch_target *target, struct bytes key, struct bytes end,
+                                bool is_unbounded, unsigned classes)
+{
+    int compared = bytes_compare(key, target_key(target));
+    if (compared != 0) return compared;
+    if (is_unbounded || target->is_unbounded) {
+        compared = (int)is_unbounded - (int)target->is_unbounded;
+    } else {
+        compared = bytes_compare(end, target_end(target));
+    }
+    return compared != 0 ? compared : (int)classes - (int)target->classes;
+}
+
 static int target_compare_links(const struct treap_link *link_a, const struct treap_link *link_b)
 {
     const struct watch_target *a = &range_target_of((struct treap_link *)link_a)->target;
     const struct watch_target *b = &range_target_of((struct treap_link *)link_b)->target;
-    int compared = bytes_compare(target_key(a), target_key(b));
-    if (compared == 0) compared = target_compare_ends(a, b);
-    return compared != 0 ? compared : (int)a->classes - (int)b->classes;
+    return target_compare_range(b, target_key(a), target_end(a), a->is_unbounded, a->classes);
 }
 
 static void target_update_greatest(struct treap_link *link)
@@ -93,19 +104,6 @@ static void target_match_ranges(struct treap_link *link, struct bytes key, unsig
             watch_matches_append(matches, &range->target);
         link = link->right;
     }
-}
-
-static int target_compare_range(const struct watch_target *target, struct bytes key, struct bytes end,
-                                bool is_unbounded, unsigned classes)
-{
-    int compared = bytes_compare(key, target_key(target));
-    if (compared != 0) return compared;
-    if (is_unbounded || target->is_unbounded) {
-        compared = (int)is_unbounded - (int)target->is_unbounded;
-    } else {
-        compared = bytes_compare(end, target_end(target));
-    }
-    return compared != 0 ? compared : (int)classes - (int)target->classes;
 }
 
 static struct watch_target *target_find_range(const struct watch_index *index, struct bytes key, struct bytes end,
@@ -191,6 +189,7 @@ struct watch_target *watch_index_acquire(struct watch_index *index, struct bytes
         size_t fixed_bytes = is_range ? sizeof(struct watch_range_target) : sizeof *target;
         target = mem_alloc(fixed_bytes + key.size + range_end.size);
         *target = (struct watch_target){
+            .group = WATCH_GROUP_NONE,
             .key_bytes = (uint32_t)key.size,
             .end_bytes = (uint32_t)range_end.size,
             .classes = (uint8_t)classes,
@@ -219,7 +218,7 @@ void watch_index_release(struct watch_index *index, struct watch_target *target)
 {
     CHECK(target->watcher_count > 0);
     if (--target->watcher_count > 0) return;
-    CHECK(TAILQ_EMPTY(&target->live) && !target->catch_up_ring && target->group == 0);
+    CHECK(TAILQ_EMPTY(&target->live) && !target->catch_up_ring && target->group == WATCH_GROUP_NONE);
     TAILQ_REMOVE(&index->targets, target, in_index);
     if (target->is_range) {
         treap_remove(&index->ranges, &CONTAINER_OF(target, struct watch_range_target, target)->link, &range_order);

@@ -29,6 +29,8 @@
 /* The bytes that the allocator is assumed to add to an allocation, in watch_memory_bytes. */
 #define WATCH_ALLOCATION_OVERHEAD_BYTES 16u
 
+#define WATCH_GROUP_NONE UINT32_MAX
+
 struct watch_target {
     struct watcher_list live; /* watchers that have been handed everything, in the order in which they got there */
     TAILQ_ENTRY(watch_target) in_index; /* in the list of all targets, in order of creation */

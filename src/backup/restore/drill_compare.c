@@ -6,8 +6,8 @@
 #include "backup/key_pages.h"
 #include "base/mem.h"
 #include "kv/kv_chunks.h"
-#include "store/snapshot_item.h"
 #include "store/store_leases.h"
+#include "store/store_snapshot.h"
 
 #define THROTTLE_PAUSE_MAX TIME_NS_PER_S
 #define EXAMPLE_KEY_BYTES_MAX 48u

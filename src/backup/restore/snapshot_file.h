@@ -8,7 +8,7 @@
 #include "backup/observer.h"
 #include "port/disk.h"
 #include "replog/snapshot/snapshot.h"
-#include "store/snapshot_item.h"
+#include "store/store_snapshot.h"
 
 struct snapshot_summary {
     struct snapshot_header header;

@@ -6,7 +6,7 @@
 #include "kv/kv_chunks.h"
 #include "replog/command_sessions.h"
 #include "replog/files/disk_tools.h"
-#include "store/snapshot_item.h"
+#include "store/store_snapshot.h"
 
 #define READ_BLOCK_BYTES (1024u * 1024)
 #define CHUNK_BYTES_MAX (SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)

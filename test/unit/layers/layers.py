@@ -61,7 +61,7 @@ PURE = ["store", "replog", "kv", "codec", "http", "api"]
 SIM_CHECKER = re.compile(r"^sim_(check|changes|contents|sweep|keeper|middle_box|attacker|tokens)")
 
 # Headers from outside the repository. Pure folders may use the freestanding ones, string.h for mem* and str*, inttypes.h for its
-# format macros, and sys/queue.h, which only has macros for lists.
+# format macros, sys/param.h for MIN and MAX, and sys/queue.h, which only has macros for lists.
 PURE_SYSTEM_HEADERS = {
     "inttypes.h",
     "limits.h",
@@ -71,6 +71,7 @@ PURE_SYSTEM_HEADERS = {
     "stddef.h",
     "stdint.h",
     "string.h",
+    "sys/param.h",
     "sys/queue.h",
 }
 # Headers of third-party libraries, with the only folders that may include them.

@@ -4,6 +4,7 @@
  * happen at any time: changes, compaction, new and removed watchers, pauses, interrupted turns, and a snapshot that
  * replaces the store.
  */
+#include "store/watch_cursor.h"
 #include "store/watch_registry.h"
 
 #include <setjmp.h>
@@ -153,7 +154,7 @@ static void check_events(struct run *run, struct expectation *expectation, const
     store_revision last_revision = 0;
     for (uint32_t i = 0; i < delivery->event_count; i++) {
         assert_true(i == 0 || delivery->events[i] > delivery->events[i - 1]);
-        assert_true(delivery->events[i] < watch_event_count(run->registry));
+        assert_true(delivery->events[i] < run->registry->batch.event_count);
         const struct watch_event *event = watch_event(run->registry, delivery->events[i]);
         check_event(run, expectation, event);
         last_revision = event->record->mod_revision;
@@ -418,7 +419,7 @@ static bool take_turn(struct run *run, bool meddles)
             return false;
         }
     }
-    assert_int_equal(watch_event_count(run->registry), 0);
+    assert_int_equal(run->registry->batch.event_count, 0);
     return true;
 }
 

@@ -1,4 +1,4 @@
-#include "store/watch_gather.h"
+#include "store/watch_cursor.h"
 #include "store/watch_registry.h"
 
 #include <setjmp.h>
@@ -221,7 +221,7 @@ static void watchers_of_the_same_share_their_events(void **state)
     assert_int_equal(of_first.batch, of_previous.batch);
     assert_int_not_equal(of_first.group, of_previous.group);
     assert_memory_equal(of_first.events, of_previous.events, 2 * sizeof(uint32_t));
-    assert_int_equal(watch_event_count(registry), 2);
+    assert_int_equal(registry->batch.event_count, 2);
     expect_nothing();
     watch_remove(registry, first);
     watch_remove(registry, second);

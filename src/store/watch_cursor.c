@@ -1,7 +1,194 @@
-#include "store/watch_gather.h"
+#include "store/watch_cursor.h"
+
+#include <sys/param.h>
 
 #include "base/check.h"
+#include "base/mem.h"
+#include "base/random.h"
 #include "base/work.h"
+
+/* ---- cursors ---- */
+
+static struct watch_cursor *cursor_of_link(const struct treap_link *link)
+{
+    return CONTAINER_OF((struct treap_link *)link, struct watch_cursor, by_revision);
+}
+
+static int compare_cursors(const struct treap_link *a, const struct treap_link *b)
+{
+    store_revision revision_a = cursor_of_link(a)->revision;
+    store_revision revision_b = cursor_of_link(b)->revision;
+    return (revision_a > revision_b) - (revision_a < revision_b);
+}
+
+static const struct treap_order cursor_order = {.compare = compare_cursors};
+
+struct watch_cursor *watch_cursor_from(const struct watch_registry *registry, store_revision revision)
+{
+    struct watch_cursor *best = NULL;
+    for (const struct treap_link *link = registry->cursors; link;) {
+        struct watch_cursor *cursor = cursor_of_link(link);
+        if (cursor->revision >= revision) {
+            best = cursor;
+            link = link->left;
+        } else {
+            link = link->right;
+        }
+    }
+    return best;
+}
+
+struct watch_cursor *watch_cursor_new(struct watch_registry *registry, store_revision revision)
+{
+    struct watch_cursor *cursor = mem_alloc(sizeof *cursor);
+    *cursor = (struct watch_cursor){.revision = revision, .sequence = SEQUENCE_UNKNOWN, .state = WATCHER_FUTURE};
+    cursor->by_revision.priority = (uint32_t)random_mix(registry->index.seed ^ ++registry->priorities_drawn);
+    TAILQ_INIT(&cursor->watchers);
+    registry->cursor_count++;
+    return cursor;
+}
+
+void watch_cursor_free(struct watch_registry *registry, struct watch_cursor *cursor)
+{
+    CHECK(TAILQ_EMPTY(&cursor->watchers));
+    registry->cursor_count--;
+    mem_free(cursor);
+}
+
+void watch_cursor_link(struct watch_registry *registry, struct watch_cursor *cursor)
+{
+    treap_insert(&registry->cursors, &cursor->by_revision, &cursor_order);
+    if (cursor->state == WATCHER_BEHIND) TAILQ_INSERT_TAIL(&registry->catch_up_queue, cursor, in_queue);
+}
+
+void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *cursor)
+{
+    treap_remove(&registry->cursors, &cursor->by_revision, &cursor_order);
+    if (cursor->state == WATCHER_BEHIND) TAILQ_REMOVE(&registry->catch_up_queue, cursor, in_queue);
+}
+
+/* ---- batches ---- */
+
+/* Arrays up to twice the limits are kept between batches. Only a single large revision needs more. */
+#define KEPT_EVENTS (2 * WATCH_BATCH_EVENTS_MAX)
+#define KEPT_MATCHES (2 * WATCH_BATCH_MATCHES_MAX)
+
+/* The number of events that are cleared in a step. */
+#define CLEARED_EVENTS 16384u
+
+void watch_batch_free(struct watch_batch *batch)
+{
+    mem_free(batch->events);
+    mem_free(batch->matches);
+    mem_free(batch->groups);
+    mem_free(batch->numbers);
+    *batch = (struct watch_batch){.events = NULL};
+}
+
+bool watch_batch_clear_step(struct watch_batch *batch)
+{
+    uint32_t kept = batch->event_count > CLEARED_EVENTS ? batch->event_count - CLEARED_EVENTS : 0;
+    work_add_key_visits(batch->event_count - kept);
+    while (batch->event_count > kept) {
+        const struct watch_event *event = &batch->events[--batch->event_count];
+        store_record_unref(event->record);
+        if (event->previous) store_record_unref(event->previous);
+    }
+    if (kept > 0) return false;
+    batch->match_count = 0;
+    batch->group_count = 0;
+    batch->bytes = 0;
+    if (batch->event_capacity > KEPT_EVENTS || batch->match_capacity > KEPT_MATCHES) watch_batch_free(batch);
+    return true;
+}
+
+void watch_batch_clear(struct watch_batch *batch)
+{
+    while (!watch_batch_clear_step(batch)) continue;
+}
+
+/* Returns the number of the target's group. Adds a group if the batch has none for this target yet. */
+static uint32_t watch_batch_group(struct watch_batch *batch, struct watch_target *target)
+{
+    if (target->group == WATCH_GROUP_NONE) {
+        MEM_GROW(batch->groups, batch->group_count, batch->group_capacity);
+        target->group = batch->group_count++;
+        batch->groups[target->group] = (struct watch_group){.target = target};
+    }
+    return target->group;
+}
+
+/* Returns the version before the record's revision. Returns NULL if there is none, or if the revision created the key
+   anew. */
+static struct store_record *watch_previous_version(const struct store_record *record)
+{
+    if (store_record_create_revision(record) == record->mod_revision) return NULL;
+    struct store_record *previous = store_record_previous(record);
+    while (previous && previous->mod_revision == record->mod_revision) previous = store_record_previous(previous);
+    return previous && !store_record_is_tombstone(previous) ? previous : NULL;
+}
+
+/* Adds an event for these targets, of which there must be at least one. `has_previous` is true if record->previous may
+   be read. */
+static void watch_batch_add(struct watch_batch *batch, struct store_record *record, bool has_previous,
+                            struct watch_target *const *targets, size_t target_count)
+{
+    CHECK(target_count > 0);
+    unsigned classes = 0;
+    for (size_t i = 0; i < target_count; i++) {
+        uint32_t group = watch_batch_group(batch, targets[i]);
+        batch->groups[group].count++;
+        MEM_GROW(batch->matches, batch->match_count, batch->match_capacity);
+        batch->matches[batch->match_count++] = (struct watch_match){.group = group, .event = batch->event_count};
+        classes |= targets[i]->classes;
+    }
+    struct watch_event event = {.record = store_record_ref(record)};
+    batch->bytes += store_payload_bytes(record);
+    struct store_record *previous = (classes & WATCH_PREVIOUS) && has_previous ? watch_previous_version(record) : NULL;
+    if (previous) {
+        event.previous = store_record_ref(previous);
+        batch->bytes += store_payload_bytes(previous);
+    }
+    MEM_GROW(batch->events, batch->event_count, batch->event_capacity);
+    batch->events[batch->event_count++] = event;
+}
+
+/* Returns true if the batch has reached one of its limits (WATCH_BATCH_…). */
+static bool watch_batch_is_full(const struct watch_batch *batch)
+{
+    return batch->event_count >= WATCH_BATCH_EVENTS_MAX || batch->match_count >= WATCH_BATCH_MATCHES_MAX ||
+           batch->bytes >= WATCH_BATCH_BYTES_MAX;
+}
+
+/* Fills in `numbers`. Nothing may be added after this. */
+static void watch_batch_seal(struct watch_batch *batch)
+{
+    if (batch->match_count > batch->number_capacity) {
+        batch->number_capacity = batch->match_capacity;
+        batch->numbers = mem_realloc(batch->numbers, batch->number_capacity * sizeof batch->numbers[0]);
+    }
+    uint32_t first = 0;
+    for (uint32_t i = 0; i < batch->group_count; i++) {
+        struct watch_group *group = &batch->groups[i];
+        group->first = first;
+        first += group->count;
+        group->count = 0;
+        group->target->group = WATCH_GROUP_NONE;
+        group->catch_up_ring = group->target->catch_up_ring;
+    }
+    for (uint32_t i = 0; i < batch->match_count; i++) {
+        struct watch_group *group = &batch->groups[batch->matches[i].group];
+        batch->numbers[group->first + group->count++] = batch->matches[i].event;
+    }
+}
+
+uint64_t watch_batch_memory_bytes(const struct watch_batch *batch)
+{
+    return batch->event_capacity * sizeof batch->events[0] + batch->match_capacity * sizeof batch->matches[0] +
+           batch->group_capacity * sizeof batch->groups[0] + batch->number_capacity * sizeof batch->numbers[0];
+}
+
+/* ---- gathering a batch ---- */
 
 /* The work for each pair of an event and a target (base/work.h). */
 #define MATCH_WORK 16u
@@ -38,13 +225,6 @@ static void watch_match_record(struct watch_registry *registry, const struct sto
     }
 }
 
-/* Adds the record's event to the batch, if there is a watcher to get it. */
-static void watch_gather_record(struct watch_registry *registry, struct store_record *record)
-{
-    watch_match_record(registry, record);
-    if (registry->matches.count > 0) watch_add_matches(registry, record);
-}
-
 void watch_batch_begin(struct watch_registry *registry, enum watch_phase phase, struct watch_cursor *cursor)
 {
     CHECK(registry->phase == WATCH_PHASE_IDLE && registry->batch.event_count == 0);
@@ -67,7 +247,8 @@ static bool watch_gather_revision(struct watch_registry *registry)
         if (record->mod_revision != registry->batch_revision) return true;
         if (work_done() - begun >= WORK_STEP_MAX) return false;
         work_add_key_visits(1);
-        watch_gather_record(registry, record);
+        watch_match_record(registry, record);
+        if (registry->matches.count > 0) watch_add_matches(registry, record);
     }
     return true;
 }
@@ -92,9 +273,8 @@ void watch_gather_end(struct watch_registry *registry)
 
     uint64_t records =
         registry->batch_sequence - cursor->sequence + registry->gathering_watchers / WATCH_WATCHERS_PER_RECORD;
-    registry->records_budget -= records < registry->records_budget ? records : registry->records_budget;
-    uint64_t bytes = registry->batch.bytes;
-    registry->bytes_budget -= bytes < registry->bytes_budget ? bytes : registry->bytes_budget;
+    registry->records_budget -= MIN(records, registry->records_budget);
+    registry->bytes_budget -= MIN(registry->batch.bytes, registry->bytes_budget);
 }
 
 void watch_gather_live(struct watch_registry *registry)
@@ -135,7 +315,7 @@ static uint64_t watch_attach_cursor(struct watch_registry *registry, struct watc
         watcher->next_in_ring = target->catch_up_ring ? target->catch_up_ring->next_in_ring : watcher;
         if (target->catch_up_ring) target->catch_up_ring->next_in_ring = watcher;
         target->catch_up_ring = watcher;
-        watcher->skipped = target->group > 0 ? registry->batch.groups[target->group - 1].count : 0;
+        watcher->skipped = target->group != WATCH_GROUP_NONE ? registry->batch.groups[target->group].count : 0;
         watchers++;
     }
     return watchers;
@@ -145,7 +325,7 @@ static uint64_t catch_up_records_max(uint64_t watchers)
 {
     uint64_t records = watchers / WATCH_WATCHERS_PER_RECORD;
     if (records < WATCH_CATCH_UP_RECORDS_MIN) return WATCH_CATCH_UP_RECORDS_MIN;
-    return records < WATCH_CATCH_UP_RECORDS_MAX ? records : WATCH_CATCH_UP_RECORDS_MAX;
+    return MIN(records, WATCH_CATCH_UP_RECORDS_MAX);
 }
 
 /* Adds the watchers of a walk that needs this revision next. */

@@ -1,12 +1,58 @@
 /*
- * watch_hub.h - the state of the registry of watchers, and its walks by revision. For the files of this folder only.
+ * watch_cursor.h - gathers the contents of a batch: records of the history for the watchers of their keys.
  */
-#ifndef CORACLE_STORE_WATCH_HUB_H
-#define CORACLE_STORE_WATCH_HUB_H
+#ifndef CORACLE_STORE_WATCH_CURSOR_H
+#define CORACLE_STORE_WATCH_CURSOR_H
 
 #include "store/store_internal.h"
 #include "store/treap.h"
-#include "store/watch_batch.h"
+#include "store/watch_event.h"
+#include "store/watched_ranges.h"
+
+/* ---- batches ---- */
+
+/* A batch takes whole revisions until it reaches one of these limits, but always at least one revision. */
+#define WATCH_BATCH_EVENTS_MAX 1024u
+#define WATCH_BATCH_BYTES_MAX ((uint64_t)1 << 20) /* keys and values of events, each counted once */
+#define WATCH_BATCH_MATCHES_MAX 65536u            /* pairs of an event and a watched key or range */
+
+struct watch_group {
+    struct watch_target *target;
+    struct watcher *catch_up_ring; /* target->slice when the batch was sealed */
+    uint32_t first;                /* position in `numbers` */
+    uint32_t count;
+};
+
+struct watch_match {
+    uint32_t group;
+    uint32_t event;
+};
+
+struct watch_batch {
+    struct watch_event *events; /* with a reference to each record */
+    uint32_t event_count;
+    uint32_t event_capacity;
+    struct watch_match *matches; /* in the order of events, until the batch is sealed */
+    uint32_t match_count;
+    uint32_t match_capacity;
+    struct watch_group *groups;
+    uint32_t group_count;
+    uint32_t group_capacity;
+    uint32_t *numbers;
+    uint32_t number_capacity;
+    uint64_t bytes; /* keys and values of the events, and of the previous versions that are wanted */
+};
+
+/* Frees the arrays of an empty batch. */
+void watch_batch_free(struct watch_batch *batch);
+/* Empties the batch. Frees the memory if the batch was unusually large. */
+void watch_batch_clear(struct watch_batch *batch);
+/* Does the same in steps. Returns true once the batch is empty. Until then its groups and numbers stay. */
+bool watch_batch_clear_step(struct watch_batch *batch);
+
+uint64_t watch_batch_memory_bytes(const struct watch_batch *batch);
+
+/* ---- the state of the registry ---- */
 
 /* If a walk has at most this number of targets, it compares each record with them, and doesn't search all targets. */
 #define FEW_TARGETS 4u
@@ -125,5 +171,23 @@ struct watch_cursor *watch_cursor_from(const struct watch_registry *registry, st
 void watch_cursor_unlink(struct watch_registry *registry, struct watch_cursor *cursor);
 /* Frees a walk without watchers, which must be in no list. */
 void watch_cursor_free(struct watch_registry *registry, struct watch_cursor *cursor);
+
+/* The number of records in a slice of history for a walk that is behind. The slice continues to the end of its last
+   revision. A walk with many watchers gets a longer slice, with one record for every WATCH_WATCHERS_PER_RECORD
+   watchers, since starting a slice costs time for each watcher. */
+#define WATCH_CATCH_UP_RECORDS_MIN 256u
+#define WATCH_CATCH_UP_RECORDS_MAX 16384u
+#define WATCH_WATCHERS_PER_RECORD 4u
+
+/* Begins a batch. `walk` must have been taken out before, and is NULL in WATCH_PHASE_LIVE. */
+void watch_batch_begin(struct watch_registry *registry, enum watch_phase phase, struct watch_cursor *cursor);
+/* These begin a batch and gather its events: for the live watchers, or for a walk and the walks that it reaches. If a
+   revision has too many changes for one turn, hub->gathering stays set. */
+void watch_gather_live(struct watch_registry *registry);
+void watch_gather_catch_up(struct watch_registry *registry, struct watch_cursor *cursor);
+/* Continues to gather. Returns true once the batch is complete. */
+bool watch_gather_resume(struct watch_registry *registry);
+/* Completes the batch. Call this also to give up. */
+void watch_gather_end(struct watch_registry *registry);
 
 #endif

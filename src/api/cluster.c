@@ -62,7 +62,7 @@ static bool is_withheld(const struct api *api, bool self)
 static void write_key_id(struct buffer *out, const struct api *api, const struct configured_member *member, bool self)
 {
     const struct public_key *key = self ? &api->host->member.key : &member->key;
-    bool is_token = !self && (member->token_ends != 0 || member->node_id[0] == 0);
+    bool is_token = !self && (member->join_token_expiry_s != 0 || member->node_id[0] == 0);
     if (is_token || public_key_is_none(key)) return;
 
     struct key_id id = key_id_of(key);

@@ -291,7 +291,7 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     for (uint32_t i = 0; i < count; i++) peer_row(out, received, "From", peers[i].id, peers[i].bytes_received);
     describe(out, failures, "counter",
              "Seconds in which nothing could be sent to the peer, as there was no connection.");
-    for (uint32_t i = 0; i < count; i++) peer_row(out, failures, "To", peers[i].id, peers[i].seconds_away);
+    for (uint32_t i = 0; i < count; i++) peer_row(out, failures, "To", peers[i].id, peers[i].disconnected_s);
 }
 
 /* ---- clients ---- */

@@ -482,7 +482,7 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
             return false;
         }
         configured_member_set_name(to, from->name);
-        if (configuration_position(&config->members, to->id) < i) {
+        if (configuration_slot(&config->members, to->id) < i) {
             snprintf(text, REPLOG_TEXT_BYTES, "two members have the name \"%.100s\"", from->name);
             return false;
         }

@@ -76,7 +76,7 @@ struct bolt_cursor {
 };
 struct bolt_item {
     struct bytes key, value; /* views into the file */
-    const uint8_t *element;  /* bolt_item_again finds the key and the value with it */
+    const uint8_t *element;  /* bolt_element_get finds the key and the value with it */
     bool is_bucket;
     struct bolt_bucket bucket;
 };
@@ -84,7 +84,7 @@ void bolt_cursor_open(struct bolt_cursor *cursor, struct bolt *bolt, const struc
 /* Returns ERR_NOT_FOUND if there are no more items, or ERR_CORRUPT_FILE. */
 enum error bolt_cursor_next(struct bolt_cursor *cursor, struct bolt_item *out);
 /* Finds the key and the value of an element that a cursor returned, for callers that remember many elements. */
-void bolt_item_again(const uint8_t *element, struct bytes *key, struct bytes *value);
+void bolt_element_get(const uint8_t *element, struct bytes *key, struct bytes *value);
 
 /* ---- writing: from the first page to the last ---- */
 
@@ -99,7 +99,7 @@ struct bolt_writer {
     uint64_t measured_root, measured_pages;
     /* The page that is being filled: its elements, and the keys and values that they point to. While the writer
        measures, only the length of these is counted. */
-    struct buffer heads, data;
+    struct buffer elements, data;
     uint64_t data_bytes;
     struct buffer first_key;
     struct buffer pages;   /* pages of the bucket that need branches above them: first key and number */

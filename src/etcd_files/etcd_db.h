@@ -30,7 +30,7 @@
  * Returns ERR_CORRUPT_FILE, ERR_BAD_VERSION or ERR_TOO_LARGE, with `text` saying what and where, or ERR_IO if `take`
  * returned false.
  */
-enum error etcd_db_read(struct bytes file, snapshot_taker *take, void *user, char text[static ERROR_TEXT_BYTES]);
+enum error etcd_db_read(struct bytes file, snapshot_taker *consume, void *user, char text[static ERROR_TEXT_BYTES]);
 
 /* A backup ends with the SHA-256 of the rest, and a member's own file doesn't. Removes the SHA-256 from `file` if there
    is one, and stores that of the rest in `digest` (32 bytes). Returns ERR_CORRUPT_FILE, with `text`. */

@@ -29,7 +29,7 @@
 #define GAPS_MAX (1u << 20)
 
 /* What is needed to sort a version of a key. Its value stays in the file until the version is given out. */
-struct version {
+struct imported_version {
     const uint8_t *element;
     store_revision mod_revision;
     uint32_t sub_revision;
@@ -37,9 +37,9 @@ struct version {
     uint8_t key[];
 };
 
-struct importing {
+struct etcd_db_importer {
     struct bolt bolt;
-    snapshot_taker *take;
+    snapshot_taker *consume;
     void *user;
     char *text; /* of an error */
     struct snapshot_header *header;
@@ -52,14 +52,14 @@ struct importing {
 
     struct arena unpacked; /* the last message */
 
-    const void **versions; /* struct version, in version_arena */
+    const void **versions; /* struct imported_version, in version_arena */
     size_t version_count, version_capacity;
     struct arena version_arena;
 
     /* The sub revisions that are missing at the compacted revision, up to the last change that is left. etcd may have
        dropped deletions there, but a store numbers the changes of a revision without gaps. */
     struct buffer gaps;
-    struct reader gaps_left; /* those that give_gaps hasn't given out yet */
+    struct reader gaps_left; /* those that import_emit_gaps hasn't given out yet */
     uint32_t next_at_floor;
     uint32_t absent_key; /* the number of the next one */
 
@@ -69,28 +69,29 @@ struct importing {
     uint64_t users_revision;
 };
 
-static enum error corrupt(struct importing *importing, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static enum error import_set_corrupt(struct etcd_db_importer *importer, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 
-static enum error corrupt(struct importing *importing, const char *format, ...)
+static enum error import_set_corrupt(struct etcd_db_importer *importer, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    vsnprintf(importing->text, ERROR_TEXT_BYTES, format, arguments);
+    vsnprintf(importer->text, ERROR_TEXT_BYTES, format, arguments);
     va_end(arguments);
     return ERR_CORRUPT_FILE;
 }
 
-static enum error bolt_corrupt(struct importing *importing)
+static enum error import_report_bolt_error(struct etcd_db_importer *importer)
 {
-    const struct bolt *bolt = &importing->bolt;
-    return corrupt(importing, "page %" PRIu64 ": %s", bolt->bad_page, bolt->corruption);
+    const struct bolt *bolt = &importer->bolt;
+    return import_set_corrupt(importer, "page %" PRIu64 ": %s", bolt->bad_page, bolt->corruption);
 }
 
-static enum error open_bolt(struct importing *importing, struct bytes file)
+static enum error import_open_bolt(struct etcd_db_importer *importer, struct bytes file)
 {
-    enum error error = bolt_open(&importing->bolt, file);
-    if (error == ERR_CORRUPT_FILE) bolt_corrupt(importing);
-    if (error == ERR_BAD_VERSION) corrupt(importing, "this version of the bbolt format isn't supported");
+    enum error error = bolt_open(&importer->bolt, file);
+    if (error == ERR_CORRUPT_FILE) import_report_bolt_error(importer);
+    if (error == ERR_BAD_VERSION) import_set_corrupt(importer, "this version of the bbolt format isn't supported");
     return error;
 }
 
@@ -99,43 +100,45 @@ static uint64_t get_big_endian(const uint8_t *data)
     return __builtin_bswap64(get_u64(data));
 }
 
-static bool is_named(struct bytes key, const char *name)
+static bool bolt_key_equals(struct bytes key, const char *name)
 {
     return bytes_equal(key, bytes_of_string(name));
 }
 
 /* Returns a struct of `type`, which lives until the next call, or NULL if the message is invalid. */
-static const void *unpack(struct importing *importing, const ProtobufCMessageDescriptor *type, struct bytes message)
+static const void *import_unpack(struct etcd_db_importer *importer, const ProtobufCMessageDescriptor *type,
+                                 struct bytes message)
 {
     ProtobufCMessage *unpacked;
-    arena_reset(&importing->unpacked);
+    arena_reset(&importer->unpacked);
     enum protobuf_verdict verdict =
-        protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX + message.size, &importing->unpacked, &unpacked, NULL);
+        protobuf_unpack(type, message, PROTOBUF_MEMORY_BYTES_MAX + message.size, &importer->unpacked, &unpacked, NULL);
     return verdict == PROTOBUF_GOOD ? unpacked : NULL;
 }
 
 /* ---- giving chunks out ---- */
 
-static enum error give(struct importing *importing, uint8_t type, struct bytes payload)
+static enum error import_emit_chunk(struct etcd_db_importer *importer, uint8_t type, struct bytes payload)
 {
-    struct snapshot_chunk chunk = {.type = type, .payload = payload, .offset = importing->chunk_count++};
-    return importing->take(importing->user, importing->header, &chunk) ? ERR_OK : ERR_IO;
+    struct snapshot_chunk chunk = {.type = type, .payload = payload, .offset = importer->chunk_count++};
+    return importer->consume(importer->user, importer->header, &chunk) ? ERR_OK : ERR_IO;
 }
 
-static enum error give_payload(struct importing *importing, uint8_t type)
+static enum error import_emit_payload(struct etcd_db_importer *importer, uint8_t type)
 {
-    enum error error = importing->payload.size == 0 ? ERR_OK : give(importing, type, buffer_bytes(&importing->payload));
-    buffer_clear(&importing->payload);
+    enum error error =
+        importer->payload.size == 0 ? ERR_OK : import_emit_chunk(importer, type, buffer_bytes(&importer->payload));
+    buffer_clear(&importer->payload);
     return error;
 }
 
 /* ---- versions of keys ---- */
 
 /* Returns false if the element is invalid. The views in *out live until the next message is unpacked. */
-static bool read_version(struct importing *importing, const uint8_t *element, struct snapshot_item *out)
+static bool import_read_version(struct etcd_db_importer *importer, const uint8_t *element, struct snapshot_item *out)
 {
     struct bytes revision, message;
-    bolt_item_again(element, &revision, &message);
+    bolt_element_get(element, &revision, &message);
     *out = (struct snapshot_item){.is_deletion = revision.size == REVISION_BYTES + 1};
     bool is_revision =
         revision.size == REVISION_BYTES || (out->is_deletion && revision.data[REVISION_BYTES] == (uint8_t)'t');
@@ -144,7 +147,7 @@ static bool read_version(struct importing *importing, const uint8_t *element, st
     out->mod_revision = (store_revision)get_big_endian(revision.data);
     out->sub_revision = (uint32_t)get_big_endian(revision.data + 9);
 
-    const Mvccpb__KeyValue *kv = unpack(importing, &mvccpb__key_value__descriptor, message);
+    const Mvccpb__KeyValue *kv = import_unpack(importer, &mvccpb__key_value__descriptor, message);
     if (kv == NULL) return false;
     out->key = proto_bytes(kv->key);
     if (!out->is_deletion) {
@@ -156,279 +159,285 @@ static bool read_version(struct importing *importing, const uint8_t *element, st
     return out->mod_revision > 1;
 }
 
-static struct bytes key_of(const struct version *version)
+static struct bytes imported_version_key(const struct imported_version *version)
 {
     return bytes_of(version->key, version->key_bytes);
 }
 
 /* Orders by key, and the versions of one key from the newest to the oldest. */
-static int compare_versions(const void *a, const void *b, const void *user)
+static int compare_imported_versions(const void *a, const void *b, const void *user)
 {
     (void)user;
-    const struct version *left = a, *right = b;
-    int order = bytes_compare(key_of(left), key_of(right));
+    const struct imported_version *left = a, *right = b;
+    int order = bytes_compare(imported_version_key(left), imported_version_key(right));
     if (order != 0) return order;
     if (left->mod_revision != right->mod_revision) return left->mod_revision > right->mod_revision ? -1 : 1;
     return left->sub_revision > right->sub_revision ? -1 : 1;
 }
 
 /* Notes a change of the compacted revision. Sub revisions between the last one and this one are gaps. */
-static enum error note_gaps(struct importing *importing, uint32_t sub_revision)
+static enum error import_record_gaps(struct etcd_db_importer *importer, uint32_t sub_revision)
 {
-    if (sub_revision - importing->next_at_floor > GAPS_MAX - importing->gaps.size / sizeof(uint32_t)) {
-        return corrupt(importing,
-                       "revision %" PRId64 " lacks more than %u changes. Compact a later one, and save again",
-                       importing->header->floor, GAPS_MAX);
+    if (sub_revision - importer->next_at_floor > GAPS_MAX - importer->gaps.size / sizeof(uint32_t)) {
+        return import_set_corrupt(
+            importer, "revision %" PRId64 " lacks more than %u changes. Compact a later one, and save again",
+            importer->header->floor, GAPS_MAX);
     }
-    while (importing->next_at_floor < sub_revision) buffer_append_u32(&importing->gaps, importing->next_at_floor++);
-    importing->next_at_floor = sub_revision + 1;
+    while (importer->next_at_floor < sub_revision) buffer_append_u32(&importer->gaps, importer->next_at_floor++);
+    importer->next_at_floor = sub_revision + 1;
     return ERR_OK;
 }
 
-static enum error note_version(struct importing *importing, const struct bolt_item *item)
+static enum error import_version(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
     struct snapshot_item version;
-    if (item->is_bucket || !read_version(importing, item->element, &version)) {
-        return corrupt(importing, "version %zu of the keys is invalid", importing->version_count);
+    if (item->is_bucket || !import_read_version(importer, item->element, &version)) {
+        return import_set_corrupt(importer, "version %zu of the keys is invalid", importer->version_count);
     }
     if (version.key.size > STORE_KEY_BYTES_MAX) {
-        corrupt(importing,
-                "the key of revision %" PRId64 " has %zu bytes; at most %u are possible here. Delete it, compact, and "
-                "save again",
-                version.mod_revision, version.key.size, STORE_KEY_BYTES_MAX);
+        import_set_corrupt(importer,
+                           "the key of revision %" PRId64
+                           " has %zu bytes; at most %u are possible here. Delete it, compact, and "
+                           "save again",
+                           version.mod_revision, version.key.size, STORE_KEY_BYTES_MAX);
         return ERR_TOO_LARGE;
     }
-    struct snapshot_header *header = importing->header;
+    struct snapshot_header *header = importer->header;
     if (version.mod_revision > header->position) header->position = version.mod_revision;
     /* `etcdutl snapshot restore --bump-revision` stores an empty message, which only sets the revision. */
     if (item->value.size == 0 && !version.is_deletion) return ERR_OK;
 
-    struct version *kept = arena_alloc(&importing->version_arena, sizeof *kept + version.key.size);
-    *kept = (struct version){item->element, version.mod_revision, version.sub_revision, (uint32_t)version.key.size};
+    struct imported_version *kept = arena_alloc(&importer->version_arena, sizeof *kept + version.key.size);
+    *kept = (struct imported_version){item->element, version.mod_revision, version.sub_revision,
+                                      (uint32_t)version.key.size};
     if (version.key.size > 0) memcpy(kept->key, version.key.data, version.key.size);
-    MEM_GROW(importing->versions, importing->version_count, importing->version_capacity);
-    importing->versions[importing->version_count++] = kept;
-    return version.mod_revision == header->floor ? note_gaps(importing, version.sub_revision) : ERR_OK;
+    MEM_GROW(importer->versions, importer->version_count, importer->version_capacity);
+    importer->versions[importer->version_count++] = kept;
+    return version.mod_revision == header->floor ? import_record_gaps(importer, version.sub_revision) : ERR_OK;
 }
 
 /* Gives out the versions that were collected, after a store has accepted them. */
-static enum error give_collected(struct importing *importing)
+static enum error import_emit_collected(struct etcd_db_importer *importer)
 {
-    enum error error = store_loader_feed(importing->loader, buffer_bytes(&importing->payload));
-    return error == ERR_OK ? give_payload(importing, KV_CHUNK_KEYS) : error;
+    enum error error = store_loader_feed(importer->loader, buffer_bytes(&importer->payload));
+    return error == ERR_OK ? import_emit_payload(importer, KV_CHUNK_KEYS) : error;
 }
 
-static enum error give_if_full(struct importing *importing)
+static enum error import_emit_if_full(struct etcd_db_importer *importer)
 {
-    return importing->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? ERR_OK : give_collected(importing);
+    return importer->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? ERR_OK : import_emit_collected(importer);
 }
 
 /* Gives out the gaps whose keys come before that of `next`, or all of them if it is NULL. */
-static enum error give_gaps(struct importing *importing, const struct snapshot_item *next)
+static enum error import_emit_gaps(struct etcd_db_importer *importer, const struct snapshot_item *next)
 {
     enum error error = ERR_OK;
-    while (error == ERR_OK && reader_left(&importing->gaps_left) > 0) {
-        if (next != NULL && !snapshot_absent_key_is_next(&importing->absent_key, next->key)) break;
-        snapshot_append_absent_key(&importing->payload, importing->absent_key++, importing->header->floor,
-                                   reader_u32(&importing->gaps_left));
-        error = give_if_full(importing);
+    while (error == ERR_OK && reader_left(&importer->gaps_left) > 0) {
+        if (next != NULL && !snapshot_absent_key_is_next(&importer->absent_key, next->key)) break;
+        snapshot_append_absent_key(&importer->payload, importer->absent_key++, importer->header->floor,
+                                   reader_u32(&importer->gaps_left));
+        error = import_emit_if_full(importer);
     }
     return error;
 }
 
 /* Leaves out compacted versions, since etcd may not have removed all of them yet. */
-static enum error give_versions(struct importing *importing)
+static enum error import_emit_versions(struct etcd_db_importer *importer)
 {
-    store_revision floor = importing->header->floor;
+    store_revision floor = importer->header->floor;
     struct bytes last_key = {0};
-    bool ended = false; /* older versions of that key are compacted */
+    bool past_floor = false; /* older versions of that key are compacted */
     enum error error = ERR_OK;
-    importing->gaps_left = reader_of(buffer_bytes(&importing->gaps));
-    for (size_t i = 0; error == ERR_OK && i < importing->version_count; i++) {
-        const struct version *version = importing->versions[i];
+    importer->gaps_left = reader_of(buffer_bytes(&importer->gaps));
+    for (size_t i = 0; error == ERR_OK && i < importer->version_count; i++) {
+        const struct imported_version *version = importer->versions[i];
         struct snapshot_item item;
-        read_version(importing, version->element, &item);
+        import_read_version(importer, version->element, &item);
         bool is_other = i == 0 || !bytes_equal(last_key, item.key);
-        if (is_other) ended = false;
-        last_key = key_of(version);
-        bool is_compacted = item.mod_revision < floor && (ended || item.is_deletion);
-        ended = item.mod_revision <= floor;
+        if (is_other) past_floor = false;
+        last_key = imported_version_key(version);
+        bool is_compacted = item.mod_revision < floor && (past_floor || item.is_deletion);
+        past_floor = item.mod_revision <= floor;
         if (is_compacted) continue;
         if (is_other) {
-            error = give_gaps(importing, &item);
+            error = import_emit_gaps(importer, &item);
             if (error != ERR_OK) break;
             /* A later lease with the same id would get the key, but only on members that load a snapshot. */
-            if (store_lease_find(importing->store, item.lease) == NULL) item.lease = 0;
+            if (store_lease_find(importer->store, item.lease) == NULL) item.lease = 0;
         } else {
             item.same_key = true;
             item.key = bytes_of(NULL, 0);
         }
-        snapshot_item_append(&importing->payload, &item);
-        error = give_if_full(importing);
+        snapshot_item_append(&importer->payload, &item);
+        error = import_emit_if_full(importer);
     }
-    if (error == ERR_OK) error = give_gaps(importing, NULL);
-    return error == ERR_OK ? give_collected(importing) : error;
+    if (error == ERR_OK) error = import_emit_gaps(importer, NULL);
+    return error == ERR_OK ? import_emit_collected(importer) : error;
 }
 
-static enum error give_keys(struct importing *importing)
+static enum error import_emit_keys(struct etcd_db_importer *importer)
 {
-    enum error error = give_versions(importing);
+    enum error error = import_emit_versions(importer);
     if (error == ERR_IO) return error;
-    enum error loaded = store_loader_finish(importing->loader);
-    importing->loader = NULL;
-    return loaded == ERR_OK ? error : corrupt(importing, "the versions of the keys contradict each other");
+    enum error loaded = store_loader_finish(importer->loader);
+    importer->loader = NULL;
+    return loaded == ERR_OK ? error : import_set_corrupt(importer, "the versions of the keys contradict each other");
 }
 
 /* ---- the other buckets ---- */
 
-typedef enum error (*item_taker)(struct importing *importing, const struct bolt_item *item);
+typedef enum error (*item_handler)(struct etcd_db_importer *importer, const struct bolt_item *item);
 
 /* Takes nothing if there is no such bucket, since old versions of etcd lack some. */
-static enum error read_bucket(struct importing *importing, const char *name, item_taker take)
+static enum error import_bucket(struct etcd_db_importer *importer, const char *name, item_handler consume)
 {
-    struct bolt_bucket root = bolt_root(&importing->bolt);
+    struct bolt_bucket root = bolt_root(&importer->bolt);
     struct bolt_cursor *cursor = mem_alloc(sizeof *cursor);
     struct bolt_item item;
     bool found = false;
-    bolt_cursor_open(cursor, &importing->bolt, &root);
+    bolt_cursor_open(cursor, &importer->bolt, &root);
     enum error error;
     while ((error = bolt_cursor_next(cursor, &item)) == ERR_OK) {
-        found = item.is_bucket && is_named(item.key, name);
+        found = item.is_bucket && bolt_key_equals(item.key, name);
         if (found) break;
     }
     if (found) {
         struct bolt_bucket bucket = item.bucket;
-        bolt_cursor_open(cursor, &importing->bolt, &bucket);
+        bolt_cursor_open(cursor, &importer->bolt, &bucket);
         while ((error = bolt_cursor_next(cursor, &item)) == ERR_OK) {
-            error = take(importing, &item);
+            error = consume(importer, &item);
             if (error != ERR_OK) break;
         }
     }
     mem_free(cursor);
-    if (error == ERR_CORRUPT_FILE && importing->text[0] == '\0') return bolt_corrupt(importing);
+    if (error == ERR_CORRUPT_FILE && importer->text[0] == '\0') return import_report_bolt_error(importer);
     return error == ERR_NOT_FOUND ? ERR_OK : error;
 }
 
-static enum error take_meta(struct importing *importing, const struct bolt_item *item)
+static enum error import_meta(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
-    struct snapshot_header *header = importing->header;
-    bool compacts = is_named(item->key, "scheduledCompactRev") || is_named(item->key, "finishedCompactRev");
+    struct snapshot_header *header = importer->header;
+    bool compacts =
+        bolt_key_equals(item->key, "scheduledCompactRev") || bolt_key_equals(item->key, "finishedCompactRev");
     if (compacts && item->value.size >= 8) {
         /* A scheduled compaction counts, even if the work isn't done. */
         store_revision revision = (store_revision)get_big_endian(item->value.data);
         if (revision > header->floor) header->floor = revision;
     }
     if (item->value.size != 8) return ERR_OK;
-    if (is_named(item->key, "consistent_index")) header->index = get_big_endian(item->value.data);
-    if (is_named(item->key, "term")) header->term = get_big_endian(item->value.data);
+    if (bolt_key_equals(item->key, "consistent_index")) header->index = get_big_endian(item->value.data);
+    if (bolt_key_equals(item->key, "term")) header->term = get_big_endian(item->value.data);
     return ERR_OK;
 }
 
-static enum error give_leases(struct importing *importing)
+static enum error import_emit_leases(struct etcd_db_importer *importer)
 {
-    enum error error = store_leases_decode(importing->store, buffer_bytes(&importing->payload));
-    if (error != ERR_OK) return corrupt(importing, "two leases have the same id, or one has none");
-    return give_payload(importing, KV_CHUNK_LEASES);
+    enum error error = store_leases_decode(importer->store, buffer_bytes(&importer->payload));
+    if (error != ERR_OK) return import_set_corrupt(importer, "two leases have the same id, or one has none");
+    return import_emit_payload(importer, KV_CHUNK_LEASES);
 }
 
-static enum error take_lease(struct importing *importing, const struct bolt_item *item)
+static enum error import_lease(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
-    const EtcdFiles__Lease *lease = unpack(importing, &etcd_files__lease__descriptor, item->value);
+    const EtcdFiles__Lease *lease = import_unpack(importer, &etcd_files__lease__descriptor, item->value);
     if (lease == NULL || lease->remainingttl < 0 || lease->remainingttl > lease->ttl) {
-        return corrupt(importing, "a lease is invalid");
+        return import_set_corrupt(importer, "a lease is invalid");
     }
-    buffer_append_u64(&importing->payload, (uint64_t)lease->id);
-    buffer_append_u64(&importing->payload, (uint64_t)lease->ttl);
-    buffer_append_u64(&importing->payload, (uint64_t)lease->remainingttl);
-    if (importing->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET) return ERR_OK;
-    return give_leases(importing);
+    buffer_append_u64(&importer->payload, (uint64_t)lease->id);
+    buffer_append_u64(&importer->payload, (uint64_t)lease->ttl);
+    buffer_append_u64(&importer->payload, (uint64_t)lease->remainingttl);
+    if (importer->payload.size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET) return ERR_OK;
+    return import_emit_leases(importer);
 }
 
-static enum error take_alarm(struct importing *importing, const struct bolt_item *item)
+static enum error import_alarm(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
-    const Etcdserverpb__AlarmMember *alarm = unpack(importing, &etcdserverpb__alarm_member__descriptor, item->key);
-    if (alarm == NULL) return corrupt(importing, "an alarm is invalid");
-    alarms_set(&importing->alarms, (struct alarm){.member = alarm->memberid, .type = (uint64_t)alarm->alarm}, true);
+    const Etcdserverpb__AlarmMember *alarm =
+        import_unpack(importer, &etcdserverpb__alarm_member__descriptor, item->key);
+    if (alarm == NULL) return import_set_corrupt(importer, "an alarm is invalid");
+    alarms_set(&importer->alarms, (struct alarm){.member = alarm->memberid, .type = (uint64_t)alarm->alarm}, true);
     return ERR_OK;
 }
 
 /* ---- users and roles: made anew by the changes that lead to them ---- */
 
-static enum error change_users(struct importing *importing, const struct users_change *change)
+static enum error import_users_change(struct etcd_db_importer *importer, const struct users_change *change)
 {
-    enum error error = users_change(importing->users, change);
+    enum error error = users_change(importer->users, change);
     if (error == ERR_OK) return ERR_OK;
-    return corrupt(importing, "users and roles, at \"%.*s\": %s", (int)change->name.size,
-                   (const char *)change->name.data, error_text(error));
+    return import_set_corrupt(importer, "users and roles, at \"%.*s\": %s", (int)change->name.size,
+                              (const char *)change->name.data, error_text(error));
 }
 
-static enum error take_permission(struct importing *importing, struct bytes role, const Authpb__Permission *permission)
+static enum error import_permission(struct etcd_db_importer *importer, struct bytes role,
+                                    const Authpb__Permission *permission)
 {
-    if ((unsigned)permission->permtype > PERMISSION_READ_WRITE) return corrupt(importing, "a role is invalid");
+    if ((unsigned)permission->permtype > PERMISSION_READ_WRITE)
+        return import_set_corrupt(importer, "a role is invalid");
     struct users_change grant = {.kind = ROLE_GRANT,
                                  .name = role,
                                  .permission = {.type = (enum permission_type)permission->permtype,
                                                 .key = proto_bytes(permission->key),
                                                 .range_end = proto_bytes(permission->range_end)}};
-    return change_users(importing, &grant);
+    return import_users_change(importer, &grant);
 }
 
-static enum error take_role(struct importing *importing, const struct bolt_item *item)
+static enum error import_role(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
-    const Authpb__Role *role = unpack(importing, &authpb__role__descriptor, item->value);
-    if (role == NULL) return corrupt(importing, "a role is invalid");
+    const Authpb__Role *role = import_unpack(importer, &authpb__role__descriptor, item->value);
+    if (role == NULL) return import_set_corrupt(importer, "a role is invalid");
 
-    enum error error = change_users(importing, &(struct users_change){.kind = ROLE_ADD, .name = item->key});
+    enum error error = import_users_change(importer, &(struct users_change){.kind = ROLE_ADD, .name = item->key});
     for (size_t i = 0; error == ERR_OK && i < role->n_keypermission; i++) {
-        error = take_permission(importing, item->key, role->keypermission[i]);
+        error = import_permission(importer, item->key, role->keypermission[i]);
     }
     return error;
 }
 
-static enum error take_user(struct importing *importing, const struct bolt_item *item)
+static enum error import_user(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
-    const EtcdFiles__User *user = unpack(importing, &etcd_files__user__descriptor, item->value);
-    if (user == NULL) return corrupt(importing, "a user is invalid");
+    const EtcdFiles__User *user = import_unpack(importer, &etcd_files__user__descriptor, item->value);
+    if (user == NULL) return import_set_corrupt(importer, "a user is invalid");
 
     struct users_change add = {.kind = USER_ADD,
                                .name = item->key,
                                .secret = proto_bytes(user->password),
                                .no_password = user->options != NULL && user->options->no_password};
-    enum error error = change_users(importing, &add);
+    enum error error = import_users_change(importer, &add);
     for (size_t i = 0; error == ERR_OK && i < user->n_roles; i++) {
         struct users_change grant = {.kind = USER_GRANT, .name = item->key, .role = proto_bytes(user->roles[i])};
-        error = change_users(importing, &grant);
+        error = import_users_change(importer, &grant);
     }
     return error;
 }
 
-static enum error take_auth(struct importing *importing, const struct bolt_item *item)
+static enum error import_auth(struct etcd_db_importer *importer, const struct bolt_item *item)
 {
-    if (is_named(item->key, "authEnabled"))
-        importing->users_enabled = item->value.size == 1 && item->value.data[0] == 1;
-    if (is_named(item->key, "authRevision") && item->value.size == 8)
-        importing->users_revision = get_big_endian(item->value.data);
+    if (bolt_key_equals(item->key, "authEnabled"))
+        importer->users_enabled = item->value.size == 1 && item->value.data[0] == 1;
+    if (bolt_key_equals(item->key, "authRevision") && item->value.size == 8)
+        importer->users_revision = get_big_endian(item->value.data);
     return ERR_OK;
 }
 
-static enum error give_users(struct importing *importing)
+static enum error import_emit_users(struct etcd_db_importer *importer)
 {
-    importing->users = users_new();
-    enum error error = read_bucket(importing, "auth", take_auth);
-    if (error == ERR_OK) error = read_bucket(importing, "authRoles", take_role);
-    if (error == ERR_OK) error = read_bucket(importing, "authUsers", take_user);
-    if (error == ERR_OK && importing->users_enabled) {
-        error = change_users(importing, &(struct users_change){.kind = USERS_ENABLE});
+    importer->users = users_new();
+    enum error error = import_bucket(importer, "auth", import_auth);
+    if (error == ERR_OK) error = import_bucket(importer, "authRoles", import_role);
+    if (error == ERR_OK) error = import_bucket(importer, "authUsers", import_user);
+    if (error == ERR_OK && importer->users_enabled) {
+        error = import_users_change(importer, &(struct users_change){.kind = USERS_ENABLE});
     }
-    if (error != ERR_OK || importing->users->revision <= 1) return error;
+    if (error != ERR_OK || importer->users->revision <= 1) return error;
     /* Clients may know a higher revision, since some of the changes that it counts are gone. */
-    if (importing->users->revision < importing->users_revision) importing->users->revision = importing->users_revision;
+    if (importer->users->revision < importer->users_revision) importer->users->revision = importer->users_revision;
     struct buffer payload = {0};
-    users_encode(importing->users, &payload);
+    users_encode(importer->users, &payload);
     for (size_t at = 0; error == ERR_OK && at < payload.size; at += SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET) {
         size_t left = payload.size - at;
         size_t size = left < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? left : SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
-        error = give(importing, KV_CHUNK_USERS, bytes_of(payload.data + at, size));
+        error = import_emit_chunk(importer, KV_CHUNK_USERS, bytes_of(payload.data + at, size));
     }
     buffer_free(&payload);
     return error;
@@ -458,74 +467,74 @@ enum error etcd_db_check_digest(struct bytes *file, uint8_t *digest, char text[s
     return ERR_CORRUPT_FILE;
 }
 
-static enum error give_sessions(struct importing *importing)
+static enum error import_emit_sessions(struct etcd_db_importer *importer)
 {
     struct sessions none;
     sessions_init(&none, KV_HISTORY_BYTES_BUDGET);
-    sessions_encode(&none, &importing->payload);
+    sessions_encode(&none, &importer->payload);
     sessions_free(&none);
-    return give_payload(importing, SNAPSHOT_CHUNK_SESSIONS);
+    return import_emit_payload(importer, SNAPSHOT_CHUNK_SESSIONS);
 }
 
-static enum error give_scrub(struct importing *importing)
+static enum error import_emit_scrub(struct etcd_db_importer *importer)
 {
     struct content_scrub scrub;
     content_scrub_init(&scrub, &CONTENT_SCRUB_LIMITS_DEFAULT);
-    content_scrub_encode(&scrub, &importing->payload);
+    content_scrub_encode(&scrub, &importer->payload);
     content_scrub_free(&scrub);
-    return give_payload(importing, KV_CHUNK_CONTENT_SCRUB);
+    return import_emit_payload(importer, KV_CHUNK_CONTENT_SCRUB);
 }
 
-static void sort_versions(struct importing *importing)
+static void import_sort_versions(struct etcd_db_importer *importer)
 {
-    if (importing->next_at_floor == 0 && importing->header->floor > 1) buffer_append_u32(&importing->gaps, 0);
-    if (importing->header->floor > importing->header->position) importing->header->position = importing->header->floor;
-    sort_pointers(importing->versions, importing->version_count, compare_versions, NULL);
+    if (importer->next_at_floor == 0 && importer->header->floor > 1) buffer_append_u32(&importer->gaps, 0);
+    if (importer->header->floor > importer->header->position) importer->header->position = importer->header->floor;
+    sort_pointers(importer->versions, importer->version_count, compare_imported_versions, NULL);
 }
 
-static enum error read_all(struct importing *importing, struct bytes file)
+static enum error import_database(struct etcd_db_importer *importer, struct bytes file)
 {
-    struct snapshot_header *header = importing->header;
+    struct snapshot_header *header = importer->header;
     uint8_t digest[SHA256_BYTES];
-    enum error error = etcd_db_check_digest(&file, digest, importing->text);
+    enum error error = etcd_db_check_digest(&file, digest, importer->text);
     if (error != ERR_OK) return error;
     header->snapshot_id = get_u64(digest) | 1;
-    error = open_bolt(importing, file);
-    if (error == ERR_OK) error = read_bucket(importing, "meta", take_meta);
-    if (error == ERR_OK) error = read_bucket(importing, "key", note_version);
+    error = import_open_bolt(importer, file);
+    if (error == ERR_OK) error = import_bucket(importer, "meta", import_meta);
+    if (error == ERR_OK) error = import_bucket(importer, "key", import_version);
     if (error != ERR_OK) return error;
-    sort_versions(importing);
-    importing->loader = store_loader_new(importing->store, header->position, header->floor);
-    error = give(importing, SNAPSHOT_CHUNK_HEADER, bytes_of(NULL, 0));
-    if (error == ERR_OK) error = give_sessions(importing);
-    if (error == ERR_OK) error = read_bucket(importing, "lease", take_lease);
-    if (error == ERR_OK) error = give_leases(importing);
-    if (error == ERR_OK) error = read_bucket(importing, "alarm", take_alarm);
-    if (error == ERR_OK) alarms_encode(&importing->alarms, &importing->payload);
-    if (error == ERR_OK) error = give_payload(importing, KV_CHUNK_ALARMS);
-    if (error == ERR_OK) error = give_users(importing);
-    if (error == ERR_OK) error = give_scrub(importing);
-    if (error == ERR_OK) error = give_keys(importing);
-    return error == ERR_OK ? give(importing, SNAPSHOT_CHUNK_END, bytes_of(NULL, 0)) : error;
+    import_sort_versions(importer);
+    importer->loader = store_loader_new(importer->store, header->position, header->floor);
+    error = import_emit_chunk(importer, SNAPSHOT_CHUNK_HEADER, bytes_of(NULL, 0));
+    if (error == ERR_OK) error = import_emit_sessions(importer);
+    if (error == ERR_OK) error = import_bucket(importer, "lease", import_lease);
+    if (error == ERR_OK) error = import_emit_leases(importer);
+    if (error == ERR_OK) error = import_bucket(importer, "alarm", import_alarm);
+    if (error == ERR_OK) alarms_encode(&importer->alarms, &importer->payload);
+    if (error == ERR_OK) error = import_emit_payload(importer, KV_CHUNK_ALARMS);
+    if (error == ERR_OK) error = import_emit_users(importer);
+    if (error == ERR_OK) error = import_emit_scrub(importer);
+    if (error == ERR_OK) error = import_emit_keys(importer);
+    return error == ERR_OK ? import_emit_chunk(importer, SNAPSHOT_CHUNK_END, bytes_of(NULL, 0)) : error;
 }
 
-enum error etcd_db_read(struct bytes file, snapshot_taker *take, void *user, char text[static ERROR_TEXT_BYTES])
+enum error etcd_db_read(struct bytes file, snapshot_taker *consume, void *user, char text[static ERROR_TEXT_BYTES])
 {
-    struct importing importing = {.take = take, .user = user, .text = text};
-    importing.header = mem_alloc_zero(sizeof *importing.header);
-    importing.header->index = importing.header->term = importing.header->position = 1;
-    importing.store = store_new();
+    struct etcd_db_importer importer = {.consume = consume, .user = user, .text = text};
+    importer.header = mem_alloc_zero(sizeof *importer.header);
+    importer.header->index = importer.header->term = importer.header->position = 1;
+    importer.store = store_new();
     text[0] = '\0';
-    enum error error = read_all(&importing, file);
-    if (importing.loader != NULL) store_loader_free(importing.loader);
-    store_free(importing.store);
-    users_free(importing.users);
-    buffer_free(&importing.payload);
-    buffer_free(&importing.gaps);
-    arena_free(&importing.unpacked);
-    arena_free(&importing.version_arena);
-    mem_free(importing.versions);
-    mem_free(importing.header);
+    enum error error = import_database(&importer, file);
+    if (importer.loader != NULL) store_loader_free(importer.loader);
+    store_free(importer.store);
+    users_free(importer.users);
+    buffer_free(&importer.payload);
+    buffer_free(&importer.gaps);
+    arena_free(&importer.unpacked);
+    arena_free(&importer.version_arena);
+    mem_free(importer.versions);
+    mem_free(importer.header);
     return error;
 }
 
@@ -533,29 +542,29 @@ enum error etcd_db_read(struct bytes file, snapshot_taker *take, void *user, cha
 
 enum error etcd_db_describe(struct bytes file, struct etcd_db_status *out, char text[static ERROR_TEXT_BYTES])
 {
-    struct importing importing = {.text = text};
+    struct etcd_db_importer importer = {.text = text};
     *out = (struct etcd_db_status){.hash = 0};
     text[0] = '\0';
-    enum error error = open_bolt(&importing, file);
+    enum error error = import_open_bolt(&importer, file);
     if (error != ERR_OK) return error;
     struct bolt_cursor *buckets = mem_alloc(sizeof *buckets), *items = mem_alloc(sizeof *items);
-    struct bolt_bucket root = bolt_root(&importing.bolt);
-    bolt_cursor_open(buckets, &importing.bolt, &root);
+    struct bolt_bucket root = bolt_root(&importer.bolt);
+    bolt_cursor_open(buckets, &importer.bolt, &root);
     struct bolt_item bucket, item;
     while (error == ERR_OK && (error = bolt_cursor_next(buckets, &bucket)) == ERR_OK) {
         out->hash = crc32c(out->hash, bucket.key.data, bucket.key.size);
         if (!bucket.is_bucket) continue;
-        bolt_cursor_open(items, &importing.bolt, &bucket.bucket);
+        bolt_cursor_open(items, &importer.bolt, &bucket.bucket);
         while ((error = bolt_cursor_next(items, &item)) == ERR_OK) {
             out->hash = crc32c(out->hash, item.key.data, item.key.size);
             out->hash = crc32c(out->hash, item.value.data, item.value.size);
-            bool is_version = is_named(item.key, "storageVersion") && item.value.size < sizeof out->version;
+            bool is_version = bolt_key_equals(item.key, "storageVersion") && item.value.size < sizeof out->version;
             if (is_version) memcpy(out->version, item.value.data, item.value.size);
         }
         if (error == ERR_NOT_FOUND) error = ERR_OK;
     }
-    out->size_bytes = importing.bolt.page_count * importing.bolt.page_bytes;
+    out->size_bytes = importer.bolt.page_count * importer.bolt.page_bytes;
     mem_free(buckets);
     mem_free(items);
-    return error == ERR_NOT_FOUND ? ERR_OK : bolt_corrupt(&importing);
+    return error == ERR_NOT_FOUND ? ERR_OK : import_report_bolt_error(&importer);
 }

@@ -23,7 +23,7 @@
 #define STEP_VERSIONS 8192u
 
 /* A version's place in the snapshot. */
-struct version {
+struct exported_version {
     store_revision revision;
     uint32_t sub_revision;
     uint32_t item_bytes, key_bytes;
@@ -33,10 +33,10 @@ struct version {
     bool is_deletion;
 };
 
-enum phase { READ, SORT_LEASES, SORT_VERSIONS, MEASURE, WRITE, DONE };
+enum export_phase { READ, SORT_LEASES, SORT_VERSIONS, MEASURE, WRITE, DONE };
 
 struct etcd_db_writer {
-    enum phase phase;
+    enum export_phase phase;
     char *path;
     uint64_t offset; /* the file was read up to here */
     struct snapshot_reader *reader;
@@ -47,9 +47,9 @@ struct etcd_db_writer {
     struct alarms alarms;
 
     struct arena arena;
-    const struct version *last_key; /* the version that has the key of the next ones */
-    struct buffer key;              /* that key */
-    struct pointers {
+    const struct exported_version *last_key; /* the version that has the key of the next ones */
+    struct buffer key;                       /* that key */
+    struct pointer_array {
         const void **items, **scratch;
         size_t count, capacity;
     } versions, sorted_leases;
@@ -60,16 +60,16 @@ struct etcd_db_writer {
     struct buffer item;
 };
 
-static void append_pointer(struct pointers *pointers, const void *pointer)
+static void append_pointer(struct pointer_array *pointer_array, const void *pointer)
 {
-    MEM_GROW(pointers->items, pointers->count, pointers->capacity);
-    pointers->items[pointers->count++] = pointer;
+    MEM_GROW(pointer_array->items, pointer_array->count, pointer_array->capacity);
+    pointer_array->items[pointer_array->count++] = pointer;
 }
 
-static void free_pointers(struct pointers *pointers)
+static void free_pointers(struct pointer_array *pointer_array)
 {
-    mem_free(pointers->items);
-    mem_free(pointers->scratch);
+    mem_free(pointer_array->items);
+    mem_free(pointer_array->scratch);
 }
 
 struct etcd_db_writer *etcd_db_writer_new(const char *snapshot_path, bool has_users)
@@ -109,7 +109,7 @@ uint64_t etcd_db_writer_file_bytes(const struct etcd_db_writer *writer)
     return bolt_writer_file_bytes(&writer->bolt);
 }
 
-static enum error corrupt(const struct etcd_db_writer *writer, uint64_t offset, const char *what, char *text)
+static enum error export_set_corrupt(const struct etcd_db_writer *writer, uint64_t offset, const char *what, char *text)
 {
     snprintf(text, ERROR_TEXT_BYTES, "%.500s: offset %" PRIu64 ": %s", writer->path, offset, what);
     return ERR_CORRUPT_FILE;
@@ -118,7 +118,7 @@ static enum error corrupt(const struct etcd_db_writer *writer, uint64_t offset, 
 /* ---- reading the snapshot ---- */
 
 /* The result has views into the item and the key. A deletion has only its key. */
-static Mvccpb__KeyValue message_of(const struct snapshot_item *item, struct bytes key)
+static Mvccpb__KeyValue export_key_value(const struct snapshot_item *item, struct bytes key)
 {
     Mvccpb__KeyValue message = MVCCPB__KEY_VALUE__INIT;
     message.key = proto_binary(key);
@@ -131,16 +131,16 @@ static Mvccpb__KeyValue message_of(const struct snapshot_item *item, struct byte
     return message;
 }
 
-static bool take_keys(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk)
+static bool export_index_keys(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk)
 {
     struct reader reader = reader_of(chunk->payload);
     struct snapshot_item item;
     while (snapshot_item_next(&reader, &item)) {
-        struct version *version = arena_alloc(&writer->arena, sizeof *version);
-        const struct version *key = writer->last_key;
+        struct exported_version *version = arena_alloc(&writer->arena, sizeof *version);
+        const struct exported_version *key = writer->last_key;
         if (item.same_key && key == NULL) return false;
         uint64_t payload_at = chunk->offset + SNAPSHOT_CHUNK_HEADER_BYTES;
-        *version = (struct version){
+        *version = (struct exported_version){
             .revision = item.mod_revision,
             .sub_revision = item.sub_revision,
             .is_deletion = item.is_deletion,
@@ -159,14 +159,14 @@ static bool take_keys(struct etcd_db_writer *writer, const struct snapshot_chunk
         }
         uint32_t checksum = crc32c(0, item.bytes.data, item.bytes.size);
         version->checksum = crc32c(checksum, writer->key.data, writer->key.size);
-        Mvccpb__KeyValue message = message_of(&item, buffer_bytes(&writer->key));
+        Mvccpb__KeyValue message = export_key_value(&item, buffer_bytes(&writer->key));
         version->message_bytes = protobuf_c_message_get_packed_size(&message.base);
         append_pointer(&writer->versions, version);
     }
     return !reader.failed;
 }
 
-static enum error take_chunk(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk, char *text)
+static enum error export_read_chunk(struct etcd_db_writer *writer, const struct snapshot_chunk *chunk, char *text)
 {
     bool good = true;
     if (chunk->type == KV_CHUNK_LEASES) {
@@ -176,61 +176,64 @@ static enum error take_chunk(struct etcd_db_writer *writer, const struct snapsho
     } else if (chunk->type == KV_CHUNK_ALARMS) {
         good = alarms_decode(&writer->alarms, chunk->payload) == ERR_OK;
     } else if (chunk->type == KV_CHUNK_KEYS) {
-        good = take_keys(writer, chunk);
+        good = export_index_keys(writer, chunk);
     }
-    return good ? ERR_OK : corrupt(writer, chunk->offset, "this part can't be read", text);
+    return good ? ERR_OK : export_set_corrupt(writer, chunk->offset, "this part can't be read", text);
 }
 
-static int by_lease_id(const void *a, const void *b, const void *user)
+static int export_compare_leases(const void *a, const void *b, const void *user)
 {
     (void)user;
     uint64_t left = get_u64(a), right = get_u64(b);
     return left < right ? -1 : left > right;
 }
 
-static int by_revision(const void *a, const void *b, const void *user)
+static int export_compare_revisions(const void *a, const void *b, const void *user)
 {
     (void)user;
-    const struct version *left = a, *right = b;
+    const struct exported_version *left = a, *right = b;
     if (left->revision != right->revision) return left->revision < right->revision ? -1 : 1;
     return left->sub_revision < right->sub_revision ? -1 : left->sub_revision > right->sub_revision;
 }
 
-static void begin_sorting(struct etcd_db_writer *writer, struct pointers *pointers, sort_compare compare)
+static void export_begin_sort(struct etcd_db_writer *writer, struct pointer_array *pointer_array, sort_compare compare)
 {
-    pointers->scratch = mem_alloc((pointers->count + 1) * sizeof pointers->scratch[0]);
-    writer->sort = (struct sort_steps){
-        .array = pointers->items, .scratch = pointers->scratch, .count = pointers->count, .compare = compare};
+    pointer_array->scratch = mem_alloc((pointer_array->count + 1) * sizeof pointer_array->scratch[0]);
+    writer->sort = (struct sort_steps){.array = pointer_array->items,
+                                       .scratch = pointer_array->scratch,
+                                       .count = pointer_array->count,
+                                       .compare = compare};
 }
 
 /* Returns true when it is done. */
-static bool go_on_sorting(struct etcd_db_writer *writer, struct pointers *pointers)
+static bool export_sort_step(struct etcd_db_writer *writer, struct pointer_array *pointer_array)
 {
     bool done = sort_step(&writer->sort);
-    pointers->items = writer->sort.array;
-    pointers->scratch = writer->sort.scratch;
+    pointer_array->items = writer->sort.array;
+    pointer_array->scratch = writer->sort.scratch;
     return done;
 }
 
-static enum error end_reading(struct etcd_db_writer *writer, char *text)
+static enum error export_finish_reading(struct etcd_db_writer *writer, char *text)
 {
-    if (!snapshot_reader_complete(writer->reader)) return corrupt(writer, writer->offset, "the file ends early", text);
+    if (!snapshot_reader_complete(writer->reader))
+        return export_set_corrupt(writer, writer->offset, "the file ends early", text);
     writer->header = mem_alloc(sizeof *writer->header);
     *writer->header = *snapshot_reader_header(writer->reader);
     writer->users = NULL;
     if (writer->users_payload.size > 0 &&
         users_decode(buffer_bytes(&writer->users_payload), &writer->users) != ERR_OK) {
-        return corrupt(writer, 0, "its users and roles can't be read", text);
+        return export_set_corrupt(writer, 0, "its users and roles can't be read", text);
     }
     for (size_t at = 0; at + STORE_LEASE_ITEM_BYTES <= writer->leases.size; at += STORE_LEASE_ITEM_BYTES) {
         append_pointer(&writer->sorted_leases, writer->leases.data + at);
     }
-    begin_sorting(writer, &writer->sorted_leases, by_lease_id);
+    export_begin_sort(writer, &writer->sorted_leases, export_compare_leases);
     writer->phase = SORT_LEASES;
     return ERR_OK;
 }
 
-static enum error read_slice(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file, char *text)
+static enum error export_read_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file, char *text)
 {
     size_t got;
     buffer_clear(&writer->item);
@@ -241,14 +244,15 @@ static enum error read_slice(struct etcd_db_writer *writer, struct disk *disk, s
     snapshot_reader_feed(writer->reader, bytes_of(writer->item.data, got));
     struct snapshot_chunk chunk;
     while ((error = snapshot_reader_next(writer->reader, &chunk)) == ERR_OK) {
-        error = take_chunk(writer, &chunk, text);
+        error = export_read_chunk(writer, &chunk, text);
         if (error != ERR_OK) return error;
     }
     if (error != ERR_NOT_READY) {
-        corrupt(writer, snapshot_reader_offset(writer->reader), snapshot_reader_corruption(writer->reader), text);
+        export_set_corrupt(writer, snapshot_reader_offset(writer->reader), snapshot_reader_corruption(writer->reader),
+                           text);
         return error;
     }
-    return got < STEP_BYTES ? end_reading(writer, text) : ERR_OK;
+    return got < STEP_BYTES ? export_finish_reading(writer, text) : ERR_OK;
 }
 
 /* ---- writing the database: each part is put twice, see bolt.h ---- */
@@ -258,28 +262,28 @@ static void put_big_endian(uint8_t *at, uint64_t number)
     put_u64(at, __builtin_bswap64(number));
 }
 
-static void put(struct etcd_db_writer *writer, struct bytes key, struct bytes value)
+static void export_put(struct etcd_db_writer *writer, struct bytes key, struct bytes value)
 {
     uint8_t *at = bolt_writer_put(&writer->bolt, key, value.size);
     if (at != NULL && value.size > 0) memcpy(at, value.data, value.size);
 }
 
-static void put_message(struct etcd_db_writer *writer, struct bytes key, const ProtobufCMessage *message)
+static void export_put_message(struct etcd_db_writer *writer, struct bytes key, const ProtobufCMessage *message)
 {
     uint8_t *at = bolt_writer_put(&writer->bolt, key, protobuf_c_message_get_packed_size(message));
     if (at != NULL) protobuf_c_message_pack(message, at);
 }
 
-static void put_named(struct etcd_db_writer *writer, const char *name, struct bytes value)
+static void export_put_named(struct etcd_db_writer *writer, const char *name, struct bytes value)
 {
-    put(writer, bytes_of_string(name), value);
+    export_put(writer, bytes_of_string(name), value);
 }
 
-static void put_number(struct etcd_db_writer *writer, const char *name, uint64_t number)
+static void export_put_number(struct etcd_db_writer *writer, const char *name, uint64_t number)
 {
     uint8_t value[8];
     put_big_endian(value, number);
-    put_named(writer, name, bytes_of(value, sizeof value));
+    export_put_named(writer, name, bytes_of(value, sizeof value));
 }
 
 static int compare_buffers(const void *a, const void *b)
@@ -287,7 +291,7 @@ static int compare_buffers(const void *a, const void *b)
     return bytes_compare(buffer_bytes(a), buffer_bytes(b));
 }
 
-static void put_alarms(struct etcd_db_writer *writer)
+static void export_alarms(struct etcd_db_writer *writer)
 {
     struct buffer keys[ARRAY_COUNT(writer->alarms.items)] = {{0}};
     uint32_t count = writer->alarms.count;
@@ -299,13 +303,13 @@ static void put_alarms(struct etcd_db_writer *writer)
     }
     qsort(keys, count, sizeof keys[0], compare_buffers); /* the messages have another order than the alarms */
     for (uint32_t i = 0; i < count; i++) {
-        put(writer, buffer_bytes(&keys[i]), bytes_of(NULL, 0));
+        export_put(writer, buffer_bytes(&keys[i]), bytes_of(NULL, 0));
         buffer_free(&keys[i]);
     }
     bolt_writer_end_bucket(&writer->bolt, "alarm");
 }
 
-static void put_role(struct etcd_db_writer *writer, const struct role *role)
+static void export_role(struct etcd_db_writer *writer, const struct role *role)
 {
     struct arena arena = {0};
     Authpb__Role message = AUTHPB__ROLE__INIT;
@@ -319,11 +323,11 @@ static void put_role(struct etcd_db_writer *writer, const struct role *role)
         permission->key = proto_binary(role->permissions[i].key);
         permission->range_end = proto_binary(role->permissions[i].range_end);
     }
-    put_message(writer, buffer_bytes(&role->name), &message.base);
+    export_put_message(writer, buffer_bytes(&role->name), &message.base);
     arena_free(&arena);
 }
 
-static void put_user(struct etcd_db_writer *writer, const struct user *user)
+static void export_user(struct etcd_db_writer *writer, const struct user *user)
 {
     Authpb__UserAddOptions options = AUTHPB__USER_ADD_OPTIONS__INIT;
     options.no_password = user->no_password;
@@ -336,28 +340,28 @@ static void put_user(struct etcd_db_writer *writer, const struct user *user)
     message.roles = mem_alloc((user->roles.count + 1) * sizeof message.roles[0]);
     for (uint32_t i = 0; i < user->roles.count; i++)
         message.roles[i] = proto_binary(buffer_bytes(user->roles.items[i]));
-    put_message(writer, buffer_bytes(&user->name), &message.base);
+    export_put_message(writer, buffer_bytes(&user->name), &message.base);
     mem_free(message.roles);
 }
 
-static void put_users(struct etcd_db_writer *writer)
+static void export_users(struct etcd_db_writer *writer)
 {
     const struct users *users = writer->users;
     uint8_t enabled = users != NULL && users->enabled;
-    put_named(writer, "authEnabled", bytes_of(&enabled, 1));
-    put_number(writer, "authRevision", users == NULL ? 1 : users->revision);
+    export_put_named(writer, "authEnabled", bytes_of(&enabled, 1));
+    export_put_number(writer, "authRevision", users == NULL ? 1 : users->revision);
     bolt_writer_end_bucket(&writer->bolt, "auth");
     for (uint32_t i = 0; users != NULL && i < users->roles.count; i++) {
-        put_role(writer, CONTAINER_OF(users->roles.items[i], struct role, name));
+        export_role(writer, CONTAINER_OF(users->roles.items[i], struct role, name));
     }
     bolt_writer_end_bucket(&writer->bolt, "authRoles");
     for (uint32_t i = 0; users != NULL && i < users->users.count; i++) {
-        put_user(writer, CONTAINER_OF(users->users.items[i], struct user, name));
+        export_user(writer, CONTAINER_OF(users->users.items[i], struct user, name));
     }
     bolt_writer_end_bucket(&writer->bolt, "authUsers");
 }
 
-static void put_leases(struct etcd_db_writer *writer)
+static void export_leases(struct etcd_db_writer *writer)
 {
     for (size_t i = 0; i < writer->sorted_leases.count; i++) {
         const uint8_t *lease = writer->sorted_leases.items[i];
@@ -367,7 +371,7 @@ static void put_leases(struct etcd_db_writer *writer)
         message.id = (int64_t)get_u64(lease);
         message.ttl = (int64_t)(get_u64(lease + 8) & INT64_MAX); /* without the flags of store/store_leases.h */
         message.remainingttl = (int64_t)(get_u64(lease + 16) & INT64_MAX);
-        put_message(writer, bytes_of(id, sizeof id), &message.base);
+        export_put_message(writer, bytes_of(id, sizeof id), &message.base);
     }
     bolt_writer_end_bucket(&writer->bolt, "lease");
 }
@@ -384,21 +388,21 @@ static struct bytes revision_key(uint8_t key[static REVISION_BYTES + 1], store_r
     return bytes_of(key, REVISION_BYTES + is_deletion);
 }
 
-static void put_meta(struct etcd_db_writer *writer)
+static void export_meta(struct etcd_db_writer *writer)
 {
     const struct snapshot_header *header = writer->header;
     uint8_t key[REVISION_BYTES + 1];
     struct bytes floor = revision_key(key, header->floor, 0, false);
-    put_number(writer, "consistent_index", header->index);
-    if (header->floor > 0) put_named(writer, "finishedCompactRev", floor);
-    if (header->floor > 0) put_named(writer, "scheduledCompactRev", floor);
-    put_named(writer, "storageVersion", bytes_of_string("3.7.0"));
-    put_number(writer, "term", header->term);
+    export_put_number(writer, "consistent_index", header->index);
+    if (header->floor > 0) export_put_named(writer, "finishedCompactRev", floor);
+    if (header->floor > 0) export_put_named(writer, "scheduledCompactRev", floor);
+    export_put_named(writer, "storageVersion", bytes_of_string("3.7.0"));
+    export_put_number(writer, "term", header->term);
     bolt_writer_end_bucket(&writer->bolt, "meta");
 }
 
-static enum error read_part(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file, uint64_t offset,
-                            uint32_t size)
+static enum error export_read_range(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file,
+                                    uint64_t offset, uint32_t size)
 {
     size_t got;
     buffer_reserve(&writer->item, size);
@@ -407,79 +411,81 @@ static enum error read_part(struct etcd_db_writer *writer, struct disk *disk, st
     return error;
 }
 
-static enum error put_version(struct etcd_db_writer *writer, const struct version *version, struct disk *disk,
-                              struct disk_file *file, char *text)
+static enum error export_version(struct etcd_db_writer *writer, const struct exported_version *version,
+                                 struct disk *disk, struct disk_file *file, char *text)
 {
     uint8_t key[REVISION_BYTES + 1];
     struct bytes revision = revision_key(key, version->revision, version->sub_revision, version->is_deletion);
     uint8_t *at = bolt_writer_put(&writer->bolt, revision, version->message_bytes);
     if (at == NULL) return ERR_OK;
     buffer_clear(&writer->item);
-    enum error error = read_part(writer, disk, file, version->item_at, version->item_bytes);
-    if (error == ERR_OK) error = read_part(writer, disk, file, version->key_at, version->key_bytes);
+    enum error error = export_read_range(writer, disk, file, version->item_at, version->item_bytes);
+    if (error == ERR_OK) error = export_read_range(writer, disk, file, version->key_at, version->key_bytes);
     if (error != ERR_OK) return error;
     struct reader reader = reader_of(bytes_of(writer->item.data, version->item_bytes));
     struct snapshot_item item;
     bool same = writer->item.size == (size_t)version->item_bytes + version->key_bytes &&
                 crc32c(0, writer->item.data, writer->item.size) == version->checksum &&
                 snapshot_item_next(&reader, &item);
-    if (!same) return corrupt(writer, version->item_at, "the file has changed since it was checked", text);
-    Mvccpb__KeyValue message = message_of(&item, bytes_of(writer->item.data + version->item_bytes, version->key_bytes));
+    if (!same) return export_set_corrupt(writer, version->item_at, "the file has changed since it was checked", text);
+    Mvccpb__KeyValue message =
+        export_key_value(&item, bytes_of(writer->item.data + version->item_bytes, version->key_bytes));
     protobuf_c_message_pack(&message.base, at);
     return ERR_OK;
 }
 
 /* Puts the next versions. Also puts what comes before the first one and after the last one. */
-static enum error put_some(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file, char *text)
+static enum error export_versions_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file,
+                                       char *text)
 {
     if (writer->next == 0) {
-        put_alarms(writer);
-        put_users(writer);
+        export_alarms(writer);
+        export_users(writer);
         bolt_writer_end_bucket(&writer->bolt, "cluster");
     }
     const struct buffer *out = writer->bolt.out;
     size_t begin = out == NULL ? 0 : out->size, left = STEP_VERSIONS;
     for (; writer->next < writer->versions.count && left > 0; left--) {
-        enum error error = put_version(writer, writer->versions.items[writer->next], disk, file, text);
+        enum error error = export_version(writer, writer->versions.items[writer->next], disk, file, text);
         if (error != ERR_OK) return error;
         writer->next++;
         if (out != NULL && out->size - begin >= STEP_BYTES) return ERR_OK;
     }
     if (writer->next < writer->versions.count) return ERR_OK;
     bolt_writer_end_bucket(&writer->bolt, "key");
-    put_leases(writer);
+    export_leases(writer);
     bolt_writer_end_bucket(&writer->bolt, "members");
     bolt_writer_end_bucket(&writer->bolt, "members_removed");
-    put_meta(writer);
+    export_meta(writer);
     bolt_writer_end(&writer->bolt);
     writer->next = 0;
     writer->phase = writer->phase == MEASURE ? WRITE : DONE;
     return ERR_OK;
 }
 
-static enum error step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file, struct buffer *out,
-                       char *text)
+static enum error export_step(struct etcd_db_writer *writer, struct disk *disk, struct disk_file *file,
+                              struct buffer *out, char *text)
 {
     switch (writer->phase) {
     case READ:
-        return read_slice(writer, disk, file, text);
+        return export_read_step(writer, disk, file, text);
     case SORT_LEASES:
-        if (!go_on_sorting(writer, &writer->sorted_leases)) return ERR_OK;
-        begin_sorting(writer, &writer->versions, by_revision);
+        if (!export_sort_step(writer, &writer->sorted_leases)) return ERR_OK;
+        export_begin_sort(writer, &writer->versions, export_compare_revisions);
         writer->phase = SORT_VERSIONS;
         return ERR_OK;
     case SORT_VERSIONS:
-        if (go_on_sorting(writer, &writer->versions)) writer->phase = MEASURE;
+        if (export_sort_step(writer, &writer->versions)) writer->phase = MEASURE;
         return ERR_OK;
     case MEASURE:
-        return put_some(writer, disk, file, text);
+        return export_versions_step(writer, disk, file, text);
     case WRITE:
         if (writer->next == 0) {
             bolt_writer_begin_writing(&writer->bolt, out);
         } else {
             writer->bolt.out = out;
         }
-        return put_some(writer, disk, file, text);
+        return export_versions_step(writer, disk, file, text);
     case DONE:
         break;
     }
@@ -493,7 +499,7 @@ enum error etcd_db_writer_step(struct etcd_db_writer *writer, struct disk *disk,
     text[0] = '\0';
     enum error error = disk_open(disk, writer->path, DISK_READ, &file);
     if (error == ERR_OK) {
-        error = step(writer, disk, file, out, text);
+        error = export_step(writer, disk, file, out, text);
         disk_close(disk, file);
     }
     if (error != ERR_OK && text[0] == '\0') snprintf(text, ERROR_TEXT_BYTES, "%s", disk->error_text);

@@ -9,28 +9,28 @@
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"
 
-#define RECORD_HEAD_BYTES 8u
+#define RECORD_HEADER_BYTES 8u
 #define SECTOR_BYTES 512u
 
 enum record_type { ENTRY = 2, CHECKSUM = 4, SNAPSHOT = 5 }; /* the types that matter here */
 
-static enum error corrupt(size_t offset, const char *what, char *text)
+static enum error etcd_wal_set_corrupt(size_t offset, const char *what, char *text)
 {
     snprintf(text, ERROR_TEXT_BYTES, "offset %zu: %s", offset, what);
     return ERR_CORRUPT_FILE;
 }
 
 /* Returns a struct of `type` in `arena`, or NULL if the message is invalid. */
-static const void *unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena)
+static const void *etcd_wal_unpack(const ProtobufCMessageDescriptor *type, struct bytes message, struct arena *arena)
 {
     ProtobufCMessage *unpacked;
     size_t memory_bytes_max = PROTOBUF_MEMORY_BYTES_MAX + message.size;
     return protobuf_unpack(type, message, memory_bytes_max, arena, &unpacked, NULL) == PROTOBUF_GOOD ? unpacked : NULL;
 }
 
-static enum error take_entry(struct etcd_wal *wal, const EtcdFiles__Entry *message, size_t offset, char *text)
+static enum error etcd_wal_add_entry(struct etcd_wal *wal, const EtcdFiles__Entry *message, size_t offset, char *text)
 {
-    if (message == NULL) return corrupt(offset, "an entry is invalid", text);
+    if (message == NULL) return etcd_wal_set_corrupt(offset, "an entry is invalid", text);
     uint8_t *data = arena_alloc(&wal->data, message->data.len);
     if (message->data.len > 0) memcpy(data, message->data.data, message->data.len);
     struct etcd_wal_entry entry = {
@@ -38,7 +38,7 @@ static enum error take_entry(struct etcd_wal *wal, const EtcdFiles__Entry *messa
 
     while (wal->count > 0 && wal->entries[wal->count - 1].index >= entry.index) wal->count--;
     if (wal->count > 0 && entry.index != wal->entries[wal->count - 1].index + 1) {
-        return corrupt(offset, "entries are missing before this one", text);
+        return etcd_wal_set_corrupt(offset, "entries are missing before this one", text);
     }
     MEM_GROW(wal->entries, wal->count, wal->capacity);
     wal->entries[wal->count++] = entry;
@@ -47,9 +47,10 @@ static enum error take_entry(struct etcd_wal *wal, const EtcdFiles__Entry *messa
 
 /* A member notes its own snapshots, which follow from its entries, and snapshots that the leader sent because the
    member was far behind. Such a snapshot is ahead of the entries, and replaces those that never came. */
-static enum error take_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot *message, size_t offset, char *text)
+static enum error etcd_wal_add_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot *message, size_t offset,
+                                        char *text)
 {
-    if (message == NULL) return corrupt(offset, "a snapshot is invalid", text);
+    if (message == NULL) return etcd_wal_set_corrupt(offset, "a snapshot is invalid", text);
     uint64_t index = message->index;
     if (wal->count > 0 && index > wal->entries[wal->count - 1].index) wal->count = 0;
     if (index > wal->snapshot_index) wal->snapshot_index = index;
@@ -57,18 +58,18 @@ static enum error take_snapshot(struct etcd_wal *wal, const EtcdFiles__Snapshot 
 }
 
 /* Finds the message of the record at *offset, and advances past it. Returns false if the file ends within it. */
-static bool next_record(struct bytes file, size_t *offset, struct bytes *message)
+static bool etcd_wal_next_record(struct bytes file, size_t *offset, struct bytes *message)
 {
-    uint64_t head = get_u64(file.data + *offset);
-    uint64_t bytes = head & (UINT64_MAX >> 8), padding = head >> 63 != 0 ? head >> 56 & 7 : 0;
-    uint64_t left = file.size - *offset - RECORD_HEAD_BYTES;
+    uint64_t header = get_u64(file.data + *offset);
+    uint64_t bytes = header & (UINT64_MAX >> 8), padding = header >> 63 != 0 ? header >> 56 & 7 : 0;
+    uint64_t left = file.size - *offset - RECORD_HEADER_BYTES;
     if (bytes > left || padding > left - bytes) return false;
-    *message = bytes_of(file.data + *offset + RECORD_HEAD_BYTES, (size_t)bytes);
-    *offset += RECORD_HEAD_BYTES + (size_t)(bytes + padding);
+    *message = bytes_of(file.data + *offset + RECORD_HEADER_BYTES, (size_t)bytes);
+    *offset += RECORD_HEADER_BYTES + (size_t)(bytes + padding);
     return true;
 }
 
-static bool is_zero(struct bytes bytes)
+static bool etcd_wal_is_zeroed(struct bytes bytes)
 {
     size_t i = 0;
     while (i < bytes.size && bytes.data[i] == 0) i++;
@@ -77,58 +78,59 @@ static bool is_zero(struct bytes bytes)
 
 /* Returns true if the damaged record from `begin` to `end` was torn by a crash while it was written: nothing follows
    it, and a whole sector of it is still zero. A disk writes whole sectors, so anything else is damage. */
-static bool is_torn(struct bytes file, size_t begin, size_t end)
+static bool etcd_wal_is_torn(struct bytes file, size_t begin, size_t end)
 {
-    if (!is_zero(bytes_of(file.data + end, file.size - end))) return false;
-    for (size_t at = begin + RECORD_HEAD_BYTES; at < end;) {
+    if (!etcd_wal_is_zeroed(bytes_of(file.data + end, file.size - end))) return false;
+    for (size_t at = begin + RECORD_HEADER_BYTES; at < end;) {
         size_t sector_end = (at / SECTOR_BYTES + 1) * SECTOR_BYTES, part_end = sector_end < end ? sector_end : end;
-        if (is_zero(bytes_of(file.data + at, part_end - at))) return true;
+        if (etcd_wal_is_zeroed(bytes_of(file.data + at, part_end - at))) return true;
         at = part_end;
     }
     return false;
 }
 
 /* Returns true if there is another record. The space after the last one was allocated in advance, and is zero. */
-static bool has_more(struct bytes file, size_t offset)
+static bool etcd_wal_has_record(struct bytes file, size_t offset)
 {
-    return file.size - offset >= RECORD_HEAD_BYTES && get_u64(file.data + offset) != 0;
+    return file.size - offset >= RECORD_HEADER_BYTES && get_u64(file.data + offset) != 0;
 }
 
 /* Takes the record at *offset, and advances past it. `scratch` is for the unpacked messages. */
-static enum error take_record(struct etcd_wal *wal, struct bytes file, size_t *offset, struct arena *scratch,
-                              char *text)
+static enum error etcd_wal_read_record(struct etcd_wal *wal, struct bytes file, size_t *offset, struct arena *scratch,
+                                       char *text)
 {
     size_t begin = *offset;
     struct bytes message;
-    if (!next_record(file, offset, &message)) return corrupt(begin, "this record is longer than the file", text);
+    if (!etcd_wal_next_record(file, offset, &message))
+        return etcd_wal_set_corrupt(begin, "this record is longer than the file", text);
 
-    const EtcdFiles__Record *record = unpack(&etcd_files__record__descriptor, message, scratch);
+    const EtcdFiles__Record *record = etcd_wal_unpack(&etcd_files__record__descriptor, message, scratch);
     if (record != NULL && record->type == CHECKSUM) {
         bool follows = wal->checksum == 0 || record->crc == wal->checksum;
-        if (!follows) return corrupt(begin, "this file doesn't follow the one before it", text);
+        if (!follows) return etcd_wal_set_corrupt(begin, "this file doesn't follow the one before it", text);
         wal->checksum = record->crc;
         return ERR_OK;
     }
     if (record != NULL) wal->checksum = crc32c(wal->checksum, record->data.data, record->data.len);
     if (record == NULL || wal->checksum != record->crc) {
-        wal->torn = is_torn(file, begin, *offset); /* then the write was never acknowledged */
-        return wal->torn ? ERR_OK : corrupt(begin, "this record is corrupt", text);
+        wal->torn = etcd_wal_is_torn(file, begin, *offset); /* then the write was never acknowledged */
+        return wal->torn ? ERR_OK : etcd_wal_set_corrupt(begin, "this record is corrupt", text);
     }
 
     struct bytes data = proto_bytes(record->data);
     if (record->type == ENTRY)
-        return take_entry(wal, unpack(&etcd_files__entry__descriptor, data, scratch), begin, text);
+        return etcd_wal_add_entry(wal, etcd_wal_unpack(&etcd_files__entry__descriptor, data, scratch), begin, text);
     if (record->type != SNAPSHOT) return ERR_OK;
-    return take_snapshot(wal, unpack(&etcd_files__snapshot__descriptor, data, scratch), begin, text);
+    return etcd_wal_add_snapshot(wal, etcd_wal_unpack(&etcd_files__snapshot__descriptor, data, scratch), begin, text);
 }
 
 enum error etcd_wal_read(struct etcd_wal *wal, struct bytes file, char text[static ERROR_TEXT_BYTES])
 {
-    if (wal->torn) return corrupt(0, "the file before this one ends in the middle of a record", text);
+    if (wal->torn) return etcd_wal_set_corrupt(0, "the file before this one ends in the middle of a record", text);
     struct arena scratch = {0};
     enum error error = ERR_OK;
-    for (size_t offset = 0; error == ERR_OK && !wal->torn && has_more(file, offset); arena_reset(&scratch)) {
-        error = take_record(wal, file, &offset, &scratch, text);
+    for (size_t offset = 0; error == ERR_OK && !wal->torn && etcd_wal_has_record(file, offset); arena_reset(&scratch)) {
+        error = etcd_wal_read_record(wal, file, &offset, &scratch, text);
     }
     arena_free(&scratch);
     return error;

@@ -22,11 +22,11 @@
 #define QUEUE_BYTES_MAX (16u * 1024 * 1024)
 /* The thread doesn't wait for its next round if the queue holds this much. */
 #define WAKE_BYTES (1u * 1024 * 1024)
-#define ROUND_INTERVAL (250 * TIME_NS_PER_MS)
+#define FLUSH_INTERVAL (250 * TIME_NS_PER_MS)
 /* How long a node that stops waits for a disk that hangs. */
-#define CLOSE_PATIENCE_S 3
+#define CLOSE_TIMEOUT_S 3
 /* How long a file may be gone from its path before SIGUSR1 comes. Lines go to the moved file meanwhile. */
-#define MOVED_PATIENCE (3 * TIME_NS_PER_S)
+#define MOVED_GRACE_PERIOD (3 * TIME_NS_PER_S)
 /* The limit of what a line has beside its head and its fields. */
 #define LINE_FRAME_BYTES_MAX 32u
 
@@ -34,11 +34,11 @@
 #define SYSLOG_SOCKET "/dev/log"
 
 /* The beginning of a line, up to the node's name. It is formatted once a second. */
-struct line_head {
+struct line_prefix {
     time_t second;
     struct buffer text;
 };
-#define HEAD_MILLIS_AT (sizeof "{\"time\":\"2026-01-01T00:00:00." - 1)
+#define PREFIX_MILLIS_OFFSET (sizeof "{\"time\":\"2026-01-01T00:00:00." - 1)
 
 struct audit_writer {
     struct audit_sink sink;
@@ -51,7 +51,7 @@ struct audit_writer {
     pthread_t thread;
 
     /* For the core thread: */
-    struct line_head head;
+    struct line_prefix prefix;
     uint64_t sequence;    /* of the last line, including dropped ones */
     uint64_t found_bytes; /* the file's size at the start */
     char *marker_path;    /* NULL until audit_writer_resume has succeeded */
@@ -72,31 +72,32 @@ struct audit_writer {
     bool is_torn;     /* the file ends within a line */
     bool is_unsynced;
     uint64_t file_bytes;
-    uint64_t untold;        /* missing lines that the log doesn't mention yet */
-    const char *untold_gap; /* the reason of a gap that the log doesn't mention yet, or NULL */
+    uint64_t unreported;        /* missing lines that the log doesn't mention yet */
+    const char *unreported_gap; /* the reason of a gap that the log doesn't mention yet, or NULL */
     struct buffer batch;
 };
 
-static void append_head(struct line_head *head, const char *node_id, struct buffer *out)
+static void audit_append_prefix(struct line_prefix *prefix, const char *node_id, struct buffer *out)
 {
     struct timespec now;
     CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
-    if (head->text.size == 0 || head->second != now.tv_sec) {
+    if (prefix->text.size == 0 || prefix->second != now.tv_sec) {
         struct tm parts;
         char time[48];
         strftime(time, sizeof time, "%Y-%m-%dT%H:%M:%S.000Z", gmtime_r(&now.tv_sec, &parts));
-        head->second = now.tv_sec;
-        buffer_clear(&head->text);
-        json_append_format(&head->text, "{'time':%s,'node':%s", time, node_id);
+        prefix->second = now.tv_sec;
+        buffer_clear(&prefix->text);
+        json_append_format(&prefix->text, "{'time':%s,'node':%s", time, node_id);
     }
     long millis = now.tv_nsec / 1000000;
-    for (size_t i = 3; i-- > 0; millis /= 10) head->text.data[HEAD_MILLIS_AT + i] = (uint8_t)('0' + millis % 10);
-    buffer_append(out, head->text.data, head->text.size);
+    for (size_t i = 3; i-- > 0; millis /= 10)
+        prefix->text.data[PREFIX_MILLIS_OFFSET + i] = (uint8_t)('0' + millis % 10);
+    buffer_append(out, prefix->text.data, prefix->text.size);
 }
 
-static void note_gap(struct audit_writer *writer, const char *reason)
+static void audit_record_gap(struct audit_writer *writer, const char *reason)
 {
-    writer->untold_gap = reason;
+    writer->unreported_gap = reason;
     pthread_mutex_lock(&writer->mutex);
     writer->state.gap_count++;
     writer->state.gap_reason = reason;
@@ -105,7 +106,7 @@ static void note_gap(struct audit_writer *writer, const char *reason)
 
 /* ---- the file or socket; functions that return an int return 0 or an errno ---- */
 
-static int open_socket(struct audit_writer *writer)
+static int audit_open_socket(struct audit_writer *writer)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(writer->path) >= sizeof address.sun_path) return ENAMETOOLONG;
@@ -125,7 +126,7 @@ static bool ends_within_line(const char *path, off_t size)
     return is_torn;
 }
 
-static int open_file(struct audit_writer *writer)
+static int audit_open_file(struct audit_writer *writer)
 {
     struct stat status;
     /* Without O_NONBLOCK, opening a pipe would wait for its reader. */
@@ -139,28 +140,28 @@ static int open_file(struct audit_writer *writer)
     return 0;
 }
 
-static int sync_target(struct audit_writer *writer)
+static int audit_sync_target(struct audit_writer *writer)
 {
     bool syncs = writer->is_unsynced && writer->is_regular;
     writer->is_unsynced = false;
     int error = !syncs || fdatasync(writer->fd) == 0 ? 0 : errno;
-    if (error != 0) note_gap(writer, "fsync_failed");
+    if (error != 0) audit_record_gap(writer, "fsync_failed");
     return error;
 }
 
-static void close_target(struct audit_writer *writer)
+static void audit_close_target(struct audit_writer *writer)
 {
     if (writer->fd < 0) return;
-    sync_target(writer);
+    audit_sync_target(writer);
     close(writer->fd);
     writer->fd = -1;
 }
 
-static int open_target(struct audit_writer *writer)
+static int audit_open_target(struct audit_writer *writer)
 {
     if (writer->fd >= 0) return 0;
-    int error = writer->is_syslog ? open_socket(writer) : open_file(writer);
-    if (error != 0) close_target(writer);
+    int error = writer->is_syslog ? audit_open_socket(writer) : audit_open_file(writer);
+    if (error != 0) audit_close_target(writer);
     return error;
 }
 
@@ -172,35 +173,35 @@ static bool may_rename(const char *path)
 }
 
 /* Returns the name of the old file with this number, or of the file itself for 0. `room` owns the result. */
-static const char *name_of_file(const struct audit_writer *writer, unsigned number, struct buffer *room)
+static const char *rotated_file_name(const struct audit_writer *writer, unsigned number, struct buffer *storage)
 {
-    buffer_clear(room);
-    buffer_append_string(room, writer->path);
-    if (number > 0) buffer_append_format(room, ".%u", number);
-    buffer_append_byte(room, 0);
-    return (const char *)room->data;
+    buffer_clear(storage);
+    buffer_append_string(storage, writer->path);
+    if (number > 0) buffer_append_format(storage, ".%u", number);
+    buffer_append_byte(storage, 0);
+    return (const char *)storage->data;
 }
 
 /* Old files move up only as far as the first free number. Otherwise each try would delete one more of them if the file
    itself can't be renamed, as with `chattr +a`. */
-static int rotate(struct audit_writer *writer)
+static int audit_rotate_file(struct audit_writer *writer)
 {
     struct buffer from = {0}, to = {0};
     int error = 0;
-    close_target(writer);
+    audit_close_target(writer);
     unsigned number = 1;
-    while (number < writer->old_files_max && access(name_of_file(writer, number, &to), F_OK) == 0) number++;
+    while (number < writer->old_files_max && access(rotated_file_name(writer, number, &to), F_OK) == 0) number++;
     for (; number > 0 && error == 0; number--) {
-        bool moved = rename(name_of_file(writer, number - 1, &from), name_of_file(writer, number, &to)) == 0;
+        bool moved = rename(rotated_file_name(writer, number - 1, &from), rotated_file_name(writer, number, &to)) == 0;
         if (!moved && errno != ENOENT) error = errno;
     }
     buffer_free(&from);
     buffer_free(&to);
-    return error != 0 ? error : open_target(writer);
+    return error != 0 ? error : audit_open_target(writer);
 }
 
 /* Returns the size of the whole lines within the first `size` bytes. */
-static size_t whole_lines_bytes(struct bytes lines, size_t size)
+static size_t complete_lines_bytes(struct bytes lines, size_t size)
 {
     const uint8_t *last = memrchr(lines.data, '\n', size);
     return last != NULL ? (size_t)(last + 1 - lines.data) : 0;
@@ -212,25 +213,26 @@ static size_t first_line_bytes(struct bytes lines)
 }
 
 /* Sends the first line as one message (RFC 3164). */
-static int send_line(struct audit_writer *writer, struct bytes lines, size_t *taken)
+static int audit_send_to_syslog(struct audit_writer *writer, struct bytes lines, size_t *consumed)
 {
-    char head[48];
-    int head_bytes = snprintf(head, sizeof head, "<%d>coracle-audit[%d]: ", LOG_AUTHPRIV | LOG_INFO, (int)getpid());
+    char prefix[48];
+    int prefix_bytes =
+        snprintf(prefix, sizeof prefix, "<%d>coracle-audit[%d]: ", LOG_AUTHPRIV | LOG_INFO, (int)getpid());
     size_t size = first_line_bytes(lines);
-    struct iovec parts[] = {{head, (size_t)head_bytes}, {(void *)lines.data, size - 1}};
+    struct iovec parts[] = {{prefix, (size_t)prefix_bytes}, {(void *)lines.data, size - 1}};
     if (sendmsg(writer->fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, MSG_NOSIGNAL) < 0) return errno;
-    *taken = size;
+    *consumed = size;
     return 0;
 }
 
 /* Appends as many lines as the file has room for. Sets *taken to the size of those that were written whole. */
-static int append_lines(struct audit_writer *writer, struct bytes lines, size_t *taken)
+static int audit_append_to_file(struct audit_writer *writer, struct bytes lines, size_t *consumed)
 {
     size_t size = lines.size, done = 0;
     uint64_t max = writer->file_bytes_max;
     if (writer->is_regular && max > 0 && writer->file_bytes + size > max && may_rename(writer->path)) {
-        size = writer->file_bytes < max ? whole_lines_bytes(lines, max - writer->file_bytes) : 0;
-        if (size == 0 && writer->file_bytes > 0) return rotate(writer);
+        size = writer->file_bytes < max ? complete_lines_bytes(lines, max - writer->file_bytes) : 0;
+        if (size == 0 && writer->file_bytes > 0) return audit_rotate_file(writer);
         if (size == 0) size = first_line_bytes(lines);
     }
     if (writer->is_torn && write(writer->fd, "\n", 1) < 0) return errno;
@@ -243,27 +245,28 @@ static int append_lines(struct audit_writer *writer, struct bytes lines, size_t 
         if (written <= 0) error = written < 0 ? errno : EIO;
         if (written > 0) done += (size_t)written;
     }
-    *taken = whole_lines_bytes(lines, done);
-    writer->file_bytes += *taken;
-    if (*taken < done) { /* removes the beginning of a line, if that is possible */
+    *consumed = complete_lines_bytes(lines, done);
+    writer->file_bytes += *consumed;
+    if (*consumed < done) { /* removes the beginning of a line, if that is possible */
         off_t end = lseek(writer->fd, 0, SEEK_END);
-        writer->is_torn = end < 0 || ftruncate(writer->fd, end - (off_t)(done - *taken)) != 0;
+        writer->is_torn = end < 0 || ftruncate(writer->fd, end - (off_t)(done - *consumed)) != 0;
     }
     return error;
 }
 
 /* Leaves the lines that weren't written in *lines. */
-static int write_lines(struct audit_writer *writer, struct bytes *lines)
+static int audit_write_lines(struct audit_writer *writer, struct bytes *lines)
 {
     int error = 0;
     /* The second try is for a syslog that was restarted. */
     for (unsigned tries = 0; lines->size > 0 && tries < 2;) {
-        size_t taken = 0;
-        error = open_target(writer);
-        if (error == 0) error = (writer->is_syslog ? send_line : append_lines)(writer, *lines, &taken);
-        *lines = bytes_of(lines->data + taken, lines->size - taken);
+        size_t consumed = 0;
+        error = audit_open_target(writer);
+        if (error == 0)
+            error = (writer->is_syslog ? audit_send_to_syslog : audit_append_to_file)(writer, *lines, &consumed);
+        *lines = bytes_of(lines->data + consumed, lines->size - consumed);
         if (error == 0) continue;
-        close_target(writer);
+        audit_close_target(writer);
         tries++;
     }
     return error;
@@ -271,7 +274,7 @@ static int write_lines(struct audit_writer *writer, struct bytes *lines)
 
 /* ---- the thread ---- */
 
-static uint64_t count_lines(struct bytes lines)
+static uint64_t audit_count_lines(struct bytes lines)
 {
     uint64_t count = 0;
     for (size_t at = 0; at < lines.size; count++) at += first_line_bytes(bytes_of(lines.data + at, lines.size - at));
@@ -279,70 +282,70 @@ static uint64_t count_lines(struct bytes lines)
 }
 
 /* Writes a line "lines_missing" with the reason, or with the count if `reason` is NULL. */
-static int write_missing(struct audit_writer *writer, const char *reason)
+static int audit_write_missing_line(struct audit_writer *writer, const char *reason)
 {
-    struct line_head head = {0};
+    struct line_prefix prefix = {0};
     struct buffer line = {0};
-    append_head(&head, writer->node_id, &line);
+    audit_append_prefix(&prefix, writer->node_id, &line);
     buffer_append_string(&line, ",\"action\":\"lines_missing\",");
     if (reason != NULL) {
         buffer_append_format(&line, "\"reason\":\"%s\"}\n", reason);
     } else {
-        buffer_append_format(&line, "\"count\":%llu}\n", (unsigned long long)writer->untold);
+        buffer_append_format(&line, "\"count\":%llu}\n", (unsigned long long)writer->unreported);
     }
     struct bytes left = buffer_bytes(&line);
-    int error = write_lines(writer, &left);
+    int error = audit_write_lines(writer, &left);
     buffer_free(&line);
-    buffer_free(&head.text);
+    buffer_free(&prefix.text);
     return error;
 }
 
-static int tell_missing(struct audit_writer *writer)
+static int audit_report_missing(struct audit_writer *writer)
 {
-    int error = writer->untold_gap != NULL ? write_missing(writer, writer->untold_gap) : 0;
+    int error = writer->unreported_gap != NULL ? audit_write_missing_line(writer, writer->unreported_gap) : 0;
     if (error != 0) return error;
-    writer->untold_gap = NULL;
+    writer->unreported_gap = NULL;
 
-    error = writer->untold > 0 ? write_missing(writer, NULL) : 0;
-    if (error == 0) writer->untold = 0;
+    error = writer->unreported > 0 ? audit_write_missing_line(writer, NULL) : 0;
+    if (error == 0) writer->unreported = 0;
     return error;
 }
 
 /* Writes the batch, after which `dropped` lines are missing. Sets the figures of this round in *out. */
-static void write_batch(struct audit_writer *writer, uint64_t dropped, bool syncs, struct audit_sink_state *out)
+static void audit_write_batch(struct audit_writer *writer, uint64_t dropped, bool syncs, struct audit_sink_state *out)
 {
     struct bytes left = buffer_bytes(&writer->batch);
-    int error = open_target(writer);
-    if (error == 0) error = tell_missing(writer);
-    if (error == 0) error = write_lines(writer, &left);
-    out->lines_missing = count_lines(left);
-    out->lines_written = count_lines(buffer_bytes(&writer->batch)) - out->lines_missing;
-    writer->untold += out->lines_missing + dropped;
-    if (error == 0) error = tell_missing(writer);
-    if (error == 0 && syncs) error = sync_target(writer);
+    int error = audit_open_target(writer);
+    if (error == 0) error = audit_report_missing(writer);
+    if (error == 0) error = audit_write_lines(writer, &left);
+    out->lines_missing = audit_count_lines(left);
+    out->lines_written = audit_count_lines(buffer_bytes(&writer->batch)) - out->lines_missing;
+    writer->unreported += out->lines_missing + dropped;
+    if (error == 0) error = audit_report_missing(writer);
+    if (error == 0 && syncs) error = audit_sync_target(writer);
     snprintf(out->problem, sizeof out->problem, "%s", error != 0 ? strerror(error) : "");
     buffer_clear(&writer->batch);
 }
 
-static time_ns monotonic_now(void)
+static time_ns audit_monotonic_now(void)
 {
     return (time_ns)uv_hrtime();
 }
 
 /* Notes a gap if somebody has taken lines away. Closes a file that is gone, so that the next write creates it again.
    `may_move` says that SIGUSR1 has announced a move. */
-static void check_file(struct audit_writer *writer, bool may_move, bool stops)
+static void audit_detect_tampering(struct audit_writer *writer, bool may_move, bool stops)
 {
     struct stat own, named;
     if (writer->fd < 0 || !writer->is_watched || fstat(writer->fd, &own) != 0) return;
     if (own.st_nlink == 0) {
-        note_gap(writer, "file_deleted");
-        close_target(writer);
+        audit_record_gap(writer, "file_deleted");
+        audit_close_target(writer);
         return;
     }
 
     if ((uint64_t)own.st_size < writer->file_bytes) {
-        note_gap(writer, "file_truncated");
+        audit_record_gap(writer, "file_truncated");
         writer->is_torn = own.st_size > 0 && ends_within_line(writer->path, own.st_size);
     }
     writer->file_bytes = (uint64_t)own.st_size;
@@ -351,10 +354,10 @@ static void check_file(struct audit_writer *writer, bool may_move, bool stops)
         writer->moved_at = 0;
         return;
     }
-    if (writer->moved_at == 0) writer->moved_at = monotonic_now();
-    if (!stops && monotonic_now() < writer->moved_at + MOVED_PATIENCE) return;
-    note_gap(writer, "file_moved");
-    close_target(writer);
+    if (writer->moved_at == 0) writer->moved_at = audit_monotonic_now();
+    if (!stops && audit_monotonic_now() < writer->moved_at + MOVED_GRACE_PERIOD) return;
+    audit_record_gap(writer, "file_moved");
+    audit_close_target(writer);
 }
 
 static void *audit_writer_run(void *user)
@@ -379,14 +382,14 @@ static void *audit_writer_run(void *user)
         writer->earlier_gap = NULL;
         pthread_mutex_unlock(&writer->mutex);
 
-        bool is_due = monotonic_now() >= due;
-        if (is_due) due = monotonic_now() + ROUND_INTERVAL;
-        if (earlier_gap != NULL) note_gap(writer, earlier_gap);
-        check_file(writer, reopens, stops);
-        if (reopens) close_target(writer);
+        bool is_due = audit_monotonic_now() >= due;
+        if (is_due) due = audit_monotonic_now() + FLUSH_INTERVAL;
+        if (earlier_gap != NULL) audit_record_gap(writer, earlier_gap);
+        audit_detect_tampering(writer, reopens, stops);
+        if (reopens) audit_close_target(writer);
         struct audit_sink_state round;
-        write_batch(writer, dropped, is_due, &round);
-        if (stops) close_target(writer);
+        audit_write_batch(writer, dropped, is_due, &round);
+        if (stops) audit_close_target(writer);
 
         pthread_mutex_lock(&writer->mutex);
         writer->state.lines_written += round.lines_written;
@@ -405,12 +408,12 @@ static void audit_writer_on_write(struct audit_sink *sink, struct bytes fields, 
     pthread_mutex_lock(&writer->mutex);
     size_t before = writer->queue.size;
     writer->sequence++;
-    if (before + writer->head.text.size + fields.size + LINE_FRAME_BYTES_MAX >
+    if (before + writer->prefix.text.size + fields.size + LINE_FRAME_BYTES_MAX >
         (is_minor ? QUEUE_BYTES_MAX / 2 : QUEUE_BYTES_MAX)) {
         writer->dropped++;
         writer->state.lines_missing++;
     } else {
-        append_head(&writer->head, writer->node_id, &writer->queue);
+        audit_append_prefix(&writer->prefix, writer->node_id, &writer->queue);
         buffer_append_string(&writer->queue, ",\"seq\":");
         buffer_append_decimal(&writer->queue, writer->sequence);
         buffer_append(&writer->queue, fields.data, fields.size);
@@ -430,7 +433,7 @@ static struct audit_sink_state audit_writer_on_state(struct audit_sink *sink)
     return state;
 }
 
-static void ask_thread(struct audit_writer *writer, bool *flag)
+static void audit_signal_thread(struct audit_writer *writer, bool *flag)
 {
     pthread_mutex_lock(&writer->mutex);
     *flag = true;
@@ -442,10 +445,10 @@ static void audit_writer_on_signal(void *user, int signal_number)
 {
     struct audit_writer *writer = user;
     (void)signal_number;
-    ask_thread(writer, &writer->reopens);
+    audit_signal_thread(writer, &writer->reopens);
 }
 
-static struct audit_writer *writer_new(const struct config *config, const char *target)
+static struct audit_writer *audit_writer_new(const struct config *config, const char *target)
 {
     struct audit_writer *writer = mem_alloc_zero(sizeof *writer);
     writer->sink = (struct audit_sink){.write = audit_writer_on_write, .state = audit_writer_on_state};
@@ -466,14 +469,14 @@ static struct audit_writer *writer_new(const struct config *config, const char *
     return writer;
 }
 
-static void writer_free(struct audit_writer *writer)
+static void audit_writer_free(struct audit_writer *writer)
 {
-    close_target(writer);
+    audit_close_target(writer);
     pthread_cond_destroy(&writer->wake);
     pthread_mutex_destroy(&writer->mutex);
     buffer_free(&writer->queue);
     buffer_free(&writer->batch);
-    buffer_free(&writer->head.text);
+    buffer_free(&writer->prefix.text);
     mem_free(writer->path);
     mem_free(writer->node_id);
     mem_free(writer->marker_path);
@@ -487,19 +490,19 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
     *out = NULL;
     signal(SIGUSR1, SIG_IGN); /* a forgotten rule of logrotate must not end a node that has no audit log */
     if (target == NULL) return ERR_OK;
-    struct audit_writer *writer = writer_new(config, target);
-    int error = open_target(writer);
+    struct audit_writer *writer = audit_writer_new(config, target);
+    int error = audit_open_target(writer);
     if (error != 0) {
         snprintf(text, ERROR_TEXT_BYTES, "the audit log can't be written to %s: %s; %s", writer->path, strerror(error),
                  writer->is_syslog ? "start a syslog daemon, or give a file as --audit-log"
                                    : "give --audit-log a file in a directory that this user may write to");
-        writer_free(writer);
+        audit_writer_free(writer);
         return ERR_CONFIG;
     }
     writer->found_bytes = writer->file_bytes;
     if (!os_thread_start("coracle-audit", audit_writer_run, writer, &writer->thread)) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
-        writer_free(writer);
+        audit_writer_free(writer);
         return ERR_OVERLOADED;
     }
     writer->signal = os_signal_new(loop, SIGUSR1, audit_writer_on_signal, writer);
@@ -510,7 +513,7 @@ enum error audit_writer_open(const struct config *config, struct os_loop *loop, 
 /* ---- the marker file ---- */
 
 /* Writes the file in place: any torn content counts as a crash. Returns 0 or an errno. */
-static int write_marker(const char *path, const char *content)
+static int audit_write_marker(const char *path, const char *content)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     if (fd < 0) return errno;
@@ -529,7 +532,7 @@ static int write_marker(const char *path, const char *content)
 }
 
 /* Returns the reason of the gap that the marker file shows, or NULL if it shows none. */
-static const char *read_marker(const char *path, uint64_t file_bytes)
+static const char *audit_read_marker(const char *path, uint64_t file_bytes)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL) return errno == ENOENT ? NULL : "unclean_stop";
@@ -553,14 +556,14 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
     int error = 0;
     if (sink != NULL) {
         struct audit_writer *writer = CONTAINER_OF(sink, struct audit_writer, sink);
-        const char *gap = read_marker(path, writer->found_bytes);
+        const char *gap = audit_read_marker(path, writer->found_bytes);
         pthread_mutex_lock(&writer->mutex);
         writer->earlier_gap = gap;
         pthread_mutex_unlock(&writer->mutex);
-        error = write_marker(path, "open\n");
+        error = audit_write_marker(path, "open\n");
         if (error == 0) writer->marker_path = mem_copy_string(path);
     } else if (access(path, F_OK) == 0) {
-        error = write_marker(path, "off\n");
+        error = audit_write_marker(path, "off\n");
     }
     if (error != 0) snprintf(text, ERROR_TEXT_BYTES, "%.300s can't be written: %s", path, strerror(error));
     buffer_free(&name);
@@ -568,13 +571,13 @@ enum error audit_writer_resume(struct audit_sink *sink, const struct config *con
 }
 
 /* Leaves the marker at "open" if the log lacks lines and doesn't say so, or if this write fails. */
-static void mark_closed(const struct audit_writer *writer)
+static void audit_mark_closed(const struct audit_writer *writer)
 {
-    if (writer->marker_path == NULL || writer->untold > 0 || writer->untold_gap != NULL) return;
+    if (writer->marker_path == NULL || writer->unreported > 0 || writer->unreported_gap != NULL) return;
     char content[48];
     bool keeps_size = writer->is_regular && may_rename(writer->path); /* /dev/stdout is new at each start */
     snprintf(content, sizeof content, "closed %llu\n", (unsigned long long)(keeps_size ? writer->file_bytes : 0));
-    write_marker(writer->marker_path, content);
+    audit_write_marker(writer->marker_path, content);
 }
 
 bool audit_writer_close(struct audit_sink *sink)
@@ -583,13 +586,13 @@ bool audit_writer_close(struct audit_sink *sink)
     struct audit_writer *writer = CONTAINER_OF(sink, struct audit_writer, sink);
     os_signal_free(writer->signal);
     signal(SIGUSR1, SIG_IGN);
-    ask_thread(writer, &writer->stops);
-    struct timespec until = {.tv_sec = time(NULL) + CLOSE_PATIENCE_S + 1};
+    audit_signal_thread(writer, &writer->stops);
+    struct timespec until = {.tv_sec = time(NULL) + CLOSE_TIMEOUT_S + 1};
     if (pthread_timedjoin_np(writer->thread, NULL, &until) != 0) {
         pthread_detach(writer->thread); /* it keeps the writer until the process ends */
         return false;
     }
-    mark_closed(writer);
-    writer_free(writer);
+    audit_mark_closed(writer);
+    audit_writer_free(writer);
     return true;
 }

@@ -10,15 +10,15 @@
 #define TTL_MAX_MS (UINT64_C(366) * 24 * 3600 * 1000)
 
 enum { METHOD, PRIVATE_KEY, PUBLIC_KEY, TTL, OPTION_COUNT };
-static const char *const names[OPTION_COUNT] = {"sign-method", "priv-key", "pub-key", "ttl"};
+static const char *const jwt_option_names[OPTION_COUNT] = {"sign-method", "priv-key", "pub-key", "ttl"};
 
 /* Stores the value of "name=value". Returns false, with `text`, if the option isn't known or comes twice. */
-static bool read_option(char *option, const char *values[OPTION_COUNT], char text[static ERROR_TEXT_BYTES])
+static bool parse_jwt_option(char *option, const char *values[OPTION_COUNT], char text[static ERROR_TEXT_BYTES])
 {
     char *equals = strchr(option, '=');
     if (equals != NULL) *equals = 0;
     for (size_t i = 0; equals != NULL && i < OPTION_COUNT; i++) {
-        if (strcmp(option, names[i]) != 0 || values[i] != NULL) continue;
+        if (strcmp(option, jwt_option_names[i]) != 0 || values[i] != NULL) continue;
         values[i] = equals + 1;
         return true;
     }
@@ -28,8 +28,8 @@ static bool read_option(char *option, const char *values[OPTION_COUNT], char tex
     return false;
 }
 
-static enum error open_signer(const char *const values[OPTION_COUNT], struct os_signer **out,
-                              char text[static ERROR_TEXT_BYTES])
+static enum error open_jwt_signer(const char *const values[OPTION_COUNT], struct os_signer **out,
+                                  char text[static ERROR_TEXT_BYTES])
 {
     uint64_t ttl_ms = TTL_DEFAULT_MS;
     if (values[METHOD] == NULL) {
@@ -47,7 +47,7 @@ static enum error open_signer(const char *const values[OPTION_COUNT], struct os_
     return *out != NULL ? ERR_OK : ERR_CONFIG;
 }
 
-enum error auth_token_open(const char *setting, struct os_signer **out, char text[static ERROR_TEXT_BYTES])
+enum error credentials_open_jwt_signer(const char *setting, struct os_signer **out, char text[static ERROR_TEXT_BYTES])
 {
     *out = NULL;
     if (strcmp(setting, "simple") == 0) return ERR_OK;
@@ -59,9 +59,9 @@ enum error auth_token_open(const char *setting, struct os_signer **out, char tex
     const char *values[OPTION_COUNT] = {NULL};
     enum error error = ERR_OK;
     while (error == ERR_OK && (option = strsep(&rest, ",")) != NULL) {
-        if (!read_option(option, values, text)) error = ERR_CONFIG;
+        if (!parse_jwt_option(option, values, text)) error = ERR_CONFIG;
     }
-    if (error == ERR_OK) error = open_signer(values, out, text);
+    if (error == ERR_OK) error = open_jwt_signer(values, out, text);
     mem_free(copy);
     return error;
 }

@@ -8,6 +8,6 @@
 
 /* *out is NULL for simple tokens. Returns ERR_CONFIG if the setting is wrong; `text` says what is wrong, and what to
    give instead. */
-enum error auth_token_open(const char *setting, struct os_signer **out, char text[static ERROR_TEXT_BYTES]);
+enum error credentials_open_jwt_signer(const char *setting, struct os_signer **out, char text[static ERROR_TEXT_BYTES]);
 
 #endif

@@ -49,7 +49,7 @@ void config_warn(struct config *config, const char *format, ...)
     buffer_append_byte(&config->warnings, '\n');
 }
 
-void config_note_given(struct config *config, const char *name, const char *value)
+void config_record_given(struct config *config, const char *name, const char *value)
 {
     struct buffer *given = &config->given;
     const uint8_t *line = given->size > 0 ? memrchr(given->data, '\n', given->size - 1) : NULL;
@@ -65,7 +65,7 @@ void config_set(struct config *config, enum setting_id id, const char *text, enu
 {
     struct setting_value *value = &config->values[id];
     bool from_outside = source == CONFIG_ENVIRONMENT || source == CONFIG_FLAG;
-    char *copy = from_outside ? settings_bare(text) : mem_copy_string(text); /* `text` may be the old value */
+    char *copy = from_outside ? settings_unquote(text) : mem_copy_string(text); /* `text` may be the old value */
     mem_free(value->text);
     value->text = copy;
     value->source = source;

@@ -81,7 +81,7 @@ void config_problem(const struct config *config, struct buffer *problems, enum s
 void config_warn(struct config *config, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Adds a pair to `given`. config_load has added the settings that it read. */
-void config_note_given(struct config *config, const char *name, const char *value);
+void config_record_given(struct config *config, const char *name, const char *value);
 
 /* Returns the directory with the data of a node that was given `directory`: its member/, as in etcd. The caller owns
    the path. */

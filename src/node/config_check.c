@@ -6,18 +6,18 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "node/admission.h"
 #include "node/auth_token.h"
-#include "node/encryption.h"
+#include "node/credentials.h"
+#include "node/tls_config.h"
 #include "replog/files/disk_tools.h"
 
-struct made_directory {
+struct created_directory {
     char *path;
-    struct made_directory *next;
+    struct created_directory *next;
 };
 
 /* Makes the directory and its parents, and notes what it made, the deepest first. Returns 0 or an errno. */
-static int make_directories(const char *path, struct made_directory **made)
+static int create_probe_directories(const char *path, struct created_directory **created)
 {
     char *partial = mem_copy_string(path);
     int failure = 0;
@@ -26,9 +26,9 @@ static int make_directories(const char *path, struct made_directory **made)
         bool last = *at == '\0';
         *at = '\0';
         if (mkdir(partial, 0700) == 0) {
-            struct made_directory *note = mem_alloc(sizeof *note);
-            *note = (struct made_directory){.path = mem_copy_string(partial), .next = *made};
-            *made = note;
+            struct created_directory *item = mem_alloc(sizeof *item);
+            *item = (struct created_directory){.path = mem_copy_string(partial), .next = *created};
+            *created = item;
         } else if (errno != EEXIST) {
             failure = errno;
         } else if (!config_is_directory(partial)) {
@@ -41,7 +41,7 @@ static int make_directories(const char *path, struct made_directory **made)
     return failure;
 }
 
-static const char *remedy_for(int failure)
+static const char *remedy_for_errno(int failure)
 {
     switch (failure) {
     case EACCES:
@@ -58,24 +58,24 @@ static const char *remedy_for(int failure)
     }
 }
 
-static void check_directory(const struct config *config, enum setting_id id, const char *directory,
-                            struct made_directory **made, struct buffer *problems)
+static void check_directory_setting(const struct config *config, enum setting_id id, const char *directory,
+                                    struct created_directory **created, struct buffer *problems)
 {
     if (!config->values[id].valid) return; /* its problem was reported already, and others would only follow from it */
-    int failure = make_directories(directory, made);
+    int failure = create_probe_directories(directory, created);
     if (failure == 0 && access(directory, R_OK | W_OK | X_OK) != 0) failure = errno;
     if (failure == 0) return;
     char what[640];
     snprintf(what, sizeof what, "can't be used: %.500s: %s", directory, strerror(failure));
-    config_problem(config, problems, id, what, remedy_for(failure));
+    config_problem(config, problems, id, what, remedy_for_errno(failure));
 }
 
-static void check_file(const struct config *config, enum setting_id id, const char *file, struct made_directory **made,
-                       struct buffer *problems)
+static void check_file_setting(const struct config *config, enum setting_id id, const char *file,
+                               struct created_directory **created, struct buffer *problems)
 {
     if (!config->values[id].valid) return;
     char *directory = path_directory(file);
-    check_directory(config, id, directory, made, problems);
+    check_directory_setting(config, id, directory, created, problems);
     mem_free(directory);
     struct stat about;
     if (stat(file, &about) != 0) return;
@@ -84,15 +84,15 @@ static void check_file(const struct config *config, enum setting_id id, const ch
     } else if (access(file, R_OK | W_OK) != 0) {
         char what[128];
         snprintf(what, sizeof what, "can't be used: %s", strerror(errno));
-        config_problem(config, problems, id, what, remedy_for(errno));
+        config_problem(config, problems, id, what, remedy_for_errno(errno));
     }
 }
 
-static void check_auth_token(const struct config *config, struct buffer *problems)
+static void check_auth_token_setting(const struct config *config, struct buffer *problems)
 {
     struct os_signer *signer;
     char text[ERROR_TEXT_BYTES] = "";
-    enum error error = auth_token_open(config_text(config, SETTING_AUTH_TOKEN), &signer, text);
+    enum error error = credentials_open_jwt_signer(config_text(config, SETTING_AUTH_TOKEN), &signer, text);
     if (error != ERR_OK) buffer_append_format(problems, "%s\n", text);
     os_signer_free(signer);
 }
@@ -102,41 +102,41 @@ bool config_check_paths(const struct config *config, struct buffer *problems)
     const struct {
         enum setting_id id;
         const char *path;
-        void (*check)(const struct config *config, enum setting_id id, const char *path, struct made_directory **made,
-                      struct buffer *problems);
-    } places[] = {
-        {SETTING_LOG_ENTRY_PATH, config->log_directory, check_directory},
-        {SETTING_LOG_METADATA_PATH, config->log_metadata_file, check_file},
-        {SETTING_RAFT_STATE_PATH, config->raft_state_file, check_file},
-        {SETTING_SNAPSHOT_PATH, config->snapshot_directory, check_directory},
+        void (*check)(const struct config *config, enum setting_id id, const char *path,
+                      struct created_directory **created, struct buffer *problems);
+    } paths[] = {
+        {SETTING_LOG_ENTRY_PATH, config->log_directory, check_directory_setting},
+        {SETTING_LOG_METADATA_PATH, config->log_metadata_file, check_file_setting},
+        {SETTING_RAFT_STATE_PATH, config->raft_state_file, check_file_setting},
+        {SETTING_SNAPSHOT_PATH, config->snapshot_directory, check_directory_setting},
     };
     size_t problems_before = problems->size;
-    struct made_directory *made = NULL;
+    struct created_directory *created = NULL;
     char *data = config_data_directory(config_text(config, SETTING_DATA_DIR));
     bool is_checked = false, is_good = true;
-    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
-        bool is_inside = strncmp(places[i].path, data, strlen(data)) == 0 && places[i].path[strlen(data)] == '/';
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        bool is_inside = strncmp(paths[i].path, data, strlen(data)) == 0 && paths[i].path[strlen(data)] == '/';
         if (is_inside && !is_checked) {
             size_t size = problems->size;
-            check_directory(config, SETTING_DATA_DIR, data, &made, problems);
+            check_directory_setting(config, SETTING_DATA_DIR, data, &created, problems);
             is_checked = true;
             is_good = problems->size == size;
         }
         /* A problem with the data directory is reported once. */
-        if (!is_inside || is_good) places[i].check(config, places[i].id, places[i].path, &made, problems);
+        if (!is_inside || is_good) paths[i].check(config, paths[i].id, paths[i].path, &created, problems);
     }
     mem_free(data);
-    while (made != NULL) {
-        struct made_directory *next = made->next;
-        rmdir(made->path); /* fails only if another program uses it by now, which is fine */
-        mem_free(made->path);
-        mem_free(made);
-        made = next;
+    while (created != NULL) {
+        struct created_directory *next = created->next;
+        rmdir(created->path); /* fails only if another program uses it by now, which is fine */
+        mem_free(created->path);
+        mem_free(created);
+        created = next;
     }
-    encryption_check(config, problems);
-    check_auth_token(config, problems);
-    struct admission admission;
+    tls_config_check(config, problems);
+    check_auth_token_setting(config, problems);
+    struct credentials credentials;
     char text[ERROR_TEXT_BYTES];
-    if (admission_read(config, &admission, text) != ERR_OK) buffer_append_format(problems, "%s\n", text);
+    if (credentials_load(config, &credentials, text) != ERR_OK) buffer_append_format(problems, "%s\n", text);
     return problems->size == problems_before;
 }

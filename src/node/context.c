@@ -9,16 +9,16 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/version.h"
-#include "node/admission.h"
 #include "node/audit_writer.h"
 #include "node/auth_token.h"
+#include "node/credentials.h"
 #include "node/cut_switch.h"
-#include "node/encryption.h"
+#include "node/data_dir.h"
 #include "node/join.h"
 #include "node/join_k8s.h"
 #include "node/lifecycle.h"
-#include "node/memory_share.h"
-#include "node/places.h"
+#include "node/memory_budget.h"
+#include "node/tls_config.h"
 #include "os/disk.h"
 #include "os/disk_queue.h"
 #include "os/heap_pages.h"
@@ -49,17 +49,17 @@ struct context {
     struct os_disk_queue *disk_queue;
     struct os_net *net;
     struct net *member_net;
-    struct cut_switch *cut_switch; /* NULL unless `coracle cluster` started the node */
-    struct os_tls *client_tls;     /* NULL if the port isn't encrypted */
+    struct partition_switch *partition_switch; /* NULL unless `coracle cluster` started the node */
+    struct os_tls *client_tls;                 /* NULL if the port isn't encrypted */
     struct os_tls *member_tls;
     struct os_passwords *passwords;
     struct os_signer *signer; /* for users' tokens; NULL if there is none */
-    struct admission admission;
+    struct credentials credentials;
     struct configuration pods; /* in mode k8s */
     struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
 
-    bool asked; /* a signal asked to stop */
+    bool stop_requested; /* a signal asked to stop */
     bool ended;
     int exit_code;
 };
@@ -72,11 +72,11 @@ void context_server_config(const struct config *config, const struct configurati
     snprintf(out->member.node_id, sizeof out->member.node_id, "%s", config_text(config, SETTING_NODE_ID));
     out->member.members = *cluster;
     out->listen = listen->clients;
-    out->listen_checks = listen->checks;
+    out->listen_checks = listen->metrics;
     out->host_whitelist = config_text(config, SETTING_HOST_WHITELIST);
-    out->encrypts_members = encryption_is_on(config, ENCRYPTION_OF_MEMBERS);
+    out->encrypts_members = tls_config_is_enabled(config, TLS_PEER_PORT);
     out->certificates_name_users = config_number(config, SETTING_CLIENT_CERT_AUTH) != 0;
-    out->member.only_nodes_connect = encryption_knows_nodes(config);
+    out->member.only_nodes_connect = tls_config_identifies_nodes(config);
     out->member.listen = listen->peers;
     out->member.log_directory = config->log_directory;
     out->member.log_metadata_file = config->log_metadata_file;
@@ -138,8 +138,8 @@ void context_server_config(const struct config *config, const struct configurati
 /* ---- logging ---- */
 
 /* Logs each line, between `before` and `after`. */
-static void log_lines(struct context *context, enum logger_level level, const char *event, const char *before,
-                      const struct buffer *lines, const char *after)
+static void context_log_lines(struct context *context, enum logger_level level, const char *event, const char *before,
+                              const struct buffer *lines, const char *after)
 {
     const char *at = (const char *)lines->data;
     const char *end = at + lines->size;
@@ -151,7 +151,7 @@ static void log_lines(struct context *context, enum logger_level level, const ch
     }
 }
 
-static struct logger *new_logger(const struct config *config)
+static struct logger *context_new_logger(const struct config *config)
 {
     static const enum logger_level levels[] = {LOGGER_LEVEL_DEBUG, LOGGER_LEVEL_INFO, LOGGER_LEVEL_WARN,
                                                LOGGER_LEVEL_ERROR};
@@ -165,15 +165,15 @@ static struct logger *new_logger(const struct config *config)
 
 static void start_logging(struct context *context)
 {
-    context->logger = new_logger(context->config);
+    context->logger = context_new_logger(context->config);
     logger_info(context->logger, "starting", "version=%s", context->server_config.member.version);
-    log_lines(context, LOGGER_LEVEL_INFO, "given settings", "", &context->config->given, "");
-    log_lines(context, LOGGER_LEVEL_WARN, "odd configuration", "what=\"", &context->config->warnings, "\"");
+    context_log_lines(context, LOGGER_LEVEL_INFO, "given settings", "", &context->config->given, "");
+    context_log_lines(context, LOGGER_LEVEL_WARN, "odd configuration", "what=\"", &context->config->warnings, "\"");
 }
 
 /* ---- limits of the system ---- */
 
-static enum error respect_open_files_limit(struct context *context, char text[static ERROR_TEXT_BYTES])
+static enum error apply_open_files_limit(struct context *context, char text[static ERROR_TEXT_BYTES])
 {
     struct server_config *server = &context->server_config;
     bool chosen = context->config->values[SETTING_MAX_CONNECTIONS].source != CONFIG_DEFAULT;
@@ -186,32 +186,32 @@ static enum error respect_open_files_limit(struct context *context, char text[st
         return ERR_CONFIG;
     }
     if (limit >= server->connections_max + reserve) return ERR_OK;
-    uint64_t room = limit > 2 * reserve ? limit - reserve : limit / 4;
+    uint64_t capacity = limit > 2 * reserve ? limit - reserve : limit / 4;
     uint64_t wanted = chosen ? server->connections_max : CONNECTIONS_ADVISED_COUNT;
-    server->connections_max = (uint32_t)room;
-    if (room < wanted) {
+    server->connections_max = (uint32_t)capacity;
+    if (capacity < wanted) {
         logger_warn(context->logger, "limit of open files is low",
                     "limit=%llu wanted=%llu connections=%llu remedy=\"%s; or lower max_connections\"",
-                    (unsigned long long)limit, (unsigned long long)(wanted + reserve), (unsigned long long)room,
+                    (unsigned long long)limit, (unsigned long long)(wanted + reserve), (unsigned long long)capacity,
                     OS_OPEN_FILES_REMEDY);
     }
     return ERR_OK;
 }
 
-static bool is_witness(const struct context *context)
+static bool context_is_witness(const struct context *context)
 {
     return member_config_self(&context->server_config.member)->witness;
 }
 
-static enum error start_limits(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_start_limits(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    if (is_witness(context)) os_keep_heap_small();
-    memory_share_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
-    return respect_open_files_limit(context, text);
+    if (context_is_witness(context)) os_keep_heap_small();
+    memory_budget_apply(context->config, os_memory_limit(), &context->server_config, context->logger);
+    return apply_open_files_limit(context, text);
 }
 
-static enum error threads_are_rejected(char text[static ERROR_TEXT_BYTES])
+static enum error report_thread_failure(char text[static ERROR_TEXT_BYTES])
 {
     snprintf(text, ERROR_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
     return ERR_OVERLOADED;
@@ -227,11 +227,11 @@ static bool is_exposed(const struct member_urls *listen)
 }
 
 /* Returns true if other machines can connect without a certificate of a trusted CA. */
-static bool admits_anybody(const struct config *config, enum encryption_port port, const struct member_urls *listen)
+static bool accepts_unverified_hosts(const struct config *config, enum tls_port port, const struct member_urls *listen)
 {
-    bool is_optional = port == ENCRYPTION_OF_MEMBERS && config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0;
-    if (encryption_requires_certificates(config, port) && !is_optional) {
-        return port == ENCRYPTION_OF_CLIENTS && is_exposed(listen);
+    bool is_optional = port == TLS_PEER_PORT && config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0;
+    if (tls_config_requires_certificates(config, port) && !is_optional) {
+        return port == TLS_CLIENT_PORT && is_exposed(listen);
     }
     for (uint32_t i = 0; i < listen->count; i++) {
         if (!join_host_is_loopback(listen->items[i].host)) return true;
@@ -248,7 +248,7 @@ static struct api_encryption certificate_status(const struct os_tls *tls)
                                    .certificates_rejected = report.rejected_reloads};
 }
 
-static void warn_of_exposure(struct context *context)
+static void warn_about_missing_tls(struct context *context)
 {
     const struct config *config = context->config;
     if (is_exposed(&context->server_config.listen)) {
@@ -258,8 +258,8 @@ static void warn_of_exposure(struct context *context)
     if (config_number(config, SETTING_PEER_TLS_OPTIONAL) != 0) {
         logger_warn(context->logger, "peer certificates are optional",
                     "remedy=\"remove --peer-tls-optional once all members have their certificates\"");
-    } else if (encryption_is_on(config, ENCRYPTION_OF_MEMBERS) &&
-               !encryption_requires_certificates(config, ENCRYPTION_OF_MEMBERS)) {
+    } else if (tls_config_is_enabled(config, TLS_PEER_PORT) &&
+               !tls_config_requires_certificates(config, TLS_PEER_PORT)) {
         logger_warn(context->logger, "certificates of connecting peers aren't verified",
                     "remedy=\"give --peer-cert-file, --peer-key-file and --peer-trusted-ca-file\"");
     }
@@ -273,9 +273,10 @@ static void context_refresh_host(void *user, struct api_host *host)
     host->encryption[API_MEMBER_PORT] = certificate_status(context->member_tls);
     host->encryption[API_CLIENT_PORT].is_exposed = is_exposed(&server->listen);
     host->encryption[API_CLIENT_PORT].is_unguarded =
-        admits_anybody(context->config, ENCRYPTION_OF_CLIENTS, &server->listen);
+        accepts_unverified_hosts(context->config, TLS_CLIENT_PORT, &server->listen);
     host->encryption[API_MEMBER_PORT].is_unguarded =
-        server->member.secret == NULL && admits_anybody(context->config, ENCRYPTION_OF_MEMBERS, &server->member.listen);
+        server->member.secret == NULL &&
+        accepts_unverified_hosts(context->config, TLS_PEER_PORT, &server->member.listen);
     struct os_usage usage = os_usage();
     struct rlimit files;
     host->resident_bytes = usage.resident_bytes;
@@ -290,17 +291,18 @@ static void context_refresh_host(void *user, struct api_host *host)
 
 /* ---- event loop and signals ---- */
 
-static void signalled(void *user, int signal_number)
+static void context_on_signal(void *user, int signal_number)
 {
     struct context *context = user;
-    bool asked = signal_number != SIGHUP;                 /* a terminal that closes may send it twice */
-    if (asked && context->asked) _exit(NODE_EXIT_FAILED); /* an operator who asks twice doesn't want to wait */
-    context->asked |= asked;
+    bool stop_requested = signal_number != SIGHUP; /* a terminal that closes may send it twice */
+    if (stop_requested && context->stop_requested)
+        _exit(NODE_EXIT_FAILED); /* an operator who asks twice doesn't want to wait */
+    context->stop_requested |= stop_requested;
     logger_info(context->logger, "stopping", "signal=%d", signal_number);
     if (!context->ended) server_stop(context->server);
 }
 
-static enum error stop_loop(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_stop_loop(void *user, char text[static ERROR_TEXT_BYTES])
 {
     (void)text;
     struct context *context = user;
@@ -309,18 +311,18 @@ static enum error stop_loop(void *user, char text[static ERROR_TEXT_BYTES])
     return ERR_OK;
 }
 
-static enum error start_loop(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_start_loop(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    context->loop = os_loop_new(signalled, context);
+    context->loop = os_loop_new(context_on_signal, context);
     if (os_thread_start_pool(os_loop_uv(context->loop))) return ERR_OK;
-    stop_loop(context, text);
-    return threads_are_rejected(text);
+    context_stop_loop(context, text);
+    return report_thread_failure(text);
 }
 
 /* ---- disk ---- */
 
-static enum error start_disk(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_start_disk(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
     struct disk *disk = &context->bootstrap_disk.port;
@@ -328,16 +330,16 @@ static enum error start_disk(void *user, char text[static ERROR_TEXT_BYTES])
     os_disk_init(&context->writer_disk);
     context->bootstrap_disk.logger = context->writer_disk.logger = context->logger;
     context->writer_disk.waits_for_files = true;
-    context->bootstrap_disk.avoid_read_ahead = is_witness(context); /* it takes 4 MB */
-    char *unmade = places_unfinished_marker(context->config);
-    if (unmade != NULL) {
+    context->bootstrap_disk.avoid_read_ahead = context_is_witness(context); /* it takes 4 MB */
+    char *marker = data_dir_failed_restore_marker(context->config);
+    if (marker != NULL) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "making this node's data from a backup has failed: repeat it, or remove %s to begin without data",
-                 unmade);
-        mem_free(unmade);
+                 marker);
+        mem_free(marker);
         return ERR_CONFIG;
     }
-    enum error error = places_make(context->config, disk);
+    enum error error = data_dir_create(context->config, disk);
     if (error != ERR_OK) snprintf(text, ERROR_TEXT_BYTES, "%s", disk->error_text);
     return error;
 }
@@ -351,19 +353,19 @@ static void free_disk_queue(struct context *context)
     os_disk_destroy(&context->bootstrap_disk);
 }
 
-static enum error start_disk_queue(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_start_disk_queue(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
     context->disk_queue = os_disk_queue_new(context->loop, &context->writer_disk);
     if (context->disk_queue == NULL) {
         free_disk_queue(context);
-        return threads_are_rejected(text);
+        return report_thread_failure(text);
     }
     os_disk_queue_watch_space(context->disk_queue, context->config->log_directory, context->config->snapshot_directory);
     return ERR_OK;
 }
 
-static enum error stop_disk_queue(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_stop_disk_queue(void *user, char text[static ERROR_TEXT_BYTES])
 {
     (void)text;
     free_disk_queue(user);
@@ -373,65 +375,65 @@ static enum error stop_disk_queue(void *user, char text[static ERROR_TEXT_BYTES]
 /* ---- network ---- */
 
 /* Returns false with the reason in `text`. */
-static bool start_tls(struct context *context, char text[static ERROR_TEXT_BYTES])
+static bool context_start_tls(struct context *context, char text[static ERROR_TEXT_BYTES])
 {
     const struct config *config = context->config;
     const struct member_urls *listen = &context->server_config.listen;
-    if (encryption_is_on(config, ENCRYPTION_OF_CLIENTS)) {
-        if (encryption_prepare(config, listen, text) != ERR_OK) return false;
-        context->client_tls = encryption_start(config, ENCRYPTION_OF_CLIENTS, server_config_shares_address(listen),
-                                               context->logger, text);
+    if (tls_config_is_enabled(config, TLS_CLIENT_PORT)) {
+        if (tls_config_prepare_auto_certificate(config, listen, text) != ERR_OK) return false;
+        context->client_tls =
+            tls_config_load(config, TLS_CLIENT_PORT, server_config_shares_address(listen), context->logger, text);
         if (context->client_tls == NULL) return false;
         os_tls_watch(context->client_tls, context->loop);
     }
 
-    context->member_tls = encryption_start(config, ENCRYPTION_OF_MEMBERS, false, context->logger, text);
+    context->member_tls = tls_config_load(config, TLS_PEER_PORT, false, context->logger, text);
     if (context->member_tls == NULL) return false;
     if (config_text(config, SETTING_PEER_CERT_FILE) != NULL) os_tls_watch(context->member_tls, context->loop);
     return true;
 }
 
-static void free_tls(struct context *context)
+static void context_free_tls(struct context *context)
 {
     os_tls_free(context->client_tls);
     os_tls_free(context->member_tls);
     context->client_tls = context->member_tls = NULL;
 }
 
-static enum error stop_net(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_stop_net(void *user, char text[static ERROR_TEXT_BYTES])
 {
     (void)text;
     struct context *context = user;
-    cut_switch_free(context->cut_switch);
-    context->cut_switch = NULL;
+    partition_switch_free(context->partition_switch);
+    context->partition_switch = NULL;
     os_net_free(context->net);
     context->net = NULL;
-    free_tls(context);
+    context_free_tls(context);
     return ERR_OK;
 }
 
-static struct net *new_port(struct context *context, struct os_tls *tls)
+static struct net *new_tls_port(struct context *context, struct os_tls *tls)
 {
     return os_net_secured_port(context->net, os_tls_security(tls));
 }
 
-static enum error start_net(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_start_net(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    if (!start_tls(context, text)) {
-        free_tls(context);
+    if (!context_start_tls(context, text)) {
+        context_free_tls(context);
         return ERR_CONFIG;
     }
-    warn_of_exposure(context);
+    warn_about_missing_tls(context);
     context->net = os_net_new(context->loop, context->logger);
-    context->member_net = new_port(context, context->member_tls);
-    context->cut_switch = cut_switch_new(context->loop, context->member_net, context->logger);
+    context->member_net = new_tls_port(context, context->member_tls);
+    context->partition_switch = partition_switch_new(context->loop, context->member_net, context->logger);
     return ERR_OK;
 }
 
 /* ---- server ---- */
 
-static void context_server_ended(void *user, int exit_code, const char *text)
+static void context_on_server_exit(void *user, int exit_code, const char *text)
 {
     (void)text; /* the server has logged it */
     struct context *context = user;
@@ -443,8 +445,8 @@ static void context_server_ended(void *user, int exit_code, const char *text)
 /* A node that names no other members is taken to be alone, and then listens only on this machine. */
 static void warn_if_unreachable(const struct context *context)
 {
-    bool is_asked = config_text(context->config, SETTING_LISTEN_HOST) != NULL;
-    if (is_asked || !join_host_is_loopback(context->server_config.member.listen.items[0].host)) return;
+    bool is_configured = config_text(context->config, SETTING_LISTEN_HOST) != NULL;
+    if (is_configured || !join_host_is_loopback(context->server_config.member.listen.items[0].host)) return;
     const struct configuration *members = replog_members(server_replog(context->server));
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member_urls *urls = &members->items[i].peer_urls;
@@ -458,25 +460,25 @@ static void warn_if_unreachable(const struct context *context)
     }
 }
 
-static void context_server_ready(void *user)
+static void context_on_server_ready(void *user)
 {
     struct context *context = user;
     warn_if_unreachable(context);
     char *directory = path_directory(context->config->raft_state_file);
     os_disk_watch_for_copies(&context->bootstrap_disk, directory);
     mem_free(directory);
-    os_notify(is_witness(context) ? "READY=1\nSTATUS=is a witness" : "READY=1\nSTATUS=serves clients");
+    os_notify(context_is_witness(context) ? "READY=1\nSTATUS=is a witness" : "READY=1\nSTATUS=serves clients");
 }
 
 /* The service manager may go on and start the next machine. */
-static void context_server_waits(void *user)
+static void context_on_server_waiting(void *user)
 {
     (void)user;
     os_notify("READY=1\nSTATUS=waits for the other members");
 }
 
 /* Jobs under way have pointers into the server. So the threads that run them end before the server is freed. */
-static void free_server(struct context *context)
+static void context_free_server(struct context *context)
 {
     free_disk_queue(context);
     os_passwords_free(context->passwords);
@@ -492,35 +494,36 @@ static void free_server(struct context *context)
     context->audit = NULL;
 }
 
-static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_start_server(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    enum error error = auth_token_open(config_text(context->config, SETTING_AUTH_TOKEN), &context->signer, text);
-    if (error == ERR_OK) error = admission_read(context->config, &context->admission, text);
+    enum error error =
+        credentials_open_jwt_signer(config_text(context->config, SETTING_AUTH_TOKEN), &context->signer, text);
+    if (error == ERR_OK) error = credentials_load(context->config, &context->credentials, text);
     if (error == ERR_OK) error = audit_writer_open(context->config, context->loop, &context->audit, text);
     if (error != ERR_OK) {
-        free_server(context);
+        context_free_server(context);
         return error;
     }
     struct member_config *member = &context->server_config.member;
-    if (context->admission.has_secret) member->secret = &context->admission.secret;
-    if (context->admission.has_token) member->token = &context->admission.token;
+    if (context->credentials.has_secret) member->secret = &context->credentials.secret;
+    if (context->credentials.has_join_token) member->token = &context->credentials.token;
     if (config_number(context->config, SETTING_CLUSTER_MODE) == CLUSTER_MODE_K8S) {
         join_k8s_list_pods(&member->members.items[0], &context->pods);
         member->expected_nodes = &context->pods;
     }
     unsigned cost = (unsigned)config_number(context->config, SETTING_BCRYPT_COST);
-    if (!is_witness(context)) context->passwords = os_passwords_new(context->loop, cost);
-    if (!is_witness(context) && context->passwords == NULL) {
-        free_server(context);
-        return threads_are_rejected(text);
+    if (!context_is_witness(context)) context->passwords = os_passwords_new(context->loop, cost);
+    if (!context_is_witness(context) && context->passwords == NULL) {
+        context_free_server(context);
+        return report_thread_failure(text);
     }
     struct server_ports ports = {
         .disk = &context->bootstrap_disk.port,
         .disk_queue = os_disk_queue_port(context->disk_queue),
         .net = context->member_net,
         .client_net = os_net_port(context->net),
-        .secured_client_net = context->client_tls != NULL ? new_port(context, context->client_tls) : NULL,
+        .secured_client_net = context->client_tls != NULL ? new_tls_port(context, context->client_tls) : NULL,
         .loop = os_loop_port(context->loop),
         .keys = &os_keys,
         .logger = context->logger,
@@ -531,45 +534,49 @@ static enum error start_server(void *user, char text[static ERROR_TEXT_BYTES])
         .refresh_user = context,
     };
     static const struct server_handler handler = {
-        .ended = context_server_ended, .ready = context_server_ready, .waits = context_server_waits};
+        .ended = context_on_server_exit, .ready = context_on_server_ready, .waits = context_on_server_waiting};
     context->server = server_new(&context->server_config, &ports, &handler, context);
-    struct heap_ahead *ahead = is_witness(context) ? NULL : heap_ahead_begin();
+    struct heap_ahead *ahead = context_is_witness(context) ? NULL : heap_ahead_begin();
     error = server_start(context->server, text);
     if (ahead != NULL) heap_ahead_end(ahead);
     if (error == ERR_OK) error = audit_writer_resume(context->audit, context->config, text);
-    if (error != ERR_OK) free_server(context);
+    if (error != ERR_OK) context_free_server(context);
     return error;
 }
 
-static enum error stop_server(void *user, char text[static ERROR_TEXT_BYTES])
+static enum error context_stop_server(void *user, char text[static ERROR_TEXT_BYTES])
 {
     struct context *context = user;
-    bool had_ended = context->ended; /* then context_run has returned its exit code */
-    if (!had_ended) {
+    bool had_exited = context->ended; /* then context_run has returned its exit code */
+    if (!had_exited) {
         server_stop(context->server);
         os_loop_run(context->loop);
     }
-    free_server(context);
-    if (had_ended || context->exit_code == NODE_EXIT_OK) return ERR_OK;
+    context_free_server(context);
+    if (had_exited || context->exit_code == NODE_EXIT_OK) return ERR_OK;
     snprintf(text, ERROR_TEXT_BYTES, "it ended with exit code %d; the log says why", context->exit_code);
     return ERR_INTERNAL;
 }
 
 /* ---- all together ---- */
 
-static const struct lifecycle_part parts[] = {
-    {"limits", start_limits, NULL},   {"event loop", start_loop, stop_loop},
-    {"disk", start_disk, NULL},       {"disk queue", start_disk_queue, stop_disk_queue},
-    {"network", start_net, stop_net}, {"node", start_server, stop_server},
+static const struct lifecycle_component components[] = {
+    {"limits", context_start_limits, NULL},
+    {"event loop", context_start_loop, context_stop_loop},
+    {"disk", context_start_disk, NULL},
+    {"disk queue", context_start_disk_queue, context_stop_disk_queue},
+    {"network", context_start_net, context_stop_net},
+    {"node", context_start_server, context_stop_server},
 };
-_Static_assert(ARRAY_COUNT(parts) <= LIFECYCLE_PARTS_MAX, "an error has room for every part");
+_Static_assert(ARRAY_COUNT(components) <= LIFECYCLE_COMPONENTS_MAX, "an error has room for every part");
 
 struct context *context_new(const struct config *config, const struct configuration *cluster,
                             const struct join_listen *listen, const char *version)
 {
     struct context *context = mem_alloc_zero(sizeof *context);
     context->config = config;
-    context->lifecycle = (struct lifecycle){.parts = parts, .part_count = ARRAY_COUNT(parts), .user = context};
+    context->lifecycle =
+        (struct lifecycle){.components = components, .component_count = ARRAY_COUNT(components), .user = context};
     context_server_config(config, cluster, listen, version, &context->server_config);
     start_logging(context);
     return context;

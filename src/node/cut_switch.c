@@ -10,54 +10,55 @@
 #include "base/mem.h"
 #include "os/net.h"
 
-struct cut_switch {
+struct partition_switch {
     struct net *members;
     struct logger *logger;
     const char *file;
-    struct os_signal *cut_signal, *join_signal;
-    bool is_cut;
+    struct os_signal *partition_signal, *heal_signal;
+    bool is_partitioned;
 };
 
-static void cut_switch_on_signal(void *user, int signal_number)
+static void partition_switch_on_signal(void *user, int signal_number)
 {
-    struct cut_switch *cut_switch = user;
-    bool cut = signal_number == CUT_SWITCH_CUT_SIGNAL;
-    if (cut == cut_switch->is_cut) return;
-    cut_switch->is_cut = cut;
-    os_net_set_cut(cut_switch->members, cut);
-    if (cut) {
-        logger_warn(cut_switch->logger, "cut off from the other members", "remedy=\"coracle cluster start\"");
+    struct partition_switch *partition_switch = user;
+    bool partitioned = signal_number == PARTITION_SIGNAL;
+    if (partitioned == partition_switch->is_partitioned) return;
+    partition_switch->is_partitioned = partitioned;
+    os_net_set_cut(partition_switch->members, partitioned);
+    if (partitioned) {
+        logger_warn(partition_switch->logger, "cut off from the other members", "remedy=\"coracle cluster start\"");
     } else {
-        logger_info(cut_switch->logger, "no longer cut off from the other members", "signal=%d", signal_number);
+        logger_info(partition_switch->logger, "no longer cut off from the other members", "signal=%d", signal_number);
     }
-    int result = cut ? open(cut_switch->file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644) : unlink(cut_switch->file);
+    int result = partitioned ? open(partition_switch->file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644)
+                             : unlink(partition_switch->file);
     if (result < 0) {
-        logger_warn(cut_switch->logger, "can't note whether this node is cut off", "file=%s error=\"%s\"",
-                    cut_switch->file, strerror(errno));
-    } else if (cut) {
+        logger_warn(partition_switch->logger, "can't note whether this node is cut off", "file=%s error=\"%s\"",
+                    partition_switch->file, strerror(errno));
+    } else if (partitioned) {
         close(result);
     }
 }
 
-struct cut_switch *cut_switch_new(struct os_loop *loop, struct net *members, struct logger *logger)
+struct partition_switch *partition_switch_new(struct os_loop *loop, struct net *members, struct logger *logger)
 {
-    const char *file = getenv(CUT_SWITCH_VARIABLE);
+    const char *file = getenv(PARTITION_FILE_VARIABLE);
     if (file == NULL || file[0] == '\0') return NULL;
-    struct cut_switch *cut_switch = mem_alloc(sizeof *cut_switch);
-    *cut_switch = (struct cut_switch){
+    struct partition_switch *partition_switch = mem_alloc(sizeof *partition_switch);
+    *partition_switch = (struct partition_switch){
         .members = members,
         .logger = logger,
         .file = file,
-        .cut_signal = os_signal_new(loop, CUT_SWITCH_CUT_SIGNAL, cut_switch_on_signal, cut_switch),
-        .join_signal = os_signal_new(loop, CUT_SWITCH_JOIN_SIGNAL, cut_switch_on_signal, cut_switch),
+        .partition_signal = os_signal_new(loop, PARTITION_SIGNAL, partition_switch_on_signal, partition_switch),
+        .heal_signal = os_signal_new(loop, PARTITION_HEAL_SIGNAL, partition_switch_on_signal, partition_switch),
     };
-    return cut_switch;
+    return partition_switch;
 }
 
-void cut_switch_free(struct cut_switch *cut_switch)
+void partition_switch_free(struct partition_switch *partition_switch)
 {
-    if (cut_switch == NULL) return;
-    os_signal_free(cut_switch->cut_signal);
-    os_signal_free(cut_switch->join_signal);
-    mem_free(cut_switch);
+    if (partition_switch == NULL) return;
+    os_signal_free(partition_switch->partition_signal);
+    os_signal_free(partition_switch->heal_signal);
+    mem_free(partition_switch);
 }

@@ -1,7 +1,7 @@
 /*
  * cut_switch.h - how `coracle cluster cut` cuts a node off from the other members, without the rights of root.
  *
- * Only a node that has the variable CUT_SWITCH_VARIABLE listens to the two signals. The variable names a file. The node
+ * Only a node that has the variable PARTITION_FILE_VARIABLE listens to the two signals. The variable names a file. The node
  * makes the file when it is cut off, and removes it when it is joined again, so that the sender can wait for that.
  * A process ignores both signals by default. So they can't end a node that isn't listening yet, and can be repeated.
  */
@@ -14,16 +14,16 @@
 #include "os/loop.h"
 #include "port/net.h"
 
-#define CUT_SWITCH_VARIABLE "CORACLE_CUT_FILE"
-#define CUT_SWITCH_CUT_SIGNAL SIGURG
-#define CUT_SWITCH_JOIN_SIGNAL SIGWINCH
+#define PARTITION_FILE_VARIABLE "CORACLE_CUT_FILE"
+#define PARTITION_SIGNAL SIGURG
+#define PARTITION_HEAL_SIGNAL SIGWINCH
 
-struct cut_switch;
+struct partition_switch;
 
 /* Returns NULL if the variable isn't set. `members` is the port of os/net.h that the node uses for the other members.
    All arguments are borrowed. */
-struct cut_switch *cut_switch_new(struct os_loop *loop, struct net *members, struct logger *logger);
+struct partition_switch *partition_switch_new(struct os_loop *loop, struct net *members, struct logger *logger);
 /* Call it before the network and the loop are freed. Does nothing for NULL. */
-void cut_switch_free(struct cut_switch *cut_switch);
+void partition_switch_free(struct partition_switch *partition_switch);
 
 #endif

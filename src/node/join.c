@@ -10,10 +10,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "node/encryption.h"
 #include "node/join_k8s.h"
 #include "node/join_static.h"
 #include "node/settings_file.h"
+#include "node/tls_config.h"
 #include "os/net_address.h"
 
 bool join_host_is_loopback(const char *host)
@@ -32,7 +32,7 @@ static bool is_numeric_address(const char *host)
     return inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1;
 }
 
-bool join_read_checks(const struct config *config, struct member_urls *out, struct buffer *problems)
+bool join_parse_metrics_urls(const struct config *config, struct member_urls *out, struct buffer *problems)
 {
     const char *text = config_text(config, SETTING_LISTEN_METRICS_URLS);
     *out = (struct member_urls){0};
@@ -40,7 +40,7 @@ bool join_read_checks(const struct config *config, struct member_urls *out, stru
         const char *end = strchrnul(text, ',');
         struct member_url url = {0};
         bool good = out->count < MEMBER_URLS_MAX && member_url_parse(bytes_of(text, (size_t)(end - text)), &url);
-        if (!good || (url.https && !encryption_is_on(config, ENCRYPTION_OF_CLIENTS))) {
+        if (!good || (url.https && !tls_config_is_enabled(config, TLS_CLIENT_PORT))) {
             config_problem(config, problems, SETTING_LISTEN_METRICS_URLS,
                            good ? "has https:// without cert_file" : "isn't a list of one to four URLs",
                            "write http://HOST:PORT");
@@ -57,29 +57,29 @@ struct join_listen join_listen_on(const struct config *config, const char *liste
     struct join_listen listen = {
         .peers = member_urls_of(listen_host, (uint16_t)config_number(config, SETTING_RPC_PORT)),
         .clients = member_urls_of(listen_host, (uint16_t)config_number(config, SETTING_API_PORT))};
-    listen.clients.items[0].https = encryption_is_on(config, ENCRYPTION_OF_CLIENTS);
-    listen.peers.items[0].https = encryption_is_on(config, ENCRYPTION_OF_MEMBERS);
+    listen.clients.items[0].https = tls_config_is_enabled(config, TLS_CLIENT_PORT);
+    listen.peers.items[0].https = tls_config_is_enabled(config, TLS_PEER_PORT);
     struct buffer reported = {0}; /* join_resolve has reported them */
-    join_read_checks(config, &listen.checks, &reported);
+    join_parse_metrics_urls(config, &listen.metrics, &reported);
     buffer_free(&reported);
     return listen;
 }
 
-#define REACH_MS 500 /* for one address of a member */
+#define CONNECT_TIMEOUT_MS 500 /* for one address of a member */
 
 /* Stores this machine's address on the way to another one. With `reaches`, something must listen there. */
-static bool find_own_address(const struct addrinfo *other, bool reaches, char out[static ADDRESS_BYTES_MAX + 1])
+static bool find_own_address(const struct addrinfo *other, bool must_connect, char out[static ADDRESS_BYTES_MAX + 1])
 {
     struct sockaddr_storage own;
     socklen_t size = sizeof own, error_size = sizeof(int);
     int error = 0,
-        fd = socket(other->ai_family, (reaches ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+        fd = socket(other->ai_family, (must_connect ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return false;
     bool good = connect(fd, other->ai_addr, other->ai_addrlen) == 0; /* a datagram socket sends nothing */
     if (!good && errno == EINPROGRESS) {
         struct pollfd connected = {.fd = fd, .events = POLLOUT};
-        good = poll(&connected, 1, REACH_MS) == 1 && getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &error_size) == 0 &&
-               error == 0;
+        good = poll(&connected, 1, CONNECT_TIMEOUT_MS) == 1 &&
+               getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &error_size) == 0 && error == 0;
     }
     good = good && getsockname(fd, (struct sockaddr *)&own, &size) == 0 &&
            getnameinfo((struct sockaddr *)&own, size, out, ADDRESS_BYTES_MAX + 1, NULL, 0, NI_NUMERICHOST) == 0;
@@ -94,14 +94,14 @@ static bool choose_own_address(const struct configuration *members, char out[sta
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
     bool good = false;
-    for (int reaches = 1; reaches >= 0 && !good; reaches--) {
+    for (int must_connect = 1; must_connect >= 0 && !good; must_connect--) {
         for (uint32_t i = 1; i < members->count && !good; i++) {
             const struct member_url *url = &members->items[i].peer_urls.items[0];
             char port[8];
             snprintf(port, sizeof port, "%u", url->port);
             if (getaddrinfo(url->host, port, &hints, &found) != 0) continue;
             for (const struct addrinfo *at = found; at != NULL && !good; at = at->ai_next) {
-                good = find_own_address(at, reaches, out);
+                good = find_own_address(at, must_connect, out);
             }
             freeaddrinfo(found);
         }
@@ -110,7 +110,7 @@ static bool choose_own_address(const struct configuration *members, char out[sta
 }
 
 /* For a new node of an existing cluster: lists this node, and the members to ask. */
-static bool join_others(const struct config *config, struct configuration *out, struct buffer *problems)
+static bool list_join_contacts(const struct config *config, struct configuration *out, struct buffer *problems)
 {
     const char *text = config_text(config, SETTING_JOIN), *listen_host = config_text(config, SETTING_LISTEN_HOST);
     bool named = listen_host != NULL && strcmp(listen_host, "0.0.0.0") != 0 && strcmp(listen_host, "::") != 0;
@@ -142,7 +142,7 @@ static bool join_others(const struct config *config, struct configuration *out, 
 
 /* Adds a pod that isn't among the founders, since the StatefulSet was scaled up: "db-3", if "db-0" to "db-2" found the
    cluster. Returns NULL if this node isn't such a pod. */
-static const struct configured_member *join_further_pod(const struct config *config, struct configuration *out)
+static const struct configured_member *add_scaled_up_pod(const struct config *config, struct configuration *out)
 {
     const char *name = config_text(config, SETTING_NODE_ID), *first = out->items[0].node_id;
     size_t prefix = strlen(first) - 1; /* "db-" */
@@ -156,7 +156,7 @@ static const struct configured_member *join_further_pod(const struct config *con
 }
 
 /* Without a cluster configuration, this node is alone. */
-static void join_alone(const struct config *config, struct configuration *out)
+static void list_single_member(const struct config *config, struct configuration *out)
 {
     const char *listen_host = config_text(config, SETTING_LISTEN_HOST);
     bool named = listen_host != NULL && strcmp(listen_host, "0.0.0.0") != 0 && strcmp(listen_host, "::") != 0;
@@ -171,7 +171,7 @@ static void join_alone(const struct config *config, struct configuration *out)
 
 /* If a port has its default, it is taken from the cluster configuration. Another port may be intended (a proxy, a
    mapped port), but is more often a mistake. */
-static void take_port(struct config *config, enum setting_id id, uint16_t listed)
+static void adopt_listed_port(struct config *config, enum setting_id id, uint16_t listed)
 {
     if (!config->values[id].valid) return;
     if (config->values[id].source == CONFIG_DEFAULT) {
@@ -183,7 +183,7 @@ static void take_port(struct config *config, enum setting_id id, uint16_t listed
     }
 }
 
-static void warn_of_further_ports(struct config *config, enum setting_id id, const struct member_urls *urls)
+static void warn_about_extra_ports(struct config *config, enum setting_id id, const struct member_urls *urls)
 {
     for (uint32_t i = 1; i < urls->count; i++) {
         if (urls->items[i].port == config_number(config, id)) continue;
@@ -195,7 +195,7 @@ static void warn_of_further_ports(struct config *config, enum setting_id id, con
 }
 
 /* Returns NULL if this machine has the host's address, or else the reason why a node can't listen there. */
-static const char *why_not_listen(const char *host)
+static const char *listen_failure_reason(const char *host)
 {
     struct os_addresses addresses;
     int status = os_addresses_to_listen(host, 0, &addresses), number = EADDRNOTAVAIL;
@@ -215,7 +215,7 @@ static const char *why_not_listen(const char *host)
 void join_check_listen_host(const struct config *config, struct buffer *problems)
 {
     const char *host = config_text(config, SETTING_LISTEN_HOST);
-    const char *why = host != NULL && config->values[SETTING_LISTEN_HOST].valid ? why_not_listen(host) : NULL;
+    const char *why = host != NULL && config->values[SETTING_LISTEN_HOST].valid ? listen_failure_reason(host) : NULL;
     if (why == NULL) return;
     char what[128];
     snprintf(what, sizeof what, "can't be listened on: %s", why);
@@ -236,25 +236,25 @@ static bool all_loopback(const struct member_urls *urls, const char *host, bool 
 static void choose_listen_host(const struct config *config, const struct configured_member *self, char *listen_host)
 {
     const size_t capacity = ADDRESS_BYTES_MAX + 1;
-    const char *asked = config_text(config, SETTING_LISTEN_HOST);
+    const char *configured = config_text(config, SETTING_LISTEN_HOST);
     const char *host = self->peer_urls.items[0].host;
     bool same = true;
     bool peers_loopback = all_loopback(&self->peer_urls, host, &same);
     bool clients_loopback = all_loopback(&self->client_urls, host, &same);
-    if (asked != NULL) {
-        snprintf(listen_host, capacity, "%s", asked);
+    if (configured != NULL) {
+        snprintf(listen_host, capacity, "%s", configured);
     } else if (peers_loopback && clients_loopback) {
         snprintf(listen_host, capacity, "%s", is_numeric_address(host) ? host : "127.0.0.1");
     } else if (same && is_numeric_address(host)) {
         snprintf(listen_host, capacity, "%s", host);
     } else {
         /* A name says nothing about interfaces, least of all one that others resolve. "::" accepts IPv4, too. */
-        snprintf(listen_host, capacity, "%s", why_not_listen("::") == NULL ? "::" : "0.0.0.0");
+        snprintf(listen_host, capacity, "%s", listen_failure_reason("::") == NULL ? "::" : "0.0.0.0");
     }
 }
 
 /* Only checks that the path can be read, since the mode isn't known. */
-static void check_readable(const char *path, struct buffer *problems)
+static void check_cluster_config_readable(const char *path, struct buffer *problems)
 {
     if (access(path, R_OK) != 0) settings_file_unreadable(SETTINGS_FILE_CLUSTER, path, errno, problems);
 }
@@ -263,12 +263,12 @@ static void check_readable(const char *path, struct buffer *problems)
  * Reads the members as the mode gives them. Returns false if some are missing; then `problems` says why, here or in the
  * line for the setting. Members whose names are known are listed nevertheless.
  */
-static bool read_members(const struct config *config, struct configuration *out, struct buffer *problems)
+static bool read_initial_members(const struct config *config, struct configuration *out, struct buffer *problems)
 {
     const char *path = config_text(config, SETTING_CLUSTER_CONFIG_PATH);
     if (path == NULL || !config->values[SETTING_CLUSTER_CONFIG_PATH].valid) return false;
     if (!config->values[SETTING_CLUSTER_MODE].valid) {
-        check_readable(path, problems);
+        check_cluster_config_readable(path, problems);
         return false;
     }
     if (config_number(config, SETTING_CLUSTER_MODE) != CLUSTER_MODE_K8S) return join_static_read(path, out, problems);
@@ -276,7 +276,8 @@ static bool read_members(const struct config *config, struct configuration *out,
                          (uint16_t)config_number(config, SETTING_API_PORT), out, problems);
 }
 
-static void self_is_missing(const struct config *config, const struct configuration *cluster, struct buffer *problems)
+static void report_unlisted_node(const struct config *config, const struct configuration *cluster,
+                                 struct buffer *problems)
 {
     struct buffer remedy = {0};
     const char *before = "give one of ";
@@ -301,9 +302,10 @@ static void check_ports_differ(const struct config *config, struct buffer *probl
 }
 
 /* Reports addresses that ask for TLS if it is off. Only this node's settings turn it on. */
-static void check_encryption(const struct config *config, const struct configuration *members, struct buffer *problems)
+static void check_https_peer_urls(const struct config *config, const struct configuration *members,
+                                  struct buffer *problems)
 {
-    if (encryption_is_on(config, ENCRYPTION_OF_MEMBERS)) return;
+    if (tls_config_is_enabled(config, TLS_PEER_PORT)) return;
     for (uint32_t i = 0; i < members->count; i++) {
         for (uint32_t j = 0; j < members->items[i].peer_urls.count; j++) {
             if (!members->items[i].peer_urls.items[j].https) continue;
@@ -315,9 +317,9 @@ static void check_encryption(const struct config *config, const struct configura
 }
 
 /* If this node encrypts client connections, assumes the same of the other members until they announce their URLs. */
-static void note_encryption(const struct config *config, struct configuration *members)
+static void assume_https_client_urls(const struct config *config, struct configuration *members)
 {
-    if (!encryption_is_on(config, ENCRYPTION_OF_CLIENTS)) return;
+    if (!tls_config_is_enabled(config, TLS_CLIENT_PORT)) return;
     for (uint32_t i = 0; i < members->count; i++) {
         struct member_urls *urls = &members->items[i].client_urls;
         for (uint32_t j = 0; j < urls->count; j++) urls->items[j].https = true;
@@ -325,8 +327,8 @@ static void note_encryption(const struct config *config, struct configuration *m
 }
 
 /* The list of founders says who is a witness. A node that joins says it with its flag. */
-static void note_witness(const struct config *config, const struct configuration *members,
-                         struct configured_member *self, struct buffer *problems)
+static void apply_witness_setting(const struct config *config, const struct configuration *members,
+                                  struct configured_member *self, struct buffer *problems)
 {
     bool wanted = config_number(config, SETTING_WITNESS) != 0;
     if (members->joins) self->witness |= wanted;
@@ -361,28 +363,28 @@ bool join_resolve(struct config *config, struct configuration *out, char *listen
                        "give cluster_config_path to the nodes that found a cluster, and join to those that come later");
         return false;
     }
-    bool good = !listed || read_members(config, out, problems);
+    bool good = !listed || read_initial_members(config, out, problems);
     if ((good || out->count > 0) && config->values[SETTING_NODE_ID].valid) {
-        if (joins) good = join_others(config, out, problems);
-        if (!listed && !joins) join_alone(config, out);
+        if (joins) good = list_join_contacts(config, out, problems);
+        if (!listed && !joins) list_single_member(config, out);
         if (!good && joins) return false;
         self = configuration_find_name(out, config_text(config, SETTING_NODE_ID));
-        if (self == NULL && good) self = join_further_pod(config, out);
-        if (self == NULL) self_is_missing(config, out, problems);
+        if (self == NULL && good) self = add_scaled_up_pod(config, out);
+        if (self == NULL) report_unlisted_node(config, out, problems);
     }
     /* Nodes with a token are new, and the listed ones are addresses where they ask. */
     if (listed && config_text(config, SETTING_JOIN_TOKEN) != NULL) out->joins = true;
     if (good && self != NULL) {
-        take_port(config, SETTING_RPC_PORT, self->peer_urls.items[0].port);
-        take_port(config, SETTING_API_PORT, self->client_urls.items[0].port);
-        warn_of_further_ports(config, SETTING_RPC_PORT, &self->peer_urls);
-        warn_of_further_ports(config, SETTING_API_PORT, &self->client_urls);
+        adopt_listed_port(config, SETTING_RPC_PORT, self->peer_urls.items[0].port);
+        adopt_listed_port(config, SETTING_API_PORT, self->client_urls.items[0].port);
+        warn_about_extra_ports(config, SETTING_RPC_PORT, &self->peer_urls);
+        warn_about_extra_ports(config, SETTING_API_PORT, &self->client_urls);
         choose_listen_host(config, self, listen_host);
-        note_encryption(config, out);
-        note_witness(config, out, &out->items[self - out->items], problems);
+        assume_https_client_urls(config, out);
+        apply_witness_setting(config, out, &out->items[self - out->items], problems);
     }
-    check_encryption(config, out, problems);
-    join_read_checks(config, &(struct member_urls){0}, problems);
+    check_https_peer_urls(config, out, problems);
+    join_parse_metrics_urls(config, &(struct member_urls){0}, problems);
     check_ports_differ(config, problems);
     if (out->count > 0 && out->count % 2 == 0 && !out->joins) {
         config_warn(config, "cluster_config_path: %u members survive no more failures than %u; an odd number is better",

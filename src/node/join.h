@@ -23,10 +23,10 @@ void join_check_listen_host(const struct config *config, struct buffer *problems
 /* The addresses on which a node accepts connections. */
 struct join_listen {
     struct member_urls peers, clients;
-    struct member_urls checks; /* for health and metrics only */
+    struct member_urls metrics; /* for health and metrics only */
 };
 /* Reads the addresses of listen_metrics_urls. Returns false if it added a problem. */
-bool join_read_checks(const struct config *config, struct member_urls *out, struct buffer *problems);
+bool join_parse_metrics_urls(const struct config *config, struct member_urls *out, struct buffer *problems);
 /* Returns the addresses with one host for both ports. */
 struct join_listen join_listen_on(const struct config *config, const char *listen_host);
 

@@ -20,20 +20,21 @@ static const char *const label_names[LABEL_COUNT] = {
 /* A pod's name is one part of a host name (RFC 1035 §2.3.4). */
 #define POD_NAME_BYTES_MAX 63
 
-struct labels {
+struct pod_labels {
     char values[LABEL_COUNT][LABEL_BYTES_MAX + 1];
     bool found[LABEL_COUNT];
     bool readable[LABEL_COUNT]; /* found, and well-formed */
 };
 
-static void problem(struct buffer *problems, const char *where, const char *what, const char *value, const char *remedy)
+static void add_k8s_problem(struct buffer *problems, const char *where, const char *what, const char *value,
+                            const char *remedy)
 {
     buffer_append_format(problems, "cluster_config_path: %s: %s (\"%.100s\"); %s\n", where, what, value, remedy);
 }
 
 /* Kubernetes writes values as Go quotes strings. A label's characters need no escape, so a value with a backslash is
    invalid. */
-static bool unquote(struct bytes text, char *out)
+static bool unquote_label(struct bytes text, char *out)
 {
     if (text.size < 2 || text.size - 2 > LABEL_BYTES_MAX) return false;
     if (text.data[0] != '"' || text.data[text.size - 1] != '"') return false;
@@ -46,22 +47,23 @@ static bool unquote(struct bytes text, char *out)
     return true;
 }
 
-static void read_line(struct bytes line, struct labels *labels, struct buffer *problems)
+static void parse_label_line(struct bytes line, struct pod_labels *labels, struct buffer *problems)
 {
     for (unsigned i = 0; i < LABEL_COUNT; i++) {
         size_t size = strlen(label_names[i]);
         if (line.size <= size || memcmp(line.data, label_names[i], size) != 0 || line.data[size] != '=') continue;
-        if (labels->found[i]) problem(problems, "labels", "this label comes twice", label_names[i], "remove one");
+        if (labels->found[i])
+            add_k8s_problem(problems, "labels", "this label comes twice", label_names[i], "remove one");
         labels->found[i] = true;
-        labels->readable[i] = unquote(bytes_of(line.data + size + 1, line.size - size - 1), labels->values[i]);
+        labels->readable[i] = unquote_label(bytes_of(line.data + size + 1, line.size - size - 1), labels->values[i]);
         if (!labels->readable[i]) {
-            problem(problems, "labels", "this label's value is malformed", label_names[i],
-                    "write key=\"value\", as the downward API does");
+            add_k8s_problem(problems, "labels", "this label's value is malformed", label_names[i],
+                            "write key=\"value\", as the downward API does");
         }
     }
 }
 
-static void read_labels(struct bytes text, struct labels *labels, struct buffer *problems)
+static void parse_labels(struct bytes text, struct pod_labels *labels, struct buffer *problems)
 {
     const uint8_t *at = text.data;
     const uint8_t *end = text.data + text.size;
@@ -70,12 +72,12 @@ static void read_labels(struct bytes text, struct labels *labels, struct buffer 
         if (line_end == NULL) line_end = end;
         size_t size = (size_t)(line_end - at);
         if (size > 0 && at[size - 1] == '\r') size--;
-        read_line(bytes_of(at, size), labels, problems);
+        parse_label_line(bytes_of(at, size), labels, problems);
         at = line_end < end ? line_end + 1 : end;
     }
     for (unsigned i = 0; i < LABEL_COUNT; i++) {
         if (!labels->found[i]) {
-            problem(problems, "labels", "a label is missing", label_names[i], "add it to the pod's labels");
+            add_k8s_problem(problems, "labels", "a label is missing", label_names[i], "add it to the pod's labels");
         }
     }
 }
@@ -92,12 +94,12 @@ static bool is_dns_name(const char *name)
     return true;
 }
 
-static uint32_t read_size(const char *text, struct buffer *problems)
+static uint32_t parse_cluster_size(const char *text, struct buffer *problems)
 {
     if (text[0] >= '1' && text[0] <= '0' + VOTERS_MAX && text[1] == '\0') return (uint32_t)(text[0] - '0');
     char remedy[64];
     snprintf(remedy, sizeof remedy, "give a number from 1 to %d", VOTERS_MAX);
-    problem(problems, "labels", "raft-cluster/size isn't a valid size for a cluster", text, remedy);
+    add_k8s_problem(problems, "labels", "raft-cluster/size isn't a valid size for a cluster", text, remedy);
     return 0;
 }
 
@@ -107,32 +109,32 @@ static void check_namespace(struct bytes text, struct buffer *problems)
     while (text.size > 0 && (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r')) text.size--;
     if (text.size <= LABEL_BYTES_MAX && text.size > 0) memcpy(name, text.data, text.size);
     if (!is_dns_name(name)) {
-        problem(problems, "k8s-ns", "isn't a valid namespace", name,
-                "let the downward API write metadata.namespace there");
+        add_k8s_problem(problems, "k8s-ns", "isn't a valid namespace", name,
+                        "let the downward API write metadata.namespace there");
     }
 }
 
 bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint16_t rpc_port, uint16_t api_port,
                     struct configuration *out, struct buffer *problems)
 {
-    struct labels labels = {0};
+    struct pod_labels labels = {0};
     size_t problems_before = problems->size;
     *out = (struct configuration){0};
-    if (labels_text.data != NULL) read_labels(labels_text, &labels, problems);
+    if (labels_text.data != NULL) parse_labels(labels_text, &labels, problems);
     if (name_space.data != NULL) check_namespace(name_space, problems);
 
     const char *id = labels.values[LABEL_ID];
     const char *service = labels.values[LABEL_SERVICE];
     uint32_t size = 0;
-    if (labels.readable[LABEL_SIZE]) size = read_size(labels.values[LABEL_SIZE], problems);
+    if (labels.readable[LABEL_SIZE]) size = parse_cluster_size(labels.values[LABEL_SIZE], problems);
     bool named = is_dns_name(id) && strlen(id) + 2 <= POD_NAME_BYTES_MAX;
     if (labels.readable[LABEL_ID] && !named) {
-        problem(problems, "labels", "raft-cluster/id can't be part of a host name", id,
-                "give the StatefulSet's name: lower-case letters, digits and '-', at most 61");
+        add_k8s_problem(problems, "labels", "raft-cluster/id can't be part of a host name", id,
+                        "give the StatefulSet's name: lower-case letters, digits and '-', at most 61");
     }
     if (labels.readable[LABEL_SERVICE] && !is_dns_name(service)) {
-        problem(problems, "labels", "raft-cluster/svcName can't be part of a host name", service,
-                "give the headless service's name");
+        add_k8s_problem(problems, "labels", "raft-cluster/svcName can't be part of a host name", service,
+                        "give the headless service's name");
     }
     /* The names are listed even if something else is wrong. */
     if (!named) size = 0;
@@ -171,12 +173,12 @@ void join_k8s_list_pods(const struct configured_member *first, struct configurat
 }
 
 /* Returns the text that was read. For an empty file this is "", since NULL data mean that the file couldn't be read. */
-static struct bytes text_of(const struct buffer *read)
+static struct bytes downward_api_text(const struct buffer *read)
 {
     return read->size > 0 ? buffer_bytes(read) : bytes_of_string("");
 }
 
-static char *path_in(const char *path, const char *name)
+static char *downward_api_path(const char *path, const char *name)
 {
     struct stat about;
     struct buffer out = {0};
@@ -197,13 +199,14 @@ bool join_k8s_read(const char *path, uint16_t rpc_port, uint16_t api_port, struc
 {
     struct buffer labels = {0};
     struct buffer name_space = {0};
-    char *labels_path = path_in(path, "labels");
-    char *name_space_path = path_in(path, "k8s-ns");
+    char *labels_path = downward_api_path(path, "labels");
+    char *name_space_path = downward_api_path(path, "k8s-ns");
     struct bytes nothing = bytes_of(NULL, 0);
     bool labels_read = settings_file_read(SETTINGS_FILE_CLUSTER, labels_path, &labels, problems);
     bool name_space_read = settings_file_read(SETTINGS_FILE_CLUSTER, name_space_path, &name_space, problems);
-    bool good = join_k8s_parse(labels_read ? text_of(&labels) : nothing,
-                               name_space_read ? text_of(&name_space) : nothing, rpc_port, api_port, out, problems);
+    bool good =
+        join_k8s_parse(labels_read ? downward_api_text(&labels) : nothing,
+                       name_space_read ? downward_api_text(&name_space) : nothing, rpc_port, api_port, out, problems);
     good = good && labels_read && name_space_read;
     buffer_free(&labels);
     buffer_free(&name_space);

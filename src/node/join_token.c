@@ -7,16 +7,16 @@
 #define PREFIX_BYTES (sizeof JOIN_TOKEN_PREFIX - 1)
 #define CHECKSUM_BYTES 4u
 
-static uint32_t checksum_of(const struct join_credential *token)
+static uint32_t join_token_checksum(const struct join_token *token)
 {
     return crc32c(crc32c(0, token->key.bytes, KEY_BYTES), token->members, token->member_count * sizeof(struct key_id));
 }
 
-void join_token_format(const struct join_credential *token, char text[static JOIN_TOKEN_TEXT_BYTES])
+void join_token_format(const struct join_token *token, char text[static JOIN_TOKEN_TEXT_BYTES])
 {
     CHECK(token->member_count > 0 && token->member_count <= MEMBERS_MAX);
     uint8_t checksum[CHECKSUM_BYTES];
-    put_u32(checksum, checksum_of(token));
+    put_u32(checksum, join_token_checksum(token));
 
     memcpy(text, JOIN_TOKEN_PREFIX, PREFIX_BYTES);
     char *end = hex_encode(bytes_of(token->key.bytes, KEY_BYTES), text + PREFIX_BYTES);
@@ -26,7 +26,7 @@ void join_token_format(const struct join_credential *token, char text[static JOI
     hex_encode(bytes_of(checksum, sizeof checksum), end);
 }
 
-bool join_token_add_member(struct join_credential *token, struct bytes key_id)
+bool join_token_add_member(struct join_token *token, struct bytes key_id)
 {
     static const struct key_id none;
     struct key_id id;
@@ -36,9 +36,9 @@ bool join_token_add_member(struct join_credential *token, struct bytes key_id)
     return true;
 }
 
-bool join_token_parse(struct bytes text, struct join_credential *out)
+bool join_token_parse(struct bytes text, struct join_token *out)
 {
-    *out = (struct join_credential){0};
+    *out = (struct join_token){0};
     if (text.size < PREFIX_BYTES + 2 * (KEY_BYTES + KEY_ID_BYTES + CHECKSUM_BYTES)) return false;
     if (memcmp(text.data, JOIN_TOKEN_PREFIX, PREFIX_BYTES) != 0) return false;
     if (!hex_decode(bytes_of(text.data + PREFIX_BYTES, 2 * KEY_BYTES), out->key.bytes, KEY_BYTES)) return false;
@@ -51,5 +51,5 @@ bool join_token_parse(struct bytes text, struct join_credential *out)
     uint8_t checksum[CHECKSUM_BYTES];
     return offset == checksum_offset &&
            hex_decode(bytes_of(text.data + offset, 2 * CHECKSUM_BYTES), checksum, sizeof checksum) &&
-           get_u32(checksum) == checksum_of(out);
+           get_u32(checksum) == join_token_checksum(out);
 }

@@ -19,11 +19,11 @@
 #define JOIN_TOKEN_TEXT_BYTES (sizeof JOIN_TOKEN_PREFIX + 2 * (KEY_BYTES + MEMBERS_MAX * KEY_ID_BYTES + 4u))
 
 /* The token must have at least one member: without one, the joiner couldn't authenticate the cluster. */
-void join_token_format(const struct join_credential *token, char text[static JOIN_TOKEN_TEXT_BYTES]);
+void join_token_format(const struct join_token *token, char text[static JOIN_TOKEN_TEXT_BYTES]);
 /* Returns false, and leaves `out` undefined, unless `text` is exactly what join_token_format writes. */
-bool join_token_parse(struct bytes text, struct join_credential *out);
+bool join_token_parse(struct bytes text, struct join_token *out);
 
 /* Adds a member by its `key_id` in the REST API. Returns false if the id is invalid, or if the token is full. */
-bool join_token_add_member(struct join_credential *token, struct bytes key_id);
+bool join_token_add_member(struct join_token *token, struct bytes key_id);
 
 #endif

@@ -7,7 +7,7 @@
 
 #include "node/lifecycle_error.h"
 
-struct lifecycle_part {
+struct lifecycle_component {
     const char *name;
     /* `text` gets the reason of a failure. After a failure, the part has nothing left to stop. */
     enum error (*start)(void *user, char text[static ERROR_TEXT_BYTES]);
@@ -15,8 +15,8 @@ struct lifecycle_part {
 };
 
 struct lifecycle {
-    const struct lifecycle_part *parts; /* each part comes after those that it needs; borrowed */
-    uint32_t part_count;                /* at most LIFECYCLE_PARTS_MAX */
+    const struct lifecycle_component *components; /* each part comes after those that it needs; borrowed */
+    uint32_t component_count;                     /* at most LIFECYCLE_COMPONENTS_MAX */
     void *user;
     uint32_t started_count;
 };

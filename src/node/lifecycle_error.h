@@ -11,22 +11,22 @@
 #include "base/error.h"
 #include "base/logger.h"
 
-#define LIFECYCLE_PARTS_MAX 16u
+#define LIFECYCLE_COMPONENTS_MAX 16u
 
 struct lifecycle_failure {
-    const char *part;   /* static */
-    const char *action; /* static: "start" or "stop" */
+    const char *component; /* static */
+    const char *action;    /* static: "start" or "stop" */
     enum error error;
     char text[ERROR_TEXT_BYTES];
 };
 
 /* An error that is all zero has no failures. */
 struct lifecycle_error {
-    struct lifecycle_failure failures[2 * LIFECYCLE_PARTS_MAX];
+    struct lifecycle_failure failures[2 * LIFECYCLE_COMPONENTS_MAX];
     uint32_t failure_count;
 };
 
-void lifecycle_error_add(struct lifecycle_error *error, const char *part, const char *action, enum error code,
+void lifecycle_error_add(struct lifecycle_error *error, const char *component, const char *action, enum error code,
                          const char *text);
 
 /* Returns the code of the first failure, or ERR_OK if there is none. */

@@ -306,13 +306,13 @@ const struct setting settings_table[SETTING_COUNT] = {
 };
 /* clang-format on */
 
-static bool is_name(const char *name, size_t size, const char *candidate)
+static bool choice_matches(const char *name, size_t size, const char *candidate)
 {
     return candidate != NULL && strlen(candidate) == size && memcmp(name, candidate, size) == 0;
 }
 
 /* Returns true if the name is that of the flag, with underscores for hyphens. */
-static bool is_flag(const char *name, const char *flag)
+static bool matches_flag_name(const char *name, const char *flag)
 {
     while (*name != 0 && *name == (*flag == '-' ? '_' : *flag)) name++, flag++;
     return *name == 0 && *flag == 0;
@@ -322,7 +322,7 @@ enum setting_id settings_find_field(const char *name)
 {
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         const struct setting *setting = &settings_table[i];
-        if (strcmp(name, setting->field) == 0 || is_flag(name, setting->flag)) return (enum setting_id)i;
+        if (strcmp(name, setting->field) == 0 || matches_flag_name(name, setting->flag)) return (enum setting_id)i;
     }
     return SETTING_COUNT;
 }
@@ -351,7 +351,7 @@ void settings_environment_name(const char *flag, char *out)
     out[used] = '\0';
 }
 
-char *settings_bare(const char *text)
+char *settings_unquote(const char *text)
 {
     char *copy = mem_copy_string(text);
     size_t size = strlen(text);
@@ -367,7 +367,7 @@ char *settings_bare(const char *text)
 
 /* Reads digits and, for sizes, an optional unit. Returns false for anything else. *overflow is true if the number is
    too large. */
-static bool parse_number(const char *text, bool with_unit, uint64_t *number, bool *overflow)
+static bool parse_setting_number(const char *text, bool with_unit, uint64_t *number, bool *overflow)
 {
     static const struct {
         const char *suffix;
@@ -395,7 +395,7 @@ static bool parse_number(const char *text, bool with_unit, uint64_t *number, boo
 bool settings_parse_count(const char *text, uint64_t high, uint64_t *out)
 {
     bool overflow;
-    return parse_number(text, false, out, &overflow) && !overflow && *out <= high;
+    return parse_setting_number(text, false, out, &overflow) && !overflow && *out <= high;
 }
 
 /* Returns the length of the unit's name at the start of `text`, and stores the unit in nanoseconds. Returns 0 if there
@@ -443,7 +443,7 @@ bool settings_parse_duration(const char *text, uint64_t high_ms, uint64_t *out_m
     return true;
 }
 
-static const char *parse_switch(const char *text, uint64_t *number)
+static const char *parse_setting_switch(const char *text, uint64_t *number)
 {
     bool yes = strcmp(text, "true") == 0 || strcmp(text, "1") == 0;
     if (!yes && strcmp(text, "false") != 0 && strcmp(text, "0") != 0) return "is neither true nor false";
@@ -451,13 +451,13 @@ static const char *parse_switch(const char *text, uint64_t *number)
     return NULL;
 }
 
-static const char *parse_choice(const char *choices, const char *text, uint64_t *number)
+static const char *parse_setting_choice(const char *choices, const char *text, uint64_t *number)
 {
     size_t size = strlen(text);
     const char *at = choices;
     for (uint64_t i = 0;; i++) {
         const char *end = strchrnul(at, '|');
-        if (is_name(at, (size_t)(end - at), text) && size > 0) {
+        if (choice_matches(at, (size_t)(end - at), text) && size > 0) {
             *number = i;
             return NULL;
         }
@@ -475,22 +475,23 @@ const char *settings_parse(enum setting_id id, const char *text, uint64_t *numbe
     case SETTING_IS_PATH:
         return text[0] == '\0' ? "is empty" : NULL;
     case SETTING_IS_SWITCH:
-        return parse_switch(text, number);
+        return parse_setting_switch(text, number);
     case SETTING_IS_CHOICE:
-        return parse_choice(setting->choices, text, number);
+        return parse_setting_choice(setting->choices, text, number);
     case SETTING_IS_PORT:
     case SETTING_IS_MILLIS:
     case SETTING_IS_NUMBER:
     case SETTING_IS_PERCENT:
     case SETTING_IS_BYTES:
-        if (!parse_number(text, setting->kind == SETTING_IS_BYTES, number, &overflow)) return "is not a whole number";
+        if (!parse_setting_number(text, setting->kind == SETTING_IS_BYTES, number, &overflow))
+            return "is not a whole number";
         if (overflow || *number < setting->low || *number > setting->high) return "is out of range";
         return NULL;
     }
     return NULL;
 }
 
-static void append_size(struct buffer *out, uint64_t bytes)
+static void append_setting_size(struct buffer *out, uint64_t bytes)
 {
     if (bytes >= GIB && bytes % GIB == 0) {
         buffer_append_format(out, "%lluGiB", (unsigned long long)(bytes / GIB));
@@ -529,9 +530,9 @@ void settings_remedy(enum setting_id id, struct buffer *out)
         break;
     case SETTING_IS_BYTES:
         buffer_append_string(out, "give bytes, KiB, MiB or GiB, from ");
-        append_size(out, low);
+        append_setting_size(out, low);
         buffer_append_string(out, " to ");
-        append_size(out, high);
+        append_setting_size(out, high);
         break;
     case SETTING_IS_SWITCH:
         buffer_append_string(out, "give true or false");

@@ -136,7 +136,7 @@ void settings_environment_name(const char *flag, char *out);
 /* Returns a copy of a value that was given as a flag or a variable, without what is around it by mistake: quotes, which
    container engines keep, and the line end of a file from Windows. The copy is complete if there is a file of that name,
    since data may lie there. */
-char *settings_bare(const char *text);
+char *settings_unquote(const char *text);
 
 /* Reads a value. Returns NULL if it is good, and sets *number for all but texts and paths. Otherwise returns what is
    wrong with it, as static text. */

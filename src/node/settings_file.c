@@ -8,15 +8,15 @@
 
 static const struct {
     const char *field, *what;
-} files[] = {
+} settings_files[] = {
     [SETTINGS_FILE_CONFIG] = {"config_file", "the path of a JSON file"},
     [SETTINGS_FILE_CLUSTER] = {"cluster_config_path", "the file or directory that lists the members"},
 };
 
 void settings_file_unreadable(enum settings_file file, const char *path, int failure, struct buffer *problems)
 {
-    buffer_append_format(problems, "%s: can't be read (\"%s\": %s); give %s\n", files[file].field, path,
-                         strerror(failure), files[file].what);
+    buffer_append_format(problems, "%s: can't be read (\"%s\": %s); give %s\n", settings_files[file].field, path,
+                         strerror(failure), settings_files[file].what);
 }
 
 bool settings_file_read(enum settings_file file, const char *path, struct buffer *out, struct buffer *problems)
@@ -41,8 +41,8 @@ json_t *settings_file_parse(enum settings_file file, const char *path, struct by
         text = bytes_of(text.data + 3, text.size - 3);
     json_t *root = json_parse(text, arena, &why);
     if (root == NULL) {
-        buffer_append_format(problems, "%s: is not valid JSON (\"%s\", %.*s); correct the file\n", files[file].field,
-                             path, (int)why.size, (const char *)why.data);
+        buffer_append_format(problems, "%s: is not valid JSON (\"%s\", %.*s); correct the file\n",
+                             settings_files[file].field, path, (int)why.size, (const char *)why.data);
     }
     buffer_free(&why);
     return root;

@@ -94,7 +94,7 @@ void leadership_tell(const struct replog *log, struct replog_effects *effects)
         struct peer_message *message = &effects->raft.messages[i];
         if (message->type != PEER_APPEND_REPLY) continue;
         message->disk_full = log->moment.disk_full;
-        message->offer = log->config.offer;
+        message->budget = log->config.offer;
         message->priority = claimed_priority(log);
     }
 }
@@ -104,7 +104,7 @@ void leadership_hear(struct replog *log, const struct peer_message *message)
     struct peer_view *peer_view = replog_peer_view(log, message->from);
     if (peer_view == NULL) return;
     peer_view->has_room = !message->disk_full;
-    peer_view->offer = message->offer;
+    peer_view->offer = message->budget;
     peer_view->priority = message->priority;
 }
 

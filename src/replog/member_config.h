@@ -14,7 +14,7 @@
 #include "replog/cluster/configuration.h"
 
 /* The content of a join token. */
-struct join_credential {
+struct join_token {
     struct private_key key; /* authenticates the joiner; members have only its public half */
     /* The members' keys at the time the token was made. They authenticate the cluster to the joiner. */
     struct key_id members[MEMBERS_MAX];
@@ -61,7 +61,7 @@ struct member_config {
     const char *cluster_token;
     /* This node's credentials (cluster/admission.h). They live as long as the member; NULL if there is none. */
     const struct private_key *secret; /* derived from the cluster secret */
-    const struct join_credential *token;
+    const struct join_token *token;
     bool only_nodes_connect; /* every peer has shown a certificate that only nodes have */
     bool force_start;        /* an operator starts a wiped or unfounded member without its peers */
     /* An operator lets this member go on alone, with its data. The others are gone for good. */

@@ -53,11 +53,11 @@ static bool needs_probe(const struct member *member)
     const struct configuration *members = replog_members(member->log);
     const struct configured_member *listed = configuration_find(members, member->state.member);
     if (listed == NULL) return true;
-    if (configuration_votes_alone(members, listed->id)) return false;
+    if (configuration_is_sole_voter(members, listed->id)) return false;
 
     const struct member_urls *own = &member_config_self(member->config)->peer_urls;
     bool host_is_unknown = member->config->members.assumed;
-    return member_urls_shared(own, &listed->peer_urls) != NULL ||
+    return member_urls_find_common(own, &listed->peer_urls) != NULL ||
            (host_is_unknown && own->items[0].port == listed->peer_urls.items[0].port);
 }
 
@@ -85,7 +85,8 @@ void member_forced_start_begin(struct member *member)
 void member_forced_start_hear(struct member *member, uint64_t known_incarnation)
 {
     unsigned settings = forced_start_settings(member->config);
-    if (settings == 0 || !life_is_forced(known_incarnation) || lives_remembers(&member->state, known_incarnation))
+    if (settings == 0 || !incarnation_is_forced(known_incarnation) ||
+        lives_remembers(&member->state, known_incarnation))
         return;
 
     forced_start_ignore(

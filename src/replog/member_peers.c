@@ -15,9 +15,10 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     if (decision.error == ERR_UNPROVEN && evidence->found_at.count > 0)
         member->membership.distrusted_at = member_now(member);
-    if (decision.error != ERR_OK || member->log == NULL || member->vetting.phase == VETTING_DONE) return decision;
+    if (decision.error != ERR_OK || member->log == NULL || member->verification.phase == VERIFICATION_DONE)
+        return decision;
 
-    vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
+    startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
     rules.only_pinned_keys = true;
     return admission_decide(&rules, evidence, claim);
 }
@@ -66,7 +67,7 @@ static void add_newcomer(struct member *member, const struct peer_identity *peer
     /* Without a leader, the request would wait in a queue while the joiner's credential may turn out to be revoked. */
     if (replog_time(member->log)->leader == 0) return;
     if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
-    if (!membership_newcomer(peer, member->log, &change, &requester)) return;
+    if (!membership_build_join_request(peer, member->log, &change, &requester)) return;
     member->added_at = now;
     if (peer->hello.member != member->newcomer) {
         logger_info(member->ports.logger, "a new node asks to join the cluster", "node=%s member=%016llx",
@@ -79,7 +80,8 @@ static void add_newcomer(struct member *member, const struct peer_identity *peer
 /* Returns true if the peer's configuration is newer than this node's. */
 static bool learn_members(struct member *member, const struct peer_identity *peer)
 {
-    if (peer->members == NULL || !membership_hear(&member->membership, peer->members, member->log)) return false;
+    if (peer->members == NULL || !membership_receive_configuration(&member->membership, peer->members, member->log))
+        return false;
     if (member->log == NULL) return true;
     PROBE(MEMBERS_LEARNED);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = peer->members}});
@@ -104,7 +106,7 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 {
     struct member *member = user;
     if (member->failed) return;
-    if (membership_note_rejection(&member->membership, peer, rejection, member->log)) {
+    if (membership_receive_rejection(&member->membership, peer, rejection, member->log)) {
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
@@ -117,16 +119,17 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 /* Returns true if nothing that the peer says may be used yet. */
 static bool is_being_vetted(struct member *member, const struct peer_identity *peer)
 {
-    if (!vetting_applies(&member->vetting, peer, member->log != NULL)) return false;
+    if (!startup_verification_applies(&member->verification, peer, member->log != NULL)) return false;
     struct admission_rules rules = membership_rules(&member->membership, member->log);
     struct peer_survey survey;
     peers_survey(member->peers, &survey);
-    vetting_begin(&member->vetting, member_now(member) + member->config->rpc_timeout);
-    if (!vetting_holds(&member->vetting, &survey, peer, &rules)) return false;
+    startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
+    if (!startup_verification_blocks(&member->verification, &survey, peer, &rules)) return false;
 
-    bool is_lasting = member_now(member) >= member->vetting.deadline + DISPUTE_TIMEOUTS * member->config->rpc_timeout;
-    if (is_lasting && !member->vetting.has_logged_dispute) {
-        member->vetting.has_logged_dispute = true;
+    bool is_lasting =
+        member_now(member) >= member->verification.deadline + DISPUTE_TIMEOUTS * member->config->rpc_timeout;
+    if (is_lasting && !member->verification.has_logged_dispute) {
+        member->verification.has_logged_dispute = true;
         logger_warn(member->ports.logger, "other members contradict a peer, so this node doesn't trust it",
                     "node=%s advice=\"check which process runs as that member, and start the members that are down\"",
                     peer->hello.node_id);
@@ -137,23 +140,24 @@ static bool is_being_vetted(struct member *member, const struct peer_identity *p
 static void follow_vetting(struct member *member)
 {
     struct membership *membership = &member->membership;
-    struct vetting *vetting = &member->vetting;
-    if (vetting->phase == VETTING_COLLECTING || vetting->phase == VETTING_CHECKING || membership->stale) {
+    struct startup_verification *verification = &member->verification;
+    if (verification->phase == VERIFICATION_COLLECTING || verification->phase == VERIFICATION_CHECKING ||
+        membership->stale) {
         struct peer_survey survey;
         for (;;) {
             struct admission_rules rules = membership_rules(membership, member->log);
             peers_survey(member->peers, &survey);
-            if (!vetting_advance(vetting, &survey, &rules, member_now(member))) break;
+            if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) break;
             peers_refresh(member->peers);
         }
         if (membership->stale && member->log != NULL) {
-            membership->stale =
-                replog_time(member->log)->leader == 0 &&
-                !vetting_has_asked_all(vetting, &survey, replog_members(member->log), member->state.member);
+            membership->stale = replog_time(member->log)->leader == 0 &&
+                                !startup_verification_has_queried_all(
+                                    verification, &survey, replog_members(member->log), member->state.member);
         }
     }
 
-    if (!member->removal_notice.is_pending || vetting->phase != VETTING_DONE) return;
+    if (!member->removal_notice.is_pending || verification->phase != VERIFICATION_DONE) return;
     member->removal_notice.is_pending = false;
     struct admission_decision sender = member_admit_peer(member, &member->removal_notice.sender, NULL);
     if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) be_removed(member);
@@ -195,7 +199,7 @@ void member_update_admission(struct member *member)
     }
     member_set known = peers_connected(member->peers, members) | configuration_set_of(members, member->state.member);
     struct member_change change;
-    if (!admission_update(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &change)) return;
+    if (!admission_next_policy(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &change)) return;
     member->policy_after = now + member->config->rpc_timeout;
     propose_change(member, &change, 0);
 }
@@ -280,14 +284,14 @@ void member_correct_own_entry(struct member *member)
     const struct replog_time *moment = replog_time(member->log);
     struct member_change change;
     if (member->corrected || moment->leader == 0 || now < member->correct_after) return;
-    member->corrected = !membership_differs(&member->membership, member->log, &change);
+    member->corrected = !membership_build_self_update(&member->membership, member->log, &change);
     if (member->corrected) return;
     member->correct_after = now + member->config->request_timeout;
     propose_change(member, &change, 0);
 }
 
 /* Begins a later life, since other members know of a life that isn't in this member's files. */
-static void begin_later_life(struct member *member, const struct membership_meeting *meeting)
+static void begin_later_life(struct member *member, const struct membership_comparison *meeting)
 {
     if (meeting->forgotten != NULL) {
         logger_error(member->ports.logger,
@@ -297,7 +301,7 @@ static void begin_later_life(struct member *member, const struct membership_meet
     uint64_t known = meeting->known_incarnation, now = member->state.incarnation, random;
     loop_entropy(member->ports.loop, &random, sizeof random);
     struct replog_event event = {REPLOG_LATER_LIFE,
-                                 .restart = {.incarnation = life_after(known > now ? known : now, 0, random),
+                                 .restart = {.incarnation = incarnation_next(known > now ? known : now, 0, random),
                                              .stale_disk = meeting->forgotten != NULL}};
     member_step(member, &event);
 }
@@ -306,10 +310,11 @@ static enum handshake_state member_judge_peer(void *user, const struct peer_iden
                                               struct peer_reject *rejection)
 {
     struct member *member = user;
-    enum handshake_state state = membership_judge(&member->membership, peer, member->log, rejection);
+    enum handshake_state state = membership_evaluate_peer(&member->membership, peer, member->log, rejection);
     if (state == HANDSHAKE_CLOSED || member->failed) return state;
     if (is_being_vetted(member, peer)) return HANDSHAKE_WAITING;
-    if (learn_members(member, peer)) state = membership_judge(&member->membership, peer, member->log, rejection);
+    if (learn_members(member, peer))
+        state = membership_evaluate_peer(&member->membership, peer, member->log, rejection);
     if (state == HANDSHAKE_CLOSED) return state;
 
     if (peer->has_history) member_forced_start_hear(member, peer->history.known.incarnation);
@@ -317,11 +322,11 @@ static enum handshake_state member_judge_peer(void *user, const struct peer_iden
     if (state == HANDSHAKE_WAITING) add_newcomer(member, peer);
     if (state != HANDSHAKE_COMPARING) return state;
 
-    struct membership_meeting meeting = membership_meet(&member->membership, peer, member->log);
-    if (meeting.later_life) begin_later_life(member, &meeting);
+    struct membership_comparison meeting = membership_compare_history(&member->membership, peer, member->log);
+    if (meeting.needs_new_incarnation) begin_later_life(member, &meeting);
     struct replog_event save = {REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}};
     if (meeting.save) member_step(member, &save);
-    return meeting.met ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
+    return meeting.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
 }
 
 /* Starts the log, so that this member takes part in the cluster. */
@@ -347,14 +352,14 @@ void member_start_log(struct member *member)
 void member_try_to_found(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
-    if (membership_found_or_join(&member->membership, text) != ERR_OK) {
+    if (membership_bootstrap_or_join(&member->membership, text) != ERR_OK) {
         member_fail(member, text);
         return;
     }
     if (member->state.cluster_id == 0) return;
     member_start_log(member);
     if (member->failed) return;
-    member->vetting.phase = VETTING_DONE; /* its configuration is new */
+    member->verification.phase = VERIFICATION_DONE; /* its configuration is new */
     peers_refresh(member->peers);
     member->handler->joined(member->user);
 }
@@ -409,7 +414,7 @@ const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
                                                    .members = member_get_members,
                                                    .history = member_get_history,
                                                    .status = member_get_status,
-                                                   .judge = member_judge_peer,
+                                                   .evaluate = member_judge_peer,
                                                    .rejected = member_on_rejected,
                                                    .connected = member_on_peer_connected,
                                                    .lost = member_on_peer_lost,

@@ -343,7 +343,7 @@ static void save_state(struct member *member, const struct raft_save *save)
     uint64_t incarnation = replog_incarnation(member->log);
     if (incarnation > state->incarnation) lives_continue(state, incarnation);
     if (!save->recovering) log_manager_note_recovered(member->log_files);
-    membership_note_lives(&member->membership, member->log);
+    membership_record_incarnations(&member->membership, member->log);
     note_addresses(member);
     member->save_began = member_now(member);
     state_file_save(member->startup.state_file, state, save->number);
@@ -451,17 +451,17 @@ void member_tick(struct member *member)
     peers_tick(member->peers, now);
     if (member->failed) return;
     if (member->log == NULL) {
-        membership_report_bootstrap(&member->membership, now);
+        membership_log_bootstrap_status(&member->membership, now);
         member_try_to_found(member);
         return;
     }
     log_manager_tick(member->log_files);
     snapshot_handler_tick(member->snapshots);
-    membership_report_recovering(&member->membership, member->log, now);
+    membership_log_recovery_status(&member->membership, member->log, now);
     scrub_tick(member->scrub, now);
     member_correct_own_entry(member);
     member_update_admission(member);
-    membership_report_leader(&member->membership, member->log, member->peers, now);
+    membership_log_leader_status(&member->membership, member->log, member->peers, now);
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
 }
@@ -470,8 +470,8 @@ time_ns member_deadline(const struct member *member)
 {
     time_ns deadlines[8] = {peers_deadline(member->peers)};
     size_t count = 1;
-    bool is_collecting = member->vetting.phase == VETTING_COLLECTING && !member->closing && !member->failed;
-    if (is_collecting) deadlines[count++] = member->vetting.deadline;
+    bool is_collecting = member->verification.phase == VERIFICATION_COLLECTING && !member->closing && !member->failed;
+    if (is_collecting) deadlines[count++] = member->verification.deadline;
     if (member->log == NULL) {
         deadlines[count++] = member->membership.report_at;
     } else {
@@ -582,13 +582,13 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     enum error error = lock_data(member, text);
     if (error == ERR_OK) error = startup_recover_state(&member->startup, &member->state, text);
     if (error != ERR_OK) return error;
-    membership_begin(&member->membership);
+    membership_init(&member->membership);
     member_id self = member->state.member;
     member->peers = peers_new(member->config, &member->ports, &member_peers_handler, member, &member->state.key);
     peers_set_members(member->peers, self, &member->membership.members, member->state.cluster_id == 0);
     for (uint32_t i = 0; i < member->state.members.count; i++) {
         const struct configured_member *other = &member->state.members.items[i];
-        peers_note_address(member->peers, other->id, &other->peer_urls.items[0]);
+        peers_restore_address(member->peers, other->id, &other->peer_urls.items[0]);
     }
     if (member->state.cluster_id == 0) {
         member->membership.report_at = member_now(member) + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
@@ -644,7 +644,7 @@ void member_report(const struct member *member, struct member_stats *out)
 {
     *out = member->stats;
     out->log_sync_lately = recent_durations_mean(&out->recent_log_syncs, member_now(member));
-    out->peer_count = peers_report(member->peers, out->peers);
+    out->peer_count = peers_get_stats(member->peers, out->peers);
     out->key = member->membership.key;
     out->secret_key = member->membership.secret_key;
     out->log_bytes = log_manager_bytes(member->log_files);

@@ -400,8 +400,8 @@ uint64_t replog_incarnation(const struct replog *log);
 /* Returns how much of upgrade_wait has passed. The host saves it now and then, for the config of the next start. */
 time_ns replog_upgrade_waited(const struct replog *log);
 /* These work like raft_own_life and raft_peer_life. */
-struct life replog_own_life(const struct replog *log);
-struct life replog_peer_life(const struct replog *log, member_id peer);
+struct incarnation_record replog_own_life(const struct replog *log);
+struct incarnation_record replog_peer_life(const struct replog *log, member_id peer);
 /* Returns the chain value of the last applied entry. */
 uint32_t replog_applied_chain(const struct replog *log);
 /* For checkers. Works like raft_entry_at. */

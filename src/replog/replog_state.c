@@ -158,12 +158,12 @@ uint32_t replog_peers(const struct replog *log, struct raft_peer_status *out)
     return raft_peers(log->raft, out);
 }
 
-struct life replog_own_life(const struct replog *log)
+struct incarnation_record replog_own_life(const struct replog *log)
 {
     return raft_own_life(log->raft);
 }
 
-struct life replog_peer_life(const struct replog *log, member_id peer)
+struct incarnation_record replog_peer_life(const struct replog *log, member_id peer)
 {
     return raft_peer_life(log->raft, peer);
 }

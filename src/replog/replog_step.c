@@ -185,7 +185,7 @@ static void tick(struct replog *log, struct replog_effects *effects)
 
 static void begin_later_life(struct replog *log, uint64_t incarnation, struct replog_effects *effects)
 {
-    incarnation = life_mark_forced(incarnation, life_is_forced(replog_incarnation(log)));
+    incarnation = incarnation_set_forced(incarnation, incarnation_is_forced(replog_incarnation(log)));
     logger_info(log->logger, "this member's files lack its latest start; it continues with a new incarnation",
                 "incarnation=%016llx next=%016llx", (unsigned long long)replog_incarnation(log),
                 (unsigned long long)incarnation);
@@ -200,7 +200,7 @@ static void raise_incarnation(struct replog *log, const struct raft_status *stat
     if (status->recovering) return; /* this member may not have seen the newest incarnation yet */
     uint64_t known = sessions_incarnation(&log->sessions, log->config.raft.self);
     if (known <= replog_incarnation(log)) return;
-    begin_later_life(log, life_after(known, 0, random_mix(log->config.raft.seed ^ known)), effects);
+    begin_later_life(log, incarnation_next(known, 0, random_mix(log->config.raft.seed ^ known)), effects);
 }
 
 static void on_incarnation_saved(struct replog *log, uint64_t incarnation, struct replog_effects *effects)

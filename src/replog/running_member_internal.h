@@ -10,7 +10,7 @@
 #define CORACLE_REPLOG_RUNNING_MEMBER_INTERNAL_H
 
 #include "replog/cluster/membership.h"
-#include "replog/cluster/vetting.h"
+#include "replog/cluster/startup_verification.h"
 #include "replog/recovery/damage_repair.h"
 #include "replog/recovery/file_scrub.h"
 #include "replog/recovery/startup_recovery.h"
@@ -27,7 +27,7 @@ struct member {
     struct startup startup;
     struct raft_state state; /* as last saved, or as being saved */
     struct membership membership;
-    struct vetting vetting;
+    struct startup_verification verification;
     struct {
         bool is_pending; /* a peer has said that this member was removed, which counts once the vetting is done */
         struct admission_evidence sender;
@@ -94,7 +94,7 @@ void member_forced_start_step(struct member *member);
 extern const struct peers_handler member_peers_handler;
 void member_follow_members(struct member *member);
 void member_correct_own_entry(struct member *member);
-/* On a leader, proposes the change that admission_update asks for, or pins the key of an admitted member. */
+/* On a leader, proposes the change that admission_next_policy asks for, or pins the key of an admitted member. */
 void member_update_admission(struct member *member);
 void member_start_log(struct member *member);
 void member_try_to_found(struct member *member);

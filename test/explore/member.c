@@ -232,7 +232,7 @@ void member_look(const struct member *member, struct member_view *out)
     bool changes = serves && count_entries(member, &out->log, ENTRY_MEMBERSHIP) < bounds->changes;
     for (member_id id = 1; id <= bounds->nodes; id++) {
         bool votes = configuration_is_voter(members, id);
-        bool is_last = votes && configuration_votes(members, MEMBERS_ALL) == 1;
+        bool is_last = votes && configuration_count_voters(members, MEMBERS_ALL) == 1;
         out->voters |= (node_set)(votes << id);
         out->learners |= (node_set)(configuration_is_learner(members, id) << id);
         out->may_change |= (node_set)((changes && !is_last && !configuration_has_removed(members, id)) << id);
@@ -271,7 +271,7 @@ struct turn {
 static struct entry *change_of(const struct member *member, member_id id)
 {
     struct configuration next = *raft_members(member->raft);
-    uint32_t position = configuration_position(&next, id);
+    uint32_t position = configuration_slot(&next, id);
     if (position == MEMBERS_MAX) {
         next.items[next.count++] = node_of(id);
     } else if (next.items[position].role == MEMBER_VOTER) {
@@ -382,7 +382,7 @@ static bool counts_too_early(const struct turn *turn, const struct raft_status *
     bool has_voted = after->vote != 0 && (after->vote != before->vote || after->term != before->term);
     if (!has_voted) return false;
     if (after->term < before->no_vote_before_term) return true;
-    bool had_more = life_reaches_further(lost->known_last_term, lost->known_last_index, got->log_term, got->index);
+    bool had_more = incarnation_log_is_newer(lost->known_last_term, lost->known_last_index, got->log_term, got->index);
     return after->recovering && (!lost->extent_known || had_more);
 }
 

@@ -22,14 +22,14 @@ static void check_members(struct bytes bytes)
 /* The cluster has members 1 to 3, and knows that 4 has left. */
 static void make_change(const struct member_change *change)
 {
-    struct configuration members = {.count = 3, .gone_count = 1, .gone = {4}, .policy = ADMISSION_CREDENTIALS};
+    struct configuration members = {.count = 3, .removed_count = 1, .removed = {4}, .policy = ADMISSION_CREDENTIALS};
     for (uint32_t i = 0; i < members.count; i++) {
         members.items[i].id = i + 1;
         members.items[i].peer_urls = member_urls_of("a", (uint16_t)(i + 1));
     }
     uint32_t votes = members.count;
     if (member_change_apply(change, 1, &members) != ERR_OK) return;
-    uint32_t next = configuration_votes(&members, UINT32_MAX);
+    uint32_t next = configuration_count_voters(&members, UINT32_MAX);
     CHECK(next + 1 >= votes && next <= votes + 1);
     CHECK(configuration_find(&members, 4) == NULL && members.policy == ADMISSION_CREDENTIALS);
 }

@@ -84,7 +84,7 @@ static void check_values(const struct peer_message *ours, const Coracle__Peer__M
     CHECK(ours->incarnation == theirs->incarnation && ours->hash_index == theirs->hash_index);
     CHECK(ours->apply_hash == theirs->apply_hash && ours->offset == theirs->offset);
     CHECK(ours->total == theirs->total && ours->entry_count == theirs->entry_count);
-    CHECK(ours->disk_full == theirs->disk_full && ours->offer == theirs->offer);
+    CHECK(ours->disk_full == theirs->disk_full && ours->budget == theirs->budget);
     CHECK(ours->requester == theirs->requester && ours->held_index == theirs->held_index);
     CHECK(ours->wanted_index == theirs->wanted_index && ours->urgent == theirs->urgent);
     CHECK(ours->priority == theirs->priority && ours->open == theirs->open);

@@ -58,7 +58,7 @@ static void read_members(struct bytes text, struct buffer *problems)
 /* A token has only one text, and always names a member. */
 static void read_join_token(struct bytes text)
 {
-    struct join_credential token;
+    struct join_token token;
     char again[JOIN_TOKEN_TEXT_BYTES];
     if (!join_token_parse(text, &token)) return;
     join_token_format(&token, again);

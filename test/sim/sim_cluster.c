@@ -402,10 +402,10 @@ void sim_cluster_give_token(struct sim_cluster *cluster, unsigned number, const 
 {
     struct sim_node *node = &cluster->nodes[number];
     const struct configuration *members = sim_cluster_members(cluster);
-    node->token = (struct join_credential){.key = *key};
+    node->token = (struct join_token){.key = *key};
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
-        if (member->token_ends == 0 && !public_key_is_none(&member->key))
+        if (member->join_token_expiry_s == 0 && !public_key_is_none(&member->key))
             node->token.members[node->token.member_count++] = key_id_of(&member->key);
     }
     node->has_token = true;

@@ -56,7 +56,7 @@ struct sim_node {
 
     /* The credentials that it was last started with. */
     bool has_secret, has_token;
-    struct join_credential token;
+    struct join_token token;
     bool force_start;  /* a setting of its next starts */
     bool locked_out;   /* it has logged that it needs a credential, and has had no leader since */
     bool awaits_token; /* it doesn't start until the operator has made one (sim_tokens.h) */

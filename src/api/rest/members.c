@@ -89,7 +89,7 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
     json_t *body, *value;
     const char *name;
     bool learner = false;
-    int64_t token_ends = 0;
+    int64_t join_token_expiry_s = 0;
     const struct configured_member *old = NULL; /* the one that the new member replaces */
     enum error error = rest_body_parse(text, &arena, &body, why);
     if (error == ERR_OK) error = rest_body_check_names(body, change->kind == MEMBER_ADD ? adding : updating, why);
@@ -102,7 +102,7 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
         } else if (strcmp(name, "token_key") == 0) {
             error = read_token_key(json_bytes(value), &change->member.key, why);
         } else if (strcmp(name, "token_ends") == 0) {
-            error = rest_body_number(value, name, &token_ends, why);
+            error = rest_body_number(value, name, &join_token_expiry_s, why);
         } else if (strcmp(name, "witness") == 0) {
             error = read_flag(value, name, &change->member.witness, why);
         } else {
@@ -120,7 +120,7 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
         error = ERR_BAD_REQUEST;
     }
     change->member.role = learner ? MEMBER_LEARNER : MEMBER_JOINING;
-    change->member.token_ends = (uint64_t)token_ends;
+    change->member.join_token_expiry_s = (uint64_t)join_token_expiry_s;
     arena_free(&arena);
     return error;
 }

@@ -31,7 +31,7 @@
 #include "base/release.h"
 #include "base/version.h"
 #include "kv/kv_chunks.h"
-#include "node/places.h"
+#include "node/data_dir.h"
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"
@@ -265,7 +265,7 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
         .term = header->term,
         /* Higher than any incarnation of this member that the new cluster knows already (raft_state.h), if the member
            is restored again. */
-        .incarnation = life_after(0, (uint64_t)time(NULL), random_nonzero_u64()),
+        .incarnation = incarnation_next(0, (uint64_t)time(NULL), random_nonzero_u64()),
     };
     snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));
 
@@ -309,7 +309,7 @@ static void detect_node_file(void *user, const char *name)
 
 static bool has_unfinished_restore(const struct config *config)
 {
-    char *marker = places_unfinished_marker(config);
+    char *marker = data_dir_failed_restore_marker(config);
     bool found = marker != NULL;
     mem_free(marker);
     return found;
@@ -344,11 +344,11 @@ static enum error write_node_files(struct restore *restore, char text[static ERR
     char *path = path_join(config->snapshot_directory, name);
     if (has_unfinished_restore(config)) remove_restored_files(config, disk, path);
 
-    enum error error = places_mark_unfinished(config, disk);
+    enum error error = data_dir_begin_restore(config, disk);
     bool has_begun = error == ERR_OK;
     if (error == ERR_OK) error = write_snapshot(restore, path, text);
     if (error == ERR_OK) error = write_metadata_files(restore, &restore->summary.header);
-    if (error == ERR_OK) error = places_mark_finished(config, disk);
+    if (error == ERR_OK) error = data_dir_finish_restore(config, disk);
 
     if (error != ERR_OK && text[0] == '\0') disk_text_copy(text, disk->error_text);
     if (error != ERR_OK && has_begun) remove_restored_files(config, disk, path);
@@ -383,7 +383,7 @@ enum error restore_run(const struct restore_request *request, struct restore_res
     os_disk_init(&disk);
     struct restore restore = {.request = request, .cluster = *request->cluster, .disk = &disk.port};
     struct disk_lock *lock = NULL; /* keeps nodes from starting here meanwhile, and other restores from continuing */
-    error = places_make(request->config, &disk.port);
+    error = data_dir_create(request->config, &disk.port);
     if (error == ERR_OK) error = disk_lock(&disk.port, request->config->lock_file, &lock);
     if (error == ERR_OK) {
         error = write_node_files(&restore, text);

@@ -2,7 +2,7 @@
  * restore.h - writes a node's first data from a backup, an etcd's data, or a state of an archive.
  *
  * Members that are restored from the same data, with the same members, cluster token and flags, form one new cluster.
- * A restore that fails removes its files. One that is killed leaves a marker (node/places.h): no node starts on the
+ * A restore that fails removes its files. One that is killed leaves a marker (node/data_dir.h): no node starts on the
  * incomplete data, and the next restore replaces them.
  */
 #ifndef CORACLE_BACKUP_RESTORE_RESTORE_H

@@ -173,7 +173,7 @@ static int run_member_promote(struct call_run *run)
    Returns false if no member has a key id. */
 static bool generate_join_token(const json_t *now, struct buffer *body, char token[static JOIN_TOKEN_TEXT_BYTES])
 {
-    struct join_credential credential = {.key = os_key_make()};
+    struct join_token credential = {.key = os_key_make()};
     const json_t *member;
     for (size_t i = 0; (member = member_json_at(now, i)) != NULL; i++)
         join_token_add_member(&credential, bytes_of_string(json_get_text(member, "key_id")));

@@ -24,8 +24,8 @@
 #include "node/config_check.h"
 #include "node/config_read.h"
 #include "node/context.h"
-#include "node/encryption.h"
 #include "node/settings.h"
+#include "node/tls_config.h"
 #include "os/logger.h"
 
 /* ---- settings ---- */
@@ -33,7 +33,7 @@
 /* Returns true if the flag has an effect with the addresses that this node listens on. */
 static bool flag_condition_holds(const struct etcd_flag *flag, const struct join_listen *listen)
 {
-    if (flag->condition == CLIENTS_HTTPS) return etcd_has_https(&listen->clients) || etcd_has_https(&listen->checks);
+    if (flag->condition == CLIENTS_HTTPS) return etcd_has_https(&listen->clients) || etcd_has_https(&listen->metrics);
     return flag->condition != PEERS_HTTPS || etcd_has_https(&listen->peers);
 }
 
@@ -125,7 +125,7 @@ static void list_given(const struct etcd_given *given, struct config *config)
     buffer_free(&config->given);
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         if (given->values[i] == NULL) continue;
-        config_note_given(config, etcd_flags[i].name, etcd_flags[i].is_secret ? "***" : given->values[i]);
+        config_record_given(config, etcd_flags[i].name, etcd_flags[i].is_secret ? "***" : given->values[i]);
     }
 }
 

@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "base/node_id.h"
-#include "node/encryption.h"
+#include "node/tls_config.h"
 #include "os/srv.h"
 #include "replog/files/disk_tools.h"
 
@@ -180,7 +180,7 @@ static void check_members(struct etcd_given *given, const struct configuration *
 {
     for (uint32_t i = 0; i < members->count; i++) {
         for (uint32_t j = 0; j < i; j++) {
-            if (member_urls_shared(&members->items[i].peer_urls, &members->items[j].peer_urls) == NULL) continue;
+            if (member_urls_find_common(&members->items[i].peer_urls, &members->items[j].peer_urls) == NULL) continue;
             etcd_add_problem(given, FLAG_INITIAL_CLUSTER, "has one URL for two members", "give each its own");
             return;
         }
@@ -194,7 +194,7 @@ static void check_advertised(struct etcd_given *given, const struct configured_m
     add_flag_urls(given, FLAG_ADVERTISE_PEER, "", &advertised);
     for (uint32_t i = 0; i < advertised.count; i++) {
         struct member_urls one = {.count = 1, .items = {advertised.items[i]}};
-        if (member_urls_shared(&self->peer_urls, &one) != NULL) continue;
+        if (member_urls_find_common(&self->peer_urls, &one) != NULL) continue;
         etcd_add_problem(given, FLAG_ADVERTISE_PEER, "differs from this node's URLs in --initial-cluster",
                          "make them the same");
         return;
@@ -243,7 +243,7 @@ void etcd_cluster_read(struct etcd_given *given, struct configuration *members, 
     add_flag_urls(given, FLAG_LISTEN_PEER, "http://localhost:2380", &listen->peers);
     add_flag_urls(given, FLAG_LISTEN_CLIENT, "http://localhost:2379", &listen->clients);
     add_flag_urls(given, FLAG_LISTEN_CLIENT_HTTP, "", &listen->clients);
-    add_flag_urls(given, FLAG_LISTEN_METRICS, "", &listen->checks);
+    add_flag_urls(given, FLAG_LISTEN_METRICS, "", &listen->metrics);
     if (given->values[FLAG_INITIAL_CLUSTER] != NULL) {
         parse_initial_cluster(given, members);
         check_members(given, members);
@@ -287,13 +287,12 @@ static void check_initial_state(struct etcd_given *given, const struct config *c
 static void check_https_flags(struct etcd_given *given, const struct config *config,
                               const struct configuration *members, const struct join_listen *listen)
 {
-    bool clients = encryption_is_on(config, ENCRYPTION_OF_CLIENTS),
-         peers = encryption_is_on(config, ENCRYPTION_OF_MEMBERS);
+    bool clients = tls_config_is_enabled(config, TLS_CLIENT_PORT), peers = tls_config_is_enabled(config, TLS_PEER_PORT);
     if (etcd_has_https(&listen->clients) && !clients) {
         etcd_add_problem(given, FLAG_LISTEN_CLIENT, "asks for encryption",
                          "give --cert-file and --key-file, or --auto-tls");
     }
-    if (etcd_has_https(&listen->checks) && !clients) {
+    if (etcd_has_https(&listen->metrics) && !clients) {
         etcd_add_problem(given, FLAG_LISTEN_METRICS, "asks for encryption",
                          "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url");
     }

@@ -117,7 +117,7 @@ void etcd_given_complete(struct etcd_given *given)
 {
     for (unsigned i = 0; i < ETCD_FLAG_COUNT; i++) {
         if (given->values[i] != NULL && !etcd_flags[i].is_secret)
-            given->values[i] = given->bare[i] = settings_bare(given->values[i]);
+            given->values[i] = given->bare[i] = settings_unquote(given->values[i]);
         /* Compose files unset a variable in this way. */
         if (given->values[i] != NULL && given->values[i][0] == '\0') given->values[i] = NULL;
     }

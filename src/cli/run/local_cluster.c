@@ -458,7 +458,7 @@ static _Noreturn void exec_node(const char *program, const struct local_node *no
     }
     if (null > 2) close(null);
     if (log > 2) close(log);
-    setenv(CUT_SWITCH_VARIABLE, node->cut_file, 1);
+    setenv(PARTITION_FILE_VARIABLE, node->cut_file, 1);
     execl(program, "coracle", "serve", "--config-file", node->config_file, (char *)NULL);
     perror(program);
     _exit(CLI_FAILED);
@@ -539,7 +539,7 @@ bool local_cluster_set_cut(struct local_cluster *cluster, uint32_t i, bool cut)
             return false;
         }
         /* The signal is repeated, since a node that is still starting ignores it. */
-        if (!signal_node(cluster, i, cut ? CUT_SWITCH_CUT_SIGNAL : CUT_SWITCH_JOIN_SIGNAL)) return false;
+        if (!signal_node(cluster, i, cut ? PARTITION_SIGNAL : PARTITION_HEAL_SIGNAL)) return false;
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
         local_cluster_reap(cluster);
         node->is_cut = access(node->cut_file, F_OK) == 0;

@@ -5,7 +5,7 @@ static struct admission_decision admitted(enum admission_credential credential, 
     return (struct admission_decision){.credential = credential, .member = entry != NULL ? entry->id : 0};
 }
 
-static bool proves(const struct public_key *proven, const struct public_key *wanted)
+static bool is_proven_key(const struct public_key *proven, const struct public_key *wanted)
 {
     return !public_key_is_none(wanted) && public_key_is(proven, wanted);
 }
@@ -21,7 +21,7 @@ static const struct public_key *secret_in_effect(const struct admission_rules *r
 static enum admission_policy policy_in_effect(const struct admission_rules *rules)
 {
     if (rules->has_users || !public_key_is_none(secret_in_effect(rules))) return ADMISSION_CREDENTIALS;
-    if (!rules->has_log) return rules->token_member_count > 0 ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
+    if (!rules->has_log) return rules->join_token_member_count > 0 ? ADMISSION_CREDENTIALS : ADMISSION_ADDRESSES;
     return rules->latest->policy == ADMISSION_ADDRESSES ? ADMISSION_ADDRESSES : ADMISSION_CREDENTIALS;
 }
 
@@ -36,23 +36,26 @@ static bool claim_fits(const struct admission_rules *rules, const struct configu
 }
 
 /* Returns the member whose pinned key, or whose join token, has this public key, or NULL. */
-static const struct configured_member *find_by_key(const struct admission_rules *rules, const struct public_key *key,
-                                                   bool is_token, const struct admission_claim *claim)
+static const struct configured_member *find_member_by_key(const struct admission_rules *rules,
+                                                          const struct public_key *key, bool is_token,
+                                                          const struct admission_claim *claim)
 {
     const struct configuration *both[] = {rules->latest, rules->committed};
     for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *entry = &both[i]->items[j];
             /* A member gets its name and its own key at once. Before that, the key is a token's, which may never expire. */
-            bool is_pinned = entry->token_ends == 0 && entry->node_id[0] != 0;
-            if ((is_token || is_pinned) && proves(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
+            bool is_pinned = entry->join_token_expiry_s == 0 && entry->node_id[0] != 0;
+            if ((is_token || is_pinned) && is_proven_key(key, &entry->key) && claim_fits(rules, entry, claim))
+                return entry;
         }
     }
     return NULL;
 }
 
-static const struct configured_member *find_by_common_name(const struct admission_rules *rules, const char *common_name,
-                                                           const struct admission_claim *claim)
+static const struct configured_member *find_member_by_common_name(const struct admission_rules *rules,
+                                                                  const char *common_name,
+                                                                  const struct admission_claim *claim)
 {
     if (common_name[0] == 0 || (claim != NULL && strcmp(claim->node_id, common_name) != 0)) return NULL;
     for (uint32_t i = 0; i < rules->latest->count; i++) {
@@ -64,8 +67,8 @@ static const struct configured_member *find_by_common_name(const struct admissio
 
 static bool is_listed_in_token(const struct admission_rules *rules, const struct public_key *key)
 {
-    for (uint32_t i = 0; i < rules->token_member_count; i++) {
-        if (key_id_matches(&rules->token_members[i], key)) return true;
+    for (uint32_t i = 0; i < rules->join_token_member_count; i++) {
+        if (key_id_matches(&rules->join_token_members[i], key)) return true;
     }
     return false;
 }
@@ -75,10 +78,10 @@ static bool is_listed_in_token(const struct admission_rules *rules, const struct
 static bool is_found_at(const struct admission_rules *rules, const struct admission_evidence *evidence,
                         const struct configured_member *entry)
 {
-    if (member_urls_shared(&entry->peer_urls, &evidence->found_at) != NULL) return true;
+    if (member_urls_find_common(&entry->peer_urls, &evidence->found_at) != NULL) return true;
     const struct configured_member *listed =
         entry->node_id[0] != 0 ? configuration_find_name(rules->settings, entry->node_id) : NULL;
-    return listed != NULL && member_urls_shared(&listed->peer_urls, &evidence->found_at) != NULL;
+    return listed != NULL && member_urls_find_common(&listed->peer_urls, &evidence->found_at) != NULL;
 }
 
 /* Returns true if the first key that is found at the member's address becomes its key, under either policy. A member
@@ -94,7 +97,7 @@ static bool is_expected_node(const struct admission_rules *rules, const struct a
 {
     for (uint32_t i = 0; rules->expected_nodes != NULL && i < rules->expected_nodes->count; i++) {
         const struct configured_member *node = &rules->expected_nodes->items[i];
-        if (member_urls_shared(&node->peer_urls, &evidence->found_at) == NULL) continue;
+        if (member_urls_find_common(&node->peer_urls, &evidence->found_at) == NULL) continue;
         if (claim == NULL) return true;
         if (strcmp(node->node_id, claim->node_id) == 0 && configuration_find(rules->latest, claim->member) == NULL)
             return true;
@@ -114,7 +117,7 @@ static struct admission_decision decide_by_address(const struct admission_rules 
         if ((trusts_addresses || awaits_first_key(rules, entry)) && claim_fits(rules, entry, claim))
             return admitted(ADMITTED_BY_ADDRESS, entry);
     }
-    if (!trusts_addresses) return admitted(ADMITTED_BY_NOTHING, NULL);
+    if (!trusts_addresses) return admitted(NOT_ADMITTED, NULL);
 
     /* A member that this node hasn't heard of may have replaced the one at that address. A node without a log may only
        have been given the address. Nobody can claim a member that is listed elsewhere. */
@@ -123,15 +126,15 @@ static struct admission_decision decide_by_address(const struct admission_rules 
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;
     bool is_listed =
         (may_be_unknown_member && (is_at_listed_address || is_contact)) || is_expected_node(rules, evidence, claim);
-    return admitted(is_listed ? ADMITTED_BY_ADDRESS : ADMITTED_BY_NOTHING, NULL);
+    return admitted(is_listed ? ADMITTED_BY_ADDRESS : NOT_ADMITTED, NULL);
 }
 
 /* ---- the decision ---- */
 
-static member_id find_removed(const struct configuration *committed, const struct public_key *key)
+static member_id find_removed_member(const struct configuration *committed, const struct public_key *key)
 {
-    for (uint32_t i = 0; i < committed->gone_count; i++) {
-        if (key_id_matches(&committed->gone_keys[i], key)) return committed->gone[i];
+    for (uint32_t i = 0; i < committed->removed_count; i++) {
+        if (key_id_matches(&committed->removed_keys[i], key)) return committed->removed[i];
     }
     return 0;
 }
@@ -140,34 +143,35 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
                                            const struct admission_evidence *evidence,
                                            const struct admission_claim *claim)
 {
-    const struct configured_member *entry = find_by_key(rules, &evidence->key, false, claim);
+    const struct configured_member *entry = find_member_by_key(rules, &evidence->key, false, claim);
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
     if (rules->only_pinned_keys) return (struct admission_decision){.error = ERR_UNPROVEN};
 
-    const struct configured_member *invited = find_by_key(rules, &evidence->token_key, true, NULL);
-    bool has_expired = invited != NULL && invited->token_ends != 0 && invited->token_ends <= rules->now_s;
-    if (invited != NULL && !has_expired && !rules->stale && claim_fits(rules, invited, claim))
-        return admitted(ADMITTED_BY_TOKEN, invited);
+    const struct configured_member *token_member = find_member_by_key(rules, &evidence->join_token_key, true, NULL);
+    bool has_expired = token_member != NULL && token_member->join_token_expiry_s != 0 &&
+                       token_member->join_token_expiry_s <= rules->now_s;
+    if (token_member != NULL && !has_expired && !rules->stale && claim_fits(rules, token_member, claim))
+        return admitted(ADMITTED_BY_JOIN_TOKEN, token_member);
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;
-    if (is_contact && is_listed_in_token(rules, &evidence->key)) return admitted(ADMITTED_BY_TOKEN, NULL);
+    if (is_contact && is_listed_in_token(rules, &evidence->key)) return admitted(ADMITTED_BY_JOIN_TOKEN, NULL);
 
-    if (proves(&evidence->secret_key, secret_in_effect(rules))) return admitted(ADMITTED_BY_SECRET, NULL);
+    if (is_proven_key(&evidence->secret_key, secret_in_effect(rules))) return admitted(ADMITTED_BY_SECRET, NULL);
 
-    entry = find_by_common_name(rules, evidence->common_name, claim);
+    entry = find_member_by_common_name(rules, evidence->common_name, claim);
     if (entry != NULL || evidence->has_node_certificate) return admitted(ADMITTED_BY_CERTIFICATE, entry);
 
-    member_id removed = rules->has_log ? find_removed(rules->committed, &evidence->key) : 0;
+    member_id removed = rules->has_log ? find_removed_member(rules->committed, &evidence->key) : 0;
     if (removed != 0) return (struct admission_decision){.member = removed, .error = ERR_REMOVED};
 
     if (!rules->stale && !has_expired) {
         struct admission_decision decision = decide_by_address(rules, evidence, claim);
-        if (decision.credential != ADMITTED_BY_NOTHING) return decision;
+        if (decision.credential != NOT_ADMITTED) return decision;
     }
     return (struct admission_decision){.error = has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_UNPROVEN};
 }
 
-bool admission_update(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
-                      member_set connected, struct member_change *out)
+bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
+                           member_set connected, struct member_change *out)
 {
     const struct configuration *members = rules->latest;
     bool has_secret = !public_key_is_none(&members->secret_key), is_in_use = false, all_are_known = true;

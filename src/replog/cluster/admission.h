@@ -17,10 +17,10 @@
  *
  * No decision needs a leader, so pinning can't deadlock: the key of an admitted node is pinned as soon as there is one.
  * The policy and the secret's public half are part of the configuration. A node's own settings and its applied state can
- * only make the policy stricter, until the leader has replicated that (admission_update).
+ * only make the policy stricter, until the leader has replicated that (admission_next_policy).
  *
  * A node that has just started may have missed a change of the policy, or the use of a token. While it is `stale`
- * (vetting.h), it accepts neither tokens nor addresses.
+ * (startup_verification.h), it accepts neither tokens nor addresses.
  *
  * A node without a log has no replicated configuration, and has to authenticate the cluster by its settings: by the
  * secret, or by finding one of its token's keys at an address that it was given. If it has neither, it trusts the addresses that it was given.
@@ -32,7 +32,7 @@
 
 /* What the other end of a connection has proven. Keys that it hasn't proven are none. */
 struct admission_evidence {
-    struct public_key key, secret_key, token_key;
+    struct public_key key, secret_key, join_token_key;
     char common_name[NODE_ID_BYTES_MAX + 1]; /* of a certificate that the operator's CA issued; "" if there is none */
     bool has_node_certificate;               /* one that only nodes have */
     struct member_urls found_at;             /* this node has recently connected to these, and found `key` there */
@@ -53,19 +53,19 @@ struct admission_rules {
     const struct configuration *settings;       /* may list further addresses of members, by name */
     const struct configuration *expected_nodes; /* see member_config; may be NULL */
     struct public_key own_secret_key;           /* of the secret in this node's settings; may be none */
-    const struct key_id *token_members;         /* from this node's join token */
-    uint32_t token_member_count;
+    const struct key_id *join_token_members;    /* from this node's join token */
+    uint32_t join_token_member_count;
     bool has_log;
     bool has_users;
     bool stale;
-    bool only_pinned_keys; /* while a restarted member asks the others what it has missed (vetting.h) */
+    bool only_pinned_keys; /* while a restarted member asks the others what it has missed (startup_verification.h) */
     uint64_t now_s;        /* since 1970 */
 };
 
 enum admission_credential {
-    ADMITTED_BY_NOTHING,
+    NOT_ADMITTED,
     ADMITTED_BY_KEY,
-    ADMITTED_BY_TOKEN,
+    ADMITTED_BY_JOIN_TOKEN,
     ADMITTED_BY_SECRET,
     ADMITTED_BY_CERTIFICATE,
     ADMITTED_BY_ADDRESS,
@@ -93,7 +93,7 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
  * any more, and either a quorum has the same new one, or all members are connected. It drops the secret only in the second
  * case. So a rolling restart rotates it exactly once, also if a minority is lost.
  */
-bool admission_update(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
-                      member_set connected, struct member_change *out);
+bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],
+                           member_set connected, struct member_change *out);
 
 #endif

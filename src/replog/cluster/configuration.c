@@ -30,7 +30,7 @@ bool member_url_is_valid(const struct member_url *url)
     return url->host[0] != '\0' && url->port != 0 && (is_name || address_is_ipv6(url->host));
 }
 
-static bool parse_port(struct bytes text, uint16_t *port)
+static bool parse_url_port(struct bytes text, uint16_t *port)
 {
     unsigned value = 0;
     if (text.size == 0 || text.size > 5) return false;
@@ -45,14 +45,14 @@ static bool parse_port(struct bytes text, uint16_t *port)
 
 /* Skips `beginning`, which is in lower case, whatever the case in the text. Returns false if the text begins
    otherwise. */
-static bool skip(struct bytes *text, const char *beginning)
+static bool skip_url_scheme(struct bytes *text, const char *scheme)
 {
-    size_t size = strlen(beginning);
+    size_t size = strlen(scheme);
     if (text->size < size) return false;
     for (size_t i = 0; i < size; i++) {
         uint8_t c = text->data[i];
         if (c >= 'A' && c <= 'Z') c += 'a' - 'A';
-        if (c != (uint8_t)beginning[i]) return false;
+        if (c != (uint8_t)scheme[i]) return false;
     }
     *text = bytes_of(text->data + size, text->size - size);
     return true;
@@ -61,8 +61,8 @@ static bool skip(struct bytes *text, const char *beginning)
 bool member_url_parse(struct bytes text, struct member_url *out)
 {
     char *host = out->host;
-    out->https = skip(&text, "https://");
-    if (!out->https) skip(&text, "http://");
+    out->https = skip_url_scheme(&text, "https://");
+    if (!out->https) skip_url_scheme(&text, "http://");
     const uint8_t *colon = text.size > 0 ? memrchr(text.data, ':', text.size) : NULL;
     if (colon == NULL) return false;
     struct bytes name = bytes_of(text.data, (size_t)(colon - text.data));
@@ -71,7 +71,7 @@ bool member_url_parse(struct bytes text, struct member_url *out)
     if (bracketed) name = bytes_of(name.data + 1, name.size - 2);
     /* The host must also fit with brackets and a port, as it is displayed. */
     if (name.size == 0 || name.size > ADDRESS_BYTES_MAX - sizeof "[]:65535") return false;
-    if (!parse_port(digits, &out->port)) return false;
+    if (!parse_url_port(digits, &out->port)) return false;
 
     memcpy(host, name.data, name.size);
     host[name.size] = '\0';
@@ -84,8 +84,9 @@ bool member_url_parse(struct bytes text, struct member_url *out)
 
 bool member_socket_parse(struct bytes text, struct member_url *out)
 {
-    *out = (struct member_url){.https = skip(&text, "unixs://")};
-    if (!(out->https || skip(&text, "unix://")) || text.size == 0 || text.size > MEMBER_SOCKET_BYTES_MAX) return false;
+    *out = (struct member_url){.https = skip_url_scheme(&text, "unixs://")};
+    if (!(out->https || skip_url_scheme(&text, "unix://")) || text.size == 0 || text.size > MEMBER_SOCKET_BYTES_MAX)
+        return false;
     for (size_t i = 0; i < text.size; i++) {
         if (text.data[i] <= ' ' || text.data[i] > '~') return false;
     }
@@ -113,7 +114,7 @@ struct member_urls member_urls_of(const char *host, uint16_t port)
     return urls;
 }
 
-const struct member_url *member_urls_shared(const struct member_urls *a, const struct member_urls *b)
+const struct member_url *member_urls_find_common(const struct member_urls *a, const struct member_urls *b)
 {
     for (uint32_t i = 0; i < a->count * b->count; i++) {
         const struct member_url *left = &a->items[i % a->count], *right = &b->items[i / a->count];
@@ -122,7 +123,7 @@ const struct member_url *member_urls_shared(const struct member_urls *a, const s
     return NULL;
 }
 
-uint32_t configuration_position(const struct configuration *members, member_id id)
+uint32_t configuration_slot(const struct configuration *members, member_id id)
 {
     for (uint32_t i = 0; i < members->count; i++) {
         if (members->items[i].id == id) return i;
@@ -132,7 +133,7 @@ uint32_t configuration_position(const struct configuration *members, member_id i
 
 const struct configured_member *configuration_find(const struct configuration *members, member_id id)
 {
-    uint32_t number = configuration_position(members, id);
+    uint32_t number = configuration_slot(members, id);
     return number < MEMBERS_MAX ? &members->items[number] : NULL;
 }
 
@@ -154,7 +155,7 @@ const struct configured_member *configuration_successor(const struct configurati
 
 member_set configuration_set_of(const struct configuration *members, member_id id)
 {
-    uint32_t number = configuration_position(members, id);
+    uint32_t number = configuration_slot(members, id);
     return number < MEMBERS_MAX ? 1u << number : 0;
 }
 
@@ -181,7 +182,7 @@ bool configuration_may_lead(const struct configuration *members, member_id id)
     return configuration_is_voter(members, id) && !configuration_is_witness(members, id);
 }
 
-uint32_t configuration_votes(const struct configuration *members, member_set set)
+uint32_t configuration_count_voters(const struct configuration *members, member_set set)
 {
     uint32_t votes = 0;
     for (uint32_t i = 0; i < members->count; i++) votes += (set >> i & 1) && members->items[i].role == MEMBER_VOTER;
@@ -191,7 +192,7 @@ uint32_t configuration_votes(const struct configuration *members, member_set set
 /* Returns true if `set` has more than half of the voters among `electorate`. */
 static bool has_majority(const struct configuration *members, member_set set, member_set electorate)
 {
-    return 2 * configuration_votes(members, set & electorate) > configuration_votes(members, electorate);
+    return 2 * configuration_count_voters(members, set & electorate) > configuration_count_voters(members, electorate);
 }
 
 bool configuration_is_quorum(const struct configuration *members, member_set set)
@@ -206,7 +207,7 @@ bool configuration_is_quorum(const struct configuration *members, member_set set
     return has_majority(members, set, ~successors) && (replaced == 0 || has_majority(members, set, ~replaced));
 }
 
-bool configuration_votes_alone(const struct configuration *members, member_id id)
+bool configuration_is_sole_voter(const struct configuration *members, member_id id)
 {
     return configuration_is_quorum(members, configuration_set_of(members, id));
 }
@@ -215,16 +216,16 @@ raft_index configuration_quorum_index(const struct configuration *members, const
 {
     raft_index highest = 0;
     for (uint32_t i = 0; i < members->count; i++) {
-        member_set as_far = 0;
-        for (uint32_t j = 0; j < members->count; j++) as_far |= (member_set)(reached[j] >= reached[i]) << j;
-        if (reached[i] > highest && configuration_is_quorum(members, as_far)) highest = reached[i];
+        member_set at_least = 0;
+        for (uint32_t j = 0; j < members->count; j++) at_least |= (member_set)(reached[j] >= reached[i]) << j;
+        if (reached[i] > highest && configuration_is_quorum(members, at_least)) highest = reached[i];
     }
     return highest;
 }
 
 /* ---- encoding ---- */
 
-static void append_urls(const struct member_urls *urls, struct buffer *out)
+static void encode_member_urls(const struct member_urls *urls, struct buffer *out)
 {
     buffer_append_u8(out, (uint8_t)urls->count);
     for (uint32_t i = 0; i < urls->count; i++) {
@@ -256,26 +257,27 @@ void configuration_append(const struct configuration *members, struct buffer *ou
         buffer_append_u64(out, member->replaces);
         buffer_append_u8(out, (uint8_t)strlen(member->node_id));
         buffer_append_string(out, member->node_id);
-        append_urls(&member->peer_urls, out);
-        append_urls(&member->client_urls, out);
+        encode_member_urls(&member->peer_urls, out);
+        encode_member_urls(&member->client_urls, out);
         any_key |= !public_key_is_none(&member->key);
     }
     bool has_policy = members->policy != ADMISSION_UNDECIDED;
     uint32_t flags = (any_key ? KEYS_FOLLOW : 0) | (has_policy ? POLICY_FOLLOWS : 0);
-    buffer_append_u8(out, (uint8_t)(members->gone_count | flags));
-    for (uint32_t i = 0; i < members->gone_count; i++) buffer_append_u64(out, members->gone[i]);
+    buffer_append_u8(out, (uint8_t)(members->removed_count | flags));
+    for (uint32_t i = 0; i < members->removed_count; i++) buffer_append_u64(out, members->removed[i]);
     for (uint32_t i = 0; i < members->count && any_key; i++) {
         buffer_append(out, members->items[i].key.bytes, KEY_BYTES);
-        buffer_append_u64(out, members->items[i].token_ends);
+        buffer_append_u64(out, members->items[i].join_token_expiry_s);
     }
     if (!has_policy) return;
     buffer_append_u8(out, (uint8_t)members->policy);
     buffer_append(out, members->secret_key.bytes, KEY_BYTES);
-    for (uint32_t i = 0; i < members->gone_count; i++) buffer_append(out, members->gone_keys[i].bytes, KEY_ID_BYTES);
+    for (uint32_t i = 0; i < members->removed_count; i++)
+        buffer_append(out, members->removed_keys[i].bytes, KEY_ID_BYTES);
 }
 
 /* `out` has bytes_max + 1 bytes. */
-static bool read_text(struct reader *reader, size_t size, size_t bytes_max, char *out)
+static bool decode_member_text(struct reader *reader, size_t size, size_t bytes_max, char *out)
 {
     struct bytes text = reader_bytes(reader, size);
     if (reader->failed || size > bytes_max || memchr(text.data, 0, size) != NULL) return false;
@@ -284,7 +286,7 @@ static bool read_text(struct reader *reader, size_t size, size_t bytes_max, char
     return true;
 }
 
-static bool read_urls(struct reader *reader, struct member_urls *out)
+static bool decode_member_urls(struct reader *reader, struct member_urls *out)
 {
     out->count = reader_u8(reader);
     if (out->count > MEMBER_URLS_MAX) return false;
@@ -292,24 +294,24 @@ static bool read_urls(struct reader *reader, struct member_urls *out)
         struct member_url *url = &out->items[i];
         uint8_t scheme = reader_u8(reader);
         url->https = scheme == 1;
-        if (!read_text(reader, reader_u16(reader), ADDRESS_BYTES_MAX, url->host) || scheme > 1) return false;
+        if (!decode_member_text(reader, reader_u16(reader), ADDRESS_BYTES_MAX, url->host) || scheme > 1) return false;
         url->port = reader_u16(reader);
         if (url->host[0] == 0) return false;
     }
     return true;
 }
 
-static bool read_policy(struct reader *reader, struct configuration *out)
+static bool decode_admission_policy(struct reader *reader, struct configuration *out)
 {
     uint8_t policy = reader_u8(reader);
     struct bytes secret_key = reader_bytes(reader, KEY_BYTES);
-    struct bytes gone_keys = reader_bytes(reader, out->gone_count * KEY_ID_BYTES);
+    struct bytes removed_keys = reader_bytes(reader, out->removed_count * KEY_ID_BYTES);
     if (reader->failed || (policy != ADMISSION_ADDRESSES && policy != ADMISSION_CREDENTIALS)) return false;
 
     out->policy = (enum admission_policy)policy;
     memcpy(out->secret_key.bytes, secret_key.data, KEY_BYTES);
-    for (uint32_t i = 0; i < out->gone_count; i++) {
-        memcpy(out->gone_keys[i].bytes, gone_keys.data + i * KEY_ID_BYTES, KEY_ID_BYTES);
+    for (uint32_t i = 0; i < out->removed_count; i++) {
+        memcpy(out->removed_keys[i].bytes, removed_keys.data + i * KEY_ID_BYTES, KEY_ID_BYTES);
     }
     return true;
 }
@@ -328,25 +330,26 @@ bool configuration_read(struct reader *reader, struct configuration *out)
         role &= (uint8_t)~IS_WITNESS;
         member->role = (enum member_role)role;
         member->replaces = reader_u64(reader);
-        if (!read_text(reader, reader_u8(reader), NODE_ID_BYTES_MAX, member->node_id)) return false;
-        if (!read_urls(reader, &member->peer_urls) || !read_urls(reader, &member->client_urls)) return false;
+        if (!decode_member_text(reader, reader_u8(reader), NODE_ID_BYTES_MAX, member->node_id)) return false;
+        if (!decode_member_urls(reader, &member->peer_urls) || !decode_member_urls(reader, &member->client_urls))
+            return false;
         if (member->id == 0 || role > MEMBER_JOINING || configuration_find(out, member->id) != NULL) return false;
         out->count++;
     }
-    uint32_t gone = reader_u8(reader);
+    uint32_t removed = reader_u8(reader);
     bool any_key = false;
-    out->gone_count = gone & ~(KEYS_FOLLOW | POLICY_FOLLOWS);
-    if (out->gone_count > MEMBERS_GONE_MAX) return false;
-    for (uint32_t i = 0; i < out->gone_count; i++) out->gone[i] = reader_u64(reader);
-    for (uint32_t i = 0; i < count && (gone & KEYS_FOLLOW) != 0; i++) {
+    out->removed_count = removed & ~(KEYS_FOLLOW | POLICY_FOLLOWS);
+    if (out->removed_count > MEMBERS_REMOVED_MAX) return false;
+    for (uint32_t i = 0; i < out->removed_count; i++) out->removed[i] = reader_u64(reader);
+    for (uint32_t i = 0; i < count && (removed & KEYS_FOLLOW) != 0; i++) {
         struct bytes key = reader_bytes(reader, KEY_BYTES);
         if (reader->failed) return false;
         memcpy(out->items[i].key.bytes, key.data, KEY_BYTES);
-        out->items[i].token_ends = reader_u64(reader);
+        out->items[i].join_token_expiry_s = reader_u64(reader);
         any_key |= !public_key_is_none(&out->items[i].key);
     }
-    if (any_key != ((gone & KEYS_FOLLOW) != 0)) return false;
-    return (gone & POLICY_FOLLOWS) != 0 ? read_policy(reader, out) : !reader->failed;
+    if (any_key != ((removed & KEYS_FOLLOW) != 0)) return false;
+    return (removed & POLICY_FOLLOWS) != 0 ? decode_admission_policy(reader, out) : !reader->failed;
 }
 
 void configuration_remove(struct configuration *members, member_id id)
@@ -358,17 +361,18 @@ void configuration_remove(struct configuration *members, member_id id)
         members->items[i] = members->items[from];
         if (members->items[i].replaces == id) members->items[i].replaces = 0;
     }
-    if (members->gone_count < MEMBERS_GONE_MAX) members->gone_count++;
-    memmove(members->gone + 1, members->gone, (members->gone_count - 1) * sizeof members->gone[0]);
-    memmove(members->gone_keys + 1, members->gone_keys, (members->gone_count - 1) * sizeof members->gone_keys[0]);
-    members->gone[0] = id;
-    members->gone_keys[0] = key;
+    if (members->removed_count < MEMBERS_REMOVED_MAX) members->removed_count++;
+    memmove(members->removed + 1, members->removed, (members->removed_count - 1) * sizeof members->removed[0]);
+    memmove(members->removed_keys + 1, members->removed_keys,
+            (members->removed_count - 1) * sizeof members->removed_keys[0]);
+    members->removed[0] = id;
+    members->removed_keys[0] = key;
 }
 
 bool configuration_has_removed(const struct configuration *members, member_id id)
 {
-    for (uint32_t i = 0; i < members->gone_count; i++) {
-        if (members->gone[i] == id) return true;
+    for (uint32_t i = 0; i < members->removed_count; i++) {
+        if (members->removed[i] == id) return true;
     }
     return false;
 }

@@ -62,7 +62,7 @@ struct member_urls {
 /* Returns a list with one http address. The host has at most ADDRESS_BYTES_MAX bytes. */
 struct member_urls member_urls_of(const char *host, uint16_t port);
 /* Returns the first address of `b` that is also in `a`, whatever the scheme, or NULL if there is none. */
-const struct member_url *member_urls_shared(const struct member_urls *a, const struct member_urls *b);
+const struct member_url *member_urls_find_common(const struct member_urls *a, const struct member_urls *b);
 
 enum member_role {
     MEMBER_VOTER,
@@ -81,7 +81,7 @@ struct configured_member {
        node may become this member until `token_ends`. None if the member was added without a token, or restored from a
        backup, and hasn't started yet. */
     struct public_key key;
-    uint64_t token_ends;            /* in seconds since 1970; 0 if the key isn't a token's */
+    uint64_t join_token_expiry_s;   /* in seconds since 1970; 0 if the key isn't a token's */
     struct member_urls peer_urls;   /* where the other members find it; at least one */
     struct member_urls client_urls; /* where clients find it, for display; empty if unknown */
 };
@@ -92,7 +92,7 @@ void configured_member_set_name(struct configured_member *member, const char *no
 
 /* The number of removed members that are remembered. Their ids are never used again: a request to add one of them must
    be an old request that was delayed. */
-#define MEMBERS_GONE_MAX 16u
+#define MEMBERS_REMOVED_MAX 16u
 
 /* How a node whose key isn't pinned gets in (admission.h). A cluster's policy only changes toward CREDENTIALS. */
 enum admission_policy {
@@ -105,9 +105,9 @@ enum admission_policy {
 struct configuration {
     struct configured_member items[MEMBERS_MAX];
     uint32_t count;
-    member_id gone[MEMBERS_GONE_MAX];          /* ids of removed members, the newest first */
-    struct key_id gone_keys[MEMBERS_GONE_MAX]; /* their keys, so that a removed member can be told; may be none */
-    uint32_t gone_count;
+    member_id removed[MEMBERS_REMOVED_MAX];          /* ids of removed members, the newest first */
+    struct key_id removed_keys[MEMBERS_REMOVED_MAX]; /* their keys, so that a removed member can be told; may be none */
+    uint32_t removed_count;
     enum admission_policy policy;
     struct public_key secret_key; /* the public half of the cluster secret; none if the cluster has no secret */
     raft_index index;             /* of the log entry that made this configuration; 0 for the founders */
@@ -137,7 +137,7 @@ struct configuration {
 void configuration_append(const struct configuration *members, struct buffer *out);
 /* The limit of what configuration_append writes. */
 #define CONFIGURATION_BYTES_MAX                                                                                        \
-    (8u + 4u + 3u + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_GONE_MAX +                                               \
+    (8u + 4u + 3u + KEY_BYTES + (8u + KEY_ID_BYTES) * MEMBERS_REMOVED_MAX +                                            \
      MEMBERS_MAX * (20u + NODE_ID_BYTES_MAX + 2 * MEMBER_URLS_MAX * (5u + ADDRESS_BYTES_MAX) + KEY_BYTES + 8u))
 /* Reads what configuration_append wrote. Returns false if it isn't valid. */
 bool configuration_read(struct reader *reader, struct configuration *out);
@@ -166,7 +166,7 @@ const struct configured_member *configuration_find_name(const struct configurati
 /* Returns the new member that replaces this one, or NULL if there is none. */
 const struct configured_member *configuration_successor(const struct configuration *members, member_id id);
 /* Returns the member's position in `items`, or MEMBERS_MAX if it isn't there. */
-uint32_t configuration_position(const struct configuration *members, member_id id);
+uint32_t configuration_slot(const struct configuration *members, member_id id);
 
 /* Removes a member, which must be in the configuration. */
 void configuration_remove(struct configuration *members, member_id id);
@@ -185,11 +185,11 @@ bool configuration_is_learner(const struct configuration *members, member_id id)
 bool configuration_is_witness(const struct configuration *members, member_id id);
 bool configuration_may_lead(const struct configuration *members, member_id id);
 /* Returns the number of voters in the set. */
-uint32_t configuration_votes(const struct configuration *members, member_set set);
+uint32_t configuration_count_voters(const struct configuration *members, member_set set);
 /* Returns true if more than half of the voters are in the set. See 'Replacing a member' for the other case. */
 bool configuration_is_quorum(const struct configuration *members, member_set set);
 /* Returns true if this member is the only voter, so that nobody else has the entries that it may lack. */
-bool configuration_votes_alone(const struct configuration *members, member_id id);
+bool configuration_is_sole_voter(const struct configuration *members, member_id id);
 /* Returns the highest index that a quorum has reached. reached[N] is the index of items[N]. */
 raft_index configuration_quorum_index(const struct configuration *members, const raft_index *reached);
 

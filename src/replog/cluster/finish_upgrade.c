@@ -9,7 +9,7 @@
 #include "replog/replog_internal.h"
 
 /* Events come much more often. A longer gap means that the process was paused, or that its clock has jumped. */
-#define STEP_MAX (5 * TIME_NS_PER_S)
+#define EVENT_GAP_MAX (5 * TIME_NS_PER_S)
 
 static bool has_older_member(struct replog *log)
 {
@@ -39,7 +39,7 @@ void finish_upgrade(struct replog *log, struct replog_effects *effects)
 
     log->upgrade_counted_at = log->moment.now;
     if (log->config.upgrade_waited < log->config.upgrade_wait) {
-        log->config.upgrade_waited += step < STEP_MAX ? step : STEP_MAX;
+        log->config.upgrade_waited += step < EVENT_GAP_MAX ? step : EVENT_GAP_MAX;
     }
     bool due = log->config.upgrade_waited >= log->config.upgrade_wait;
     if (!due || !raft_may_change_members(log->raft) || !release_may_rise(log, log->config.release)) return;

@@ -17,12 +17,12 @@
 #include "replog/cluster/membership_change.h"
 #include "replog/replog_internal.h"
 
-static bool propose(struct replog *log, struct member_change change, struct replog_effects *effects)
+static bool promotion_propose_change(struct replog *log, struct member_change change, struct replog_effects *effects)
 {
     return replog_propose_own(log, member_change_entry(&change), effects) == ERR_OK;
 }
 
-static bool any_recovers(const struct replog *log)
+static bool is_any_peer_recovering(const struct replog *log)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
     uint32_t count = raft_peers(log->raft, peers);
@@ -32,21 +32,23 @@ static bool any_recovers(const struct replog *log)
     return false;
 }
 
-static void promote(struct replog *log, member_id member, struct replog_effects *effects)
+static void promote_if_caught_up(struct replog *log, member_id member, struct replog_effects *effects)
 {
     if (!raft_peer_status(log->raft, member).caught_up) return;
-    if (!propose(log, (struct member_change){.kind = MEMBER_PROMOTE, .member.id = member}, effects)) return;
+    if (!promotion_propose_change(log, (struct member_change){.kind = MEMBER_PROMOTE, .member.id = member}, effects))
+        return;
     PROBE(MEMBER_PROMOTED);
-    if (any_recovers(log)) PROBE(PROMOTED_WHILE_RECOVERING);
+    if (is_any_peer_recovering(log)) PROBE(PROMOTED_WHILE_RECOVERING);
     logger_info(log->logger, "a new member has caught up, and votes from now on", "member=%016llx",
                 (unsigned long long)member);
 }
 
-static void remove_replaced(struct replog *log, const struct configured_member *successor,
-                            struct replog_effects *effects)
+static void remove_replaced_member(struct replog *log, const struct configured_member *successor,
+                                   struct replog_effects *effects)
 {
     member_id old = successor->replaces, self = successor->id;
-    if (!propose(log, (struct member_change){.kind = MEMBER_REMOVE, .member.id = old}, effects)) return;
+    if (!promotion_propose_change(log, (struct member_change){.kind = MEMBER_REMOVE, .member.id = old}, effects))
+        return;
     PROBE(MEMBER_REPLACED);
     logger_info(log->logger, "removing the member that was replaced", "member=%016llx successor=%016llx",
                 (unsigned long long)old, (unsigned long long)self);
@@ -60,10 +62,10 @@ void promotion_continue(struct replog *log, struct replog_effects *effects)
         const struct configured_member *member = &members->items[i];
         if (member->role != MEMBER_VOTER || member->replaces == 0) continue;
         is_replacing = true;
-        remove_replaced(log, member, effects);
+        remove_replaced_member(log, member, effects);
     }
     for (uint32_t i = 0; i < members->count && raft_may_change_members(log->raft) && !is_replacing; i++) {
         const struct configured_member *member = &members->items[i];
-        if (member->role == MEMBER_JOINING && member->node_id[0] != 0) promote(log, member->id, effects);
+        if (member->role == MEMBER_JOINING && member->node_id[0] != 0) promote_if_caught_up(log, member->id, effects);
     }
 }

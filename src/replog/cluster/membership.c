@@ -8,7 +8,7 @@
 
 /* ---- the members before there is a log ---- */
 
-uint64_t membership_token(const struct member_config *config)
+uint64_t membership_cluster_token_hash(const struct member_config *config)
 {
     bool any = config->cluster_token != NULL && config->cluster_token[0] != 0;
     return any ? name_hash(config->cluster_token) : 0;
@@ -30,15 +30,15 @@ void membership_set_initial_policy(const struct member_config *config, const str
     if (config->secret != NULL) members->secret_key = keys->public_of(config->secret);
 }
 
-void membership_note_initial_members(const struct configuration *members, struct raft_state *state)
+void membership_record_initial_members(const struct configuration *members, struct raft_state *state)
 {
     state->members = *members;
     state->members.assumed = false;
 }
 
 /* Gives the founders the addresses in the settings. `self` may have another name there than at the founding. */
-static void take_addresses(const struct member_config *config, member_id self, struct configuration *initial_members,
-                           struct logger *logger)
+static void apply_configured_addresses(const struct member_config *config, member_id self,
+                                       struct configuration *initial_members, struct logger *logger)
 {
     for (uint32_t i = 0; i < config->members.count; i++) {
         const struct configured_member *configured = &config->members.items[i];
@@ -67,7 +67,7 @@ static void take_addresses(const struct member_config *config, member_id self, s
 }
 
 /* Returns true for the members that a restore writes. Nothing has happened to these yet that a node could have missed. */
-static bool is_as_restored(const struct configuration *members)
+static bool is_freshly_restored(const struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
         if (!public_key_is_none(&members->items[i].key)) return false;
@@ -75,7 +75,7 @@ static bool is_as_restored(const struct configuration *members)
     return members->policy == ADMISSION_UNDECIDED;
 }
 
-void membership_begin(struct membership *membership)
+void membership_init(struct membership *membership)
 {
     const struct member_config *config = membership->config;
     const struct raft_state *state = membership->state;
@@ -89,7 +89,7 @@ void membership_begin(struct membership *membership)
         return;
     }
 
-    membership->stale = state->life_count > 0 && !is_as_restored(&state->members) && !config->force_start;
+    membership->stale = state->life_count > 0 && !is_freshly_restored(&state->members) && !config->force_start;
     const struct public_key *replicated = &state->members.secret_key;
     if (config->secret != NULL && !public_key_is_none(replicated) &&
         !public_key_is(replicated, &membership->secret_key)) {
@@ -99,28 +99,30 @@ void membership_begin(struct membership *membership)
 
     membership->members = state->members;
     if (state->members.index == 0 && !config->members.joins)
-        take_addresses(config, state->member, &membership->members, membership->ports->logger);
+        apply_configured_addresses(config, state->member, &membership->members, membership->ports->logger);
 }
 
 /* ---- what this node says ---- */
 
 /* Returns the saved state: a member must not reveal anything that isn't durable (contract rule 1). */
-static const struct raft_state *saved(const struct membership *membership)
+static const struct raft_state *durable_raft_state(const struct membership *membership)
 {
     return state_file_saved(membership->state_file);
 }
 
 /* Adds to the noted life of a member what that member has told this one since. */
-static struct life with_news(struct life noted, member_id member, const struct replog *replog)
+static struct incarnation_record merge_peer_progress(struct incarnation_record recorded, member_id member,
+                                                     const struct replog *replog)
 {
-    if (replog == NULL || noted.incarnation == 0) return noted;
-    struct life told = replog_peer_life(replog, member);
-    if (told.incarnation != noted.incarnation || told.term < noted.term) return noted;
-    bool further = life_reaches_further(told.last_term, told.last_index, noted.last_term, noted.last_index);
-    return told.term > noted.term || further ? told : noted;
+    if (replog == NULL || recorded.incarnation == 0) return recorded;
+    struct incarnation_record latest = replog_peer_life(replog, member);
+    if (latest.incarnation != recorded.incarnation || latest.term < recorded.term) return recorded;
+    bool further =
+        incarnation_log_is_newer(latest.last_term, latest.last_index, recorded.last_term, recorded.last_index);
+    return latest.term > recorded.term || further ? latest : recorded;
 }
 
-void membership_note_lives(struct membership *membership, const struct replog *replog)
+void membership_record_incarnations(struct membership *membership, const struct replog *replog)
 {
     struct raft_state *state = membership->state;
     /* Account for no life if the save was issued before this member heard that it has to begin anew. */
@@ -128,7 +130,7 @@ void membership_note_lives(struct membership *membership, const struct replog *r
     replog_status(replog, &status);
     if (status.raft.recovering == state->recovering) lives_account_for(state, membership->accounted_for);
     for (uint32_t i = 0; i < state->other_count; i++) {
-        state->others[i].life = with_news(state->others[i].life, state->others[i].member, replog);
+        state->others[i].life = merge_peer_progress(state->others[i].life, state->others[i].member, replog);
     }
 }
 
@@ -140,52 +142,52 @@ const struct configuration *membership_committed(const struct membership *member
     return status.members;
 }
 
-static struct life known_life(const struct raft_state *state, member_id member)
+static struct incarnation_record recorded_incarnation(const struct raft_state *state, member_id member)
 {
     for (uint32_t i = 0; i < state->other_count; i++) {
         if (state->others[i].member == member) return state->others[i].life;
     }
-    return (struct life){0};
+    return (struct incarnation_record){0};
 }
 
 /* Returns the note on the life of this member that `member` named and with which this one has compared itself. The note
    is 0 if there was no comparison. */
-static uint64_t *compared_with(struct membership *membership, member_id member)
+static uint64_t *compared_incarnation_slot(struct membership *membership, member_id member)
 {
     for (uint32_t i = 0; i < membership->compared_count; i++) {
-        if (membership->compared[i].with == member) return &membership->compared[i].life;
+        if (membership->compared[i].peer == member) return &membership->compared[i].incarnation;
     }
-    uint32_t place = membership->compared_count < ARRAY_COUNT(membership->compared) ? membership->compared_count++ : 0;
-    membership->compared[place].with = member;
-    membership->compared[place].life = 0;
-    return &membership->compared[place].life;
+    uint32_t slot = membership->compared_count < ARRAY_COUNT(membership->compared) ? membership->compared_count++ : 0;
+    membership->compared[slot].peer = member;
+    membership->compared[slot].incarnation = 0;
+    return &membership->compared[slot].incarnation;
 }
 
 struct peer_hello membership_hello(const struct membership *membership, const struct replog *replog)
 {
     const struct member_config *config = membership->config;
     const struct configured_member *own = member_config_self(config);
-    const struct raft_state *state = saved(membership);
+    const struct raft_state *state = durable_raft_state(membership);
     struct peer_hello hello = {
         .member = state->member, .incarnation = state->incarnation, .client_urls = own->client_urls};
     snprintf(hello.node_id, sizeof hello.node_id, "%s", config->node_id);
     snprintf(hello.version, sizeof hello.version, "%s", config->version);
 
     if (state->cluster_id != 0) {
-        hello.standing = PEER_IN_CLUSTER;
+        hello.cluster_state = PEER_IN_CLUSTER;
         hello.cluster.nonce = state->bootstrap_nonce;
         hello.cluster.cluster_token = state->token;
         hello.cluster.id = state->cluster_id;
         hello.cluster.members_index = membership_committed(membership, replog)->index;
     } else if (membership->joins) {
-        hello.standing = PEER_JOINING;
+        hello.cluster_state = PEER_JOINING;
         hello.join_role = own->witness     ? PEER_JOINS_AS_WITNESS
                           : config->learns ? PEER_JOINS_AS_LEARNER
                                            : PEER_JOINS_AS_VOTER;
     } else {
-        hello.standing = PEER_BOOTSTRAPPING;
+        hello.cluster_state = PEER_BOOTSTRAPPING;
         hello.bootstrap.nonce = state->bootstrap_nonce;
-        hello.bootstrap.cluster_token = membership_token(config);
+        hello.bootstrap.cluster_token = membership_cluster_token_hash(config);
         hello.bootstrap.settings_hash = hash_of_settings(membership);
     }
     return hello;
@@ -193,10 +195,10 @@ struct peer_hello membership_hello(const struct membership *membership, const st
 
 struct peer_history membership_history(struct membership *membership, member_id receiver, const struct replog *replog)
 {
-    const struct raft_state *state = saved(membership);
+    const struct raft_state *state = durable_raft_state(membership);
     return (struct peer_history){.term = state->term,
-                                 .known = with_news(known_life(state, receiver), receiver, replog),
-                                 .compared = *compared_with(membership, receiver)};
+                                 .known = merge_peer_progress(recorded_incarnation(state, receiver), receiver, replog),
+                                 .compared = *compared_incarnation_slot(membership, receiver)};
 }
 
 /* ---- judging a peer ---- */
@@ -210,8 +212,8 @@ struct admission_rules membership_rules(const struct membership *membership, con
                                     .settings = &config->members,
                                     .expected_nodes = config->expected_nodes,
                                     .own_secret_key = membership->secret_key,
-                                    .token_members = config->token != NULL ? config->token->members : NULL,
-                                    .token_member_count = config->token != NULL ? config->token->member_count : 0,
+                                    .join_token_members = config->token != NULL ? config->token->members : NULL,
+                                    .join_token_member_count = config->token != NULL ? config->token->member_count : 0,
                                     .has_log = replog != NULL,
                                     .has_users = membership->has_users,
                                     .stale = membership->stale,
@@ -230,7 +232,7 @@ static bool was_removed(const struct membership *membership, const struct peer_h
 }
 
 /* Returns the joiner as its Hello describes it. */
-static struct configured_member newcomer_of(const struct peer_identity *joiner)
+static struct configured_member joining_member_of(const struct peer_identity *joiner)
 {
     const struct peer_hello *hello = &joiner->hello;
     struct configured_member member = {.id = hello->member,
@@ -245,56 +247,58 @@ static struct configured_member newcomer_of(const struct peer_identity *joiner)
 }
 
 /* Returns true if an operator has added a member for this joiner, and no node has started as that member yet. */
-static bool has_entry_waiting(const struct configuration *members, const struct peer_identity *joiner)
+static bool has_unstarted_entry(const struct configuration *members, const struct peer_identity *joiner)
 {
     struct member_urls urls = {.count = 1, .items = {joiner->hello.peer_url}};
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *entry = &members->items[i];
-        bool is_meant = entry->id == joiner->admitted.member || member_urls_shared(&entry->peer_urls, &urls) != NULL;
+        bool is_meant =
+            entry->id == joiner->admitted.member || member_urls_find_common(&entry->peer_urls, &urls) != NULL;
         if (is_meant && entry->node_id[0] == 0) return true;
     }
     return false;
 }
 
-static bool is_running(const struct membership *membership, member_id id)
+static bool is_member_connected(const struct membership *membership, member_id id)
 {
     const struct bootstrap_node *node = bootstrap_find(&membership->others, id);
     return id == membership->state->member || (node != NULL && node->connected);
 }
 
 /* Returns the reason why a joiner can't be added, or ERR_OK. The reason holds as long as nothing else changes. */
-static enum error check_joiner(const struct membership *membership, const struct peer_identity *joiner,
-                               const struct replog *replog)
+static enum error check_join_request(const struct membership *membership, const struct peer_identity *joiner,
+                                     const struct replog *replog)
 {
     const struct configuration *members = membership_committed(membership, replog);
-    if (has_entry_waiting(members, joiner) || has_entry_waiting(replog_members(replog), joiner)) return ERR_OK;
+    if (has_unstarted_entry(members, joiner) || has_unstarted_entry(replog_members(replog), joiner)) return ERR_OK;
     if (configuration_find(members, joiner->hello.member) != NULL) return ERR_OK;
 
-    struct configured_member newcomer = newcomer_of(joiner);
-    const struct configured_member *namesake = configuration_find_name(members, newcomer.node_id);
-    for (uint32_t i = 0; i < members->count && newcomer.witness; i++) {
+    struct configured_member candidate = joining_member_of(joiner);
+    const struct configured_member *namesake = configuration_find_name(members, candidate.node_id);
+    for (uint32_t i = 0; i < members->count && candidate.witness; i++) {
         if (members->items[i].witness && (namesake == NULL || !namesake->witness)) return ERR_TOO_MANY_WITNESSES;
     }
     if (namesake != NULL) {
         const struct configured_member *successor = configuration_successor(members, namesake->id);
-        if (is_running(membership, namesake->id)) return ERR_NAME_TAKEN;
-        return successor != NULL && is_running(membership, successor->id) ? ERR_SUCCESSOR_EXISTS : ERR_OK;
+        if (is_member_connected(membership, namesake->id)) return ERR_NAME_TAKEN;
+        return successor != NULL && is_member_connected(membership, successor->id) ? ERR_SUCCESSOR_EXISTS : ERR_OK;
     }
     for (uint32_t i = 0; i < members->count; i++) {
-        if (member_urls_shared(&members->items[i].peer_urls, &newcomer.peer_urls) != NULL) return ERR_URL_TAKEN;
+        if (member_urls_find_common(&members->items[i].peer_urls, &candidate.peer_urls) != NULL) return ERR_URL_TAKEN;
     }
     return ERR_OK;
 }
 
-static bool is_unknown(const struct membership *membership)
+static bool is_unlisted(const struct membership *membership)
 {
-    return membership->heard && configuration_find(&membership->members, membership->state->member) == NULL;
+    return membership->has_received_members &&
+           configuration_find(&membership->members, membership->state->member) == NULL;
 }
 
 /* Returns true if the others have bootstrapped the cluster without this node, and it doesn't ask to be added. */
-static bool is_left_out(const struct membership *membership)
+static bool is_excluded_from_cluster(const struct membership *membership)
 {
-    return is_unknown(membership) && !membership->joins && !membership->config->may_join;
+    return is_unlisted(membership) && !membership->joins && !membership->config->may_join;
 }
 
 static enum handshake_state reject_for(enum error reason, struct peer_reject *rejection)
@@ -313,31 +317,32 @@ static enum handshake_state reject_settings(const struct membership *membership,
 }
 
 /* An initial member knows the cluster token, also after its disk was wiped. A node that is to be added needn't. */
-static enum handshake_state judge_without_log(const struct membership *membership, const struct peer_identity *peer,
-                                              struct peer_reject *rejection)
+static enum handshake_state evaluate_peer_without_log(const struct membership *membership,
+                                                      const struct peer_identity *peer, struct peer_reject *rejection)
 {
     const struct peer_hello *hello = &peer->hello;
-    uint64_t token = membership_token(membership->config);
-    if (hello->standing == PEER_IN_CLUSTER) {
+    uint64_t token = membership_cluster_token_hash(membership->config);
+    if (hello->cluster_state == PEER_IN_CLUSTER) {
         if (!membership->joins && hello->cluster.cluster_token != token)
             return reject_settings(membership, hello, rejection);
-        bool knows_members = membership->heard && membership->members.index >= hello->cluster.members_index;
-        return knows_members && peer->has_history && !is_left_out(membership) ? HANDSHAKE_BOOTSTRAPPING
-                                                                              : HANDSHAKE_WAITING;
+        bool knows_members =
+            membership->has_received_members && membership->members.index >= hello->cluster.members_index;
+        return knows_members && peer->has_history && !is_excluded_from_cluster(membership) ? HANDSHAKE_BOOTSTRAPPING
+                                                                                           : HANDSHAKE_WAITING;
     }
-    if (membership->joins || hello->standing == PEER_JOINING) return HANDSHAKE_WAITING;
+    if (membership->joins || hello->cluster_state == PEER_JOINING) return HANDSHAKE_WAITING;
     bool agrees =
         hello->bootstrap.cluster_token == token && hello->bootstrap.settings_hash == hash_of_settings(membership);
     return agrees ? HANDSHAKE_BOOTSTRAPPING : reject_settings(membership, hello, rejection);
 }
 
-enum handshake_state membership_judge(const struct membership *membership, const struct peer_identity *peer,
-                                      const struct replog *replog, struct peer_reject *rejection)
+enum handshake_state membership_evaluate_peer(const struct membership *membership, const struct peer_identity *peer,
+                                              const struct replog *replog, struct peer_reject *rejection)
 {
     const struct peer_hello *hello = &peer->hello;
-    if (replog == NULL) return judge_without_log(membership, peer, rejection);
+    if (replog == NULL) return evaluate_peer_without_log(membership, peer, rejection);
 
-    if (hello->standing == PEER_IN_CLUSTER) {
+    if (hello->cluster_state == PEER_IN_CLUSTER) {
         if (hello->cluster.id != membership->state->cluster_id) return reject_for(ERR_WRONG_CLUSTER, rejection);
         if (!was_removed(membership, hello, replog)) return HANDSHAKE_COMPARING;
         rejection->removed_member = hello->member;
@@ -345,36 +350,37 @@ enum handshake_state membership_judge(const struct membership *membership, const
         return reject_for(ERR_REMOVED, rejection);
     }
 
-    if (hello->standing == PEER_BOOTSTRAPPING && hello->bootstrap.cluster_token != membership->state->token)
+    if (hello->cluster_state == PEER_BOOTSTRAPPING && hello->bootstrap.cluster_token != membership->state->token)
         return reject_settings(membership, hello, rejection);
     if (configuration_find(replog_members(replog), hello->member) != NULL) return HANDSHAKE_BOOTSTRAPPING;
-    enum error error = hello->standing == PEER_JOINING ? check_joiner(membership, peer, replog) : ERR_OK;
+    enum error error = hello->cluster_state == PEER_JOINING ? check_join_request(membership, peer, replog) : ERR_OK;
     return error == ERR_OK ? HANDSHAKE_WAITING : reject_for(error, rejection);
 }
 
-bool membership_hear(struct membership *membership, const struct configuration *members, const struct replog *replog)
+bool membership_receive_configuration(struct membership *membership, const struct configuration *members,
+                                      const struct replog *replog)
 {
-    bool is_first = replog == NULL && !membership->heard;
+    bool is_first = replog == NULL && !membership->has_received_members;
     const struct configuration *known = membership_committed(membership, replog);
     if (!is_first && members->index <= known->index) return false;
     if (replog != NULL) return known->policy != ADMISSION_CREDENTIALS || members->policy == ADMISSION_CREDENTIALS;
 
     membership->members = *members;
-    membership->heard = true;
+    membership->has_received_members = true;
     membership->has_changed = true;
-    if (is_left_out(membership)) membership->report_at = 0; /* an operator should know at once */
+    if (is_excluded_from_cluster(membership)) membership->report_at = 0; /* an operator should know at once */
     return true;
 }
 
-bool membership_newcomer(const struct peer_identity *peer, const struct replog *replog, struct member_change *out,
-                         uint64_t *requester)
+bool membership_build_join_request(const struct peer_identity *peer, const struct replog *replog,
+                                   struct member_change *out, uint64_t *requester)
 {
     enum admission_credential credential = peer->admitted.credential;
-    bool has_entry = credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_TOKEN;
-    if (peer->hello.standing != PEER_JOINING || has_entry || has_entry_waiting(replog_members(replog), peer))
+    bool has_entry = credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_JOIN_TOKEN;
+    if (peer->hello.cluster_state != PEER_JOINING || has_entry || has_unstarted_entry(replog_members(replog), peer))
         return false;
 
-    *out = (struct member_change){.kind = MEMBER_ADD, .member = newcomer_of(peer)};
+    *out = (struct member_change){.kind = MEMBER_ADD, .member = joining_member_of(peer)};
     *requester = credential == ADMITTED_BY_ADDRESS ? REPLOG_NOBODY : 0;
     return true;
 }
@@ -385,7 +391,7 @@ bool membership_newcomer(const struct peer_identity *peer, const struct replog *
 #define REJECTION_LIFETIME (5 * TIME_NS_PER_S)
 /* How long a rejected joiner retries, in multiples of rpc_timeout. A process of the same name that has just exited may
    seem to run for a while, and a member that has just started is stale for a while. */
-#define REJECTED_FOR 5
+#define JOIN_RETRY_TIMEOUTS 5
 
 /* Returns true if members have been rejecting this node for at least this long, and still do. */
 static bool is_rejected_for(const struct membership *membership, time_ns duration)
@@ -400,8 +406,8 @@ bool membership_may_announce_removal(enum admission_credential credential)
     return credential == ADMITTED_BY_KEY || credential == ADMITTED_BY_SECRET || credential == ADMITTED_BY_CERTIFICATE;
 }
 
-bool membership_note_rejection(struct membership *membership, const struct peer_identity *peer,
-                               const struct peer_reject *rejection, const struct replog *replog)
+bool membership_receive_rejection(struct membership *membership, const struct peer_identity *peer,
+                                  const struct peer_reject *rejection, const struct replog *replog)
 {
     /* A peer with an older configuration than this member's is on a fork of the log, such as a copy that was forced to run
        alone. */
@@ -411,17 +417,17 @@ bool membership_note_rejection(struct membership *membership, const struct peer_
                rejection->members_index >= membership->state->members.index;
     }
 
-    time_ns now = loop_now(membership->ports->loop), patience = membership->config->rpc_timeout;
-    bool was_persistent = is_rejected_for(membership, patience);
+    time_ns now = loop_now(membership->ports->loop), grace = membership->config->rpc_timeout;
+    bool was_persistent = is_rejected_for(membership, grace);
     if (!is_rejected_for(membership, 0)) membership->rejected.since = now;
     membership->rejected.reason = rejection->reason;
     membership->rejected.last_at = now;
-    if (replog == NULL && !was_persistent && is_rejected_for(membership, patience)) membership->report_at = 0;
+    if (replog == NULL && !was_persistent && is_rejected_for(membership, grace)) membership->report_at = 0;
     return false;
 }
 
 /* Writes how an operator gets this node admitted. */
-static void advise_on_token(const struct membership *membership, char *text, size_t size)
+static void format_join_token_advice(const struct membership *membership, char *text, size_t size)
 {
     const struct configured_member *own = member_config_self(membership->config);
     char address[ADDRESS_TEXT_BYTES];
@@ -443,7 +449,7 @@ static void advise_on_token(const struct membership *membership, char *text, siz
 
 /* ---- this member's own entry ---- */
 
-static bool same_urls(const struct member_urls *a, const struct member_urls *b)
+static bool member_urls_equal(const struct member_urls *a, const struct member_urls *b)
 {
     if (a->count != b->count) return false;
     for (uint32_t i = 0; i < a->count; i++) {
@@ -466,12 +472,13 @@ static bool all_have_client_urls(const struct configuration *initial_members)
 
 /* Returns true if this is the address that a restored node has if none was given (cli/etcd/etcd_cluster.c). No other
    machine can reach it. */
-static bool is_etcds_default(const struct member_url *url)
+static bool is_etcd_default_peer_url(const struct member_url *url)
 {
     return !url->https && url->port == 2380 && strcmp(url->host, "localhost") == 0;
 }
 
-bool membership_differs(const struct membership *membership, const struct replog *replog, struct member_change *out)
+bool membership_build_self_update(const struct membership *membership, const struct replog *replog,
+                                  struct member_change *out)
 {
     const struct configured_member *own = member_config_self(membership->config);
     /* As long as the log has no members, the others know this one from the founding, not from its present settings. */
@@ -479,12 +486,12 @@ bool membership_differs(const struct membership *membership, const struct replog
     const struct configuration *members = in_log ? replog_members(replog) : &membership->state->members;
     const struct configured_member *listed = configuration_find(members, membership->state->member);
     if (listed == NULL) return false;
-    bool clients_known =
-        in_log ? same_urls(&own->client_urls, &listed->client_urls) : all_have_client_urls(replog_members(replog));
+    bool clients_known = in_log ? member_urls_equal(&own->client_urls, &listed->client_urls)
+                                : all_have_client_urls(replog_members(replog));
     bool clients_differ = own->client_urls.count > 0 && !clients_known;
-    bool keeps_urls =
-        membership->config->members.assumed && !(members->count == 1 && is_etcds_default(&listed->peer_urls.items[0]));
-    bool peers_differ = !keeps_urls && !same_urls(&own->peer_urls, &listed->peer_urls);
+    bool keeps_urls = membership->config->members.assumed &&
+                      !(members->count == 1 && is_etcd_default_peer_url(&listed->peer_urls.items[0]));
+    bool peers_differ = !keeps_urls && !member_urls_equal(&own->peer_urls, &listed->peer_urls);
     bool key_differs = !public_key_is(&membership->key, &listed->key);
     if (!clients_differ && !peers_differ && !key_differs && strcmp(own->node_id, listed->node_id) == 0) return false;
     *out = (struct member_change){.kind = MEMBER_UPDATE, .member = *own};
@@ -495,81 +502,83 @@ bool membership_differs(const struct membership *membership, const struct replog
 }
 
 /* Compares this member's files with what another member knows of it. */
-static void compare(struct membership *membership, const struct life *known, const struct replog *replog,
-                    struct membership_meeting *out)
+static void detect_stale_disk(struct membership *membership, const struct incarnation_record *known,
+                              const struct replog *replog, struct membership_comparison *out)
 {
     struct raft_state *state = membership->state;
     struct replog_status status;
     replog_status(replog, &status);
-    bool begins_anew = status.raft.recovering && status.raft.no_vote_before_term > 0;
+    bool is_in_recovery = status.raft.recovering && status.raft.no_vote_before_term > 0;
     /* A member that is the only voter can't catch up from another one. */
-    bool votes_alone = configuration_votes_alone(replog_members(replog), state->member);
-    if (!begins_anew && !votes_alone && !membership->config->force_start)
+    bool votes_alone = configuration_is_sole_voter(replog_members(replog), state->member);
+    if (!is_in_recovery && !votes_alone && !membership->config->force_start)
         out->forgotten = lives_forgotten(state, &membership->files, known);
-    out->later_life = out->forgotten != NULL || known->incarnation > state->incarnation;
+    out->needs_new_incarnation = out->forgotten != NULL || known->incarnation > state->incarnation;
     out->known_incarnation = known->incarnation;
-    if (!begins_anew && out->forgotten == NULL) return;
+    if (!is_in_recovery && out->forgotten == NULL) return;
     if (known->incarnation > membership->accounted_for) membership->accounted_for = known->incarnation;
     membership->files.term = UINT64_MAX; /* this member catches up, whatever its files lacked */
 }
 
-struct membership_meeting membership_meet(struct membership *membership, const struct peer_identity *peer,
-                                          const struct replog *replog)
+struct membership_comparison membership_compare_history(struct membership *membership, const struct peer_identity *peer,
+                                                        const struct replog *replog)
 {
-    struct membership_meeting meeting = {0};
+    struct membership_comparison comparison = {0};
     const struct peer_hello *hello = &peer->hello;
     const struct peer_history *history = &peer->history;
     /* If a later life of this member is being saved, the comparison has to wait until that is done. */
-    if (!peer->has_history || replog_incarnation(replog) != saved(membership)->incarnation) return meeting;
+    if (!peer->has_history || replog_incarnation(replog) != durable_raft_state(membership)->incarnation)
+        return comparison;
     if (history->known.incarnation != 0) {
-        compare(membership, &history->known, replog, &meeting);
-        if (meeting.later_life) return meeting;
-        *compared_with(membership, hello->member) = history->known.incarnation;
+        detect_stale_disk(membership, &history->known, replog, &comparison);
+        if (comparison.needs_new_incarnation) return comparison;
+        *compared_incarnation_slot(membership, hello->member) = history->known.incarnation;
     }
-    struct life *noted = raft_state_life(membership->state, hello->member);
-    if (noted == NULL) return meeting;
-    bool may_note = noted->incarnation == 0 || noted->incarnation == history->compared;
-    if (noted->incarnation != hello->incarnation && may_note) {
-        *noted = (struct life){.incarnation = hello->incarnation, .term = history->term};
-        meeting.save = true;
+    struct incarnation_record *recorded = raft_state_life(membership->state, hello->member);
+    if (recorded == NULL) return comparison;
+    bool may_record = recorded->incarnation == 0 || recorded->incarnation == history->compared;
+    if (recorded->incarnation != hello->incarnation && may_record) {
+        *recorded = (struct incarnation_record){.incarnation = hello->incarnation, .term = history->term};
+        comparison.save = true;
     }
-    meeting.met = known_life(saved(membership), hello->member).incarnation == hello->incarnation &&
-                  history->known.incarnation == saved(membership)->incarnation;
-    return meeting;
+    comparison.is_complete =
+        recorded_incarnation(durable_raft_state(membership), hello->member).incarnation == hello->incarnation &&
+        history->known.incarnation == durable_raft_state(membership)->incarnation;
+    return comparison;
 }
 
 /* Returns the Hello of any connected member, or NULL if there is none. */
-static const struct peer_hello *any_member(const struct membership *membership)
+static const struct peer_hello *any_cluster_member(const struct membership *membership)
 {
     for (uint32_t i = 0; i < membership->others.count; i++) {
         const struct bootstrap_node *node = &membership->others.nodes[i];
-        if (node->connected && node->hello.standing == PEER_IN_CLUSTER) return &node->hello;
+        if (node->connected && node->hello.cluster_state == PEER_IN_CLUSTER) return &node->hello;
     }
     return NULL;
 }
 
 void membership_connected(struct membership *membership, const struct peer_identity *peer)
 {
-    bootstrap_met(&membership->others, peer);
-    if (peer->hello.standing == PEER_IN_CLUSTER) membership->rejected.reason = ERR_OK;
+    bootstrap_peer_connected(&membership->others, peer);
+    if (peer->hello.cluster_state == PEER_IN_CLUSTER) membership->rejected.reason = ERR_OK;
 }
 
 void membership_lost(struct membership *membership, member_id member)
 {
-    bootstrap_lost(&membership->others, member);
-    if (membership->joins && any_member(membership) == NULL) membership->has_changed = true;
+    bootstrap_peer_lost(&membership->others, member);
+    if (membership->joins && any_cluster_member(membership) == NULL) membership->has_changed = true;
 }
 
 void membership_contacts(const struct membership *membership, struct configuration *out)
 {
     const struct configuration *configured = &membership->config->members;
     *out = membership->members;
-    if (!membership->joins || any_member(membership) != NULL) return;
+    if (!membership->joins || any_cluster_member(membership) != NULL) return;
     for (uint32_t i = 0; i < configured->count && out->count < MEMBERS_MAX; i++) {
         const struct configured_member *other = &configured->items[i];
         bool is_there = other == member_config_self(membership->config);
         for (uint32_t j = 0; j < out->count; j++) {
-            is_there |= member_urls_shared(&out->items[j].peer_urls, &other->peer_urls) != NULL;
+            is_there |= member_urls_find_common(&out->items[j].peer_urls, &other->peer_urls) != NULL;
         }
         if (!is_there) out->items[out->count++] = *other;
     }
@@ -579,32 +588,32 @@ void membership_contacts(const struct membership *membership, struct configurati
 
 /* Returns this node's entry in the received members, or NULL. The entry has this node's id. Or an operator has added
    the entry for it. */
-static const struct configured_member *find_self(const struct membership *membership)
+static const struct configured_member *find_own_entry(const struct membership *membership)
 {
     const struct configuration *members = &membership->members;
     const struct configured_member *own = member_config_self(membership->config);
     const struct configured_member *self = configuration_find(members, membership->state->member);
     if (self != NULL) return self;
 
-    const struct join_credential *token = membership->config->token;
-    struct public_key token_key =
+    const struct join_token *token = membership->config->token;
+    struct public_key join_token_key =
         token != NULL ? membership->ports->keys->public_of(&token->key) : (struct public_key){{0}};
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *entry = &members->items[i];
         if (entry->node_id[0] != 0) continue;
-        if (token != NULL && public_key_is(&entry->key, &token_key)) return entry;
-        if (member_urls_shared(&entry->peer_urls, &own->peer_urls) != NULL) self = entry;
+        if (token != NULL && public_key_is(&entry->key, &join_token_key)) return entry;
+        if (member_urls_find_common(&entry->peer_urls, &own->peer_urls) != NULL) self = entry;
     }
     return self;
 }
 
 /* Returns the reason, with `text`, if a joiner that no member accepts should exit. */
-static enum error give_up_joining(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
+static enum error check_join_aborted(const struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = membership->config;
     const struct configured_member *own = member_config_self(config);
     enum error reason = membership->rejected.reason;
-    if (!is_rejected_for(membership, REJECTED_FOR * config->rpc_timeout)) return ERR_OK;
+    if (!is_rejected_for(membership, JOIN_RETRY_TIMEOUTS * config->rpc_timeout)) return ERR_OK;
 
     /* A node that was given a list of members may be in it, and only wait until its name resolves. */
     bool was_given_list = configuration_find_name(&config->members, "") == NULL;
@@ -612,7 +621,7 @@ static enum error give_up_joining(const struct membership *membership, char text
         reason == ERR_UNPROVEN && config->token == NULL && config->secret == NULL && !was_given_list;
     if (lacks_credential || reason == ERR_JOIN_TOKEN_EXPIRED) {
         char advice[ERROR_TEXT_BYTES - 250];
-        advise_on_token(membership, advice, sizeof advice);
+        format_join_token_advice(membership, advice, sizeof advice);
         snprintf(text, ERROR_TEXT_BYTES, "%.100s can't join the cluster: %.100s. To admit it, %s", own->node_id,
                  lacks_credential ? "it has neither a join token nor the cluster secret" : error_text(reason), advice);
     } else if (reason == ERR_TOO_MANY_WITNESSES) {
@@ -629,12 +638,12 @@ static enum error give_up_joining(const struct membership *membership, char text
     return reason;
 }
 
-static enum error join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
+static enum error try_to_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
-    const struct peer_hello *member = any_member(membership);
-    if (member == NULL) return give_up_joining(membership, text);
-    const struct configured_member *self = find_self(membership);
+    const struct peer_hello *member = any_cluster_member(membership);
+    if (member == NULL) return check_join_aborted(membership, text);
+    const struct configured_member *self = find_own_entry(membership);
     if (self == NULL) return ERR_OK; /* the node has asked, and waits */
 
     state->cluster_id = member->cluster.id;
@@ -651,7 +660,7 @@ static enum error join(struct membership *membership, char text[static ERROR_TEX
 
 /* Asks to be added, since the others founded the cluster without this node, or removed it before its disk was wiped.
    Ids aren't used again, so the node gets a new one. */
-static enum error begin_to_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
+static enum error switch_to_joining(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     struct raft_state *state = membership->state;
     state->member = random_mix(state->log_id ^ state->bootstrap_nonce) | 1;
@@ -665,7 +674,7 @@ static enum error begin_to_join(struct membership *membership, char text[static 
 }
 
 /* Notes the keys of all founders. */
-static void note_keys(struct membership *membership)
+static void pin_initial_member_keys(struct membership *membership)
 {
     for (uint32_t i = 0; i < membership->members.count; i++) {
         struct configured_member *member = &membership->members.items[i];
@@ -675,25 +684,25 @@ static void note_keys(struct membership *membership)
     }
 }
 
-enum error membership_found_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
+enum error membership_bootstrap_or_join(struct membership *membership, char text[static ERROR_TEXT_BYTES])
 {
     const struct member_config *config = membership->config;
     struct raft_state *state = membership->state;
-    if (membership->joins) return join(membership, text);
-    if (is_left_out(membership)) return ERR_OK;
-    if (is_unknown(membership)) return begin_to_join(membership, text);
+    if (membership->joins) return try_to_join(membership, text);
+    if (is_excluded_from_cluster(membership)) return ERR_OK;
+    if (is_unlisted(membership)) return switch_to_joining(membership, text);
     struct bootstrap_decision decision =
         bootstrap_decide(&membership->others, &membership->members, state, config->force_start);
     if (decision.cluster_id == 0) return ERR_OK;
     /* Members that were heard stay as the others recorded them. A new key has to be pinned through the log. */
-    if (!membership->heard) {
+    if (!membership->has_received_members) {
         membership->members.release =
             bootstrap_release(&membership->others, &membership->members, member_config_release(config));
-        note_keys(membership);
+        pin_initial_member_keys(membership);
     }
     state->cluster_id = decision.cluster_id;
-    state->token = membership_token(config);
-    membership_note_initial_members(&membership->members, state);
+    state->token = membership_cluster_token_hash(config);
+    membership_record_initial_members(&membership->members, state);
     state->recovering = decision.wiped;
     state->no_vote_before_term = decision.wiped ? 1 : 0;
     enum error error = state_file_save_now(membership->state_file, state, text);
@@ -713,13 +722,13 @@ enum error membership_found_or_join(struct membership *membership, char text[sta
 /* ---- reports on what the node waits for ---- */
 
 /* Reports a node that isn't in the cluster yet. Returns false if the node doesn't wait for that. */
-static bool report_joining(const struct membership *membership)
+static bool log_join_status(const struct membership *membership)
 {
     enum error reason = membership->rejected.reason;
     bool lacks_credential = reason == ERR_UNPROVEN || reason == ERR_JOIN_TOKEN_EXPIRED || reason == ERR_REMOVED;
     if (lacks_credential && is_rejected_for(membership, membership->config->rpc_timeout)) {
         char advice[ERROR_TEXT_BYTES];
-        advise_on_token(membership, advice, sizeof advice);
+        format_join_token_advice(membership, advice, sizeof advice);
         logger_warn(membership->ports->logger, "the cluster rejects this node, since it has no valid credential",
                     "node=%s cause=\"%s\" advice=\"%s\"", membership->config->node_id,
                     reason == ERR_JOIN_TOKEN_EXPIRED    ? error_text(reason)
@@ -730,12 +739,12 @@ static bool report_joining(const struct membership *membership)
     }
     if (membership->joins) {
         logger_info(membership->ports->logger,
-                    any_member(membership) == NULL ? "looking for a member of the cluster, to join it"
-                                                   : "asked to be added to the cluster, and waits for that",
+                    any_cluster_member(membership) == NULL ? "looking for a member of the cluster, to join it"
+                                                           : "asked to be added to the cluster, and waits for that",
                     "member=%016llx", (unsigned long long)membership->state->member);
         return true;
     }
-    if (!is_left_out(membership)) return false;
+    if (!is_excluded_from_cluster(membership)) return false;
     logger_warn(
         membership->ports->logger, "the cluster exists already, and this node is no member of it",
         "node=%s advice=\"to add it, start it with an empty directory and the flags that `coracle member add` prints\"",
@@ -744,14 +753,15 @@ static bool report_joining(const struct membership *membership)
 }
 
 /* A node without a log can authenticate the cluster only by its own credential, which the members may not share. */
-static void report_distrust(const struct membership *membership, time_ns now)
+static void log_untrusted_cluster(const struct membership *membership, time_ns now)
 {
     const struct member_config *config = membership->config;
     bool is_recent = membership->distrusted_at != 0 && now < membership->distrusted_at + REJECTION_LIFETIME;
-    if (!is_recent || any_member(membership) != NULL || (config->secret == NULL && config->token == NULL)) return;
+    if (!is_recent || any_cluster_member(membership) != NULL || (config->secret == NULL && config->token == NULL))
+        return;
 
     char advice[ERROR_TEXT_BYTES];
-    advise_on_token(membership, advice, sizeof advice);
+    format_join_token_advice(membership, advice, sizeof advice);
     logger_warn(
         membership->ports->logger, "this node rejects the nodes at the members' addresses",
         "cause=\"%s\" advice=\"give all nodes the same --cluster-secret-file. Or, if the cluster is running, %s\"",
@@ -760,15 +770,15 @@ static void report_distrust(const struct membership *membership, time_ns now)
         advice);
 }
 
-void membership_report_bootstrap(struct membership *membership, time_ns now)
+void membership_log_bootstrap_status(struct membership *membership, time_ns now)
 {
     if (now < membership->report_at) return;
     membership->report_at = now + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
-    report_distrust(membership, now);
-    if (report_joining(membership)) return;
+    log_untrusted_cluster(membership, now);
+    if (log_join_status(membership)) return;
     bool lost = membership->state->bootstrap_nonce == 0;
     struct buffer missing = {0};
-    bootstrap_missing(&membership->others, &membership->members, membership->state, &missing);
+    bootstrap_append_missing(&membership->others, &membership->members, membership->state, &missing);
     buffer_append_byte(&missing, 0);
     logger_line(membership->ports->logger, lost ? LOGGER_LEVEL_WARN : LOGGER_LEVEL_INFO,
                 lost ? "the raft state was lost: waiting until a majority of others has founded the cluster"
@@ -778,7 +788,7 @@ void membership_report_bootstrap(struct membership *membership, time_ns now)
 }
 
 /* Appends the names of the members that a wiped member hasn't heard from yet. */
-static void append_awaited(const struct replog *replog, struct buffer *out)
+static void append_awaited_members(const struct replog *replog, struct buffer *out)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
     uint32_t count = replog_peers(replog, peers);
@@ -789,7 +799,7 @@ static void append_awaited(const struct replog *replog, struct buffer *out)
     }
 }
 
-void membership_report_recovering(struct membership *membership, const struct replog *replog, time_ns now)
+void membership_log_recovery_status(struct membership *membership, const struct replog *replog, time_ns now)
 {
     struct replog_status status;
     replog_status(replog, &status);
@@ -797,7 +807,7 @@ void membership_report_recovering(struct membership *membership, const struct re
     membership->report_at = now + MEMBERSHIP_RECOVERING_REPORT_INTERVAL;
     if (!status.raft.recovering) return;
     struct buffer awaited = {0};
-    append_awaited(replog, &awaited);
+    append_awaited_members(replog, &awaited);
     if (awaited.size > 0) {
         buffer_append_byte(&awaited, 0);
         logger_warn(membership->ports->logger,
@@ -830,7 +840,7 @@ static void advise_on_unknown_keys(struct membership *membership, const struct r
             "advice=\"start the members that are down; if they are lost, restart this one with --force-start\"");
     }
     char advice[ERROR_TEXT_BYTES];
-    advise_on_token(membership, advice, sizeof advice);
+    format_join_token_advice(membership, advice, sizeof advice);
     logger_warn(membership->ports->logger,
                 rejects ? "this member has no leader, and rejects nodes whose keys it doesn't know"
                         : "this member has no leader, and the others don't know its key",
@@ -839,28 +849,28 @@ static void advise_on_unknown_keys(struct membership *membership, const struct r
                 advice);
 }
 
-void membership_report_leader(struct membership *membership, const struct replog *replog, const struct peers *peers,
-                              time_ns now)
+void membership_log_leader_status(struct membership *membership, const struct replog *replog, const struct peers *peers,
+                                  time_ns now)
 {
     struct logger *logger = membership->ports->logger;
     bool has_leader = replog_time(replog)->leader != 0;
-    if (has_leader && membership->leaderless_told) logger_info(logger, "there is a leader again", "");
+    if (has_leader && membership->leaderless_logged) logger_info(logger, "there is a leader again", "");
     if (has_leader || membership->leader_seen == 0) {
-        membership->leaderless_told = false;
+        membership->leaderless_logged = false;
         membership->leader_seen = now;
     }
-    if (now < membership->leader_seen + MEMBERSHIP_LEADERLESS_PATIENCE) return;
+    if (now < membership->leader_seen + MEMBERSHIP_LEADERLESS_LOG_DELAY) return;
     advise_on_unknown_keys(membership, replog, peers, now);
-    if (membership->leaderless_told) return;
-    membership->leaderless_told = true;
+    if (membership->leaderless_logged) return;
+    membership->leaderless_logged = true;
     struct peer_stats stats[MEMBERS_MAX];
-    struct buffer away = {0};
-    for (uint32_t i = 0, count = peers_report(peers, stats); i < count; i++) {
+    struct buffer unreachable = {0};
+    for (uint32_t i = 0, count = peers_get_stats(peers, stats); i < count; i++) {
         const struct configured_member *other = configuration_find(replog_members(replog), stats[i].id);
         if (!stats[i].reachable && other != NULL)
-            buffer_append_format(&away, "%s%s", away.size > 0 ? "," : "", other->node_id);
+            buffer_append_format(&unreachable, "%s%s", unreachable.size > 0 ? "," : "", other->node_id);
     }
     logger_error(logger, "there is no leader, so writes and reads wait until a majority of the members is back",
-                 "away=%.*s", (int)away.size, (const char *)away.data);
-    buffer_free(&away);
+                 "away=%.*s", (int)unreachable.size, (const char *)unreachable.data);
+    buffer_free(&unreachable);
 }

@@ -29,7 +29,7 @@ bool member_change_read(const struct entry *entry, struct member_change *out)
     uint8_t head[2];
     if (!membership_entry_read(entry, head, sizeof head, &one)) return false;
     if (head[0] < MEMBER_ADD || head[0] > MEMBERS_SET_POLICY || head[1] > 1) return false;
-    if (one.count != concerns_one_member((enum member_change_kind)head[0]) || one.gone_count > 0) return false;
+    if (one.count != concerns_one_member((enum member_change_kind)head[0]) || one.removed_count > 0) return false;
     if ((head[0] == MEMBERS_SET_POLICY) != (one.policy != ADMISSION_UNDECIDED)) return false;
     *out = (struct member_change){.kind = (enum member_change_kind)head[0],
                                   .forced = head[1] == 1,
@@ -48,14 +48,14 @@ static bool url_is_taken(const struct configuration *members, const struct confi
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *other = &members->items[i];
         if (other->id == by->id || other->id == by->replaces || other->replaces == by->id) continue;
-        if (member_urls_shared(&other->peer_urls, &by->peer_urls) != NULL) return true;
+        if (member_urls_find_common(&other->peer_urls, &by->peer_urls) != NULL) return true;
     }
     return false;
 }
 
 /* Returns an error if there are too many learners, or too many voters. A member that replaces a voter isn't counted,
    since it takes that voter's place. */
-static enum error check_room(const struct configuration *members, enum member_role role, uint32_t learners_max)
+static enum error check_member_limits(const struct configuration *members, enum member_role role, uint32_t learners_max)
 {
     uint32_t voters = 0, learners = 0;
     for (uint32_t i = 0; i < members->count; i++) {
@@ -79,21 +79,22 @@ static enum error check_witnesses(const struct configuration *members)
 
 /* Returns true if the newcomer is a member already, also under another id. A node may ask to be added, and then find that an
    operator has added it. If its request were still carried out, an id that nobody has would replace the member. */
-static bool is_member(const struct configuration *members, const struct configured_member *newcomer)
+static bool is_already_member(const struct configuration *members, const struct configured_member *candidate)
 {
-    for (uint32_t i = 0; i < members->count && !public_key_is_none(&newcomer->key); i++) {
-        if (public_key_is(&members->items[i].key, &newcomer->key)) return true;
+    for (uint32_t i = 0; i < members->count && !public_key_is_none(&candidate->key); i++) {
+        if (public_key_is(&members->items[i].key, &candidate->key)) return true;
     }
-    return configuration_find(members, newcomer->id) != NULL;
+    return configuration_find(members, candidate->id) != NULL;
 }
 
-static enum error add(const struct configured_member *newcomer, uint32_t learners_max, struct configuration *members)
+static enum error apply_member_add(const struct configured_member *candidate, uint32_t learners_max,
+                                   struct configuration *members)
 {
-    if (newcomer->peer_urls.count == 0 || newcomer->role == MEMBER_VOTER) return ERR_BAD_REQUEST;
-    if (newcomer->witness && newcomer->role == MEMBER_LEARNER) return ERR_BAD_REQUEST;
-    if (is_member(members, newcomer)) return ERR_MEMBER_EXISTS;
-    if (configuration_has_removed(members, newcomer->id)) return ERR_REMOVED;
-    struct configured_member member = *newcomer;
+    if (candidate->peer_urls.count == 0 || candidate->role == MEMBER_VOTER) return ERR_BAD_REQUEST;
+    if (candidate->witness && candidate->role == MEMBER_LEARNER) return ERR_BAD_REQUEST;
+    if (is_already_member(members, candidate)) return ERR_MEMBER_EXISTS;
+    if (configuration_has_removed(members, candidate->id)) return ERR_REMOVED;
+    struct configured_member member = *candidate;
     const struct configured_member *old = configuration_find(members, member.replaces);
     if (member.replaces != 0 && old == NULL) return ERR_NO_MEMBER;
     if (member.replaces != 0 && configuration_successor(members, member.replaces) != NULL) return ERR_SUCCESSOR_EXISTS;
@@ -107,10 +108,11 @@ static enum error add(const struct configured_member *newcomer, uint32_t learner
     if (members->count == MEMBERS_MAX) return ERR_TOO_MANY_MEMBERS;
     members->items[members->count++] = member;
     enum error error = check_witnesses(members);
-    return error != ERR_OK ? error : check_room(members, member.role, learners_max);
+    return error != ERR_OK ? error : check_member_limits(members, member.role, learners_max);
 }
 
-static enum error update(const struct configured_member *from, struct configuration *members, uint32_t number)
+static enum error apply_member_update(const struct configured_member *from, struct configuration *members,
+                                      uint32_t number)
 {
     struct configured_member member = members->items[number];
     if (from->node_id[0] != 0) memcpy(member.node_id, from->node_id, sizeof member.node_id);
@@ -118,14 +120,14 @@ static enum error update(const struct configured_member *from, struct configurat
     if (from->client_urls.count > 0) member.client_urls = from->client_urls;
     if (!public_key_is_none(&from->key)) {
         member.key = from->key;
-        member.token_ends = from->token_ends;
+        member.join_token_expiry_s = from->join_token_expiry_s;
     }
     if (from->peer_urls.count > 0 && url_is_taken(members, &member)) return ERR_URL_TAKEN;
     members->items[number] = member;
     return ERR_OK;
 }
 
-static enum error set_policy(const struct member_change *change, struct configuration *members)
+static enum error apply_policy_change(const struct member_change *change, struct configuration *members)
 {
     bool needs_credentials = members->policy == ADMISSION_CREDENTIALS || !public_key_is_none(&change->secret_key);
     if (needs_credentials && change->policy != ADMISSION_CREDENTIALS) return ERR_BAD_REQUEST;
@@ -140,16 +142,16 @@ static enum error set_policy(const struct member_change *change, struct configur
 
 enum error member_change_apply(const struct member_change *change, uint32_t learners_max, struct configuration *members)
 {
-    if (change->kind == MEMBERS_SET_POLICY) return set_policy(change, members);
-    if (change->kind == MEMBER_ADD) return add(&change->member, learners_max, members);
+    if (change->kind == MEMBERS_SET_POLICY) return apply_policy_change(change, members);
+    if (change->kind == MEMBER_ADD) return apply_member_add(&change->member, learners_max, members);
     if (change->kind == MEMBERS_RAISE_RELEASE) {
         /* An upgrade to an earlier release was finished before. */
         if (change->release > members->release) members->release = change->release;
         return ERR_OK;
     }
-    uint32_t number = configuration_position(members, change->member.id);
+    uint32_t number = configuration_slot(members, change->member.id);
     if (number == MEMBERS_MAX) return ERR_NO_MEMBER;
-    if (change->kind == MEMBER_UPDATE) return update(&change->member, members, number);
+    if (change->kind == MEMBER_UPDATE) return apply_member_update(&change->member, members, number);
     if (change->kind == MEMBER_REMOVE) {
         configuration_remove(members, change->member.id);
         return ERR_OK;
@@ -157,27 +159,27 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
     if (members->items[number].role == MEMBER_VOTER) return ERR_NOT_A_LEARNER;
     if (members->items[number].node_id[0] == 0) return ERR_LEARNER_BEHIND; /* it has never taken part (recovering.c) */
     members->items[number].role = MEMBER_VOTER;
-    return check_room(members, MEMBER_VOTER, learners_max);
+    return check_member_limits(members, MEMBER_VOTER, learners_max);
 }
 
 /* ---- what the leader accepts ---- */
 
 /* Returns the members that can take part in a quorum: this one, and the ones that have been connected since `since` and
    aren't recovering. */
-static member_set working(const struct replog *log, const struct configuration *members, time_ns since)
+static member_set healthy_members(const struct replog *log, const struct configuration *members, time_ns since)
 {
     struct raft_peer_status peers[MEMBERS_MAX];
     uint32_t count = raft_peers(log->raft, peers);
     member_set set = configuration_set_of(members, log->config.raft.self);
     for (uint32_t i = 0; i < count; i++) {
-        bool works = peers[i].recently_active && !peers[i].recovering && peers[i].connected_since <= since;
-        if (works) set |= configuration_set_of(members, peers[i].id);
+        bool healthy = peers[i].recently_active && !peers[i].recovering && peers[i].connected_since <= since;
+        if (healthy) set |= configuration_set_of(members, peers[i].id);
     }
     return set;
 }
 
 /* Returns true if a voter with data stays, once all replacements are done. */
-static bool keeps_data(const struct configuration *members)
+static bool keeps_data_voter(const struct configuration *members)
 {
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *successor = configuration_successor(members, members->items[i].id);
@@ -203,42 +205,42 @@ static bool may_be_promoted(const struct replog *log, member_id id)
    name) has no vote yet, so it never waits here. But a member that an operator adds (without a name) counts as a voter
    that is down, as in etcd; otherwise the cluster might depend on it as soon as it votes. So of three voters, all must
    run before a fourth member is added. Only a cluster with a single voter has to take that risk. */
-static enum error check_quorum(const struct replog *log, const struct member_change *change,
-                               const struct configuration *next)
+static enum error check_quorum_after_change(const struct replog *log, const struct member_change *change,
+                                            const struct configuration *next)
 {
     const struct configuration *now = raft_members(log->raft);
     bool adds = change->kind == MEMBER_ADD;
-    if (!keeps_data(next) && keeps_data(now)) return ERR_LAST_VOTER;
+    if (!keeps_data_voter(next) && keeps_data_voter(now)) return ERR_LAST_VOTER;
     if (change->kind == MEMBER_UPDATE || change->kind == MEMBERS_SET_POLICY) return ERR_OK;
     if (adds && change->member.node_id[0] != 0) return ERR_OK;
     if (change->kind == MEMBER_REMOVE && !configuration_is_voter(now, change->member.id)) return ERR_OK;
-    if (configuration_votes(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
+    if (configuration_count_voters(next, UINT32_MAX) == 0) return ERR_LAST_VOTER;
     if (change->forced || log->config.lenient) return ERR_OK;
     /* A member that has just caught up may have connected a moment ago, and mustn't wait for its vote, nor for its
        predecessor to leave. */
     const struct configured_member *successor = configuration_successor(now, change->member.id);
     bool is_settled = change->kind == MEMBER_PROMOTE || (successor != NULL && successor->role == MEMBER_VOTER);
     time_ns steady_time = is_settled ? 0 : log->config.steady_time;
-    member_set works = working(log, next, log->moment.now - steady_time);
-    uint32_t votes = configuration_votes(next, works), voters = configuration_votes(next, UINT32_MAX);
+    member_set healthy = healthy_members(log, next, log->moment.now - steady_time);
+    uint32_t votes = configuration_count_voters(next, healthy), voters = configuration_count_voters(next, UINT32_MAX);
     bool grows = adds && change->member.replaces == 0 && voters > 1;
     bool can_grow = !grows || votes > (voters + 1) / 2;
-    if (can_grow && configuration_is_quorum(next, works)) return ERR_OK;
+    if (can_grow && configuration_is_quorum(next, healthy)) return ERR_OK;
     PROBE(CHANGE_REJECTED);
     return ERR_UNHEALTHY;
 }
 
 /* If a newcomer has the name of a member that doesn't run, the newcomer replaces that member. If that member already
    has a successor that doesn't run either, the newcomer replaces the successor. */
-static enum error take_name(const struct replog *log, struct configured_member *newcomer)
+static enum error resolve_name_conflict(const struct replog *log, struct configured_member *candidate)
 {
     const struct configuration *members = raft_members(log->raft);
     const struct configured_member *namesake =
-        newcomer->node_id[0] == 0 ? NULL : configuration_find_name(members, newcomer->node_id);
-    if (namesake == NULL || newcomer->replaces != 0) return ERR_OK;
+        candidate->node_id[0] == 0 ? NULL : configuration_find_name(members, candidate->node_id);
+    if (namesake == NULL || candidate->replaces != 0) return ERR_OK;
     if (replog_runs(log, namesake->id)) return ERR_NAME_TAKEN;
     const struct configured_member *successor = configuration_successor(members, namesake->id);
-    newcomer->replaces = successor != NULL && !replog_runs(log, successor->id) ? successor->id : namesake->id;
+    candidate->replaces = successor != NULL && !replog_runs(log, successor->id) ? successor->id : namesake->id;
     return ERR_OK;
 }
 
@@ -264,7 +266,7 @@ bool release_may_rise(struct replog *log, uint32_t release)
 }
 
 /* Judges the requester by the newest state. Returns ERR_NO_LEADER if that isn't applied yet. */
-static enum error admit(const struct replog *log, uint64_t requester)
+static enum error authorize_member_change(const struct replog *log, uint64_t requester)
 {
     struct raft_status status = raft_status(log->raft);
     if (requester == 0 || log->functions->authorize_change == NULL) return ERR_OK;
@@ -272,7 +274,7 @@ static enum error admit(const struct replog *log, uint64_t requester)
                                                : log->functions->authorize_change(log->machine, requester);
 }
 
-static bool are_valid(const struct member_urls *urls)
+static bool member_urls_are_valid(const struct member_urls *urls)
 {
     for (uint32_t i = 0; i < urls->count; i++) {
         if (!member_url_is_valid(&urls->items[i])) return false;
@@ -282,11 +284,12 @@ static bool are_valid(const struct member_urls *urls)
 
 /* Checks what a node says about itself. A member that admitted a joiner by its address proposes it as REPLOG_NOBODY, and
    may have missed a change of the policy. */
-static enum error check_own_request(const struct configuration *members, const struct member_change *change,
-                                    uint64_t requester)
+static enum error validate_member_change(const struct configuration *members, const struct member_change *change,
+                                         uint64_t requester)
 {
     const char *name = change->member.node_id;
-    if (!are_valid(&change->member.peer_urls) || !are_valid(&change->member.client_urls)) return ERR_BAD_REQUEST;
+    if (!member_urls_are_valid(&change->member.peer_urls) || !member_urls_are_valid(&change->member.client_urls))
+        return ERR_BAD_REQUEST;
     if (name[0] == 0) return ERR_OK; /* an operator's request has no name */
     const struct configured_member *entry = configuration_find(members, change->member.id);
     bool keeps_name = entry != NULL && strcmp(entry->node_id, name) == 0;
@@ -306,16 +309,16 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
         return ERR_NO_LEADER;
     }
     struct configuration next = *raft_members(log->raft);
-    enum error error = admit(log, requester);
-    if (error == ERR_OK) error = check_own_request(&next, &change, requester);
-    if (error == ERR_OK && change.kind == MEMBER_ADD) error = take_name(log, &change.member);
+    enum error error = authorize_member_change(log, requester);
+    if (error == ERR_OK) error = validate_member_change(&next, &change, requester);
+    if (error == ERR_OK && change.kind == MEMBER_ADD) error = resolve_name_conflict(log, &change.member);
     if (error == ERR_OK) error = member_change_apply(&change, log->config.learners_max, &next);
     bool is_behind = change.kind == MEMBER_PROMOTE && !may_be_promoted(log, change.member.id);
     if (error == ERR_OK && is_behind) error = ERR_LEARNER_BEHIND;
     if (change.kind == MEMBERS_RAISE_RELEASE) {
         if (error == ERR_OK && !release_may_rise(log, change.release)) error = ERR_OLD_MEMBERS;
     } else if (error == ERR_OK) {
-        error = check_quorum(log, &change, &next);
+        error = check_quorum_after_change(log, &change, &next);
     }
     if (error != ERR_OK) return error;
     if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);

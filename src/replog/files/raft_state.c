@@ -10,7 +10,7 @@
 #define MEMBER_BYTES_MAX                                                                                               \
     (8u + 1u + 8u + 1u + NODE_ID_BYTES_MAX + 2u + 1u + 2u + ADDRESS_BYTES_MAX + 2u + KEY_BYTES + 8u)
 #define MEMBERS_BYTES_MAX                                                                                              \
-    (8u + 4u + 1u + MEMBERS_MAX * MEMBER_BYTES_MAX + 2u + KEY_BYTES + MEMBERS_GONE_MAX * (8u + KEY_ID_BYTES))
+    (8u + 4u + 1u + MEMBERS_MAX * MEMBER_BYTES_MAX + 2u + KEY_BYTES + MEMBERS_REMOVED_MAX * (8u + KEY_ID_BYTES))
 #define LIVES_BYTES_MAX (8u + 8u + 1u + RAFT_STATE_OTHERS_MAX * KNOWN_LIFE_BYTES + 8u + 1u + RAFT_STATE_LIVES_MAX * 8u)
 
 _Static_assert(FIXED_BYTES + NODE_ID_BYTES_MAX + MEMBERS_BYTES_MAX + LIVES_BYTES_MAX + KEY_BYTES + BASE_BYTES +
@@ -18,7 +18,7 @@ _Static_assert(FIXED_BYTES + NODE_ID_BYTES_MAX + MEMBERS_BYTES_MAX + LIVES_BYTES
                    SLOT_PAYLOAD_BYTES_MAX,
                "the largest state fits a slot");
 
-struct life *raft_state_life(struct raft_state *state, member_id member)
+struct incarnation_record *raft_state_life(struct raft_state *state, member_id member)
 {
     struct known_life *room = NULL;
     for (uint32_t i = 0; i < state->other_count; i++) {

@@ -79,7 +79,7 @@ struct raft_state {
     struct configuration members; /* empty before the founding; the file keeps the first peer URL of each */
     struct known_life {
         member_id member;
-        struct life life; /* the newest one that this member knows of */
+        struct incarnation_record life; /* the newest one that this member knows of */
     } others[RAFT_STATE_OTHERS_MAX];
     uint32_t other_count;
     uint64_t token;                       /* of the founding; 0 if there is none */
@@ -94,7 +94,7 @@ struct raft_state {
 /* Returns the note on the newest life of another member, for reading or changing. Makes the note if there is none yet.
    If there is no room, the new note replaces the note on somebody who isn't a member. Returns NULL if there is no such
    note. */
-struct life *raft_state_life(struct raft_state *state, member_id member);
+struct incarnation_record *raft_state_life(struct raft_state *state, member_id member);
 
 /* Encode and decode the payload alone, for its copy in the log's metadata (log_metadata.h). Decoding returns false if
    the payload makes no sense. */

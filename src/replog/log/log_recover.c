@@ -644,7 +644,7 @@ static enum error recover(struct recovery *recovery, struct log_scan_result *res
     /* The owner ends the process now. If an operator repairs the file, everything else is as it was. */
     const struct raft_state *identity = manager->config.identity;
     bool alone =
-        manager->expects_gap || (identity != NULL && configuration_votes_alone(&identity->members, identity->member));
+        manager->expects_gap || (identity != NULL && configuration_is_sole_voter(&identity->members, identity->member));
     if (error != ERR_OK || (alone && result->outcome == LOG_UNCERTAIN)) return error;
     error = sync_files(recovery);
     return error == ERR_OK ? get_ready(recovery, result) : error;

@@ -12,17 +12,18 @@
 /* How long a key counts as being at the address where it was found, in multiples of rpc_timeout. */
 #define FOUND_KEY_LIFETIME 10
 
-static bool is_closed(const struct connection *connection)
+static bool handshake_is_closed(const struct peer_connection *connection)
 {
     return connection->state == HANDSHAKE_CLOSED;
 }
 
 /* Tells the peer why, and closes the connection. */
-static void reject_peer(struct connection *connection, const struct peer_reject *rejection, const char *logged_detail)
+static void reject_peer(struct peer_connection *connection, const struct peer_reject *rejection,
+                        const char *logged_detail)
 {
-    connection_log_rejection(connection, "rejected a peer", rejection->reason, logged_detail);
+    peer_connection_log_rejection(connection, "rejected a peer", rejection->reason, logged_detail);
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = *rejection}, &connection->out);
-    connection_linger(connection);
+    peer_connection_linger(connection);
 }
 
 /* ---- keys at addresses ---- */
@@ -33,7 +34,7 @@ static bool is_same_address(const struct member_url *a, const struct member_url 
 }
 
 /* Replaces the key of this address, or else the oldest one. */
-static void note_found_key(struct peers *peers, const struct member_url *url, const struct public_key *key)
+static void record_found_key(struct peers *peers, const struct member_url *url, const struct public_key *key)
 {
     struct found_key *slot = &peers->found[0];
     for (size_t i = 0; i < FOUND_KEYS_MAX && !is_same_address(&slot->url, url); i++) {
@@ -55,12 +56,12 @@ static struct member_urls addresses_of_key(const struct peers *peers, const stru
 }
 
 /* Plans to look for an unknown key at all listed addresses that this node has no connection with. */
-static void plan_call_backs(struct peers *peers)
+static void schedule_dial_backs(struct peers *peers)
 {
     time_ns soon = peers_now(peers) + PEERS_BACKOFF_MIN;
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
-        time_ns allowed = peer->dialed_at + PEERS_CALL_BACK_INTERVAL;
+        time_ns allowed = peer->dialed_at + PEERS_DIAL_BACK_INTERVAL;
         time_ns at = allowed > soon ? allowed : soon;
         if (peer->connection == NULL && !peer->guest && at < peer->retry_at) peer->retry_at = at;
     }
@@ -71,18 +72,18 @@ static void plan_call_backs(struct peers *peers)
 
 /* ---- what this node says ---- */
 
-static void send_hello(struct connection *connection, const struct peer_hello *hello)
+static void send_hello(struct peer_connection *connection, const struct peer_hello *hello)
 {
     struct handshake_message message = {.kind = HANDSHAKE_HELLO, .hello = *hello};
     message.hello.peer_url = connection->peers->own_url;
     handshake_encode(&message, &connection->out);
     connection->sent.member = hello->member;
     connection->sent.incarnation = hello->incarnation;
-    connection->sent.standing = hello->standing;
+    connection->sent.cluster_state = hello->cluster_state;
     connection->sent.has_history = false; /* the receiver discards the last one */
 }
 
-static void send_members_if_new(struct connection *connection)
+static void send_members_if_new(struct peer_connection *connection)
 {
     const struct configuration *members = connection->peers->handler->members(connection->peers->user);
     if (connection->sent.has_members && connection->sent.members_index == members->index) return;
@@ -92,7 +93,7 @@ static void send_members_if_new(struct connection *connection)
 }
 
 /* Terms and logs change all the time, and aren't news. */
-static void send_history_if_new(struct connection *connection)
+static void send_history_if_new(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
     struct peer_history history, *sent = &connection->sent.history;
@@ -107,25 +108,25 @@ static void send_history_if_new(struct connection *connection)
 
 /* Sends whatever has changed, as far as the state allows. A connection belongs to one pair of ids, so it is closed when
    a joiner has found out which member it is. */
-static void send_news(struct connection *connection)
+static void send_handshake_updates(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
     struct peer_hello hello;
     peers->handler->hello(peers->user, &hello);
     if (connection->sent.member != 0 && connection->sent.member != hello.member) {
-        connection_close(connection);
+        peer_connection_close(connection);
         return;
     }
-    if (hello.incarnation != connection->sent.incarnation || hello.standing != connection->sent.standing)
+    if (hello.incarnation != connection->sent.incarnation || hello.cluster_state != connection->sent.cluster_state)
         send_hello(connection, &hello);
 
-    if (!connection_is_identified(connection) || hello.standing != PEER_IN_CLUSTER) return;
+    if (!peer_connection_is_identified(connection) || hello.cluster_state != PEER_IN_CLUSTER) return;
     send_members_if_new(connection);
     send_history_if_new(connection);
 }
 
 /* Passes on the addresses that members have announced: perhaps only this member has met them since they moved. */
-static void send_addresses(struct connection *connection)
+static void send_addresses(struct peer_connection *connection)
 {
     const struct peers *peers = connection->peers;
     struct handshake_message message = {.kind = HANDSHAKE_ADDRESSES, .addresses = {.count = 0}};
@@ -137,11 +138,11 @@ static void send_addresses(struct connection *connection)
     handshake_encode(&message, &connection->out);
 }
 
-void handshake_send_status(struct connection *connection)
+void handshake_send_status(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
     struct handshake_message message = {.kind = HANDSHAKE_STATUS, .status = {.report_bytes = 0}};
-    if (connection_is_up(connection)) {
+    if (peer_connection_is_up(connection)) {
         send_addresses(connection);
         peers->handler->status(peers->user, &message.status);
     }
@@ -152,19 +153,19 @@ void handshake_send_status(struct connection *connection)
 /* ---- Authenticate ---- */
 
 /* Returns false, and drops the connection, if it isn't TLS 1.3. */
-static bool get_binding(struct connection *connection, bool signer_is_client, struct proof_binding *out)
+static bool get_channel_binding(struct peer_connection *connection, bool signer_is_client, struct proof_binding *out)
 {
     out->signer_is_client = signer_is_client;
     if (net_exporter(connection->peers->ports->net, connection->stream, out->exporter)) return true;
-    connection_drop(connection, ERR_BAD_PROTOCOL, "the connection isn't TLS 1.3");
+    peer_connection_drop(connection, ERR_BAD_PROTOCOL, "the connection isn't TLS 1.3");
     return false;
 }
 
-static void send_authenticate(struct connection *connection, bool with_credentials)
+static void send_authenticate(struct peer_connection *connection, bool with_credentials)
 {
     const struct peers *peers = connection->peers;
     struct proof_binding binding;
-    if (!get_binding(connection, connection->outgoing, &binding)) return;
+    if (!get_channel_binding(connection, connection->outgoing, &binding)) return;
 
     struct handshake_message message = {
         .kind = HANDSHAKE_AUTHENTICATE,
@@ -172,12 +173,12 @@ static void send_authenticate(struct connection *connection, bool with_credentia
     for (enum proof_purpose purpose = 0; purpose < PROOF_PURPOSE_COUNT; purpose++) {
         const struct key_pair *pair = &peers->keys[purpose];
         if (public_key_is_none(&pair->public) || (purpose != PROOF_OF_MEMBER_KEY && !with_credentials)) continue;
-        message.authenticate.proofs[purpose] = proof_make(peers->ports->keys, pair, purpose, &binding);
+        message.authenticate.proofs[purpose] = proof_sign(peers->ports->keys, pair, purpose, &binding);
     }
     handshake_encode(&message, &connection->out);
 }
 
-void handshake_begin(struct connection *connection)
+void handshake_begin(struct peer_connection *connection)
 {
     connection->state = HANDSHAKE_AUTHENTICATING;
     connection->since = connection->last_received = peers_now(connection->peers);
@@ -185,38 +186,38 @@ void handshake_begin(struct connection *connection)
 }
 
 /* Returns false, and drops the connection, unless the member key is proven and no other proof is wrong. */
-static bool verify_proofs(struct connection *connection, const struct peer_authenticate *message)
+static bool verify_proofs(struct peer_connection *connection, const struct peer_authenticate *message)
 {
     struct proof_binding binding;
-    if (!get_binding(connection, !connection->outgoing, &binding)) return false;
+    if (!get_channel_binding(connection, !connection->outgoing, &binding)) return false;
     for (enum proof_purpose purpose = 0; purpose < PROOF_PURPOSE_COUNT; purpose++) {
         const struct proof *proof = &message->proofs[purpose];
         if (purpose != PROOF_OF_MEMBER_KEY && public_key_is_none(&proof->key)) continue;
         if (proof_verify(connection->peers->ports->keys, proof, purpose, &binding)) continue;
-        connection_drop(connection, ERR_BAD_PROTOCOL, "a wrong signature; does a proxy in between terminate TLS?");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "a wrong signature; does a proxy in between terminate TLS?");
         return false;
     }
     return true;
 }
 
-static void collect_evidence(struct connection *connection, const struct peer_authenticate *verified)
+static void collect_evidence(struct peer_connection *connection, const struct peer_authenticate *verified)
 {
     struct peers *peers = connection->peers;
     struct admission_evidence *evidence = &connection->evidence;
     evidence->key = verified->proofs[PROOF_OF_MEMBER_KEY].key;
     evidence->secret_key = verified->proofs[PROOF_OF_CLUSTER_SECRET].key;
-    evidence->token_key = verified->proofs[PROOF_OF_JOIN_TOKEN].key;
+    evidence->join_token_key = verified->proofs[PROOF_OF_JOIN_TOKEN].key;
 
     const char *name = net_common_name(peers->ports->net, connection->stream);
     if (name != NULL && strlen(name) < sizeof evidence->common_name) memcpy(evidence->common_name, name, strlen(name));
     evidence->has_node_certificate = peers->config->only_nodes_connect;
 
-    if (connection->outgoing) note_found_key(peers, &connection->url, &evidence->key);
+    if (connection->outgoing) record_found_key(peers, &connection->url, &evidence->key);
     evidence->found_at = addresses_of_key(peers, &evidence->key);
 }
 
 /* Says, for this node's log only, what the peer lacks. */
-static const char *explain_denial(const struct connection *connection, enum error reason)
+static const char *explain_denial(const struct peer_connection *connection, enum error reason)
 {
     const struct admission_evidence *evidence = &connection->evidence;
     const struct key_pair *own = connection->peers->keys;
@@ -227,12 +228,14 @@ static const char *explain_denial(const struct connection *connection, enum erro
         return "its key isn't a member's, and it has another cluster secret, or none";
     if (!public_key_is_none(&evidence->secret_key))
         return "its key isn't a member's, and its secret isn't the cluster's";
-    if (!public_key_is_none(&evidence->token_key)) return "its key isn't a member's, and its join token isn't valid";
+    if (!public_key_is_none(&evidence->join_token_key))
+        return "its key isn't a member's, and its join token isn't valid";
     return "its key isn't a member's, and it has no join token or cluster secret";
 }
 
 /* Asks whether the peer is admitted, as the sender of `hello` unless that is NULL. */
-static struct admission_decision decide_admission(const struct connection *connection, const struct peer_hello *hello)
+static struct admission_decision decide_admission(const struct peer_connection *connection,
+                                                  const struct peer_hello *hello)
 {
     struct peers *peers = connection->peers;
     if (hello == NULL) return peers->handler->admit(peers->user, &connection->evidence, NULL);
@@ -241,7 +244,7 @@ static struct admission_decision decide_admission(const struct connection *conne
 }
 
 /* Records the decision. Returns false, and rejects the peer, if it isn't admitted. */
-static bool enforce_admission(struct connection *connection, struct admission_decision decision)
+static bool enforce_admission(struct peer_connection *connection, struct admission_decision decision)
 {
     struct peers *peers = connection->peers;
     if (decision.error == ERR_OK) {
@@ -249,7 +252,7 @@ static bool enforce_admission(struct connection *connection, struct admission_de
         return true;
     }
     if (decision.error == ERR_UNPROVEN) peers->unknown_key_seen_at = peers_now(peers);
-    if (decision.error != ERR_REMOVED && !connection->outgoing) plan_call_backs(peers);
+    if (decision.error != ERR_REMOVED && !connection->outgoing) schedule_dial_backs(peers);
 
     struct peer_reject rejection = {.reason = decision.error, .removed_member = decision.member};
     if (decision.error == ERR_REMOVED) rejection.members_index = peers->handler->members(peers->user)->index;
@@ -257,35 +260,35 @@ static bool enforce_admission(struct connection *connection, struct admission_de
     return false;
 }
 
-static void receive_authenticate(struct connection *connection, const struct peer_authenticate *message)
+static void receive_authenticate(struct peer_connection *connection, const struct peer_authenticate *message)
 {
     if (message->version_min > PEER_PROTOCOL_VERSION || message->version_max < PEER_PROTOCOL_VERSION) {
-        connection_drop(connection, ERR_BAD_PROTOCOL,
-                        "it has no version of the peer protocol in common with this node");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL,
+                             "it has no version of the peer protocol in common with this node");
         return;
     }
     if (!verify_proofs(connection, message)) return;
     if (public_key_is(&message->proofs[PROOF_OF_MEMBER_KEY].key,
                       &connection->peers->keys[PROOF_OF_MEMBER_KEY].public)) {
-        connection_drop(connection, ERR_UNKNOWN_MEMBER, "it is this node itself, or runs on a copy of its files");
+        peer_connection_drop(connection, ERR_UNKNOWN_MEMBER, "it is this node itself, or runs on a copy of its files");
         return;
     }
 
     collect_evidence(connection, message);
     struct admission_decision decision = decide_admission(connection, NULL);
     if (!connection->outgoing) send_authenticate(connection, decision.error == ERR_OK);
-    if (is_closed(connection) || !enforce_admission(connection, decision)) return;
+    if (handshake_is_closed(connection) || !enforce_admission(connection, decision)) return;
 
     connection->identity.key = connection->evidence.key;
     connection->identity.evidence = &connection->evidence;
     connection->state = HANDSHAKE_AWAITING_HELLO;
-    if (!connection->outgoing) send_news(connection);
+    if (!connection->outgoing) send_handshake_updates(connection);
 }
 
 /* ---- announced addresses ---- */
 
 /* Returns true if a member has moved. */
-static bool note_address(struct peers *peers, const struct peer_address *address)
+static bool record_announced_address(struct peers *peers, const struct peer_address *address)
 {
     struct peer *peer = peers_find(peers, address->member);
     if (peer == NULL || address->incarnation <= peer->announced.incarnation) return false;
@@ -294,19 +297,19 @@ static bool note_address(struct peers *peers, const struct peer_address *address
     return has_moved;
 }
 
-static void note_addresses(struct peers *peers, const struct peer_address *addresses, uint32_t count)
+static void record_announced_addresses(struct peers *peers, const struct peer_address *addresses, uint32_t count)
 {
     bool has_moved = false;
-    for (uint32_t i = 0; i < count; i++) has_moved |= note_address(peers, &addresses[i]);
-    struct connection *connection;
+    for (uint32_t i = 0; i < count; i++) has_moved |= record_announced_address(peers, &addresses[i]);
+    struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (has_moved && connection_is_up(connection)) send_addresses(connection);
+        if (has_moved && peer_connection_is_up(connection)) send_addresses(connection);
     }
 }
 
 /* ---- the state of an identified connection ---- */
 
-static void note_reachable(struct connection *connection)
+static void mark_peer_reachable(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
@@ -320,21 +323,21 @@ static void note_reachable(struct connection *connection)
     if (peer->unreachable_logged)
         logger_info(peers->ports->logger, "a member can be reached again", "node=%s", peer->member.node_id);
     peer->unreachable_logged = false;
-    if (!connection->reported) peer->time_away += peers_now(peers) - peer->lost_at;
+    if (!connection->reported) peer->disconnected_time += peers_now(peers) - peer->lost_at;
     connection->reported = true;
 
     const struct peer_hello *hello = &connection->identity.hello;
     struct peer_address own = {.member = hello->member, .incarnation = hello->incarnation, .url = hello->peer_url};
-    note_addresses(peers, &own, 1);
+    record_announced_addresses(peers, &own, 1);
 }
 
 /* Returns the state that the handler wants. If that is CLOSED, the peer has been rejected. */
-static enum handshake_state judge_peer(struct connection *connection)
+static enum handshake_state evaluate_peer(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
     struct peer_reject rejection = {0};
-    enum handshake_state state = peers->handler->judge(peers->user, &connection->identity, &rejection);
-    if (is_closed(connection)) return HANDSHAKE_CLOSED;
+    enum handshake_state state = peers->handler->evaluate(peers->user, &connection->identity, &rejection);
+    if (handshake_is_closed(connection)) return HANDSHAKE_CLOSED;
     if (state == HANDSHAKE_CLOSED) {
         reject_peer(connection, &rejection,
                     rejection.detail[0] != 0 ? rejection.detail : connection->identity.hello.node_id);
@@ -342,34 +345,34 @@ static enum handshake_state judge_peer(struct connection *connection)
     return state;
 }
 
-/* `has_news` is true if the peer has just said something that the handler may need to know. */
-static void enter_state(struct connection *connection, enum handshake_state state, bool has_news)
+/* `has_update` is true if the peer has just said something that the handler may need to know. */
+static void handshake_enter_state(struct peer_connection *connection, enum handshake_state state, bool has_update)
 {
     struct peers *peers = connection->peers;
     bool has_changed = state != connection->state;
     connection->state = state;
-    send_news(connection); /* the peer must get this before any Raft message */
-    if (!connection_is_up(connection) || !(has_changed || has_news)) return;
+    send_handshake_updates(connection); /* the peer must get this before any Raft message */
+    if (!peer_connection_is_up(connection) || !(has_changed || has_update)) return;
 
-    note_reachable(connection);
+    mark_peer_reachable(connection);
     if (has_changed) handshake_send_status(connection);
     peers->handler->connected(peers->user, &connection->identity, state);
 }
 
-static void judge_again(struct connection *connection, bool has_news)
+static void reevaluate_peer(struct peer_connection *connection, bool has_update)
 {
     if (!enforce_admission(connection, decide_admission(connection, &connection->identity.hello))) return;
-    enum handshake_state state = judge_peer(connection);
-    if (state != HANDSHAKE_CLOSED) enter_state(connection, state, has_news);
+    enum handshake_state state = evaluate_peer(connection);
+    if (state != HANDSHAKE_CLOSED) handshake_enter_state(connection, state, has_update);
 }
 
-void handshake_refresh(struct connection *connection)
+void handshake_refresh(struct peer_connection *connection)
 {
-    if (connection_is_identified(connection)) {
-        judge_again(connection, false);
+    if (peer_connection_is_identified(connection)) {
+        reevaluate_peer(connection, false);
     } else if (connection->state == HANDSHAKE_AWAITING_HELLO) {
         if (enforce_admission(connection, decide_admission(connection, NULL)) && !connection->outgoing)
-            send_news(connection);
+            send_handshake_updates(connection);
     }
 }
 
@@ -378,7 +381,7 @@ void handshake_refresh(struct connection *connection)
 /* Returns true if the peer has a certificate for a host at which this node expects it. For a member, and for a joiner whose
    only credential is a member's name in its certificate, these are the member's known hosts. For another node, it is the
    host that the node names. If the result is false, ports->net->error_text says for which hosts the certificate is. */
-static bool has_certificate_for_address(const struct connection *connection, const struct peer *peer)
+static bool has_certificate_for_address(const struct peer_connection *connection, const struct peer *peer)
 {
     struct net *net = connection->peers->ports->net;
     const struct admission_decision *admitted = &connection->identity.admitted;
@@ -396,7 +399,7 @@ static bool has_certificate_for_address(const struct connection *connection, con
 }
 
 /* The peer is told why, since only an operator there can correct it. */
-static void reject_certificate(struct connection *connection)
+static void reject_certificate(struct peer_connection *connection)
 {
     struct peer_reject rejection = {.reason = ERR_UNTRUSTED};
     snprintf(
@@ -419,30 +422,30 @@ static bool is_second_process(const struct peer_identity *first, const struct pe
     if (is_same_process(first, second)) return false;
     bool first_is_pinned = first->admitted.credential == ADMITTED_BY_KEY;
     if (first_is_pinned != (second->admitted.credential == ADMITTED_BY_KEY)) return first_is_pinned;
-    return first->hello.standing == PEER_IN_CLUSTER || second->hello.standing != PEER_IN_CLUSTER;
+    return first->hello.cluster_state == PEER_IN_CLUSTER || second->hello.cluster_state != PEER_IN_CLUSTER;
 }
 
-static void reject_second_process(struct connection *connection, struct peer *peer)
+static void reject_second_process(struct peer_connection *connection, struct peer *peer)
 {
     PROBE(SECOND_PROCESS);
-    if (!peer->double_logged) {
+    if (!peer->second_process_logged) {
         logger_warn(connection->peers->ports->logger,
                     "two processes claim to be the same member, refusing the newer one",
                     "node=%s connected_from=%s refused_from=%s", peer->member.node_id, peer->connection->url.host,
                     connection->url.host);
     }
-    peer->double_logged = true;
+    peer->second_process_logged = true;
     handshake_encode(&(struct handshake_message){.kind = HANDSHAKE_REJECT, .reject = {.reason = ERR_MEMBER_EXISTS}},
                      &connection->out);
-    connection_close(connection);
+    peer_connection_close(connection);
 }
 
 /* Returns true if the member's current connection stays, although the same process has made a second one. If both have
    dialed at once, both keep the connection that the smaller id made. */
-static bool keeps_current_connection(const struct connection *connection, const struct peer *peer)
+static bool keeps_current_connection(const struct peer_connection *connection, const struct peer *peer)
 {
     const struct peers *peers = connection->peers;
-    const struct connection *current = peer->connection;
+    const struct peer_connection *current = peer->connection;
     bool is_recent = peers_now(peers) < current->since + peers->config->rpc_timeout;
     return connection->outgoing || (current->outgoing && is_recent && peers->self < peer->id);
 }
@@ -465,7 +468,7 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
 }
 
 /* Returns false, and closes the connection, if it can't become the one of `peer`, which may be NULL. */
-static bool may_adopt(struct connection *connection, struct peer *peer)
+static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
     bool is_named = peer != NULL && !peer->guest && peer->member.node_id[0] != 0;
@@ -473,23 +476,23 @@ static bool may_adopt(struct connection *connection, struct peer *peer)
         reject_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER}, hello->node_id);
     } else if (!has_certificate_for_address(connection, peer)) {
         reject_certificate(connection);
-    } else if (peer != NULL && connection_is_identified(peer->connection)) {
+    } else if (peer != NULL && peer_connection_is_identified(peer->connection)) {
         if (is_second_process(&peer->connection->identity, &connection->identity)) {
             reject_second_process(connection, peer);
         } else if (is_same_process(&peer->connection->identity, &connection->identity) &&
                    keeps_current_connection(connection, peer)) {
-            connection_close(connection);
+            peer_connection_close(connection);
         }
     }
-    return !is_closed(connection);
+    return !handshake_is_closed(connection);
 }
 
-static void receive_first_hello(struct connection *connection, const struct peer_hello *hello)
+static void receive_first_hello(struct peer_connection *connection, const struct peer_hello *hello)
 {
     struct peers *peers = connection->peers;
     if (!enforce_admission(connection, decide_admission(connection, hello))) return;
     connection->identity.hello = *hello;
-    if (connection->identity.admitted.credential == ADMITTED_BY_TOKEN) PROBE(PEER_ADMITTED_BY_TOKEN);
+    if (connection->identity.admitted.credential == ADMITTED_BY_JOIN_TOKEN) PROBE(PEER_ADMITTED_BY_TOKEN);
     if (connection->identity.admitted.credential == ADMITTED_BY_SECRET) PROBE(PEER_ADMITTED_BY_SECRET);
     if (connection->identity.admitted.credential == ADMITTED_BY_ADDRESS) PROBE(PEER_ADMITTED_BY_ADDRESS);
 
@@ -499,15 +502,15 @@ static void receive_first_hello(struct connection *connection, const struct peer
         connection->peer = NULL;
         dialed->connection = NULL;
         const struct peer *claimed = peers_find(peers, hello->member);
-        bool is_contested = claimed != NULL && connection_is_identified(claimed->connection) &&
-                            !public_key_is(&claimed->connection->identity.key, &connection->identity.key);
-        dialed->last_dial = is_contested ? DIAL_WAS_REJECTED : DIAL_FOUND_OTHER;
-        peer_note_failure(peers, dialed, true);
+        bool is_claimed_twice = claimed != NULL && peer_connection_is_identified(claimed->connection) &&
+                                !public_key_is(&claimed->connection->identity.key, &connection->identity.key);
+        dialed->last_dial = is_claimed_twice ? DIAL_WAS_REJECTED : DIAL_FOUND_OTHER;
+        peer_record_failure(peers, dialed, true);
     }
 
     struct peer *peer = peers_find(peers, hello->member);
-    if (!may_adopt(connection, peer)) return;
-    enum handshake_state state = judge_peer(connection);
+    if (!may_adopt_connection(connection, peer)) return;
+    enum handshake_state state = evaluate_peer(connection);
     if (state == HANDSHAKE_CLOSED) return;
     if (peer == NULL) peer = add_guest(peers, hello);
     if (peer == NULL) {
@@ -516,73 +519,74 @@ static void receive_first_hello(struct connection *connection, const struct peer
         return;
     }
 
-    if (peer->connection != NULL && peer->connection != connection) connection_end(peer->connection, false);
+    if (peer->connection != NULL && peer->connection != connection) peer_connection_reset(peer->connection, false);
     connection->peer = peer;
     peer->connection = connection;
     peer->retry_at = TIME_NS_NEVER;
     memcpy(peer->version, hello->version, sizeof peer->version);
     peer->client_urls = hello->client_urls;
     connection->status_sent_at = peers_now(peers);
-    enter_state(connection, state, true);
+    handshake_enter_state(connection, state, true);
 }
 
 /* ---- later messages ---- */
 
-static void receive_later_hello(struct connection *connection, const struct peer_hello *hello)
+static void receive_later_hello(struct peer_connection *connection, const struct peer_hello *hello)
 {
     struct peer_identity *identity = &connection->identity;
     uint64_t cluster_id = peer_hello_cluster_id(&identity->hello);
     bool leaves_cluster = cluster_id != 0 && peer_hello_cluster_id(hello) != cluster_id;
     if (leaves_cluster || hello->member != identity->hello.member ||
         strcmp(hello->node_id, identity->hello.node_id) != 0) {
-        connection_drop(connection, ERR_BAD_PROTOCOL, "it changed its identity");
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "it changed its identity");
         return;
     }
     identity->hello = *hello;
     identity->has_history = false;
     connection->sent.has_history = false; /* the last one was about the previous incarnation */
-    judge_again(connection, true);
+    reevaluate_peer(connection, true);
 }
 
 /* Either this process is the second one, or the peer hasn't noticed yet that the first one has exited. */
-static void note_rejected_as_duplicate(struct peers *peers, struct peer *peer)
+static void record_rejected_as_duplicate(struct peers *peers, struct peer *peer)
 {
     time_ns now = peers_now(peers);
     if (peer->duplicate_since == 0) peer->duplicate_since = now;
-    if (now < peer->duplicate_since + MISSED_AFTER * peers->config->rpc_timeout || peer->duplicate_logged) return;
+    if (now < peer->duplicate_since + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout || peer->duplicate_logged)
+        return;
     peer->duplicate_logged = true;
     logger_error(peers->ports->logger,
                  "another process runs as this member, and is connected: this one can't take part. Stop one of them",
                  "node=%s refused_by=%s", peers->config->node_id, peer->member.node_id);
 }
 
-static void receive_reject(struct connection *connection, const struct peer_reject *rejection)
+static void receive_reject(struct peer_connection *connection, const struct peer_reject *rejection)
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
     if (rejection->reason != ERR_MEMBER_EXISTS) {
-        connection_log_rejection(connection, "rejected by a peer", rejection->reason,
-                                 rejection->detail[0] != 0 ? rejection->detail : error_text(rejection->reason));
+        peer_connection_log_rejection(connection, "rejected by a peer", rejection->reason,
+                                      rejection->detail[0] != 0 ? rejection->detail : error_text(rejection->reason));
     } else if (peer != NULL) {
-        note_rejected_as_duplicate(peers, peer);
+        record_rejected_as_duplicate(peers, peer);
     }
     /* The configuration may have changed in this very loop iteration. */
-    const struct peer_hello *hello = connection_is_identified(connection) ? &connection->identity.hello : NULL;
+    const struct peer_hello *hello = peer_connection_is_identified(connection) ? &connection->identity.hello : NULL;
     if (decide_admission(connection, hello).error == ERR_OK)
         peers->handler->rejected(peers->user, &connection->identity, rejection);
-    bool looked_like_success = connection->reported; /* which has reset the backoff */
-    connection_end(connection, false);
+    bool had_succeeded = connection->reported; /* which has reset the backoff */
+    peer_connection_reset(connection, false);
     if (peer != NULL && rejection->reason == ERR_UNPROVEN) peer->last_dial = DIAL_WAS_REJECTED;
 
     time_ns earliest = peers_now(peers) + PEERS_BACKOFF_MAX / 2;
-    if (peer != NULL && looked_like_success && peer->retry_at < earliest) peer->retry_at = earliest;
+    if (peer != NULL && had_succeeded && peer->retry_at < earliest) peer->retry_at = earliest;
 }
 
 /* Handles a message of an identified peer. Returns false if the peer may not send it now. */
-static bool receive_update(struct connection *connection, const struct handshake_message *message)
+static bool receive_handshake_update(struct peer_connection *connection, const struct handshake_message *message)
 {
     struct peers *peers = connection->peers;
-    bool is_in_cluster = connection->identity.hello.standing == PEER_IN_CLUSTER;
+    bool is_in_cluster = connection->identity.hello.cluster_state == PEER_IN_CLUSTER;
     switch (message->kind) {
     case HANDSHAKE_HELLO:
         receive_later_hello(connection, &message->hello);
@@ -592,38 +596,39 @@ static bool receive_update(struct connection *connection, const struct handshake
         if (connection->members == NULL) connection->members = mem_alloc(sizeof *connection->members);
         *connection->members = message->members;
         connection->identity.members = connection->members;
-        judge_again(connection, connection->state == HANDSHAKE_BOOTSTRAPPING);
+        reevaluate_peer(connection, connection->state == HANDSHAKE_BOOTSTRAPPING);
         return true;
     case HANDSHAKE_HISTORY:
         if (!is_in_cluster) return false;
         connection->identity.history = message->history;
         connection->identity.has_history = true;
-        judge_again(connection, true);
+        reevaluate_peer(connection, true);
         return true;
     case HANDSHAKE_ADDRESSES:
-        if (connection_is_up(connection)) note_addresses(peers, message->addresses.items, message->addresses.count);
+        if (peer_connection_is_up(connection))
+            record_announced_addresses(peers, message->addresses.items, message->addresses.count);
         return true;
     case HANDSHAKE_STATUS:
-        if (connection_is_up(connection)) connection->peer->status = message->status;
+        if (peer_connection_is_up(connection)) connection->peer->status = message->status;
         return true;
     default:
         return message->kind == HANDSHAKE_UNKNOWN;
     }
 }
 
-void handshake_receive(struct connection *connection, const struct peer_frame *frame)
+void handshake_receive(struct peer_connection *connection, const struct peer_frame *frame)
 {
     struct handshake_message message;
     enum handshake_state state = connection->state;
     if (handshake_decode(frame, &message) != ERR_OK) {
-        connection_drop(connection, ERR_BAD_FRAME, "an invalid handshake message");
+        peer_connection_drop(connection, ERR_BAD_FRAME, "an invalid handshake message");
     } else if (state == HANDSHAKE_AUTHENTICATING && message.kind == HANDSHAKE_AUTHENTICATE) {
         receive_authenticate(connection, &message.authenticate);
     } else if (state >= HANDSHAKE_AWAITING_HELLO && message.kind == HANDSHAKE_REJECT) {
         receive_reject(connection, &message.reject);
     } else if (state == HANDSHAKE_AWAITING_HELLO && message.kind == HANDSHAKE_HELLO) {
         receive_first_hello(connection, &message.hello);
-    } else if (!connection_is_identified(connection) || !receive_update(connection, &message)) {
-        connection_drop(connection, ERR_BAD_PROTOCOL, "a handshake message out of order");
+    } else if (!peer_connection_is_identified(connection) || !receive_handshake_update(connection, &message)) {
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "a handshake message out of order");
     }
 }

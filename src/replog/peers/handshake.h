@@ -36,7 +36,7 @@
  *     A peer at an address that this node dials also gets the proofs of secret and token, which are of no use elsewhere.
  *   - A Hello counts only if the peer's credential supports the identity in it. Nothing else is read before that, except
  *     a Reject.
- *   - A node that has just started compares what its peers say before it uses any of it (cluster/vetting.h).
+ *   - A node that has just started compares what its peers say before it uses any of it (cluster/startup_verification.h).
  *   - Raft's messages pass only when both ends have durably recorded each other's incarnation, and have compared their
  *     files with what the other end remembers (replog/recovery/old_disk.h).
  *
@@ -54,14 +54,14 @@
 /* The size limit of a frame from an unauthenticated peer, with headroom for later releases. */
 #define HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX 1024u
 
-struct connection;
+struct peer_connection;
 
 /* Call it when the TLS handshake is done. */
-void handshake_begin(struct connection *connection);
-void handshake_receive(struct connection *connection, const struct peer_frame *frame);
+void handshake_begin(struct peer_connection *connection);
+void handshake_receive(struct peer_connection *connection, const struct peer_frame *frame);
 /* Judges an authenticated peer again, and tells it what is new. */
-void handshake_refresh(struct connection *connection);
+void handshake_refresh(struct peer_connection *connection);
 /* For an identified connection. */
-void handshake_send_status(struct connection *connection);
+void handshake_send_status(struct peer_connection *connection);
 
 #endif

@@ -9,28 +9,28 @@ _Static_assert(CONFIGURATION_BYTES_MAX + 16 <= PEER_PROTOBUF_BYTES_MAX, "the lar
 
 uint64_t peer_hello_cluster_id(const struct peer_hello *hello)
 {
-    return hello->standing == PEER_IN_CLUSTER ? hello->cluster.id : 0;
+    return hello->cluster_state == PEER_IN_CLUSTER ? hello->cluster.id : 0;
 }
 
 uint64_t peer_hello_nonce(const struct peer_hello *hello)
 {
-    if (hello->standing == PEER_JOINING) return 0;
-    return hello->standing == PEER_IN_CLUSTER ? hello->cluster.nonce : hello->bootstrap.nonce;
+    if (hello->cluster_state == PEER_JOINING) return 0;
+    return hello->cluster_state == PEER_IN_CLUSTER ? hello->cluster.nonce : hello->bootstrap.nonce;
 }
 
 /* ---- encoding ---- */
 
-static ProtobufCBinaryData binary_of(const void *data, size_t size)
+static ProtobufCBinaryData handshake_binary(const void *data, size_t size)
 {
     return (ProtobufCBinaryData){.len = size, .data = (uint8_t *)data};
 }
 
 static ProtobufCBinaryData binary_of_text(const char *text)
 {
-    return binary_of(text, strlen(text));
+    return handshake_binary(text, strlen(text));
 }
 
-static void append_frame(Coracle__Peer__Handshake *handshake, struct buffer *out)
+static void append_handshake_frame(Coracle__Peer__Handshake *handshake, struct buffer *out)
 {
     size_t size = coracle__peer__handshake__get_packed_size(handshake);
     uint8_t *packed = mem_alloc(size);
@@ -45,7 +45,7 @@ static void append_frame(Coracle__Peer__Handshake *handshake, struct buffer *out
         Coracle__Peer__Handshake handshake = CORACLE__PEER__HANDSHAKE__INIT;                                           \
         handshake.kind_case = CORACLE__PEER__HANDSHAKE__KIND_##KIND;                                                   \
         handshake.field = (message);                                                                                   \
-        append_frame(&handshake, out);                                                                                 \
+        append_handshake_frame(&handshake, out);                                                                       \
     } while (0)
 
 static Coracle__Peer__Url *pack_url(const struct member_url *from, Coracle__Peer__Url *to)
@@ -61,8 +61,8 @@ static Coracle__Peer__Proof *pack_proof(const struct proof *from, Coracle__Peer_
 {
     if (public_key_is_none(&from->key)) return NULL;
     coracle__peer__proof__init(to);
-    to->key = binary_of(from->key.bytes, KEY_BYTES);
-    to->signature = binary_of(from->signature, KEY_SIGNATURE_BYTES);
+    to->key = handshake_binary(from->key.bytes, KEY_BYTES);
+    to->signature = handshake_binary(from->signature, KEY_SIGNATURE_BYTES);
     return to;
 }
 
@@ -96,17 +96,17 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
     Coracle__Peer__Bootstrapping bootstrapping = CORACLE__PEER__BOOTSTRAPPING__INIT;
     Coracle__Peer__Joining joining = CORACLE__PEER__JOINING__INIT;
     Coracle__Peer__InCluster in_cluster = CORACLE__PEER__IN_CLUSTER__INIT;
-    switch (from->standing) {
+    switch (from->cluster_state) {
     case PEER_BOOTSTRAPPING:
         bootstrapping.nonce = from->bootstrap.nonce;
         bootstrapping.cluster_token = from->bootstrap.cluster_token;
         bootstrapping.settings_hash = from->bootstrap.settings_hash;
-        to.standing_case = CORACLE__PEER__HELLO__STANDING_BOOTSTRAPPING;
+        to.cluster_state_case = CORACLE__PEER__HELLO__CLUSTER_STATE_BOOTSTRAPPING;
         to.bootstrapping = &bootstrapping;
         break;
     case PEER_JOINING:
         joining.role = from->join_role;
-        to.standing_case = CORACLE__PEER__HELLO__STANDING_JOINING;
+        to.cluster_state_case = CORACLE__PEER__HELLO__CLUSTER_STATE_JOINING;
         to.joining = &joining;
         break;
     case PEER_IN_CLUSTER:
@@ -114,19 +114,19 @@ static void encode_hello(const struct peer_hello *from, struct buffer *out)
         in_cluster.cluster_token = from->cluster.cluster_token;
         in_cluster.cluster_id = from->cluster.id;
         in_cluster.members_index = from->cluster.members_index;
-        to.standing_case = CORACLE__PEER__HELLO__STANDING_IN_CLUSTER;
+        to.cluster_state_case = CORACLE__PEER__HELLO__CLUSTER_STATE_IN_CLUSTER;
         to.in_cluster = &in_cluster;
         break;
     }
     APPEND_HANDSHAKE(HELLO, hello, &to, out);
 }
 
-static void encode_members(const struct configuration *from, struct buffer *out)
+static void encode_peer_members(const struct configuration *from, struct buffer *out)
 {
     struct buffer encoded = {0};
     configuration_append(from, &encoded);
     Coracle__Peer__Members to = CORACLE__PEER__MEMBERS__INIT;
-    to.configuration = binary_of(encoded.data, encoded.size);
+    to.configuration = handshake_binary(encoded.data, encoded.size);
     APPEND_HANDSHAKE(MEMBERS, members, &to, out);
     buffer_free(&encoded);
 }
@@ -159,10 +159,10 @@ static void encode_addresses(const struct peer_addresses *from, struct buffer *o
     APPEND_HANDSHAKE(ADDRESSES, addresses, &to, out);
 }
 
-static void encode_status(const struct peer_status *from, struct buffer *out)
+static void encode_peer_status(const struct peer_status *from, struct buffer *out)
 {
     Coracle__Peer__Status to = CORACLE__PEER__STATUS__INIT;
-    to.report = binary_of(from->report, from->report_bytes);
+    to.report = handshake_binary(from->report, from->report_bytes);
     APPEND_HANDSHAKE(STATUS, status, &to, out);
 }
 
@@ -181,10 +181,10 @@ void handshake_encode(const struct handshake_message *message, struct buffer *ou
     CHECK(message->kind < HANDSHAKE_UNKNOWN);
     if (message->kind == HANDSHAKE_AUTHENTICATE) encode_authenticate(&message->authenticate, out);
     if (message->kind == HANDSHAKE_HELLO) encode_hello(&message->hello, out);
-    if (message->kind == HANDSHAKE_MEMBERS) encode_members(&message->members, out);
+    if (message->kind == HANDSHAKE_MEMBERS) encode_peer_members(&message->members, out);
     if (message->kind == HANDSHAKE_HISTORY) encode_history(&message->history, out);
     if (message->kind == HANDSHAKE_ADDRESSES) encode_addresses(&message->addresses, out);
-    if (message->kind == HANDSHAKE_STATUS) encode_status(&message->status, out);
+    if (message->kind == HANDSHAKE_STATUS) encode_peer_status(&message->status, out);
     if (message->kind == HANDSHAKE_REJECT) encode_reject(&message->reject, out);
 }
 
@@ -202,7 +202,7 @@ static bool decode_word(ProtobufCBinaryData from, char *out, size_t capacity)
     return true;
 }
 
-static bool decode_url(const Coracle__Peer__Url *from, struct member_url *out)
+static bool decode_peer_url(const Coracle__Peer__Url *from, struct member_url *out)
 {
     if (from == NULL || from->port > UINT16_MAX) return false;
     *out = (struct member_url){.https = from->https, .port = (uint16_t)from->port};
@@ -228,22 +228,22 @@ static bool decode_authenticate(const Coracle__Peer__Authenticate *from, struct 
            decode_proof(from->join_token, &out->proofs[PROOF_OF_JOIN_TOKEN]);
 }
 
-static bool decode_standing(const Coracle__Peer__Hello *from, struct peer_hello *out)
+static bool decode_cluster_state(const Coracle__Peer__Hello *from, struct peer_hello *out)
 {
-    switch (from->standing_case) {
-    case CORACLE__PEER__HELLO__STANDING_BOOTSTRAPPING:
-        out->standing = PEER_BOOTSTRAPPING;
+    switch (from->cluster_state_case) {
+    case CORACLE__PEER__HELLO__CLUSTER_STATE_BOOTSTRAPPING:
+        out->cluster_state = PEER_BOOTSTRAPPING;
         out->bootstrap.nonce = from->bootstrapping->nonce;
         out->bootstrap.cluster_token = from->bootstrapping->cluster_token;
         out->bootstrap.settings_hash = from->bootstrapping->settings_hash;
         return true;
-    case CORACLE__PEER__HELLO__STANDING_JOINING:
+    case CORACLE__PEER__HELLO__CLUSTER_STATE_JOINING:
         if (from->joining->role > PEER_JOINS_AS_WITNESS) return false;
-        out->standing = PEER_JOINING;
+        out->cluster_state = PEER_JOINING;
         out->join_role = (enum peer_join_role)from->joining->role;
         return true;
-    case CORACLE__PEER__HELLO__STANDING_IN_CLUSTER:
-        out->standing = PEER_IN_CLUSTER;
+    case CORACLE__PEER__HELLO__CLUSTER_STATE_IN_CLUSTER:
+        out->cluster_state = PEER_IN_CLUSTER;
         out->cluster.nonce = from->in_cluster->nonce;
         out->cluster.cluster_token = from->in_cluster->cluster_token;
         out->cluster.id = from->in_cluster->cluster_id;
@@ -262,10 +262,10 @@ static bool decode_hello(const Coracle__Peer__Hello *from, struct peer_hello *ou
     memcpy(out->node_id, from->node_id.data, from->node_id.len);
 
     for (size_t i = 0; i < from->n_client_urls; i++) {
-        if (!decode_url(from->client_urls[i], &out->client_urls.items[out->client_urls.count++])) return false;
+        if (!decode_peer_url(from->client_urls[i], &out->client_urls.items[out->client_urls.count++])) return false;
     }
     return decode_word(from->version, out->version, sizeof out->version) &&
-           decode_url(from->peer_url, &out->peer_url) && decode_standing(from, out);
+           decode_peer_url(from->peer_url, &out->peer_url) && decode_cluster_state(from, out);
 }
 
 static bool decode_members(const Coracle__Peer__Members *from, struct configuration *out)
@@ -295,7 +295,7 @@ static bool decode_addresses(const Coracle__Peer__Addresses *from, struct peer_a
     for (uint32_t i = 0; i < out->count; i++) {
         out->items[i].member = from->addresses[i]->member;
         out->items[i].incarnation = from->addresses[i]->incarnation;
-        if (!decode_url(from->addresses[i]->url, &out->items[i].url)) return false;
+        if (!decode_peer_url(from->addresses[i]->url, &out->items[i].url)) return false;
     }
     return true;
 }
@@ -352,13 +352,13 @@ static bool decode_handshake(const Coracle__Peer__Handshake *from, struct handsh
     }
 }
 
-static void *unpack_alloc(void *context, size_t size)
+static void *handshake_unpack_alloc(void *context, size_t size)
 {
     (void)context;
     return mem_alloc(size);
 }
 
-static void unpack_free(void *context, void *memory)
+static void handshake_unpack_free(void *context, void *memory)
 {
     (void)context;
     mem_free(memory);
@@ -367,7 +367,7 @@ static void unpack_free(void *context, void *memory)
 enum error handshake_decode(const struct peer_frame *frame, struct handshake_message *out)
 {
     if (frame->kind != PEER_FRAME_HANDSHAKE) return ERR_BAD_FRAME;
-    ProtobufCAllocator allocator = {.alloc = unpack_alloc, .free = unpack_free};
+    ProtobufCAllocator allocator = {.alloc = handshake_unpack_alloc, .free = handshake_unpack_free};
     Coracle__Peer__Handshake *handshake =
         coracle__peer__handshake__unpack(&allocator, frame->message.size, frame->message.data);
     if (handshake == NULL) return ERR_BAD_FRAME;

@@ -21,7 +21,7 @@ struct peer_authenticate {
     struct proof proofs[PROOF_PURPOSE_COUNT];
 };
 
-enum peer_standing {
+enum peer_cluster_state {
     PEER_BOOTSTRAPPING, /* the sender is an initial member with an empty disk */
     PEER_JOINING,       /* the sender asks to be added */
     PEER_IN_CLUSTER,
@@ -36,10 +36,10 @@ struct peer_hello {
     char version[PEER_VERSION_BYTES]; /* of the sender's binary, such as "0.5.0" */
     struct member_url peer_url;
     struct member_urls client_urls;
-    enum peer_standing standing;
+    enum peer_cluster_state cluster_state;
     union {
         struct {
-            uint64_t nonce;         /* see founding.h; 0 if the sender has lost its raft state */
+            uint64_t nonce;         /* see bootstrap.h; 0 if the sender has lost its raft state */
             uint64_t cluster_token; /* hash of the setting; 0 if there is none */
             uint64_t settings_hash; /* of the initial members and the secret */
         } bootstrap;
@@ -58,8 +58,9 @@ uint64_t peer_hello_nonce(const struct peer_hello *hello);
 
 /* Lets the receiver find out whether its disk was rolled back (replog/recovery/old_disk.h). All of it is durable. */
 struct peer_history {
-    raft_term term;    /* the sender's */
-    struct life known; /* the receiver's newest incarnation that the sender knows of; all 0 if there is none */
+    raft_term term; /* the sender's */
+    struct incarnation_record
+        known;         /* the receiver's newest incarnation that the sender knows of; all 0 if there is none */
     uint64_t compared; /* the sender's incarnation that the receiver named, once the sender has checked its files */
 };
 

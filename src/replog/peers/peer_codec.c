@@ -28,7 +28,7 @@ static uint32_t frame_crc(const uint8_t *frame, size_t frame_bytes)
 }
 
 /* Makes room for a whole frame. Returns the place for its protobuf message. The trailer follows that message. */
-static uint8_t *begin_frame(struct buffer *out, size_t trailer_bytes)
+static uint8_t *begin_peer_frame(struct buffer *out, size_t trailer_bytes)
 {
     CHECK(trailer_bytes <= PEER_FRAME_BYTES_MAX - PEER_PROTOBUF_BYTES_MAX);
     buffer_reserve(out, PEER_FRAME_HEADER_BYTES + FIELDS_BYTES_MAX + trailer_bytes);
@@ -36,7 +36,8 @@ static uint8_t *begin_frame(struct buffer *out, size_t trailer_bytes)
 }
 
 /* Writes the header of the frame whose content is complete. */
-static void end_frame(struct buffer *out, enum peer_frame_kind kind, const uint8_t *protobuf_end, const uint8_t *end)
+static void finish_peer_frame(struct buffer *out, enum peer_frame_kind kind, const uint8_t *protobuf_end,
+                              const uint8_t *end)
 {
     uint8_t *frame = out->data + out->size;
     const uint8_t *content = frame + PEER_FRAME_HEADER_BYTES;
@@ -58,9 +59,9 @@ enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *f
     }
     uint32_t content_bytes = get_u32(bytes.data + SIZE_OFFSET);
     if (content_bytes > PEER_FRAME_BYTES_MAX) return ERR_BAD_FRAME;
-    size_t whole = PEER_FRAME_HEADER_BYTES + (size_t)content_bytes;
+    size_t total_bytes = PEER_FRAME_HEADER_BYTES + (size_t)content_bytes;
     if (bytes.size < PEER_FRAME_HEADER_BYTES) {
-        *frame_bytes = whole;
+        *frame_bytes = total_bytes;
         return ERR_NOT_READY;
     }
     uint32_t protobuf_bytes = get_u32(bytes.data + PROTOBUF_BYTES_OFFSET);
@@ -68,9 +69,9 @@ enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *f
     if (protobuf_bytes > content_bytes || protobuf_bytes > PEER_PROTOBUF_BYTES_MAX) return ERR_BAD_FRAME;
     if (kind != PEER_FRAME_HANDSHAKE && kind != PEER_FRAME_MESSAGE) return ERR_BAD_FRAME;
     if (kind == PEER_FRAME_HANDSHAKE && protobuf_bytes != content_bytes) return ERR_BAD_FRAME;
-    *frame_bytes = whole;
-    if (bytes.size < whole) return ERR_NOT_READY;
-    if (frame_crc(bytes.data, whole) != get_u32(bytes.data + CRC_OFFSET)) return ERR_BAD_FRAME;
+    *frame_bytes = total_bytes;
+    if (bytes.size < total_bytes) return ERR_NOT_READY;
+    if (frame_crc(bytes.data, total_bytes) != get_u32(bytes.data + CRC_OFFSET)) return ERR_BAD_FRAME;
     const uint8_t *content = bytes.data + PEER_FRAME_HEADER_BYTES;
     *out = (struct peer_frame){
         .kind = (enum peer_frame_kind)kind,
@@ -83,7 +84,7 @@ enum error peer_frame_next(struct bytes bytes, struct peer_frame *out, size_t *f
 /* ---- fields ---- */
 
 /* Writes a number unless it is zero. The tag gives the encoding. */
-static inline uint8_t *put_field(uint8_t *at, uint32_t tag, uint64_t value)
+static inline uint8_t *put_message_field(uint8_t *at, uint32_t tag, uint64_t value)
 {
     if (value == 0) return at;
     at = protobuf_put_varint(at, tag);
@@ -121,7 +122,7 @@ static inline uint8_t *put_field(uint8_t *at, uint32_t tag, uint64_t value)
     FIELD(22, VARINT, machine[1])                                                                                      \
     FIELD(23, VARINT, machine[2])                                                                                      \
     FIELD(24, VARINT, disk_full)                                                                                       \
-    FIELD(25, VARINT, offer)                                                                                           \
+    FIELD(25, VARINT, budget)                                                                                          \
     FIELD(26, VARINT, requester)                                                                                       \
     FIELD(27, VARINT, held_index)                                                                                      \
     FIELD(28, VARINT, wanted_index)                                                                                    \
@@ -129,7 +130,8 @@ static inline uint8_t *put_field(uint8_t *at, uint32_t tag, uint64_t value)
     FIELD(30, VARINT, priority)                                                                                        \
     FIELD(31, VARINT, open)
 
-#define WRITE(number, form, name) at = put_field(at, PROTOBUF_TAG(number, PROTOBUF_##form), (uint64_t)from->name);
+#define WRITE(number, form, name)                                                                                      \
+    at = put_message_field(at, PROTOBUF_TAG(number, PROTOBUF_##form), (uint64_t)from->name);
 #define READ(number, form, name)                                                                                       \
     case PROTOBUF_TAG(number, PROTOBUF_##form):                                                                        \
         out->name = (__typeof__(out->name))field.value;                                                                \
@@ -138,9 +140,9 @@ static inline uint8_t *put_field(uint8_t *at, uint32_t tag, uint64_t value)
 void peer_handshake_frame_append(struct bytes message, struct buffer *out)
 {
     CHECK(message.size <= PEER_PROTOBUF_BYTES_MAX);
-    uint8_t *at = begin_frame(out, message.size);
+    uint8_t *at = begin_peer_frame(out, message.size);
     if (message.size > 0) memcpy(at, message.data, message.size);
-    end_frame(out, PEER_FRAME_HANDSHAKE, at + message.size, at + message.size);
+    finish_peer_frame(out, PEER_FRAME_HANDSHAKE, at + message.size, at + message.size);
 }
 
 /* ---- messages ---- */
@@ -162,7 +164,7 @@ void peer_message_encode(const struct peer_message *from, struct buffer *out)
     CHECK(from->type >= PEER_PREVOTE && from->type < PEER_MESSAGE_TYPE_END);
     CHECK(from->entry_count == 0 || carries_entries(from->type));
     CHECK(from->data.size == 0 || from->type == PEER_SNAPSHOT);
-    uint8_t *at = begin_frame(out, trailer_bytes_of(from));
+    uint8_t *at = begin_peer_frame(out, trailer_bytes_of(from));
     MESSAGE_NUMBERS(WRITE)
     const uint8_t *protobuf_end = at;
     for (uint32_t i = 0; i < from->entry_count; i++) {
@@ -170,7 +172,7 @@ void peer_message_encode(const struct peer_message *from, struct buffer *out)
         at += from->entries[i]->record_bytes;
     }
     if (from->data.size > 0) memcpy(at, from->data.data, from->data.size);
-    end_frame(out, PEER_FRAME_MESSAGE, protobuf_end, at + from->data.size);
+    finish_peer_frame(out, PEER_FRAME_MESSAGE, protobuf_end, at + from->data.size);
 }
 
 /* Reads exactly `count` records from the trailer. */

@@ -35,7 +35,7 @@
 /* The time between two warnings of rejected connections from the same member, or from unknown peers. */
 #define PEERS_REJECTION_INTERVAL (10 * TIME_NS_PER_S)
 /* The time between two attempts to connect to one address that unauthenticated peers cause. */
-#define PEERS_CALL_BACK_INTERVAL (100 * TIME_NS_PER_MS)
+#define PEERS_DIAL_BACK_INTERVAL (100 * TIME_NS_PER_MS)
 
 struct peers;
 
@@ -54,7 +54,7 @@ struct peers_handler {
 
     /* Returns the state of the connection with this peer, from HANDSHAKE_WAITING on. Or returns HANDSHAKE_CLOSED, and
        fills in `rejection`, which is all 0. */
-    enum handshake_state (*judge)(void *user, const struct peer_identity *peer, struct peer_reject *rejection);
+    enum handshake_state (*evaluate)(void *user, const struct peer_identity *peer, struct peer_reject *rejection);
     /* The peer has rejected this node. Its Hello may not have come yet. */
     void (*rejected)(void *user, const struct peer_identity *peer, const struct peer_reject *rejection);
 
@@ -79,10 +79,10 @@ void peers_free(struct peers *peers);
  */
 void peers_set_members(struct peers *peers, member_id self, const struct configuration *members, bool assumed);
 
-/* peers_address returns the address that a member has announced, or NULL if there is none. peers_note_address sets the
+/* peers_address returns the address that a member has announced, or NULL if there is none. peers_restore_address sets the
    known address before the start. */
 const struct member_url *peers_address(const struct peers *peers, member_id member);
-void peers_note_address(struct peers *peers, member_id member, const struct member_url *url);
+void peers_restore_address(struct peers *peers, member_id member, const struct member_url *url);
 
 /* Listens, and begins to connect. Errors: ERR_ADDRESS_IN_USE, …; the text is in ports->net->error_text. */
 enum error peers_start(struct peers *peers);
@@ -120,9 +120,9 @@ struct peer_stats {
     time_ns round_trip;               /* of the last heartbeat; 0 if unknown */
     struct duration_histogram round_trips;
     uint64_t bytes_sent, bytes_received;
-    uint64_t seconds_away; /* time without a connection since this member started */
+    uint64_t disconnected_s; /* time without a connection since this member started */
 };
 /* Fills in `out`, which must have room for MEMBERS_MAX. Returns the number of peers. */
-uint32_t peers_report(const struct peers *peers, struct peer_stats *out);
+uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * peer_connections_internal.h - the state of the connections, shared by peers.c, handshake.c and peer_streams.c. Each of
+ * peer_connections_internal.h - the state of the connections, shared by peers.c, handshake.c and peer_connections.c. Each of
  * them calls only those after it.
  */
 #ifndef CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
@@ -12,14 +12,14 @@
 #include <sys/queue.h>
 
 /* A member that should dial this one is dialled if it has been missing for two to four times rpc_timeout. */
-#define MISSED_AFTER 2
+#define PEER_MISSING_TIMEOUTS 2
 
 struct peer;
 
 /* A stream, whether it is known or not yet known which member it belongs to. */
-struct connection {
+struct peer_connection {
     struct peers *peers;
-    LIST_ENTRY(connection) in_peers;
+    LIST_ENTRY(peer_connection) in_peers;
     struct net_stream *stream;
     /* The member whose connection this is: the one that was dialed, or else the sender of the Hello. May be NULL. */
     struct peer *peer;
@@ -36,7 +36,7 @@ struct connection {
     struct {
         member_id member;
         uint64_t incarnation;
-        enum peer_standing standing;
+        enum peer_cluster_state cluster_state;
         bool has_members, has_history;
         raft_index members_index;
         struct peer_history history;
@@ -78,23 +78,23 @@ struct peer {
     struct member_urls hints; /* further addresses, which are only in this node's settings */
     member_id id;
     bool guest;
-    struct connection *connection;    /* the one in use, or being made */
-    struct peer_address announced;    /* the incarnation is 0 if there is none */
-    char version[PEER_VERSION_BYTES]; /* of the member's binary; "" if not known yet */
-    struct member_urls client_urls;   /* as the member announced them */
-    struct peer_status status;        /* the last one that came on a connection of this member */
-    uint32_t failures;                /* since it was reachable last */
-    time_ns retry_at;                 /* TIME_NS_NEVER while there is a connection */
+    struct peer_connection *connection; /* the one in use, or being made */
+    struct peer_address announced;      /* the incarnation is 0 if there is none */
+    char version[PEER_VERSION_BYTES];   /* of the member's binary; "" if not known yet */
+    struct member_urls client_urls;     /* as the member announced them */
+    struct peer_status status;          /* the last one that came on a connection of this member */
+    uint32_t failures;                  /* since it was reachable last */
+    time_ns retry_at;                   /* TIME_NS_NEVER while there is a connection */
     time_ns dialed_at;
     enum dial_result last_dial;
     time_ns duplicate_since; /* since when the member rejects this node as a second process; 0 if it doesn't */
     struct round_trip round_trip;
     uint64_t bytes_sent, bytes_received;
-    time_ns lost_at;   /* when the member was reachable last, or when this member started */
-    time_ns time_away; /* total time without a connection before `lost_at` */
+    time_ns lost_at;           /* when the member was reachable last, or when this member started */
+    time_ns disconnected_time; /* total time without a connection before `lost_at` */
     struct logged_rejection rejection;
     bool unreachable_logged;
-    bool double_logged; /* for the present connection */
+    bool second_process_logged; /* for the present connection */
     bool duplicate_logged;
 };
 
@@ -112,7 +112,7 @@ struct peers {
     bool unnamed;              /* the members don't know this node's name yet */
     struct member_url own_url; /* this node's address for the others: from its settings, or else from its files */
     bool started;
-    LIST_HEAD(, connection) connections;       /* the newest first */
+    LIST_HEAD(, peer_connection) connections;  /* the newest first */
     struct logged_rejection unknown_rejection; /* of peers that aren't members */
     struct deferred_rejection deferred;
     struct found_key found[FOUND_KEYS_MAX];
@@ -124,45 +124,45 @@ struct peers {
     bool stopped;
 };
 
-/* ---- peer_streams.c ---- */
+/* ---- peer_connections.c ---- */
 time_ns peers_now(const struct peers *peers);
 struct peer *peers_find(struct peers *peers, member_id id);
 /* Adds a connection without a stream. */
-struct connection *connection_add(struct peers *peers, enum handshake_state state);
-/* Marks the connection for connections_release_closed, since its callbacks may still be on the stack. */
-void connection_bury(struct connection *connection);
-void connections_release_closed(struct peers *peers);
+struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_state state);
+/* Marks the connection for peer_connections_free_closed, since its callbacks may still be on the stack. */
+void peer_connection_mark_closed(struct peer_connection *connection);
+void peer_connections_free_closed(struct peers *peers);
 /* Returns true if the peer's Hello was accepted. */
-static inline bool connection_is_identified(const struct connection *connection)
+static inline bool peer_connection_is_identified(const struct peer_connection *connection)
 {
     return connection != NULL && connection->state >= HANDSHAKE_WAITING;
 }
 /* Returns true if the peer counts as reachable. */
-static inline bool connection_is_up(const struct connection *connection)
+static inline bool peer_connection_is_up(const struct peer_connection *connection)
 {
     return connection != NULL &&
            (connection->state == HANDSHAKE_BOOTSTRAPPING || connection->state == HANDSHAKE_ESTABLISHED);
 }
 /* Returns true if the other member should make the connection. The member with the smaller id does that. A node that
    joins has to connect itself: first no member knows its address, and then the others wait until they know its name. */
-bool peer_dials_us(const struct peers *peers, const struct peer *peer);
+bool peer_should_dial_us(const struct peers *peers, const struct peer *peer);
 /* Sets the time of the next attempt for a member without a connection. */
-void peer_plan_retry(struct peers *peers, struct peer *peer);
+void peer_schedule_retry(struct peers *peers, struct peer *peer);
 /* Counts a failed attempt, and plans the next one. `responded` is true if a node was at the member's address. */
-void peer_note_failure(struct peers *peers, struct peer *peer, bool responded);
+void peer_record_failure(struct peers *peers, struct peer *peer, bool responded);
 /* Resets a connection. `crashed` says whether the other end is assumed to have crashed. */
-void connection_end(struct connection *connection, bool crashed);
-/* Like connection_end, but sends the output first. */
-void connection_close(struct connection *connection);
-/* Like connection_close, for a peer that may never close its end. Such a stream would hold a socket and a TLS session for
+void peer_connection_reset(struct peer_connection *connection, bool crashed);
+/* Like peer_connection_reset, but sends the output first. */
+void peer_connection_close(struct peer_connection *connection);
+/* Like peer_connection_close, for a peer that may never close its end. Such a stream would hold a socket and a TLS session for
    long after net_close. So it moves to a new connection in HANDSHAKE_CLOSING, which is limited in time and number. */
-void connection_linger(struct connection *connection);
+void peer_connection_linger(struct peer_connection *connection);
 /* Logs a rejection, within the rate limit. `event` is static. `detail` distinguishes it from others for the same reason. */
-void connection_log_rejection(const struct connection *connection, const char *event, enum error reason,
-                              const char *detail);
+void peer_connection_log_rejection(const struct peer_connection *connection, const char *event, enum error reason,
+                                   const char *detail);
 void peers_log_deferred_rejection(struct peers *peers);
 /* Logs a violation of the protocol, and resets the connection. */
-void connection_drop(struct connection *connection, enum error reason, const char *detail);
-void connection_flush(struct connection *connection);
+void peer_connection_drop(struct peer_connection *connection, enum error reason, const char *detail);
+void peer_connection_flush(struct peer_connection *connection);
 
 #endif

@@ -27,14 +27,15 @@ struct peer_identity {
     struct peer_hello hello;            /* the last one; all 0 before the first */
     bool has_history;                   /* one has come since that Hello */
     struct peer_history history;
-    const struct configuration *members;       /* the last one that it has sent; NULL if there is none */
-    const struct admission_evidence *evidence; /* for deciding again under other rules (cluster/vetting.h) */
+    const struct configuration *members; /* the last one that it has sent; NULL if there is none */
+    const struct admission_evidence
+        *evidence; /* for deciding again under other rules (cluster/startup_verification.h) */
 };
 
 static inline struct admission_claim peer_claim_of(const struct peer_hello *hello)
 {
     return (struct admission_claim){
-        .member = hello->member, .node_id = hello->node_id, .is_in_cluster = hello->standing == PEER_IN_CLUSTER};
+        .member = hello->member, .node_id = hello->node_id, .is_in_cluster = hello->cluster_state == PEER_IN_CLUSTER};
 }
 
 /* The limit for guests: authenticated nodes that aren't in the list of members. */

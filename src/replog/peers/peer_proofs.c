@@ -16,7 +16,7 @@ static struct buffer signed_content(enum proof_purpose purpose, const struct pro
     return content;
 }
 
-struct proof proof_make(const struct keys *keys, const struct key_pair *pair, enum proof_purpose purpose,
+struct proof proof_sign(const struct keys *keys, const struct key_pair *pair, enum proof_purpose purpose,
                         const struct proof_binding *binding)
 {
     struct proof proof = {.key = pair->public};

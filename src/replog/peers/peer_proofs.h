@@ -31,7 +31,7 @@ struct proof_binding {
     bool signer_is_client; /* the signer dialed */
 };
 
-struct proof proof_make(const struct keys *keys, const struct key_pair *pair, enum proof_purpose purpose,
+struct proof proof_sign(const struct keys *keys, const struct key_pair *pair, enum proof_purpose purpose,
                         const struct proof_binding *binding);
 /* Returns false if the signature is wrong, or if there is no proof. */
 bool proof_verify(const struct keys *keys, const struct proof *proof, enum proof_purpose purpose,

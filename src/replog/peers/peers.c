@@ -39,8 +39,8 @@ struct peers *peers_new(const struct member_config *config, const struct member_
 
 /* ---- incoming data ---- */
 
-static void log_message(struct peers *peers, const char *arrow, const struct peer *peer,
-                        const struct peer_message *message)
+static void log_peer_message(struct peers *peers, const char *arrow, const struct peer *peer,
+                             const struct peer_message *message)
 {
     if (peers->ports->logger->level > LOGGER_LEVEL_DEBUG) return;
     struct buffer text = {0};
@@ -49,34 +49,34 @@ static void log_message(struct peers *peers, const char *arrow, const struct pee
     buffer_free(&text);
 }
 
-static void on_message(struct connection *connection, const struct peer_frame *frame)
+static void peers_receive_message(struct peer_connection *connection, const struct peer_frame *frame)
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
-    if (!connection_is_identified(connection)) {
-        connection_drop(connection, ERR_BAD_PROTOCOL, "a message before the handshake");
+    if (!peer_connection_is_identified(connection)) {
+        peer_connection_drop(connection, ERR_BAD_PROTOCOL, "a message before the handshake");
         return;
     }
     if (connection->state != HANDSHAKE_ESTABLISHED) return; /* such as after a new incarnation */
     struct peer_message message;
     if (peer_message_decode(frame, &message) != ERR_OK) {
-        connection_drop(connection, ERR_BAD_FRAME, "a message that can't be read");
+        peer_connection_drop(connection, ERR_BAD_FRAME, "a message that can't be read");
         return;
     }
-    log_message(peers, "<-", peer, &message);
+    log_peer_message(peers, "<-", peer, &message);
     if (message.from != peer->id || message.to != peers->self) {
-        connection_drop(connection, ERR_BAD_FRAME, "a message in another member's name");
+        peer_connection_drop(connection, ERR_BAD_FRAME, "a message in another member's name");
     } else if (message.type == PEER_GOODBYE) {
         connection->goodbye = true;
     } else {
-        if (message.type == PEER_APPEND_REPLY) round_trip_answered(&peer->round_trip, &message, peers_now(peers));
+        if (message.type == PEER_APPEND_REPLY) round_trip_received(&peer->round_trip, &message, peers_now(peers));
         peers->handler->message(peers->user, &message);
     }
     peer_message_release(&message);
 }
 
 /* Returns the size limit of the next frame. Only a member sends entries. */
-static size_t frame_bytes_max(const struct connection *connection)
+static size_t frame_bytes_max(const struct peer_connection *connection)
 {
     if (connection->state <= HANDSHAKE_AUTHENTICATING) return HANDSHAKE_UNAUTHENTICATED_FRAME_BYTES_MAX;
     return PEER_FRAME_HEADER_BYTES + (connection->reported ? PEER_FRAME_BYTES_MAX : PEER_PROTOBUF_BYTES_MAX);
@@ -84,7 +84,7 @@ static size_t frame_bytes_max(const struct connection *connection)
 
 static void peers_on_received(void *user, struct bytes bytes)
 {
-    struct connection *connection = user;
+    struct peer_connection *connection = user;
     struct peers *peers = connection->peers;
     if (connection->state == HANDSHAKE_CLOSING) return;
     connection->last_received = peers_now(peers);
@@ -100,13 +100,13 @@ static void peers_on_received(void *user, struct bytes bytes)
         if (frame_bytes > frame_bytes_max(connection)) error = ERR_BAD_FRAME;
         if (error == ERR_NOT_READY) break;
         if (error != ERR_OK) {
-            connection_drop(connection, error, "a garbled frame");
+            peer_connection_drop(connection, error, "a garbled frame");
             break;
         }
         if (frame.kind == PEER_FRAME_HANDSHAKE) {
             handshake_receive(connection, &frame);
         } else {
-            on_message(connection, &frame);
+            peers_receive_message(connection, &frame);
         }
         left = bytes_of(left.data + frame_bytes, left.size - frame_bytes);
     }
@@ -132,11 +132,11 @@ static void peers_on_drained(void *user)
 
 static void peers_on_closed(void *user, enum net_close_reason reason)
 {
-    struct connection *connection = user;
+    struct peer_connection *connection = user;
     connection->stream = NULL;
     /* The streams of a killed process end with or without a reset. Only a goodbye shows that a process stopped on
        purpose. */
-    connection_end(connection, net_was_connected(reason));
+    peer_connection_reset(connection, net_was_connected(reason));
 }
 
 static const struct net_stream_handler stream_handler = {.connected = peers_on_connected,
@@ -145,9 +145,9 @@ static const struct net_stream_handler stream_handler = {.connected = peers_on_c
                                                          .closed = peers_on_closed};
 
 /* Closes an unauthenticated connection if there are too many, preferably one from `origin`. */
-static void limit_unauthenticated(struct peers *peers, uint64_t origin)
+static void limit_unauthenticated_peers(struct peers *peers, uint64_t origin)
 {
-    struct connection *connection, *oldest = NULL, *oldest_from_host = NULL;
+    struct peer_connection *connection, *oldest = NULL, *oldest_from_host = NULL;
     uint32_t count = 0;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         bool is_accepted = connection->state == HANDSHAKE_AUTHENTICATING && !connection->outgoing;
@@ -156,15 +156,16 @@ static void limit_unauthenticated(struct peers *peers, uint64_t origin)
         oldest = connection; /* new connections are added in front */
         if (connection->origin == origin) oldest_from_host = connection;
     }
-    if (count >= PEERS_UNAUTHENTICATED_MAX) connection_end(oldest_from_host != NULL ? oldest_from_host : oldest, false);
+    if (count >= PEERS_UNAUTHENTICATED_MAX)
+        peer_connection_reset(oldest_from_host != NULL ? oldest_from_host : oldest, false);
 }
 
 static void peers_on_accepted(void *user, struct net_stream *stream, const char *address)
 {
     struct peers *peers = user;
     uint64_t origin = address_origin(address);
-    limit_unauthenticated(peers, origin);
-    struct connection *connection = connection_add(peers, HANDSHAKE_CONNECTING);
+    limit_unauthenticated_peers(peers, origin);
+    struct peer_connection *connection = peer_connection_new(peers, HANDSHAKE_CONNECTING);
     connection->stream = stream;
     connection->origin = origin;
     snprintf(connection->url.host, sizeof connection->url.host, "%s", address);
@@ -174,9 +175,9 @@ static void peers_on_accepted(void *user, struct net_stream *stream, const char 
 
 static const struct net_listener_handler listener_handler = {.accepted = peers_on_accepted};
 
-static struct connection *dial_url(struct peers *peers, const struct member_url *url)
+static struct peer_connection *dial_peer_url(struct peers *peers, const struct member_url *url)
 {
-    struct connection *connection = connection_add(peers, HANDSHAKE_CONNECTING);
+    struct peer_connection *connection = peer_connection_new(peers, HANDSHAKE_CONNECTING);
     connection->outgoing = true;
     connection->url = *url;
     connection->stream = net_connect(peers->ports->net, url->host, url->port, &stream_handler, connection);
@@ -185,29 +186,29 @@ static struct connection *dial_url(struct peers *peers, const struct member_url 
 
 /* Tries the member's addresses in turn: first those of the configuration, then those of this node's settings, and then
    the one that the member announced. */
-static void dial(struct peers *peers, struct peer *peer)
+static void dial_peer(struct peers *peers, struct peer *peer)
 {
     const struct member_urls *urls = &peer->member.peer_urls, *hints = &peer->hints;
-    uint32_t way = peer->failures % (urls->count + hints->count + (peer->announced.incarnation != 0));
-    const struct member_url *url = way < urls->count                  ? &urls->items[way]
-                                   : way - urls->count < hints->count ? &hints->items[way - urls->count]
-                                                                      : &peer->announced.url;
+    uint32_t attempt = peer->failures % (urls->count + hints->count + (peer->announced.incarnation != 0));
+    const struct member_url *url = attempt < urls->count                  ? &urls->items[attempt]
+                                   : attempt - urls->count < hints->count ? &hints->items[attempt - urls->count]
+                                                                          : &peer->announced.url;
     peer->retry_at = TIME_NS_NEVER;
     peer->dialed_at = peers_now(peers);
-    peer->connection = dial_url(peers, url);
+    peer->connection = dial_peer_url(peers, url);
     peer->connection->peer = peer;
 }
 
 /* Returns true if the address belongs to this node or to a peer, or is being dialed. */
-static bool is_covered(const struct peers *peers, const struct configured_member *node)
+static bool is_address_dialed(const struct peers *peers, const struct configured_member *node)
 {
     if (strcmp(node->node_id, peers->config->node_id) == 0) return true;
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
-        if (!peer->guest && member_urls_shared(&peer->member.peer_urls, &node->peer_urls) != NULL) return true;
+        if (!peer->guest && member_urls_find_common(&peer->member.peer_urls, &node->peer_urls) != NULL) return true;
     }
     const struct member_url *url = &node->peer_urls.items[0];
-    const struct connection *connection;
+    const struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         bool is_dialed = connection->outgoing && connection->state != HANDSHAKE_CLOSED;
         if (is_dialed && connection->url.port == url->port && strcmp(connection->url.host, url->host) == 0) return true;
@@ -222,7 +223,8 @@ static void probe_expected_nodes(struct peers *peers)
     peers->probe_at = TIME_NS_NEVER;
     peers->probed_at = peers_now(peers);
     for (uint32_t i = 0; i < expected->count; i++) {
-        if (!is_covered(peers, &expected->items[i])) dial_url(peers, &expected->items[i].peer_urls.items[0]);
+        if (!is_address_dialed(peers, &expected->items[i]))
+            dial_peer_url(peers, &expected->items[i].peer_urls.items[0]);
     }
 }
 
@@ -230,36 +232,36 @@ static void probe_expected_nodes(struct peers *peers)
 
 /* Connects to a member, or waits for its connection. All members that this one has met before are dialled at once: they
    should learn of its new life soon, and may be slow to try again themselves. */
-static void begin(struct peers *peers, struct peer *peer)
+static void dial_or_await_peer(struct peers *peers, struct peer *peer)
 {
     bool was_met = peer->announced.incarnation != 0;
-    if (peer_dials_us(peers, peer) && !was_met) {
-        peer_plan_retry(peers, peer);
+    if (peer_should_dial_us(peers, peer) && !was_met) {
+        peer_schedule_retry(peers, peer);
     } else {
-        dial(peers, peer);
+        dial_peer(peers, peer);
     }
 }
 
-static void forget(struct peers *peers, uint32_t number)
+static void remove_peer(struct peers *peers, uint32_t number)
 {
     struct peer *peer = peers->peers[number];
-    struct connection *connection;
+    struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         if (connection->peer != peer) continue;
         if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
-        connection_bury(connection);
+        peer_connection_mark_closed(connection);
     }
-    connections_release_closed(peers);
+    peer_connections_free_closed(peers);
     mem_free(peer);
     peers->peers[number] = peers->peers[--peers->count];
 }
 
 /* Returns further addresses of this member that are only in the settings. */
-static struct member_urls hints_of(const struct peers *peers, const struct configured_member *member)
+static struct member_urls configured_hints_of(const struct peers *peers, const struct configured_member *member)
 {
     const struct configured_member *listed = configuration_find_name(&peers->config->members, member->node_id);
-    bool further =
-        listed != NULL && listed->node_id[0] != 0 && member_urls_shared(&listed->peer_urls, &member->peer_urls) == NULL;
+    bool further = listed != NULL && listed->node_id[0] != 0 &&
+                   member_urls_find_common(&listed->peer_urls, &member->peer_urls) == NULL;
     return further ? listed->peer_urls : (struct member_urls){0};
 }
 
@@ -277,7 +279,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
         if (configuration_find(members, peer->id) != NULL) continue;
         peer->guest = true;
         peer->retry_at = TIME_NS_NEVER;
-        if (!connection_is_identified(peer->connection)) forget(peers, i - 1);
+        if (!peer_connection_is_identified(peer->connection)) remove_peer(peers, i - 1);
     }
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *member = &members->items[i];
@@ -289,9 +291,9 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
             *peer = (struct peer){.id = member->id, .lost_at = peers_now(peers), .retry_at = TIME_NS_NEVER};
         }
         peer->member = *member;
-        peer->hints = hints_of(peers, member);
+        peer->hints = configured_hints_of(peers, member);
         peer->guest = false;
-        if (is_new && peers->started && peer->connection == NULL) begin(peers, peer);
+        if (is_new && peers->started && peer->connection == NULL) dial_or_await_peer(peers, peer);
     }
 }
 
@@ -306,13 +308,13 @@ const struct member_url *peers_address(const struct peers *peers, member_id memb
     return NULL;
 }
 
-void peers_note_address(struct peers *peers, member_id member, const struct member_url *url)
+void peers_restore_address(struct peers *peers, member_id member, const struct member_url *url)
 {
     struct peer *peer = peers_find(peers, member);
     if (peer != NULL) peer->announced = (struct peer_address){.member = member, .incarnation = 1, .url = *url};
 }
 
-static void stop_listening(struct peers *peers)
+static void peers_close_listeners(struct peers *peers)
 {
     for (uint32_t i = 0; i < MEMBER_URLS_MAX; i++) {
         if (peers->listeners[i] != NULL) net_stop_listening(peers->ports->net, peers->listeners[i]);
@@ -329,13 +331,13 @@ enum error peers_start(struct peers *peers)
         if (error != ERR_OK) return error;
     }
     peers->started = true;
-    for (uint32_t i = 0; i < peers->count; i++) begin(peers, peers->peers[i]);
+    for (uint32_t i = 0; i < peers->count; i++) dial_or_await_peer(peers, peers->peers[i]);
     return ERR_OK;
 }
 
 void peers_refresh(struct peers *peers)
 {
-    struct connection *connection;
+    struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         handshake_refresh(connection);
     }
@@ -347,88 +349,88 @@ void peers_send(struct peers *peers, const struct peer_message *message)
     if (peer == NULL || peer->connection == NULL || peer->connection->state != HANDSHAKE_ESTABLISHED) return;
     bool is_heartbeat = message->type == PEER_APPEND && message->entry_count == 0;
     if (is_heartbeat) round_trip_sent(&peer->round_trip, message, peers_now(peers));
-    log_message(peers, "->", peer, message);
+    log_peer_message(peers, "->", peer, message);
     peer_message_encode(message, &peer->connection->out);
 }
 
 void peers_flush(struct peers *peers)
 {
-    struct connection *connection;
+    struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        connection_flush(connection);
+        peer_connection_flush(connection);
     }
-    connections_release_closed(peers);
+    peer_connections_free_closed(peers);
     for (uint32_t i = peers->count; i > 0; i--) {
-        if (peers->peers[i - 1]->guest && peers->peers[i - 1]->connection == NULL) forget(peers, i - 1);
+        if (peers->peers[i - 1]->guest && peers->peers[i - 1]->connection == NULL) remove_peer(peers, i - 1);
     }
 }
 
 void peers_stop(struct peers *peers)
 {
     peers->stopped = true;
-    stop_listening(peers);
-    struct connection *connection;
+    peers_close_listeners(peers);
+    struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         if (connection->state == HANDSHAKE_CLOSED) continue;
-        if (connection_is_identified(connection)) {
+        if (peer_connection_is_identified(connection)) {
             struct peer_message goodbye = {.type = PEER_GOODBYE, .from = peers->self, .to = connection->peer->id};
             peer_message_encode(&goodbye, &connection->out);
-            connection_flush(connection);
+            peer_connection_flush(connection);
         }
         if (connection->state == HANDSHAKE_CLOSED) continue;
         if (connection->peer != NULL && connection->peer->connection == connection) connection->peer->connection = NULL;
         net_close(peers->ports->net, connection->stream);
-        connection_bury(connection);
+        peer_connection_mark_closed(connection);
     }
-    connections_release_closed(peers);
+    peer_connections_free_closed(peers);
 }
 
 void peers_free(struct peers *peers)
 {
     if (peers == NULL) return;
-    stop_listening(peers);
-    struct connection *connection;
+    peers_close_listeners(peers);
+    struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
         if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
-        connection_bury(connection);
+        peer_connection_mark_closed(connection);
     }
-    connections_release_closed(peers);
+    peer_connections_free_closed(peers);
     for (uint32_t i = 0; i < peers->count; i++) mem_free(peers->peers[i]);
     mem_free(peers);
 }
 
 /* Returns the time at which the connection is reset. Until its Hello is accepted, a peer can't extend that by sending
    bytes slowly. */
-static time_ns timeout_of(const struct connection *connection)
+static time_ns peer_connection_deadline(const struct peer_connection *connection)
 {
     if (connection->state == HANDSHAKE_CLOSED || connection->state == HANDSHAKE_CONNECTING) return TIME_NS_NEVER;
-    time_ns from = connection_is_identified(connection) ? connection->last_received : connection->since;
+    time_ns from = peer_connection_is_identified(connection) ? connection->last_received : connection->since;
     return from + connection->peers->config->rpc_timeout;
 }
 
-static time_ns next_status_of(const struct connection *connection)
+static time_ns next_status_time(const struct peer_connection *connection)
 {
-    if (!connection_is_identified(connection)) return TIME_NS_NEVER;
+    if (!peer_connection_is_identified(connection)) return TIME_NS_NEVER;
     return connection->status_sent_at + connection->peers->config->rpc_timeout / 2;
 }
 
 void peers_tick(struct peers *peers, time_ns now)
 {
     if (peers->stopped) return;
-    struct connection *connection;
+    struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        if (now >= timeout_of(connection)) {
-            connection_end(connection, false);
-        } else if (now >= next_status_of(connection)) {
+        if (now >= peer_connection_deadline(connection)) {
+            peer_connection_reset(connection, false);
+        } else if (now >= next_status_time(connection)) {
             /* Tokens expire, and a joiner's request may have to be proposed again. */
-            if (connection->identity.admitted.credential != ADMITTED_BY_KEY || !connection_is_up(connection))
+            if (connection->identity.admitted.credential != ADMITTED_BY_KEY || !peer_connection_is_up(connection))
                 handshake_refresh(connection);
-            if (connection_is_identified(connection)) handshake_send_status(connection);
+            if (peer_connection_is_identified(connection)) handshake_send_status(connection);
         }
     }
     for (uint32_t i = 0; i < peers->count; i++) {
         struct peer *peer = peers->peers[i];
-        if (peer->connection == NULL && now >= peer->retry_at) dial(peers, peer);
+        if (peer->connection == NULL && now >= peer->retry_at) dial_peer(peers, peer);
     }
     if (now >= peers->probe_at) probe_expected_nodes(peers);
     if (now >= peers->deferred.log_at) peers_log_deferred_rejection(peers);
@@ -438,9 +440,9 @@ time_ns peers_deadline(const struct peers *peers)
 {
     if (peers->stopped) return TIME_NS_NEVER;
     time_ns deadline = peers->probe_at < peers->deferred.log_at ? peers->probe_at : peers->deferred.log_at;
-    const struct connection *connection;
+    const struct peer_connection *connection;
     LIST_FOREACH (connection, &peers->connections, in_peers) {
-        time_ns timeout = timeout_of(connection), status = next_status_of(connection);
+        time_ns timeout = peer_connection_deadline(connection), status = next_status_time(connection);
         if (timeout < deadline) deadline = timeout;
         if (status < deadline) deadline = status;
     }
@@ -457,7 +459,7 @@ void peers_survey(const struct peers *peers, struct peer_survey *out)
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
         const struct peer_identity *identity =
-            connection_is_identified(peer->connection) ? &peer->connection->identity : NULL;
+            peer_connection_is_identified(peer->connection) ? &peer->connection->identity : NULL;
         if (peer->guest && identity == NULL) continue;
         out->items[out->count++] =
             (struct surveyed_peer){.id = peer->id, .identity = identity, .last_dial = peer->last_dial};
@@ -468,7 +470,7 @@ struct public_key peers_secret_key(const struct peers *peers, member_id member)
 {
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
-        if (peer->id == member && connection_is_up(peer->connection)) return peer->connection->evidence.secret_key;
+        if (peer->id == member && peer_connection_is_up(peer->connection)) return peer->connection->evidence.secret_key;
     }
     return (struct public_key){{0}};
 }
@@ -482,21 +484,21 @@ member_set peers_connected(const struct peers *peers, const struct configuration
 {
     member_set set = 0;
     for (uint32_t i = 0; i < peers->count; i++) {
-        const struct connection *connection = peers->peers[i]->connection;
-        bool connected = connection_is_up(connection) && !connection->goodbye;
+        const struct peer_connection *connection = peers->peers[i]->connection;
+        bool connected = peer_connection_is_up(connection) && !connection->goodbye;
         if (connected) set |= configuration_set_of(members, peers->peers[i]->id);
     }
     return set;
 }
 
-uint32_t peers_report(const struct peers *peers, struct peer_stats *out)
+uint32_t peers_get_stats(const struct peers *peers, struct peer_stats *out)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < peers->count; i++) {
         const struct peer *peer = peers->peers[i];
         if (peer->guest) continue;
-        bool reachable = connection_is_up(peer->connection);
-        time_ns time_away = peer->time_away + (reachable ? 0 : peers_now(peers) - peer->lost_at);
+        bool reachable = peer_connection_is_up(peer->connection);
+        time_ns disconnected_time = peer->disconnected_time + (reachable ? 0 : peers_now(peers) - peer->lost_at);
         out[count] = (struct peer_stats){.id = peer->id,
                                          .reachable = reachable,
                                          .round_trip = peer->round_trip.last,
@@ -504,7 +506,7 @@ uint32_t peers_report(const struct peers *peers, struct peer_stats *out)
                                          .report = bytes_of(peer->status.report, peer->status.report_bytes),
                                          .bytes_sent = peer->bytes_sent,
                                          .bytes_received = peer->bytes_received,
-                                         .seconds_away = (uint64_t)(time_away / TIME_NS_PER_S)};
+                                         .disconnected_s = (uint64_t)(disconnected_time / TIME_NS_PER_S)};
         memcpy(out[count].version, peer->version, sizeof out[count].version);
         out[count++].client_urls = peer->client_urls;
     }

@@ -19,13 +19,13 @@ struct round_trip {
     time_ns sent; /* when the heartbeat was sent; 0 if it was answered */
     raft_term term;
     uint64_t read_round;
-    bool must_be_responded;
+    bool expects_reply;
 };
 
 /* Call this when a PEER_APPEND without entries is sent. */
 void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbeat, time_ns now);
 /* Call this when a PEER_APPEND_REPLY has arrived. */
-void round_trip_answered(struct round_trip *trip, const struct peer_message *reply, time_ns now);
+void round_trip_received(struct round_trip *trip, const struct peer_message *reply, time_ns now);
 /* Call this when the connection, and so the reply, is lost. */
 void round_trip_lost(struct round_trip *trip);
 

@@ -57,12 +57,12 @@ static void take_effect(struct raft *raft)
 {
     const struct configuration *members = raft_members(raft);
     raft->members_version++;
-    raft->number = configuration_position(members, raft->config.self);
+    raft->number = configuration_slot(members, raft->config.self);
     uint32_t kept = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         struct progress *peer = &raft->peers[i];
         bool was_member = progress_is_member(peer);
-        peer->number = configuration_position(members, peer->id);
+        peer->number = configuration_slot(members, peer->id);
         if (was_member && !progress_is_member(peer)) peer->removal_index = members->index;
         if (!progress_is_member(peer) && !peer->connected) continue;
         if (progress_is_member(peer) && !was_member) progress_begin(raft, peer);

@@ -227,8 +227,8 @@ static void check_quorum(struct raft *raft, struct raft_effects *effects)
     if (configuration_is_quorum(members, active)) return;
     PROBE(LEADER_LOST_QUORUM);
     logger_warn(raft->logger, "lost touch with the quorum, stepping down", "term=%llu active=%u of=%u",
-                (unsigned long long)raft->term, configuration_votes(members, active),
-                configuration_votes(members, UINT32_MAX));
+                (unsigned long long)raft->term, configuration_count_voters(members, active),
+                configuration_count_voters(members, UINT32_MAX));
     raft_become_follower(raft, raft->term, 0, effects);
 }
 
@@ -392,7 +392,7 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event)
     peer->connected = true;
     peer->log_read_pending = false;
     bool restarted = peer->life.incarnation != event->connected.incarnation;
-    if (restarted) peer->life = (struct life){.incarnation = event->connected.incarnation};
+    if (restarted) peer->life = (struct incarnation_record){.incarnation = event->connected.incarnation};
     if (event->connected.peer == raft->leader)
         raft->last_ack_at = ACK_AT_ONCE; /* the leader probes, and needs an answer */
     if (raft->role != RAFT_LEADER) return;

@@ -334,10 +334,10 @@ struct raft_peer_status raft_peer_status(const struct raft *raft, member_id id);
 
 /* Returns this member's term and last entry. The incarnation isn't set. Includes what a recovering member may have had
    and lost. */
-struct life raft_own_life(const struct raft *raft);
+struct incarnation_record raft_own_life(const struct raft *raft);
 /* Returns what this member knows about another member's present life: the highest durable term that it heard, and the
    last entry that was acknowledged to it in that term. */
-struct life raft_peer_life(const struct raft *raft, member_id id);
+struct incarnation_record raft_peer_life(const struct raft *raft, member_id id);
 
 /* Returns the term of the entry at `index`, or 0 if the log doesn't reach there. */
 raft_term raft_term_at(const struct raft *raft, raft_index index);

@@ -60,7 +60,7 @@ struct progress {
     bool granted, rejected; /* the peer's answer in the current campaign */
     bool heard;             /* the peer's term was heard since this member started; heard_term is the first one */
     raft_term heard_term;
-    struct life life; /* what the peer has said in its present life */
+    struct incarnation_record life; /* what the peer has said in its present life */
     time_ns last_heard;
     time_ns last_advanced; /* when an acknowledgement last freed entries in flight, or when there last were none */
     uint64_t read_round;   /* the last read barrier round that the peer confirmed */

@@ -367,14 +367,15 @@ struct raft_status raft_status(const struct raft *raft)
     };
 }
 
-struct life raft_own_life(const struct raft *raft)
+struct incarnation_record raft_own_life(const struct raft *raft)
 {
-    struct life life = {
+    struct incarnation_record life = {
         .term = raft->term, .last_term = raft_log_last_term(&raft->log), .last_index = raft->log.last_index};
     if (!raft->recovering) return life;
     if (!raft->extent_known) {
         life.last_term = UINT64_MAX;
-    } else if (life_reaches_further(raft->known_last_term, raft->known_last_index, life.last_term, life.last_index)) {
+    } else if (incarnation_log_is_newer(raft->known_last_term, raft->known_last_index, life.last_term,
+                                        life.last_index)) {
         life.last_term = raft->known_last_term;
         life.last_index = raft->known_last_index;
     }
@@ -382,7 +383,7 @@ struct life raft_own_life(const struct raft *raft)
     return life;
 }
 
-struct life raft_peer_life(const struct raft *raft, member_id id)
+struct incarnation_record raft_peer_life(const struct raft *raft, member_id id)
 {
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         struct progress peer = raft->peers[i];
@@ -390,7 +391,7 @@ struct life raft_peer_life(const struct raft *raft, member_id id)
         if (raft->role == RAFT_LEADER) progress_note_acknowledged(raft, &peer);
         return peer.life;
     }
-    return (struct life){0};
+    return (struct incarnation_record){0};
 }
 
 static struct raft_peer_status status_of(const struct raft *raft, const struct progress *peer)

@@ -60,7 +60,8 @@ void raft_hear_term(struct raft *raft, member_id id, raft_term term)
 {
     struct progress *peer = raft_peer(raft, id);
     if (peer == NULL) return;
-    if (term > peer->life.term) peer->life = (struct life){.incarnation = peer->life.incarnation, .term = term};
+    if (term > peer->life.term)
+        peer->life = (struct incarnation_record){.incarnation = peer->life.incarnation, .term = term};
     if (peer->heard) return;
     peer->heard = true;
     peer->heard_term = term;

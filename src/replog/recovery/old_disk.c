@@ -18,7 +18,7 @@ void lives_begin(struct raft_state *state, uint64_t wall_clock_s, uint64_t rando
 {
     uint64_t previous = state->incarnation;
     if (previous != 0) remember(state, previous);
-    state->incarnation = life_after(previous, wall_clock_s, random);
+    state->incarnation = incarnation_next(previous, wall_clock_s, random);
 }
 
 void lives_continue(struct raft_state *state, uint64_t incarnation)
@@ -41,13 +41,14 @@ bool lives_remembers(const struct raft_state *state, uint64_t incarnation)
     return false;
 }
 
-const char *lives_forgotten(const struct raft_state *state, const struct life *files, const struct life *known)
+const char *lives_forgotten(const struct raft_state *state, const struct incarnation_record *files,
+                            const struct incarnation_record *known)
 {
     if (!lives_remembers(state, known->incarnation)) return "a start of this member";
     if (known->incarnation >= files->incarnation) return NULL; /* a life of this process */
     if (known->term > files->term) return "a term in which it may have voted";
     if (known->term == files->term &&
-        life_reaches_further(known->last_term, known->last_index, files->last_term, files->last_index)) {
+        incarnation_log_is_newer(known->last_term, known->last_index, files->last_term, files->last_index)) {
         return "entries that it had acknowledged";
     }
     return NULL;

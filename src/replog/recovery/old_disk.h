@@ -32,6 +32,7 @@ bool lives_remembers(const struct raft_state *state, uint64_t incarnation);
    NULL if they lack nothing. `files` is the first life of this process, with term and last entry as the files had them
    at its start. If the files have a later term than the other member knows, they are newer than that knowledge, and
    lack nothing: a later leader may have replaced the last entry that it names. */
-const char *lives_forgotten(const struct raft_state *state, const struct life *files, const struct life *known);
+const char *lives_forgotten(const struct raft_state *state, const struct incarnation_record *files,
+                            const struct incarnation_record *known);
 
 #endif

@@ -66,7 +66,7 @@ static bool is_alone(const struct startup *startup, const struct raft_state *sta
 {
     if (startup->config->force_new_cluster && !(state->spent_settings & SPENT_FORCE_NEW_CLUSTER)) return true;
     if (state->members.count == 0) return startup->config->members.count == 1 && !startup->config->members.joins;
-    return configuration_votes_alone(&state->members, state->member);
+    return configuration_is_sole_voter(&state->members, state->member);
 }
 
 static void fresh_state(const struct startup *startup, struct raft_state *state)
@@ -79,7 +79,7 @@ static void fresh_state(const struct startup *startup, struct raft_state *state)
     if (config->members.count == 1 && !config->members.joins) {
         struct initial_member initial_member = {.member = state->member, .nonce = state->bootstrap_nonce};
         state->cluster_id = bootstrap_cluster_id(&initial_member, 1);
-        state->token = membership_token(config);
+        state->token = membership_cluster_token_hash(config);
     }
 }
 
@@ -299,7 +299,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         loop_entropy(startup->ports->loop, &state->key, sizeof state->key);
     }
     if (state->cluster_id != 0 && state->members.count == 0) { /* this node founds a cluster alone */
-        membership_note_initial_members(&config->members, state);
+        membership_record_initial_members(&config->members, state);
         state->members.release = member_config_release(config);
         membership_set_initial_policy(config, startup->ports->keys, &state->members);
         state->members.items[0].key = startup->ports->keys->public_of(&state->key);
@@ -307,7 +307,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
     look_for_copy(startup, state);
     state->stopped = false;
     lives_begin(state, (uint64_t)(loop_wall_clock(startup->ports->loop) / TIME_NS_PER_S), random_number(startup));
-    state->incarnation = life_mark_forced(state->incarnation, forced);
+    state->incarnation = incarnation_set_forced(state->incarnation, forced);
     return state_file_save_now(startup->state_file, state, text);
 }
 
@@ -371,7 +371,7 @@ static bool lost_with_snapshot(const struct startup *startup, const struct raft_
 {
     const struct snapshot_lost *lost = snapshot_handler_lost(startup->snapshots);
     if (!lost->any || is_alone(startup, state)) return false;
-    return !lost->extent_known || life_reaches_further(lost->term, lost->index, scan->last_term, scan->last_index);
+    return !lost->extent_known || incarnation_log_is_newer(lost->term, lost->index, scan->last_term, scan->last_index);
 }
 
 /* Notes that the log is uncertain, before anything may be written over the evidence. */
@@ -408,7 +408,7 @@ static enum error note_uncertain(const struct startup *startup, struct raft_stat
                                            .known_last_term = scan->known_last_term};
     if (shorter) {
         uncertainty.extent_known &= lost->extent_known;
-        if (life_reaches_further(lost->term, lost->index, scan->known_last_term, scan->known_last_index)) {
+        if (incarnation_log_is_newer(lost->term, lost->index, scan->known_last_term, scan->known_last_index)) {
             uncertainty.known_last_index = lost->index;
             uncertainty.known_last_term = lost->term;
         }

@@ -694,8 +694,8 @@ static void check_members(struct sim_checker *checker, unsigned node, const stru
                              number(status->raft.commit));
     }
     if (known) return;
-    for (uint32_t i = 0; i < members->gone_count; i++) {
-        if (configuration_find(members, members->gone[i]) == NULL) continue;
+    for (uint32_t i = 0; i < members->removed_count; i++) {
+        if (configuration_find(members, members->removed[i]) == NULL) continue;
         sim_checker_violated(checker, "node-%u has a removed member back at index %llu", node + 1,
                              number(members->index));
     }

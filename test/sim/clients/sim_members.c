@@ -57,7 +57,7 @@ static void note_voters(struct sim_members *members)
 {
     const struct configuration *newest = sim_cluster_members(members->cluster);
     if (newest == NULL) return;
-    unsigned voters = configuration_votes(newest, UINT32_MAX);
+    unsigned voters = configuration_count_voters(newest, UINT32_MAX);
     for (uint32_t i = 0; i < newest->count; i++)
         voters -= newest->items[i].role == MEMBER_VOTER && newest->items[i].replaces != 0;
     bool leaves = members->leaving < SIM_NODES_MAX && configuration_find(newest, members->leaving_id) != NULL;
@@ -145,9 +145,9 @@ static void begin_to_remove(struct sim_members *members)
     struct sim_cluster *cluster = members->cluster;
     const struct configuration *newest = sim_cluster_members(cluster);
     unsigned node = (unsigned)random_below(&members->caller.random, cluster->node_count);
-    if (newest == NULL || !is_voter(members, node) || configuration_votes(newest, UINT32_MAX) < 2) return;
+    if (newest == NULL || !is_voter(members, node) || configuration_count_voters(newest, UINT32_MAX) < 2) return;
     if (sim_cluster_had_witness(cluster) && !has_other_data_member(members, node)) return;
-    if (!sim_keeper_can_spare(members->keeper, node, configuration_votes(newest, UINT32_MAX) - 1)) return;
+    if (!sim_keeper_can_spare(members->keeper, node, configuration_count_voters(newest, UINT32_MAX) - 1)) return;
     members->leaving = node;
     members->leaving_id = members->cluster->checker.nodes[node].self;
     note_voters(members);

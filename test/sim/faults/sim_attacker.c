@@ -48,7 +48,7 @@ static void fill(struct sim_attacker *attacker, uint8_t *bytes, size_t size)
 /* ---- what is open by design ---- */
 
 /* Returns true if a voter that the victim knows could tell it of the new policy, at an address that the attacker has
-   left alone. Otherwise the victim may have asked everybody in vain (replog/cluster/vetting.h). */
+   left alone. Otherwise the victim may have asked everybody in vain (replog/cluster/startup_verification.h). */
 static bool has_informed_voter(const struct sim_attacker *attacker, unsigned victim, const struct configuration *known)
 {
     for (unsigned i = 0; i < attacker->cluster->node_count; i++) {
@@ -123,7 +123,7 @@ static struct proof prove_own_key(const struct sim_attack *attack, enum proof_pu
     struct key_pair pair = {.private = attack->key, .public = sim_keys.public_of(&attack->key)};
     struct proof_binding binding = {.signer_is_client = attack->is_client};
     CHECK(net_exporter(attack->attacker->net, attack->stream, binding.exporter));
-    return proof_make(&sim_keys, &pair, purpose, &binding);
+    return proof_sign(&sim_keys, &pair, purpose, &binding);
 }
 
 /* Returns a valid proof of a worthless key, a recorded proof, a valuable key with a wrong signature, or no proof. */
@@ -163,10 +163,10 @@ static void forge_hello(struct sim_attacker *attacker, const struct replog_statu
     out->peer_url = chance(attacker, 500) ? member->peer_urls.items[0] : own_url();
     out->client_urls = member->client_urls;
 
-    out->standing = (enum peer_standing)below(attacker, PEER_IN_CLUSTER + 1);
-    if (out->standing == PEER_JOINING) {
+    out->cluster_state = (enum peer_cluster_state)below(attacker, PEER_IN_CLUSTER + 1);
+    if (out->cluster_state == PEER_JOINING) {
         out->join_role = (enum peer_join_role)below(attacker, PEER_JOINS_AS_WITNESS + 1);
-    } else if (out->standing == PEER_BOOTSTRAPPING) {
+    } else if (out->cluster_state == PEER_BOOTSTRAPPING) {
         out->bootstrap.nonce = forge_number(attacker, 1);
         out->bootstrap.cluster_token = forge_number(attacker, 0);
         out->bootstrap.settings_hash = forge_number(attacker, 0);
@@ -257,7 +257,7 @@ static void forge_raft_message(struct sim_attack *attack, const struct replog_st
     uint64_t *const indexes[] = {&message.index,      &message.commit,     &message.hint_index,
                                  &message.hash_index, &message.held_index, &message.wanted_index};
     uint64_t *const numbers[] = {&message.context,    &message.incarnation, &message.apply_hash, &message.machine[0],
-                                 &message.machine[1], &message.machine[2],  &message.requester,  &message.offer,
+                                 &message.machine[1], &message.machine[2],  &message.requester,  &message.budget,
                                  &message.offset,     &message.total};
     bool *const flags[] = {&message.rejected,  &message.transfer, &message.recovering,
                            &message.disk_full, &message.open,     &message.urgent};
@@ -369,7 +369,7 @@ static void send_foreign_hello(struct sim_attack *attack)
                                                   .node_id = NAME,
                                                   .incarnation = 1,
                                                   .peer_url = own_url(),
-                                                  .standing = PEER_IN_CLUSTER,
+                                                  .cluster_state = PEER_IN_CLUSTER,
                                                   .cluster = {.nonce = 1, .cluster_token = 1, .id = 1}}};
     snprintf(message.hello.version, sizeof message.hello.version, "%s", version_string());
     struct buffer out = {0};

@@ -692,7 +692,7 @@ static bool all_others_know(struct sim_keeper *keeper, unsigned number, uint64_t
     for (unsigned i = 0; i < keeper->cluster->node_count; i++) {
         if (i == number || is_absent(keeper, i)) continue;
         if (!device_state(disk_of(keeper, i), &other)) return false;
-        const struct life *known = raft_state_life(&other, own.member);
+        const struct incarnation_record *known = raft_state_life(&other, own.member);
         if (known == NULL || known->incarnation != own.incarnation) return false;
     }
     return true;

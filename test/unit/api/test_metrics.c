@@ -201,7 +201,7 @@ static void test_values(void **state)
     fixture.host.open_files_max = 21;
     fixture.host.wall_clock_start = 1700000000123000000;
     fixture.host.member.peers[0] =
-        (struct peer_stats){.id = 0xdef, .bytes_sent = 22, .bytes_received = 23, .seconds_away = 33};
+        (struct peer_stats){.id = 0xdef, .bytes_sent = 22, .bytes_received = 23, .disconnected_s = 33};
     fixture.host.member.peer_count = 1;
     fixture.host.member.slow_applies = 34;
     fixture.host.member.late_heartbeats = 35;

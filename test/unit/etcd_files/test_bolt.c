@@ -74,7 +74,7 @@ static void check_bucket(struct bolt *bolt, const struct sample *sample, const s
         assert_int_equal(item.value.size, value_bytes_of(sample, number));
         for (size_t i = 0; i < item.value.size; i++) assert_int_equal(item.value.data[i], number & 0xff);
         struct bytes key, value;
-        bolt_item_again(item.element, &key, &value);
+        bolt_element_get(item.element, &key, &value);
         assert_true(key.data == item.key.data && value.data == item.value.data && value.size == item.value.size);
         assert_false(item.is_bucket);
     }

@@ -1,2 +1,2 @@
-node_tests = ['admission', 'config', 'context', 'join', 'lifecycle', 'memory_share']
+node_tests = ['config', 'context', 'credentials', 'join', 'lifecycle', 'memory_budget']
 test_support += files('own_directory.c')

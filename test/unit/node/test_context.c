@@ -180,7 +180,7 @@ static void a_second_node_on_the_same_data_is_rejected(void **state)
     configure(&second, "shared", api, rpc);
     assert_false(start(&second));
     assert_int_equal(lifecycle_error_code(&second.error), ERR_LOCKED);
-    assert_string_equal(second.error.failures[0].part, "node");
+    assert_string_equal(second.error.failures[0].component, "node");
     assert_non_null(strstr(second.error.failures[0].text, "shared/member/state.lock"));
     destroy(&second);
     assert_true(destroy(&first));

@@ -738,7 +738,7 @@ static void a_further_pod_joins_the_first_ones(void **state)
             join_k8s_list_pods(&resolved.cluster.items[0], &pods);
             assert_int_equal(pods.count, MEMBERS_MAX);
             assert_string_equal(pods.items[3].node_id, "coracle-3");
-            assert_non_null(member_urls_shared(&pods.items[3].peer_urls, &resolved.cluster.items[3].peer_urls));
+            assert_non_null(member_urls_find_common(&pods.items[3].peer_urls, &resolved.cluster.items[3].peer_urls));
         }
         release(&resolved);
     }

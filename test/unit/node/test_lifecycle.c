@@ -48,7 +48,7 @@ PART(a)
 PART(b)
 PART(c)
 
-static const struct lifecycle_part parts[] = {
+static const struct lifecycle_component components[] = {
     {"part a", start_a, stop_a},
     {"part b", start_b, stop_b},
     {"part c", start_c, stop_c},
@@ -98,7 +98,8 @@ static void parts_start_in_order_and_stop_in_reverse(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(stories); i++) {
         struct world world = {.failing = stories[i].failing};
-        struct lifecycle lifecycle = {.parts = parts, .part_count = ARRAY_COUNT(parts), .user = &world};
+        struct lifecycle lifecycle = {
+            .components = components, .component_count = ARRAY_COUNT(components), .user = &world};
         struct lifecycle_error error = {0};
         struct log_lines lines = {.logger.write = keep_line};
         assert_int_equal(lifecycle_start(&lifecycle, &error), stories[i].starts);
@@ -118,9 +119,9 @@ static void parts_start_in_order_and_stop_in_reverse(void **state)
 static void a_part_without_a_stop_is_passed_over(void **state)
 {
     (void)state;
-    static const struct lifecycle_part two[] = {{"part a", start_a, NULL}, {"part b", start_b, stop_b}};
+    static const struct lifecycle_component two[] = {{"part a", start_a, NULL}, {"part b", start_b, stop_b}};
     struct world world = {.failing = ""};
-    struct lifecycle lifecycle = {.parts = two, .part_count = 2, .user = &world};
+    struct lifecycle lifecycle = {.components = two, .component_count = 2, .user = &world};
     struct lifecycle_error error = {0};
     assert_true(lifecycle_start(&lifecycle, &error));
     assert_true(lifecycle_stop(&lifecycle, &error));
@@ -131,7 +132,7 @@ static void it_starts_again_after_it_stopped(void **state)
 {
     (void)state;
     struct world world = {.failing = "+b"};
-    struct lifecycle lifecycle = {.parts = parts, .part_count = ARRAY_COUNT(parts), .user = &world};
+    struct lifecycle lifecycle = {.components = components, .component_count = ARRAY_COUNT(components), .user = &world};
     struct lifecycle_error error = {0};
     assert_false(lifecycle_start(&lifecycle, &error));
     world = (struct world){.failing = ""};
@@ -148,13 +149,13 @@ static void a_long_text_is_cut_and_too_many_failures_are_dropped(void **state)
     char longer[2 * ERROR_TEXT_BYTES];
     memset(longer, 'x', sizeof longer);
     longer[sizeof longer - 1] = '\0';
-    for (unsigned i = 0; i < 3 * LIFECYCLE_PARTS_MAX; i++)
+    for (unsigned i = 0; i < 3 * LIFECYCLE_COMPONENTS_MAX; i++)
         lifecycle_error_add(&error, "p", "start", ERR_LOCKED, longer);
-    assert_int_equal(error.failure_count, 2 * LIFECYCLE_PARTS_MAX);
+    assert_int_equal(error.failure_count, 2 * LIFECYCLE_COMPONENTS_MAX);
     /* Failures that were logged before aren't logged again. */
-    lifecycle_error_log(&error, LIFECYCLE_PARTS_MAX, &lines.logger);
+    lifecycle_error_log(&error, LIFECYCLE_COMPONENTS_MAX, &lines.logger);
     size_t line = strlen("could not start p cause=\"\"\n") + ERROR_TEXT_BYTES - 1;
-    assert_int_equal(lines.text.size, LIFECYCLE_PARTS_MAX * line);
+    assert_int_equal(lines.text.size, LIFECYCLE_COMPONENTS_MAX * line);
     buffer_free(&lines.text);
 }
 

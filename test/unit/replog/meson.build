@@ -1,12 +1,12 @@
 replog_tests = [
     'admission',
+    'bootstrap',
     'command_sessions',
     'configuration',
     'divergence',
     'entry',
     'file_scrub',
     'forwarding',
-    'founding',
     'handshake',
     'handshake_codec',
     'leadership_transfer',
@@ -39,10 +39,10 @@ replog_tests = [
     'snapshot_transfer',
     'snapshots_while_serving',
     'startup_recovery',
+    'startup_verification',
     'turns',
     'unreadable',
     'upgrades',
     'writes',
-    'vetting',
 ]
 test_support += files('disk_rig.c', 'log_bench.c', 'log_fixture.c', 'peer_rig.c')

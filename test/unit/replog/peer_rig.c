@@ -63,9 +63,9 @@ static void on_status(void *user, struct peer_status *out)
 static enum handshake_state on_judge(void *user, const struct peer_identity *peer, struct peer_reject *rejection)
 {
     struct peer_rig *rig = user;
-    CHECK(peer->admitted.credential != ADMITTED_BY_NOTHING);
+    CHECK(peer->admitted.credential != NOT_ADMITTED);
     rig->judged_count++;
-    bool is_foreign = peer->hello.standing == PEER_IN_CLUSTER && peer->hello.cluster.id != PEER_RIG_CLUSTER;
+    bool is_foreign = peer->hello.cluster_state == PEER_IN_CLUSTER && peer->hello.cluster.id != PEER_RIG_CLUSTER;
     if (!is_foreign && rig->verdict != HANDSHAKE_CLOSED) return rig->verdict;
     rejection->reason = ERR_WRONG_CLUSTER;
     return HANDSHAKE_CLOSED;
@@ -73,7 +73,7 @@ static enum handshake_state on_judge(void *user, const struct peer_identity *pee
 
 static void on_rejected(void *user, const struct peer_identity *peer, const struct peer_reject *rejection)
 {
-    CHECK(peer->admitted.credential != ADMITTED_BY_NOTHING && rejection->reason != ERR_OK);
+    CHECK(peer->admitted.credential != NOT_ADMITTED && rejection->reason != ERR_OK);
     ((struct peer_rig *)user)->rejected_count++;
 }
 
@@ -104,7 +104,7 @@ static const struct peers_handler handler = {.admit = on_admit,
                                              .members = on_members,
                                              .history = on_history,
                                              .status = on_status,
-                                             .judge = on_judge,
+                                             .evaluate = on_judge,
                                              .rejected = on_rejected,
                                              .connected = on_connected,
                                              .lost = on_lost,
@@ -205,7 +205,7 @@ struct fake_script fake_script_of(const char *node_id, const struct private_key 
                                            .incarnation = 1,
                                            .version = "1.2.3",
                                            .peer_url = member_urls_of(node_id, PEER_RIG_PORT).items[0],
-                                           .standing = PEER_IN_CLUSTER,
+                                           .cluster_state = PEER_IN_CLUSTER,
                                            .cluster = {.nonce = 1, .id = PEER_RIG_CLUSTER}}};
     snprintf(script.hello.node_id, sizeof script.hello.node_id, "%s", node_id);
     return script;
@@ -222,7 +222,7 @@ struct handshake_message fake_authenticate(const struct fake_peer *fake, const s
     for (enum proof_purpose purpose = 0; purpose < PROOF_PURPOSE_COUNT; purpose++) {
         if (script->keys[purpose] == NULL) continue;
         struct key_pair pair = {.private = *script->keys[purpose], .public = keys->public_of(script->keys[purpose])};
-        message.authenticate.proofs[purpose] = proof_make(keys, &pair, purpose, &binding);
+        message.authenticate.proofs[purpose] = proof_sign(keys, &pair, purpose, &binding);
     }
     return message;
 }

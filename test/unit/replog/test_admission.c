@@ -28,7 +28,7 @@ static void add(struct configuration *to, member_id id, const char *name, const 
 {
     struct configured_member *member = &to->items[to->count++];
     *member = (struct configured_member){
-        .id = id, .key = key_of(key), .token_ends = ends, .peer_urls = member_urls_of(host, 6666)};
+        .id = id, .key = key_of(key), .join_token_expiry_s = ends, .peer_urls = member_urls_of(host, 6666)};
     snprintf(member->node_id, sizeof member->node_id, "%s", name);
 }
 
@@ -81,13 +81,13 @@ static struct admission_decision decide(struct proven proven, struct admission_c
 {
     struct admission_evidence evidence = {.key = key_of(proven.key != 0 ? proven.key : KEY_NEW),
                                           .secret_key = key_of(proven.secret),
-                                          .token_key = key_of(proven.token),
+                                          .join_token_key = key_of(proven.token),
                                           .has_node_certificate = proven.node_certificate};
     if (proven.common_name != NULL)
         snprintf(evidence.common_name, sizeof evidence.common_name, "%s", proven.common_name);
     if (proven.at != NULL) evidence.found_at = member_urls_of(proven.at, 6666);
     struct admission_decision decision = admission_decide(&rules, &evidence, claim.member != 0 ? &claim : NULL);
-    assert_int_equal(decision.error == ERR_OK, decision.credential != ADMITTED_BY_NOTHING);
+    assert_int_equal(decision.error == ERR_OK, decision.credential != NOT_ADMITTED);
     return decision;
 }
 
@@ -318,8 +318,8 @@ static void enter_without_log(size_t situation)
     for (uint32_t i = 0; i < members.count && !has_heard; i++) members.items[i].key = key_of(0);
     rules.has_log = false;
     if (situation == HAS_SECRET || has_heard) rules.own_secret_key = key_of(SECRET);
-    rules.token_members = in_token;
-    rules.token_member_count = situation == HAS_TOKEN ? ARRAY_COUNT(in_token) : 0;
+    rules.join_token_members = in_token;
+    rules.join_token_member_count = situation == HAS_TOKEN ? ARRAY_COUNT(in_token) : 0;
 }
 
 static void test_a_node_without_a_log(void **unused)
@@ -368,9 +368,9 @@ static bool update(uint8_t first, uint8_t second, uint8_t third)
         if (secrets[i] != AWAY) connected |= 1u << i;
     }
     struct member_change change;
-    if (!admission_update(&rules, keys, connected, &change)) return false;
+    if (!admission_next_policy(&rules, keys, connected, &change)) return false;
     assert_int_equal(member_change_apply(&change, 1, &members), ERR_OK);
-    assert_false(admission_update(&rules, keys, connected, &change));
+    assert_false(admission_next_policy(&rules, keys, connected, &change));
     return true;
 }
 

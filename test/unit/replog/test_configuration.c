@@ -30,14 +30,14 @@ static void test_members_are_found(void **state)
     const struct configured_member *second = &members.items[1];
     assert_ptr_equal(configuration_find(&members, second->id), second);
     assert_ptr_equal(configuration_find_name(&members, "node-2"), second);
-    assert_int_equal(configuration_position(&members, second->id), 1);
+    assert_int_equal(configuration_slot(&members, second->id), 1);
     assert_int_equal(configuration_set_of(&members, second->id), 2);
     assert_false(configuration_is_learner(&members, second->id));
     assert_true(configuration_is_learner(&members, members.items[3].id));
 
     assert_null(configuration_find(&members, 5));
     assert_null(configuration_find_name(&members, "node-5"));
-    assert_int_equal(configuration_position(&members, 5), MEMBERS_MAX);
+    assert_int_equal(configuration_slot(&members, 5), MEMBERS_MAX);
     assert_int_equal(configuration_set_of(&members, 5), 0);
     assert_false(configuration_is_learner(&members, 5));
 }
@@ -53,12 +53,12 @@ static void test_a_quorum_is_more_than_half_of_the_voters(void **state)
             for (member_set set = 0; set < 1u << members.count; set++) {
                 uint32_t votes = 0;
                 for (uint32_t i = 0; i < voters; i++) votes += set >> i & 1;
-                assert_int_equal(configuration_votes(&members, set), votes);
+                assert_int_equal(configuration_count_voters(&members, set), votes);
                 assert_int_equal(configuration_is_quorum(&members, set), votes >= voters / 2 + 1);
             }
             for (uint32_t i = 0; i < members.count; i++)
-                assert_int_equal(configuration_votes_alone(&members, members.items[i].id), voters == 1 && i == 0);
-            assert_false(configuration_votes_alone(&members, 999));
+                assert_int_equal(configuration_is_sole_voter(&members, members.items[i].id), voters == 1 && i == 0);
+            assert_false(configuration_is_sole_voter(&members, 999));
         }
     }
 }
@@ -162,14 +162,14 @@ static void test_the_oldest_are_forgotten(void **state)
 {
     (void)state;
     struct configuration members = members_of(1, 0);
-    for (member_id id = 1; id <= 2 * MEMBERS_GONE_MAX; id++) {
+    for (member_id id = 1; id <= 2 * MEMBERS_REMOVED_MAX; id++) {
         members.items[members.count++].id = id;
         configuration_remove(&members, id);
-        assert_int_equal(members.gone_count, id < MEMBERS_GONE_MAX ? id : MEMBERS_GONE_MAX);
+        assert_int_equal(members.removed_count, id < MEMBERS_REMOVED_MAX ? id : MEMBERS_REMOVED_MAX);
         for (member_id other = 1; other <= id; other++)
-            assert_int_equal(configuration_has_removed(&members, other), other + MEMBERS_GONE_MAX > id);
+            assert_int_equal(configuration_has_removed(&members, other), other + MEMBERS_REMOVED_MAX > id);
     }
-    assert_int_equal(members.gone[0], 2 * MEMBERS_GONE_MAX);
+    assert_int_equal(members.removed[0], 2 * MEMBERS_REMOVED_MAX);
 }
 
 /* ---- as bytes ---- */
@@ -186,15 +186,15 @@ static struct configuration diverse_members(void)
     members.items[1].peer_urls.items[1] = (struct member_url){.host = "b", .port = 2};
     members.items[1].peer_urls.count = 2;
     members.items[2] = (struct configured_member){.id = UINT64_MAX, .role = MEMBER_JOINING, .replaces = 5};
-    members.gone_count = 2;
-    members.gone[0] = 8;
-    members.gone[1] = 7;
+    members.removed_count = 2;
+    members.removed[0] = 8;
+    members.removed[1] = 7;
     members.items[0].key.bytes[KEY_BYTES - 1] = 1;
     members.items[2].key.bytes[0] = 2;
-    members.items[2].token_ends = 3;
+    members.items[2].join_token_expiry_s = 3;
     members.policy = ADMISSION_CREDENTIALS;
     members.secret_key.bytes[KEY_BYTES - 1] = 4;
-    members.gone_keys[1].bytes[KEY_ID_BYTES - 1] = 5;
+    members.removed_keys[1].bytes[KEY_ID_BYTES - 1] = 5;
     return members;
 }
 
@@ -202,8 +202,8 @@ static void test_every_field_comes_back(void **state)
 {
     (void)state;
     struct configuration all = diverse_members(), full = members_of(VOTERS_MAX, MEMBERS_MAX - VOTERS_MAX), out;
-    full.gone_count = MEMBERS_GONE_MAX;
-    for (uint32_t i = 0; i < MEMBERS_GONE_MAX; i++) full.gone[i] = UINT64_MAX - i;
+    full.removed_count = MEMBERS_REMOVED_MAX;
+    for (uint32_t i = 0; i < MEMBERS_REMOVED_MAX; i++) full.removed[i] = UINT64_MAX - i;
     const struct configuration *const cases[] = {&all, &full, &(struct configuration){.index = 3}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct buffer bytes = {0};
@@ -221,7 +221,7 @@ static void test_every_field_comes_back(void **state)
 static void test_the_bytes_are_as_documented(void **state)
 {
     (void)state;
-    struct configuration members = {.index = 9, .release = 7, .count = 1, .gone_count = 1, .gone = {6}};
+    struct configuration members = {.index = 9, .release = 7, .count = 1, .removed_count = 1, .removed = {6}};
     members.items[0] = (struct configured_member){
         .id = 5, .node_id = "n1", .role = MEMBER_LEARNER, .replaces = 4, .peer_urls = member_urls_of("h", 0x1a0a)};
     static const uint8_t expected[] = {
@@ -292,11 +292,11 @@ static void test_the_bytes_with_and_without_a_policy(void **state)
         struct configuration members;
         struct reader reader = reader_of(encoded);
         assert_true(configuration_read(&reader, &members) && reader_left(&reader) == 0);
-        assert_true(members.items[0].key.bytes[0] == 0xaa && members.items[0].token_ends == 77);
-        assert_true(members.gone_count == 1 && members.gone[0] == 6);
+        assert_true(members.items[0].key.bytes[0] == 0xaa && members.items[0].join_token_expiry_s == 77);
+        assert_true(members.removed_count == 1 && members.removed[0] == 6);
         assert_int_equal(members.policy, has_policy ? ADMISSION_CREDENTIALS : ADMISSION_UNDECIDED);
         assert_int_equal(members.secret_key.bytes[0], has_policy ? 0xbb : 0);
-        assert_int_equal(members.gone_keys[0].bytes[0], has_policy ? 0xcc : 0);
+        assert_int_equal(members.removed_keys[0].bytes[0], has_policy ? 0xcc : 0);
 
         struct buffer again = {0};
         configuration_append(&members, &again);
@@ -346,10 +346,10 @@ static void test_members_that_make_no_sense_are_rejected(void **state)
         if (i == 4) members.items[1].peer_urls.items[0].host[0] = 0;
         configuration_append(&members, &bytes);
         size_t keys_bytes = members.count * (KEY_BYTES + sizeof(uint64_t));
-        size_t policy_bytes = 1 + KEY_BYTES + members.gone_count * KEY_ID_BYTES;
-        size_t gone_at = bytes.size - policy_bytes - keys_bytes - members.gone_count * sizeof(uint64_t) - 1;
+        size_t policy_bytes = 1 + KEY_BYTES + members.removed_count * KEY_ID_BYTES;
+        size_t gone_at = bytes.size - policy_bytes - keys_bytes - members.removed_count * sizeof(uint64_t) - 1;
         if (i == 5) bytes.data[12] = MEMBERS_MAX + 1;
-        if (i == 6) bytes.data[gone_at] += (uint8_t)(MEMBERS_GONE_MAX + 1 - members.gone_count);
+        if (i == 6) bytes.data[gone_at] += (uint8_t)(MEMBERS_REMOVED_MAX + 1 - members.removed_count);
         if (i == 7) bytes.data[31] = 0; /* in the first member's name */
         if (i == 8) bytes.data[13 + 18 + 6] = MEMBER_URLS_MAX + 1;
         if (i == 9) bytes.data[13 + 18 + 6 + 1] = 2; /* neither http nor https */

@@ -162,7 +162,7 @@ static void test_every_message_in_every_state(void **unused)
        reached the member (X). */
     static const struct {
         enum handshake_state state;
-        enum peer_standing standing;
+        enum peer_cluster_state cluster_state;
         const char *expected;
     } rows[] = {
         {HANDSHAKE_AUTHENTICATING, PEER_IN_CLUSTER, "oxxxxxxxx"},
@@ -181,7 +181,7 @@ static void test_every_message_in_every_state(void **unused)
             bool dials = i % 2 == 1;
             begin_with(&sim_keys, dials);
             if (state >= HANDSHAKE_WAITING) rig.verdict = state;
-            member.hello.standing = rows[i / 2].standing;
+            member.hello.cluster_state = rows[i / 2].cluster_state;
             fake_listen(&rig, NULL);
             peer_rig_start(&rig);
             if (!dials) fake_connect(&rig, HOST_OTHER, NULL);
@@ -249,7 +249,7 @@ static void test_a_peer_speaks_only_for_itself(void **unused)
 static void test_an_unauthenticated_client_learns_only_a_public_key(void **unused)
 {
     (void)unused;
-    static const struct join_credential credential = {.key = {"this node's join token"}};
+    static const struct join_token credential = {.key = {"this node's join token"}};
     begin_with(&os_keys, false);
     rig.config.token = &credential;
     peer_rig_start(&rig);
@@ -294,7 +294,7 @@ static void test_a_credential_for_another_member_gets_no_configuration(void **un
     (void)unused;
     begin_with(&sim_keys, false);
     rig.members.items[rig.members.count++] = (struct configured_member){
-        .id = 3, .key = sim_keys.public_of(&token), .token_ends = 1, .peer_urls = member_urls_of("third", 1)};
+        .id = 3, .key = sim_keys.public_of(&token), .join_token_expiry_s = 1, .peer_urls = member_urls_of("third", 1)};
     peer_rig_start(&rig);
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
@@ -422,7 +422,7 @@ static void test_a_new_key_is_admitted_once_it_is_found_at_the_address(void **un
     begin_open();
     fake_listen(&rig, &unknown);
     assert_int_equal(fake_rejection(connect_and_settle(&unknown)), ERR_UNPROVEN);
-    peer_rig_run(&rig, PEERS_CALL_BACK_INTERVAL);
+    peer_rig_run(&rig, PEERS_DIAL_BACK_INTERVAL);
     assert_int_equal(rig.connected_count, 1);
     assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_ADDRESS);
     peer_rig_run(&rig, 3 * rig.config.rpc_timeout);
@@ -501,12 +501,12 @@ static void test_a_token_expires_on_an_open_connection(void **unused)
     struct configured_member *entry = &rig.members.items[HOST_OTHER];
     entry->node_id[0] = '\0';
     entry->key = sim_keys.public_of(&token);
-    entry->token_ends = 100;
+    entry->join_token_expiry_s = 100;
     peer_rig_start(&rig);
     unknown.keys[PROOF_OF_JOIN_TOKEN] = &token;
     const struct fake_peer *fake = connect_and_settle(&unknown);
-    assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_TOKEN);
-    rig.rules.now_s = entry->token_ends;
+    assert_int_equal(rig.connected.admitted.credential, ADMITTED_BY_JOIN_TOKEN);
+    rig.rules.now_s = entry->join_token_expiry_s;
     peer_rig_run(&rig, rig.config.rpc_timeout / 2);
     assert_int_equal(fake_rejection(fake), ERR_JOIN_TOKEN_EXPIRED);
     peer_rig_free(&rig);
@@ -549,7 +549,7 @@ static void test_a_later_hello_is_judged_again(void **unused)
     /* A peer never leaves its cluster. What it has said as a member would count without being vetted. */
     struct peer_hello others[] = {member.hello, member.hello};
     others[0].cluster.id++;
-    others[1].standing = PEER_BOOTSTRAPPING;
+    others[1].cluster_state = PEER_BOOTSTRAPPING;
     for (unsigned i = 0; i < ARRAY_COUNT(others); i++) {
         say_hello(fake, &others[i]);
         assert_null(fake->stream);

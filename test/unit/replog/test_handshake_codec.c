@@ -98,12 +98,12 @@ static void test_hello(void **unused)
     assert_true(peer_hello_nonce(hello) == 2 && peer_hello_cluster_id(hello) == 0);
 
     begin_hello();
-    hello->standing = PEER_JOINING;
+    hello->cluster_state = PEER_JOINING;
     hello->join_role = PEER_JOINS_AS_WITNESS;
     assert_round_trip();
     assert_true(peer_hello_nonce(hello) == 0 && peer_hello_cluster_id(hello) == 0);
 
-    hello->standing = PEER_IN_CLUSTER;
+    hello->cluster_state = PEER_IN_CLUSTER;
     hello->member = UINT64_MAX;
     hello->incarnation = UINT64_MAX - 1;
     hello->cluster.nonce = 5;
@@ -124,7 +124,7 @@ static void test_the_largest_configuration(void **unused)
     begin(HANDSHAKE_MEMBERS);
     struct configuration *members = &sent.members;
     members->policy = ADMISSION_CREDENTIALS;
-    members->gone_count = MEMBERS_GONE_MAX;
+    members->removed_count = MEMBERS_REMOVED_MAX;
     for (; members->count < MEMBERS_MAX; members->count++) {
         struct configured_member *member = &members->items[members->count];
         member->id = member->key.bytes[0] = (uint8_t)(members->count + 1);
@@ -182,8 +182,8 @@ static void test_invalid_hellos(void **unused)
         begin_hello();
         if (fault == NO_MEMBER) sent.hello.member = 0;
         if (fault == NO_INCARNATION) sent.hello.incarnation = 0;
-        if (fault == NO_CLUSTER) sent.hello.standing = PEER_IN_CLUSTER;
-        if (fault == UNKNOWN_ROLE) sent.hello.standing = PEER_JOINING;
+        if (fault == NO_CLUSTER) sent.hello.cluster_state = PEER_IN_CLUSTER;
+        if (fault == UNKNOWN_ROLE) sent.hello.cluster_state = PEER_JOINING;
         if (fault == UNKNOWN_ROLE) sent.hello.join_role = PEER_JOINS_AS_WITNESS + 1;
         if (fault == ESCAPE_IN_VERSION) strcpy(sent.hello.version, "\x1b[2J");
         if (transmit() != ERR_BAD_FRAME) fail_msg("fault %u", fault);

@@ -62,7 +62,7 @@ static void begin(void)
     membership = (struct membership){.config = &config, .ports = &ports, .state = &state};
     assert_int_equal(disk_make_directories(&rig.disk.disk, "/data"), ERR_OK);
     membership.state_file = state_file_new(STATE, &rig.disk.disk, &rig.queue, &rig.logger, &state_handler, NULL);
-    membership_begin(&membership);
+    membership_init(&membership);
 }
 
 /* Returns a member with these settings and this durable state, as a peer that was admitted by its key. */
@@ -74,7 +74,7 @@ static struct peer_identity peer_with(const struct member_config *from, const st
     assert_int_equal(state_file_save_now(file, saved, text), ERR_OK);
     struct raft_state copy = *saved;
     struct membership other = {.config = from, .ports = &ports, .state = &copy, .state_file = file};
-    membership_begin(&other);
+    membership_init(&other);
     struct peer_identity peer = {.admitted = {.credential = ADMITTED_BY_KEY, .member = saved->member},
                                  .key = other.key,
                                  .hello = membership_hello(&other, NULL),
@@ -104,7 +104,7 @@ static struct peer_identity peer_of(unsigned number, uint64_t cluster_id)
 static void assert_judges(const struct peer_identity *peer, enum handshake_state expected)
 {
     struct peer_reject rejection = {0};
-    assert_int_equal(membership_judge(&membership, peer, NULL, &rejection), expected);
+    assert_int_equal(membership_evaluate_peer(&membership, peer, NULL, &rejection), expected);
     assert_int_equal(rejection.reason, expected == HANDSHAKE_CLOSED ? ERR_WRONG_CLUSTER : ERR_OK);
 }
 
@@ -123,7 +123,7 @@ static void test_initial_members_must_agree(void **unused)
 
     configure(&config, 1);
     config.secret = &(const struct private_key){"only this node has a secret"};
-    membership_begin(&membership);
+    membership_init(&membership);
     assert_judges(&empty, HANDSHAKE_CLOSED);
     assert_int_equal(membership.members.policy, ADMISSION_CREDENTIALS);
     end();
@@ -139,11 +139,11 @@ static void test_a_node_without_a_log_waits_for_members_and_history(void **unuse
     set_member(&config.members.items[2], 4, 3);
     member.hello.cluster.members_index = 9;
     assert_judges(&member, HANDSHAKE_WAITING);
-    assert_true(membership_hear(&membership, &members, NULL));
+    assert_true(membership_receive_configuration(&membership, &members, NULL));
     assert_judges(&member, HANDSHAKE_WAITING);
     members.index = 9;
-    assert_true(membership_hear(&membership, &members, NULL));
-    assert_false(membership_hear(&membership, &members, NULL));
+    assert_true(membership_receive_configuration(&membership, &members, NULL));
+    assert_false(membership_receive_configuration(&membership, &members, NULL));
     assert_judges(&member, HANDSHAKE_BOOTSTRAPPING);
     member.has_history = false;
     assert_judges(&member, HANDSHAKE_WAITING);
@@ -155,7 +155,7 @@ static void test_a_token_tells_clusters_apart(void **unused)
 {
     (void)unused;
     begin();
-    membership_hear(&membership, &config.members, NULL);
+    membership_receive_configuration(&membership, &config.members, NULL);
     struct member_config other;
     configure(&other, 2);
     struct raft_state saved = {.member = name_hash("node-2"), .bootstrap_nonce = 2, .node_id = "node-2"};
@@ -182,10 +182,10 @@ static void test_noted_members_rule(void **unused)
     begin();
     const struct configuration *members = &membership.members;
     assert_int_equal(members->count, 3); /* from the settings, because none are saved yet */
-    membership_note_initial_members(&config.members, &state);
+    membership_record_initial_members(&config.members, &state);
     set_member(&config.members.items[1], 2, 22);
     set_member(&config.members.items[2], 4, 4);
-    membership_begin(&membership);
+    membership_init(&membership);
     assert_int_equal(members->count, 3);
     assert_string_equal(members->items[1].peer_urls.items[0].host, "10.0.0.22");
     assert_string_equal(members->items[2].node_id, "node-3");
@@ -194,7 +194,7 @@ static void test_noted_members_rule(void **unused)
     config.members.count = 1;
     config.members.assumed = true;
     set_member(&config.members.items[0], 1, 99);
-    membership_begin(&membership);
+    membership_init(&membership);
     assert_int_equal(members->count, 3);
     assert_string_equal(members->items[0].peer_urls.items[0].host, "10.0.0.1");
     assert_true(rig_said(&rig, "node=node-4"));
@@ -207,11 +207,11 @@ static void test_later_members_rule_alone(void **unused)
 {
     (void)unused;
     begin();
-    membership_note_initial_members(&config.members, &state);
+    membership_record_initial_members(&config.members, &state);
     state.members.index = 7;
     state.members.items[1].id = 222; /* it has replaced a founder, and has the same name */
     set_member(&config.members.items[1], 2, 22);
-    membership_begin(&membership);
+    membership_init(&membership);
     assert_int_equal(membership.members.items[1].id, 222);
     assert_string_equal(membership.members.items[1].peer_urls.items[0].host, "10.0.0.2");
     end();
@@ -222,16 +222,16 @@ static void test_a_restarted_member_is_stale_unless_it_is_forced(void **unused)
     (void)unused;
     begin();
     assert_false(membership_rules(&membership, NULL).stale);
-    membership_note_initial_members(&config.members, &state);
+    membership_record_initial_members(&config.members, &state);
     state.life_count = 1;
-    membership_begin(&membership);
+    membership_init(&membership);
     assert_false(membership_rules(&membership, NULL).stale); /* as a restore leaves it: no keys and no policy */
     state.members.policy = ADMISSION_ADDRESSES;
-    membership_begin(&membership);
+    membership_init(&membership);
     now_s += 3600;
     assert_true(membership_rules(&membership, NULL).stale);
     config.force_start = true;
-    membership_begin(&membership);
+    membership_init(&membership);
     assert_false(membership_rules(&membership, NULL).stale);
     end();
 }
@@ -239,7 +239,7 @@ static void test_a_restarted_member_is_stale_unless_it_is_forced(void **unused)
 static void meet(unsigned number, uint64_t cluster_id)
 {
     struct peer_identity peer = peer_of(number, cluster_id);
-    if (cluster_id != 0) membership_hear(&membership, &config.members, NULL);
+    if (cluster_id != 0) membership_receive_configuration(&membership, &config.members, NULL);
     membership_connected(&membership, &peer);
 }
 
@@ -247,7 +247,7 @@ static void meet(unsigned number, uint64_t cluster_id)
 static struct raft_state found(void)
 {
     char text[ERROR_TEXT_BYTES] = "";
-    assert_int_equal(membership_found_or_join(&membership, text), ERR_OK);
+    assert_int_equal(membership_bootstrap_or_join(&membership, text), ERR_OK);
     struct raft_state saved = {.cluster_id = 0};
     enum error error = state_file_load(membership.state_file, &saved, text);
     assert_int_equal(error, state.cluster_id == 0 ? ERR_NO_FILE : ERR_OK);
@@ -297,7 +297,7 @@ static void begin_joining(struct configuration *members)
     begin();
     config.members.joins = true;
     state.member = 4444;
-    membership_begin(&membership);
+    membership_init(&membership);
     *members = config.members;
     members->index = 9;
     members->count = 3;
@@ -307,7 +307,7 @@ static void begin_joining(struct configuration *members)
 static void hear(const struct configuration *members)
 {
     struct peer_identity peer = peer_of(2, CLUSTER);
-    assert_true(membership_hear(&membership, members, NULL));
+    assert_true(membership_receive_configuration(&membership, members, NULL));
     membership_connected(&membership, &peer);
 }
 
@@ -316,7 +316,7 @@ static void test_a_new_node_asks_and_waits(void **unused)
     (void)unused;
     struct configuration members;
     begin_joining(&members);
-    assert_int_equal(peer_with(&config, &state).hello.standing, PEER_JOINING);
+    assert_int_equal(peer_with(&config, &state).hello.cluster_state, PEER_JOINING);
     hear(&members);
     assert_int_equal(found().cluster_id, 0);
     members.items[members.count] = members.items[0];
@@ -364,8 +364,8 @@ static void test_a_rejected_joiner_retries_and_then_says_why(void **unused)
         config.members.items[1].node_id[0] = '\0'; /* only its address is known */
         struct peer_identity peer = peer_of(2, CLUSTER);
         for (unsigned second = 0; second <= 5; second++, now_s++) {
-            membership_note_rejection(&membership, &peer, &(struct peer_reject){.reason = cases[i].reason}, NULL);
-            assert_int_equal(membership_found_or_join(&membership, text), second < 5 ? ERR_OK : cases[i].reason);
+            membership_receive_rejection(&membership, &peer, &(struct peer_reject){.reason = cases[i].reason}, NULL);
+            assert_int_equal(membership_bootstrap_or_join(&membership, text), second < 5 ? ERR_OK : cases[i].reason);
         }
         assert_non_null(strstr(text, "node-1 can't join the cluster: "));
         assert_non_null(strstr(text, cases[i].text));
@@ -386,11 +386,11 @@ static void test_no_id_is_used_again(void **unused)
         members.index = 9;
         hear(&members);
         char text[ERROR_TEXT_BYTES] = "";
-        assert_int_equal(membership_found_or_join(&membership, text), ERR_OK);
+        assert_int_equal(membership_bootstrap_or_join(&membership, text), ERR_OK);
         assert_int_equal(state.cluster_id, 0);
         assert_int_equal(state.member == name_hash("node-1"), may_join == 0);
         assert_int_equal(membership.joins, may_join == 1);
-        membership_report_bootstrap(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
+        membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
         assert_int_equal(rig_said(&rig, "`coracle member add` prints"), may_join == 0);
         end();
     }
@@ -404,9 +404,9 @@ static void test_whom_it_waits_for(void **unused)
     state.bootstrap_nonce = 0;
     meet(2, CLUSTER);
     membership.report_at = MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
-    membership_report_bootstrap(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL - 1);
+    membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL - 1);
     assert_false(rig_said(&rig, "missing="));
-    membership_report_bootstrap(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
+    membership_log_bootstrap_status(&membership, MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
     assert_true(rig_said(&rig, "missing=\"node-3\""));
     assert_int_equal(membership.report_at, 2 * MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL);
     end();
@@ -444,7 +444,7 @@ static void assert_judges_with(const struct replog *log, const struct peer_ident
                                enum handshake_state expected, enum error reason)
 {
     struct peer_reject rejection = {0};
-    assert_int_equal(membership_judge(&membership, peer, log, &rejection), expected);
+    assert_int_equal(membership_evaluate_peer(&membership, peer, log, &rejection), expected);
     assert_int_equal(rejection.reason, reason);
 }
 
@@ -460,7 +460,7 @@ static void test_a_member_judges_its_peers(void **unused)
     /* Only the cluster token of the bootstrap counts. */
     config.cluster_token = "a later setting";
     assert_judges_with(log, &wiped, HANDSHAKE_BOOTSTRAPPING, ERR_OK);
-    wiped.hello.bootstrap.cluster_token = membership_token(&config);
+    wiped.hello.bootstrap.cluster_token = membership_cluster_token_hash(&config);
     assert_judges_with(log, &wiped, HANDSHAKE_CLOSED, ERR_WRONG_CLUSTER);
 
     /* An unknown member was removed, unless it has newer members. */
@@ -479,7 +479,7 @@ static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
                                    .hello = {.member = 4,
                                              .node_id = "node-1",
                                              .peer_url = {.host = "10.0.0.2", .port = 6666},
-                                             .standing = PEER_JOINING}};
+                                             .cluster_state = PEER_JOINING}};
     assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_NAME_TAKEN);
     strcpy(joiner.hello.node_id, "node-4");
     assert_judges_with(log, &joiner, HANDSHAKE_CLOSED, ERR_URL_TAKEN);
@@ -491,8 +491,8 @@ static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
         struct member_change change;
         uint64_t requester;
         joiner.admitted.credential = credential;
-        bool is_proposed = membership_newcomer(&joiner, log, &change, &requester);
-        assert_int_equal(is_proposed, credential != ADMITTED_BY_KEY && credential != ADMITTED_BY_TOKEN);
+        bool is_proposed = membership_build_join_request(&joiner, log, &change, &requester);
+        assert_int_equal(is_proposed, credential != ADMITTED_BY_KEY && credential != ADMITTED_BY_JOIN_TOKEN);
         if (!is_proposed) continue;
         assert_true(public_key_is(&change.member.key, &joiner.key));
         assert_int_equal(requester, credential == ADMITTED_BY_ADDRESS ? REPLOG_NOBODY : 0);
@@ -510,13 +510,13 @@ static void test_who_may_announce_a_removal(void **unused)
     struct peer_reject of_another = removal, outdated = removal;
     of_another.removed_member = 3;
     outdated.members_index = 8;
-    assert_true(membership_note_rejection(&membership, &peer, &removal, log));
-    assert_false(membership_note_rejection(&membership, &peer, &of_another, log));
-    assert_false(membership_note_rejection(&membership, &peer, &outdated, log));
-    peer.admitted.credential = ADMITTED_BY_TOKEN;
-    assert_false(membership_note_rejection(&membership, &peer, &removal, log));
+    assert_true(membership_receive_rejection(&membership, &peer, &removal, log));
+    assert_false(membership_receive_rejection(&membership, &peer, &of_another, log));
+    assert_false(membership_receive_rejection(&membership, &peer, &outdated, log));
+    peer.admitted.credential = ADMITTED_BY_JOIN_TOKEN;
+    assert_false(membership_receive_rejection(&membership, &peer, &removal, log));
     peer.admitted.credential = ADMITTED_BY_ADDRESS;
-    assert_false(membership_note_rejection(&membership, &peer, &removal, log));
+    assert_false(membership_receive_rejection(&membership, &peer, &removal, log));
     end_with_log();
 }
 

@@ -337,8 +337,9 @@ static void test_no_change_moves_more_than_one_vote(void **state)
         for (member_id id = 1; id <= 40; id++)
             differences += configuration_is_voter(&before, id) != configuration_is_voter(&members, id);
         assert_true(differences <= 1);
-        assert_true(configuration_votes(&members, UINT32_MAX) <= VOTERS_MAX + 1); /* one member will leave soon */
-        if (configuration_votes(&members, UINT32_MAX) == 0) begin(3);             /* the leader refuses that */
+        assert_true(configuration_count_voters(&members, UINT32_MAX) <=
+                    VOTERS_MAX + 1);                                         /* one member will leave soon */
+        if (configuration_count_voters(&members, UINT32_MAX) == 0) begin(3); /* the leader refuses that */
     }
     assert_true(made > 1000);
 }

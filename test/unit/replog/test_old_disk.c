@@ -8,12 +8,12 @@
 
 #include <cmocka.h>
 
-static const struct life nothing = {.incarnation = UINT64_MAX};
+static const struct incarnation_record nothing = {.incarnation = UINT64_MAX};
 
 static void lives_differ_that_go_on_from_the_same_files(void **unused)
 {
     (void)unused;
-    struct raft_state original = {.incarnation = life_after(0, 1000, 7)}, copy = original;
+    struct raft_state original = {.incarnation = incarnation_next(0, 1000, 7)}, copy = original;
     lives_begin(&original, 1000, UINT64_C(1) << 60);
     lives_begin(&copy, 1000, UINT64_C(2) << 60);
     assert_true(original.incarnation != copy.incarnation);
@@ -27,9 +27,9 @@ static void lives_differ_that_go_on_from_the_same_files(void **unused)
 static void an_old_disk_has_forgotten_a_life(void **unused)
 {
     (void)unused;
-    struct raft_state disk = {.incarnation = life_after(0, 1000, 7)}, old = disk;
+    struct raft_state disk = {.incarnation = incarnation_next(0, 1000, 7)}, old = disk;
     lives_begin(&disk, 1001, 8);
-    struct life known = {.incarnation = disk.incarnation};
+    struct incarnation_record known = {.incarnation = disk.incarnation};
     /* However often the old disk is started, it doesn't know the missing incarnation. */
     for (uint64_t i = 0; i < 5; i++) {
         lives_begin(&old, 2000 + i, i << 40);
@@ -64,8 +64,8 @@ static void an_old_disk_lacks_terms_and_entries(void **unused)
     (void)unused;
     struct raft_state state = {.incarnation = 5};
     lives_continue(&state, 6);
-    struct life files = {.incarnation = 6, .term = 3, .last_term = 3, .last_index = 10};
-    struct life known = {.incarnation = 5, .term = 3, .last_term = 3, .last_index = 10};
+    struct incarnation_record files = {.incarnation = 6, .term = 3, .last_term = 3, .last_index = 10};
+    struct incarnation_record known = {.incarnation = 5, .term = 3, .last_term = 3, .last_index = 10};
     assert_null(lives_forgotten(&state, &files, &known));
     known.last_index = 11;
     assert_non_null(lives_forgotten(&state, &files, &known));
@@ -90,13 +90,13 @@ static void an_acknowledged_entry_belongs_to_its_term(void **unused)
     harness_put(harness, leader, 1);
     harness_stabilize(harness);
     const struct replog *log = harness->members[leader].replog;
-    struct life before = replog_peer_life(log, third);
+    struct incarnation_record before = replog_peer_life(log, third);
     assert_int_equal(before.last_term, before.term);
     assert_true(before.last_index > 0);
     harness_move_leader(harness, leader, next);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(harness_leader(harness), next);
-    struct life after = replog_peer_life(log, next);
+    struct incarnation_record after = replog_peer_life(log, next);
     assert_true(after.term > before.term);
     assert_int_equal(after.last_index, 0);
     requests_end(harness);

@@ -76,7 +76,7 @@ static struct peer_message random_message(struct random *random, struct bytes da
         .apply_hash = random_value(random),
         .machine = {random_value(random), random_value(random), random_value(random)},
         .disk_full = random_chance(random, 500),
-        .offer = random_value(random),
+        .budget = random_value(random),
         .priority = (uint32_t)random_value(random),
         .requester = random_value(random),
     };
@@ -122,7 +122,7 @@ static void assert_same(const struct peer_message *a, const struct peer_message 
     assert_int_equal(a->total, b->total);
     assert_memory_equal(a->machine, b->machine, sizeof a->machine);
     assert_int_equal(a->disk_full, b->disk_full);
-    assert_int_equal(a->offer, b->offer);
+    assert_int_equal(a->budget, b->budget);
     assert_int_equal(a->priority, b->priority);
     assert_int_equal(a->requester, b->requester);
     assert_true(bytes_equal(a->data, b->data));
@@ -222,7 +222,7 @@ static void test_schema(void **state)
         assert_int_equal(same->machine_1, message.machine[1]);
         assert_int_equal(same->machine_2, message.machine[2]);
         assert_int_equal(same->disk_full, message.disk_full);
-        assert_int_equal(same->offer, message.offer);
+        assert_int_equal(same->budget, message.budget);
         assert_int_equal(same->priority, message.priority);
         uint8_t *packed = mem_alloc(frame.message.size + 1);
         assert_int_equal(coracle__peer__message__get_packed_size(same), frame.message.size);

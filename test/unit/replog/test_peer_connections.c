@@ -127,7 +127,7 @@ static void a_crowd_evicts_its_own_connections_first(void **state)
     peer_rig_free(&rig);
 }
 
-/* Otherwise an impostor could silence the members that contradict it (cluster/vetting.h). */
+/* Otherwise an impostor could silence the members that contradict it (cluster/startup_verification.h). */
 static void a_dialed_node_without_a_guest_slot_counts_as_a_rejection(void **state)
 {
     (void)state;
@@ -305,7 +305,7 @@ static void all_addresses_of_a_member_are_tried(void **state)
     peer_rig_run(&rig, rig.config.rpc_timeout);
     assert_int_equal(rig.connected_count, 1);
     struct peer_stats stats[MEMBERS_MAX];
-    assert_int_equal(peers_report(rig.peers, stats), 1);
+    assert_int_equal(peers_get_stats(rig.peers, stats), 1);
     assert_string_equal(stats[0].version, "1.2.3");
     peer_rig_free(&rig);
 }
@@ -331,7 +331,7 @@ static void call_backs_are_rate_limited(void **state)
     struct fake_script unknown = fake_script_of(rig.other, &peer_rig_unknown_key);
     fake_listen(&rig, &unknown);
     peer_rig_start(&rig);
-    for (time_ns until = rig.world.now + 10 * PEERS_CALL_BACK_INTERVAL; rig.world.now < until;) {
+    for (time_ns until = rig.world.now + 10 * PEERS_DIAL_BACK_INTERVAL; rig.world.now < until;) {
         fake_connect(&rig, HOST_THIRD, &unknown);
         peer_rig_run(&rig, PEER_RIG_STEP);
     }
@@ -349,7 +349,7 @@ static void a_connected_member_is_not_called_back(void **state)
     connect_and_settle(&member);
     struct fake_script unknown = fake_script_of(rig.other, &peer_rig_unknown_key);
     connect_and_settle(&unknown);
-    peer_rig_run(&rig, 3 * PEERS_CALL_BACK_INTERVAL);
+    peer_rig_run(&rig, 3 * PEERS_DIAL_BACK_INTERVAL);
     assert_int_equal(rig.accepted_count, 0);
     assert_int_equal(rig.lost_count, 0);
     peer_rig_free(&rig);
@@ -414,7 +414,7 @@ static void a_joiner_with_a_member_s_name_needs_a_certificate_for_that_member_s_
     struct fake_script joiner = holder_of_secret(rig.other);
     joiner.keys[PROOF_OF_CLUSTER_SECRET] = NULL;
     joiner.hello.member = 666;
-    joiner.hello.standing = PEER_JOINING;
+    joiner.hello.cluster_state = PEER_JOINING;
     joiner.hello.join_role = PEER_JOINS_AS_VOTER;
     certified_host = strcpy(joiner.hello.peer_url.host, "elsewhere");
     assert_int_equal(fake_rejection(connect_and_settle(&joiner)), ERR_UNTRUSTED);

@@ -17,7 +17,7 @@ static const struct proof_binding binding = {.exporter = {1, 2, 3}, .signer_is_c
 static struct proof prove(enum proof_purpose purpose)
 {
     struct key_pair pair = {.private = own, .public = os_keys.public_of(&own)};
-    return proof_make(&os_keys, &pair, purpose, &binding);
+    return proof_sign(&os_keys, &pair, purpose, &binding);
 }
 
 static bool holds(const struct proof *proof, const struct proof_binding *where)

@@ -88,10 +88,10 @@ static struct configuration most_members(void)
     }
     members.items[8].replaces = members.items[1].id;
     members.items[8].key = (struct public_key){"a token's public key"};
-    members.items[8].token_ends = 1800000000;
+    members.items[8].join_token_expiry_s = 1800000000;
     members.index = 99;
-    members.gone_count = MEMBERS_GONE_MAX;
-    for (uint32_t i = 0; i < MEMBERS_GONE_MAX; i++) members.gone[i] = 777 + i;
+    members.removed_count = MEMBERS_REMOVED_MAX;
+    for (uint32_t i = 0; i < MEMBERS_REMOVED_MAX; i++) members.removed[i] = 777 + i;
     return members;
 }
 
@@ -116,8 +116,8 @@ static void state_comes_back(void **state)
     for (uint32_t i = 0; i < RAFT_STATE_LIVES_MAX; i++) largest.lives[i] = 1000 - i;
     largest.members = most_members();
     for (uint32_t i = 0; i < RAFT_STATE_OTHERS_MAX; i++) {
-        struct life *life = raft_state_life(&largest, 1000 + i);
-        *life = (struct life){.incarnation = i, .term = 2, .last_term = 1, .last_index = 9};
+        struct incarnation_record *life = raft_state_life(&largest, 1000 + i);
+        *life = (struct incarnation_record){.incarnation = i, .term = 2, .last_term = 1, .last_index = 9};
     }
     largest.removed = true;
     const struct raft_state *examples[] = {&example, &longest, &founded, &largest};

@@ -15,7 +15,7 @@ static void send(struct round_trip *trip, uint64_t read_round, time_ns at)
 static void response(struct round_trip *trip, uint64_t read_round, time_ns at)
 {
     struct peer_message reply = {.type = PEER_APPEND_REPLY, .term = 1, .context = read_round};
-    round_trip_answered(trip, &reply, at);
+    round_trip_received(trip, &reply, at);
 }
 
 static void the_newest_heartbeat_counts(void **state)

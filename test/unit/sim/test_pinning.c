@@ -54,7 +54,7 @@ static const struct configured_member *entry_of(unsigned node)
 static bool is_pinned_voter(unsigned node)
 {
     const struct configured_member *entry = entry_of(node);
-    return entry != NULL && entry->role == MEMBER_VOTER && entry->replaces == 0 && entry->token_ends == 0 &&
+    return entry != NULL && entry->role == MEMBER_VOTER && entry->replaces == 0 && entry->join_token_expiry_s == 0 &&
            !public_key_is_none(&entry->key);
 }
 

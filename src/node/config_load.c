@@ -10,8 +10,8 @@
 #include "base/node_id.h"
 #include "base/options.h"
 #include "codec/json.h"
+#include "node/data_dir.h"
 #include "node/join.h"
-#include "node/places.h"
 #include "node/settings_file.h"
 #include "replog/files/disk_tools.h"
 #include "server/server_config.h"
@@ -24,18 +24,18 @@
 #define RETENTION_REVISIONS_HIGH ((uint64_t)INT64_MAX)
 
 /* The values of the arguments, before they take effect. All of them are borrowed. */
-struct flags {
+struct flag_values {
     const char *values[SETTING_COUNT];
     const char *config_file;
 };
 
-static void note_all_given(struct config *config)
+static void record_given_settings(struct config *config)
 {
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         const struct setting_value *value = &config->values[i];
         bool given = value->source != CONFIG_DEFAULT && value->source != CONFIG_DERIVED && value->text != NULL;
         const char *text = i == SETTING_JOIN_TOKEN ? "(secret)" : value->text;
-        if (given) config_note_given(config, settings_table[i].field, text);
+        if (given) config_record_given(config, settings_table[i].field, text);
     }
 }
 
@@ -47,7 +47,7 @@ static void set_default_number(struct config *config, enum setting_id id, uint64
 }
 
 /* Sets every value that has a default of its own. */
-static void set_defaults(struct config *config)
+static void config_set_defaults(struct config *config)
 {
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         const char *text = settings_table[i].default_text;
@@ -109,7 +109,7 @@ static const char *placeholder(const struct setting *setting)
 
 /* Makes the rows for the flags of `serve`, which are set in `config` and `flags`. All values are texts here, since
    others may come from the file or the environment. */
-static void make_rows(struct config *config, struct flags *flags, struct option_row rows[static FLAG_COUNT])
+static void build_flag_rows(struct config *config, struct flag_values *flags, struct option_row rows[static FLAG_COUNT])
 {
     const struct option_row requests[REQUEST_COUNT] = {
         OPT_TEXT("config-file", &flags->config_file, "PATH",
@@ -132,10 +132,11 @@ static void make_rows(struct config *config, struct flags *flags, struct option_
     }
 }
 
-static void read_flags(struct config *config, int count, char **arguments, struct flags *flags, struct buffer *problems)
+static void config_parse_flags(struct config *config, int count, char **arguments, struct flag_values *flags,
+                               struct buffer *problems)
 {
     struct option_row rows[FLAG_COUNT];
-    make_rows(config, flags, rows);
+    build_flag_rows(config, flags, rows);
     const struct option_table table = {
         .usage = "coracle serve --id=NAME [flags]", .description = "", .rows = rows, .row_count = FLAG_COUNT};
     struct buffer help = {0}; /* unused, since the caller's command has its own */
@@ -143,7 +144,7 @@ static void read_flags(struct config *config, int count, char **arguments, struc
     buffer_free(&help);
 }
 
-static void apply_flags(struct config *config, const struct flags *flags)
+static void config_apply_flags(struct config *config, const struct flag_values *flags)
 {
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         if (flags->values[i] == NULL) continue;
@@ -179,7 +180,7 @@ static bool is_service_link(struct config *config, enum setting_id id, const cha
     return true;
 }
 
-static void apply_environment(struct config *config, char *const *environment, struct buffer *problems)
+static void config_apply_environment(struct config *config, char *const *environment, struct buffer *problems)
 {
     const char *in_k8s = environment_get(environment, "RUNNING_IN_K8S_ENV");
     if (in_k8s != NULL) {
@@ -237,7 +238,7 @@ static bool json_to_text(enum setting_kind kind, const json_t *value, const char
     return true;
 }
 
-static const char *wanted_type(enum setting_kind kind)
+static const char *expected_json_type(enum setting_kind kind)
 {
     switch (kind) {
     case SETTING_IS_TEXT:
@@ -257,8 +258,8 @@ static const char *wanted_type(enum setting_kind kind)
     return "a whole number, without quotes";
 }
 
-static void apply_field(struct config *config, const char *file, const char *field, const json_t *value,
-                        struct buffer *problems)
+static void config_apply_field(struct config *config, const char *file, const char *field, const json_t *value,
+                               struct buffer *problems)
 {
     enum setting_id id = settings_find_field(field);
     if (id == SETTING_COUNT) {
@@ -275,14 +276,14 @@ static void apply_field(struct config *config, const char *file, const char *fie
         json_append_value(&shown, value, " ");
         config_add_problem(problems, "%s: has the wrong type (%.*s, in %s); give %s", field,
                            (int)(shown.size < 100 ? shown.size : 100), (const char *)shown.data, file,
-                           wanted_type(settings_table[id].kind));
+                           expected_json_type(settings_table[id].kind));
         buffer_free(&shown);
         return;
     }
     config_set(config, id, text, CONFIG_FILE, file);
 }
 
-static void apply_file(struct config *config, const char *file, struct buffer *problems)
+static void config_apply_file(struct config *config, const char *file, struct buffer *problems)
 {
     if (file[0] == '\0') {
         config_add_problem(problems, "config_file: is empty (\"\"); give the path of a JSON file");
@@ -298,14 +299,14 @@ static void apply_file(struct config *config, const char *file, struct buffer *p
     if (root != NULL && !json_is_object(root)) {
         config_add_problem(problems, "config_file: isn't an object (\"%s\"); write {\"node_id\": …}", file);
     }
-    json_object_foreach (root, field, value) apply_field(config, file, field, value, problems);
+    json_object_foreach (root, field, value) config_apply_field(config, file, field, value, problems);
     arena_free(&arena);
     buffer_free(&text);
 }
 
 /* ---- validation ---- */
 
-static void validate_each(struct config *config, struct buffer *problems)
+static void validate_each_setting(struct config *config, struct buffer *problems)
 {
     struct buffer remedy = {0};
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
@@ -361,7 +362,7 @@ static bool both_valid(const struct config *config, enum setting_id a, enum sett
     return config->values[a].valid && config->values[b].valid;
 }
 
-static void validate_together(const struct config *config, struct buffer *problems)
+static void validate_related_settings(const struct config *config, struct buffer *problems)
 {
     char what[96];
     if (both_valid(config, SETTING_HEARTBEAT, SETTING_ELECTION_TIMEOUT)) {
@@ -444,26 +445,26 @@ static void resolve_paths(struct config *config, char *const *environment)
 }
 
 /* Each file and directory of ours needs its own path. */
-static void validate_places(struct config *config, struct buffer *problems)
+static void validate_distinct_paths(struct config *config, struct buffer *problems)
 {
     char *snapshot_metadata = path_join(config->snapshot_directory, "metadata");
     const struct {
         const char *path;
         enum setting_id id;
-    } places[] = {
+    } paths[] = {
         {config->log_directory, SETTING_LOG_ENTRY_PATH},    {config->snapshot_directory, SETTING_SNAPSHOT_PATH},
         {snapshot_metadata, SETTING_SNAPSHOT_PATH},         {config->log_metadata_file, SETTING_LOG_METADATA_PATH},
         {config->raft_state_file, SETTING_RAFT_STATE_PATH}, {config->lock_file, SETTING_RAFT_STATE_PATH},
     };
-    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
-        for (size_t j = i + 1; j < ARRAY_COUNT(places); j++) {
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        for (size_t j = i + 1; j < ARRAY_COUNT(paths); j++) {
             /* The log and the snapshots may share a directory, since their file names differ. */
             if (i == 0 && j == 1) continue;
-            if (strcmp(places[i].path, places[j].path) != 0) continue;
+            if (strcmp(paths[i].path, paths[j].path) != 0) continue;
             char what[160];
-            snprintf(what, sizeof what, "has the same path as a file or directory of %s", config_field(places[i].id));
-            config_problem(config, problems, places[j].id, what, "give each its own path");
-            config->values[places[j].id].valid = false;
+            snprintf(what, sizeof what, "has the same path as a file or directory of %s", config_field(paths[i].id));
+            config_problem(config, problems, paths[j].id, what, "give each its own path");
+            config->values[paths[j].id].valid = false;
         }
     }
     mem_free(snapshot_metadata);
@@ -472,7 +473,7 @@ static void validate_places(struct config *config, struct buffer *problems)
 /* The same as etcd's ReqTimeout. */
 #define REQUEST_MS 5000u
 
-static void choose_timeouts(struct config *config)
+static void derive_api_timeouts(struct config *config)
 {
     if (config->values[SETTING_API_TIMEOUT].text == NULL) {
         uint64_t election_ms = config_number(config, SETTING_ELECTION_TIMEOUT);
@@ -489,26 +490,26 @@ bool config_load(struct config *config, int argument_count, char **arguments, ch
                  struct buffer *problems)
 {
     *config = (struct config){0};
-    struct flags flags = {0};
+    struct flag_values flags = {0};
     size_t problems_before = problems->size;
 
-    read_flags(config, argument_count, arguments, &flags, problems);
-    set_defaults(config);
+    config_parse_flags(config, argument_count, arguments, &flags, problems);
+    config_set_defaults(config);
     if (config->help || config->version) return problems->size == problems_before;
     if (flags.config_file == NULL) flags.config_file = environment_get(environment, "CORACLE_CONFIG_FILE");
-    if (flags.config_file != NULL) apply_file(config, flags.config_file, problems);
-    apply_environment(config, environment, problems);
-    apply_flags(config, &flags);
+    if (flags.config_file != NULL) config_apply_file(config, flags.config_file, problems);
+    config_apply_environment(config, environment, problems);
+    config_apply_flags(config, &flags);
 
-    validate_each(config, problems);
-    choose_timeouts(config);
+    validate_each_setting(config, problems);
+    derive_api_timeouts(config);
     validate_node_id(config, problems);
     validate_retention(config, problems);
-    validate_together(config, problems);
+    validate_related_settings(config, problems);
     resolve_paths(config, environment);
-    note_all_given(config);
-    validate_places(config, problems);
-    if (places_have_etcd(config)) {
+    record_given_settings(config);
+    validate_distinct_paths(config, problems);
+    if (data_dir_belongs_to_etcd(config)) {
         config_problem(
             config, problems, SETTING_DATA_DIR, "holds the data of an etcd",
             "move that directory away, and make new data from it with `coracle restore`; or give another one");
@@ -516,7 +517,7 @@ bool config_load(struct config *config, int argument_count, char **arguments, ch
     return problems->size == problems_before;
 }
 
-static void append_value(const struct config *config, enum setting_id id, struct buffer *out)
+static void append_setting_value(const struct config *config, enum setting_id id, struct buffer *out)
 {
     const struct setting_value *value = &config->values[id];
     const char *text = value->text;
@@ -537,7 +538,7 @@ void config_print(const struct config *config, struct buffer *out)
     buffer_append_byte(out, '{');
     for (unsigned i = 0; i < SETTING_COUNT; i++) {
         json_append_format(out, ",\n  %s: {'value': ", settings_table[i].field);
-        append_value(config, (enum setting_id)i, out);
+        append_setting_value(config, (enum setting_id)i, out);
         json_append_format(out, ", 'from': %s}", config->values[i].origin);
     }
     buffer_append_string(out, "\n}\n");
@@ -546,11 +547,11 @@ void config_print(const struct config *config, struct buffer *out)
 void config_help(struct buffer *out)
 {
     struct config config = {0};
-    struct flags flags = {0};
+    struct flag_values flags = {0};
     struct option_row rows[FLAG_COUNT];
-    set_defaults(&config);
+    config_set_defaults(&config);
     for (unsigned i = 0; i < SETTING_COUNT; i++) flags.values[i] = config.values[i].text;
-    make_rows(&config, &flags, rows);
+    build_flag_rows(&config, &flags, rows);
     options_describe(rows, FLAG_COUNT, out);
     config_free(&config);
 }

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "replog/cluster/founding.h"
+#include "replog/cluster/bootstrap.h"
 
 #define OTHER_CLUSTER 77
 
@@ -34,11 +34,11 @@ static void meet(uint32_t number, uint64_t nonce, uint64_t cluster_id)
 {
     struct peer_hello hello = {.member = members.items[number - 1].id, .bootstrap = {.nonce = nonce}};
     if (cluster_id != 0) {
-        hello.standing = PEER_IN_CLUSTER;
+        hello.cluster_state = PEER_IN_CLUSTER;
         hello.cluster.nonce = nonce;
         hello.cluster.id = cluster_id;
     }
-    bootstrap_met(&bootstrap, &(struct peer_identity){.hello = hello});
+    bootstrap_peer_connected(&bootstrap, &(struct peer_identity){.hello = hello});
 }
 
 static uint64_t id_of(uint64_t first, uint64_t second, uint64_t third)
@@ -58,7 +58,7 @@ static void assert_decides(uint64_t cluster_id, bool wiped)
 static void assert_missing(const char *expected)
 {
     struct buffer missing = {0};
-    bootstrap_missing(&bootstrap, &members, &state, &missing);
+    bootstrap_append_missing(&bootstrap, &members, &state, &missing);
     buffer_append_byte(&missing, 0);
     assert_string_equal((const char *)missing.data, expected);
     buffer_free(&missing);
@@ -71,7 +71,7 @@ static void test_who_is_away_founds_nothing(void **unused)
     (void)unused;
     begin();
     meet(2, 2, 0);
-    bootstrap_lost(&bootstrap, members.items[1].id);
+    bootstrap_peer_lost(&bootstrap, members.items[1].id);
     meet(3, 33, 0);
     assert_decides(0, false);
     assert_missing("node-2");
@@ -107,8 +107,8 @@ static void test_the_oldest_release_counts(void **unused)
                              third = {.hello.member = members.items[2].id};
         snprintf(second.hello.version, sizeof second.hello.version, "%s", cases[i].second);
         snprintf(third.hello.version, sizeof third.hello.version, "%s", cases[i].third);
-        bootstrap_met(&bootstrap, &second);
-        bootstrap_met(&bootstrap, &third);
+        bootstrap_peer_connected(&bootstrap, &second);
+        bootstrap_peer_connected(&bootstrap, &third);
         assert_int_equal(bootstrap_release(&bootstrap, &members, 5), cases[i].release);
     }
 }

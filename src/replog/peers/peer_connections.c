@@ -1,5 +1,5 @@
 /*
- * peer_streams.c - a connection from its first to its last byte, and when the next one is made.
+ * peer_connections.c - a connection from its first to its last byte, and when the next one is made.
  */
 #include "base/mem.h"
 #include "replog/peers/peer_connections_internal.h"
@@ -19,24 +19,24 @@ struct peer *peers_find(struct peers *peers, member_id id)
     return NULL;
 }
 
-struct connection *connection_add(struct peers *peers, enum handshake_state state)
+struct peer_connection *peer_connection_new(struct peers *peers, enum handshake_state state)
 {
-    struct connection *connection = mem_alloc_zero(sizeof *connection);
+    struct peer_connection *connection = mem_alloc_zero(sizeof *connection);
     connection->peers = peers;
     connection->state = state;
     LIST_INSERT_HEAD(&peers->connections, connection, in_peers);
     return connection;
 }
 
-void connection_bury(struct connection *connection)
+void peer_connection_mark_closed(struct peer_connection *connection)
 {
     connection->state = HANDSHAKE_CLOSED;
     connection->stream = NULL;
 }
 
-void connections_release_closed(struct peers *peers)
+void peer_connections_free_closed(struct peers *peers)
 {
-    for (struct connection *connection = LIST_FIRST(&peers->connections), *next; connection != NULL;
+    for (struct peer_connection *connection = LIST_FIRST(&peers->connections), *next; connection != NULL;
          connection = next) {
         next = LIST_NEXT(connection, in_peers);
         if (connection->state != HANDSHAKE_CLOSED) continue;
@@ -48,28 +48,28 @@ void connections_release_closed(struct peers *peers)
     }
 }
 
-bool peer_dials_us(const struct peers *peers, const struct peer *peer)
+bool peer_should_dial_us(const struct peers *peers, const struct peer *peer)
 {
     if (peers->unnamed || (peers->assumed && peers->config->members.joins)) return false;
     return peer->id < peers->self || peer->member.node_id[0] == 0;
 }
 
-void peer_plan_retry(struct peers *peers, struct peer *peer)
+void peer_schedule_retry(struct peers *peers, struct peer *peer)
 {
     if (peers->stopped || peer->guest) return;
     time_ns backoff = PEERS_BACKOFF_MIN << (peer->failures < 7 ? peer->failures : 7);
     if (backoff > PEERS_BACKOFF_MAX) backoff = PEERS_BACKOFF_MAX;
-    if (peer_dials_us(peers, peer)) backoff = 2 * MISSED_AFTER * peers->config->rpc_timeout;
+    if (peer_should_dial_us(peers, peer)) backoff = 2 * PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout;
     time_ns jitter = (time_ns)random_below(&peers->random, (uint64_t)backoff / 2 + 1);
     peer->retry_at = peers_now(peers) + backoff / 2 + jitter;
 }
 
-void peer_note_failure(struct peers *peers, struct peer *peer, bool responded)
+void peer_record_failure(struct peers *peers, struct peer *peer, bool responded)
 {
     peer->failures++;
-    peer_plan_retry(peers, peer);
+    peer_schedule_retry(peers, peer);
     /* A member that should dial this one has been missing for some time already. */
-    bool missed = peer->failures >= peers->config->connect_attempts_max || peer_dials_us(peers, peer);
+    bool missed = peer->failures >= peers->config->connect_attempts_max || peer_should_dial_us(peers, peer);
     if (responded || !missed || peer->unreachable_logged || peer->guest) return;
     peer->unreachable_logged = true;
     char address[ADDRESS_TEXT_BYTES];
@@ -79,57 +79,57 @@ void peer_note_failure(struct peers *peers, struct peer *peer, bool responded)
                 peer->member.node_id, address, peer->failures);
 }
 
-void connection_end(struct connection *connection, bool crashed)
+void peer_connection_reset(struct peer_connection *connection, bool crashed)
 {
     struct peers *peers = connection->peers;
     struct peer *peer = connection->peer;
     bool responded = connection->state >= HANDSHAKE_AWAITING_HELLO;
     if (connection->stream != NULL) net_abort(peers->ports->net, connection->stream);
-    connection_bury(connection);
+    peer_connection_mark_closed(connection);
     if (peer == NULL || peer->connection != connection) return;
 
     bool found_node = !public_key_is_none(&connection->evidence.key);
     peer->last_dial = responded ? DIAL_FOUND_PEER : found_node ? DIAL_FOUND_OTHER : DIAL_FOUND_NOTHING;
     peer->connection = NULL;
     round_trip_lost(&peer->round_trip);
-    peer->double_logged = false;
+    peer->second_process_logged = false;
     if (!connection->reported) {
-        peer_note_failure(peers, peer, responded);
+        peer_record_failure(peers, peer, responded);
         return;
     }
-    peer_plan_retry(peers, peer);
+    peer_schedule_retry(peers, peer);
     peer->lost_at = peers_now(peers);
     logger_info(peers->ports->logger, "lost the connection to a member", "node=%s crashed=%d", peer->member.node_id,
                 crashed && !connection->goodbye);
     peers->handler->lost(peers->user, peer->id, crashed && !connection->goodbye);
 }
 
-void connection_close(struct connection *connection)
+void peer_connection_close(struct peer_connection *connection)
 {
-    connection_flush(connection);
+    peer_connection_flush(connection);
     if (connection->state == HANDSHAKE_CLOSED) return;
     net_close(connection->peers->ports->net, connection->stream);
     connection->stream = NULL;
-    connection_end(connection, false);
+    peer_connection_reset(connection, false);
 }
 
-void connection_linger(struct connection *connection)
+void peer_connection_linger(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
-    connection_flush(connection);
+    peer_connection_flush(connection);
     if (connection->state == HANDSHAKE_CLOSED) return;
 
-    struct connection *closing = connection_add(peers, HANDSHAKE_CLOSING);
+    struct peer_connection *closing = peer_connection_new(peers, HANDSHAKE_CLOSING);
     closing->stream = connection->stream;
     closing->origin = connection->origin;
     closing->since = peers_now(peers);
     net_attach(peers->ports->net, closing->stream, peers->stream_handler, closing);
     connection->stream = NULL;
-    connection_end(connection, false);
+    peer_connection_reset(connection, false);
 }
 
-static void log_rejection(struct peers *peers, member_id member, const char *host, const char *event, enum error reason,
-                          const char *detail)
+static void log_peer_rejection(struct peers *peers, member_id member, const char *host, const char *event,
+                               enum error reason, const char *detail)
 {
     struct peer *peer = peers_find(peers, member);
     struct logged_rejection *logged = peer != NULL ? &peer->rejection : &peers->unknown_rejection;
@@ -141,8 +141,8 @@ static void log_rejection(struct peers *peers, member_id member, const char *hos
                 is_named ? peer->member.node_id : "unknown", host, error_code(reason), detail);
 }
 
-void connection_log_rejection(const struct connection *connection, const char *event, enum error reason,
-                              const char *detail)
+void peer_connection_log_rejection(const struct peer_connection *connection, const char *event, enum error reason,
+                                   const char *detail)
 {
     struct peers *peers = connection->peers;
     if (reason == ERR_REMOVED) return; /* the removal itself was logged */
@@ -151,12 +151,13 @@ void connection_log_rejection(const struct connection *connection, const char *e
     member_id member = connection->peer != NULL ? connection->peer->id : connection->identity.admitted.member;
     struct deferred_rejection *deferred = &peers->deferred;
     if (reason != ERR_UNPROVEN) {
-        log_rejection(peers, member, connection->url.host, event, reason, detail);
+        log_peer_rejection(peers, member, connection->url.host, event, reason, detail);
     } else if (deferred->log_at == TIME_NS_NEVER) {
-        *deferred = (struct deferred_rejection){.log_at = peers_now(peers) + MISSED_AFTER * peers->config->rpc_timeout,
-                                                .key = connection->evidence.key,
-                                                .member = member,
-                                                .event = event};
+        *deferred =
+            (struct deferred_rejection){.log_at = peers_now(peers) + PEER_MISSING_TIMEOUTS * peers->config->rpc_timeout,
+                                        .key = connection->evidence.key,
+                                        .member = member,
+                                        .event = event};
         memcpy(deferred->host, connection->url.host, sizeof deferred->host);
         snprintf(deferred->detail, sizeof deferred->detail, "%s", detail);
     }
@@ -165,17 +166,17 @@ void connection_log_rejection(const struct connection *connection, const char *e
 void peers_log_deferred_rejection(struct peers *peers)
 {
     struct deferred_rejection *deferred = &peers->deferred;
-    log_rejection(peers, deferred->member, deferred->host, deferred->event, ERR_UNPROVEN, deferred->detail);
+    log_peer_rejection(peers, deferred->member, deferred->host, deferred->event, ERR_UNPROVEN, deferred->detail);
     deferred->log_at = TIME_NS_NEVER;
 }
 
-void connection_drop(struct connection *connection, enum error reason, const char *detail)
+void peer_connection_drop(struct peer_connection *connection, enum error reason, const char *detail)
 {
-    connection_log_rejection(connection, "rejected a peer", reason, detail);
-    connection_end(connection, false);
+    peer_connection_log_rejection(connection, "rejected a peer", reason, detail);
+    peer_connection_reset(connection, false);
 }
 
-void connection_flush(struct connection *connection)
+void peer_connection_flush(struct peer_connection *connection)
 {
     struct peers *peers = connection->peers;
     if (connection->state <= HANDSHAKE_CONNECTING || connection->out.size == 0) return;
@@ -185,6 +186,6 @@ void connection_flush(struct connection *connection)
     buffer_clear(&connection->out);
     if (connection->out.capacity > 1024 * 1024) buffer_free(&connection->out);
     if (net_queued_bytes(peers->ports->net, connection->stream) > PEERS_QUEUE_BYTES_MAX) {
-        connection_end(connection, true);
+        peer_connection_reset(connection, true);
     }
 }

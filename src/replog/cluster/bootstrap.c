@@ -1,4 +1,4 @@
-#include "replog/cluster/founding.h"
+#include "replog/cluster/bootstrap.h"
 
 #include "base/random.h"
 #include "base/release.h"
@@ -15,25 +15,25 @@ const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, m
 
 /* Returns the node's place. A new node gets a free place, or else the place of a node that isn't connected. Returns
    NULL if there is none. */
-static struct bootstrap_node *place_of(struct bootstrap *bootstrap, member_id id)
+static struct bootstrap_node *bootstrap_slot_of(struct bootstrap *bootstrap, member_id id)
 {
-    struct bootstrap_node *place = NULL;
+    struct bootstrap_node *slot = NULL;
     for (uint32_t i = 0; i < bootstrap->count; i++) {
         if (bootstrap->nodes[i].id == id) return &bootstrap->nodes[i];
-        if (!bootstrap->nodes[i].connected) place = &bootstrap->nodes[i];
+        if (!bootstrap->nodes[i].connected) slot = &bootstrap->nodes[i];
     }
-    return bootstrap->count < BOOTSTRAP_NODES_MAX ? &bootstrap->nodes[bootstrap->count++] : place;
+    return bootstrap->count < BOOTSTRAP_NODES_MAX ? &bootstrap->nodes[bootstrap->count++] : slot;
 }
 
-void bootstrap_met(struct bootstrap *bootstrap, const struct peer_identity *peer)
+void bootstrap_peer_connected(struct bootstrap *bootstrap, const struct peer_identity *peer)
 {
-    struct bootstrap_node *node = place_of(bootstrap, peer->hello.member);
+    struct bootstrap_node *node = bootstrap_slot_of(bootstrap, peer->hello.member);
     if (node == NULL) return;
     *node =
         (struct bootstrap_node){.id = peer->hello.member, .connected = true, .key = peer->key, .hello = peer->hello};
 }
 
-void bootstrap_lost(struct bootstrap *bootstrap, member_id id)
+void bootstrap_peer_lost(struct bootstrap *bootstrap, member_id id)
 {
     for (uint32_t i = 0; i < bootstrap->count; i++) {
         if (bootstrap->nodes[i].id == id) bootstrap->nodes[i].connected = false;
@@ -55,7 +55,7 @@ uint64_t bootstrap_cluster_id(const struct initial_member *initial_members, uint
    cluster that the others founded, and founds none. */
 static bool has_lost_raft_state(const struct peer_hello *hello)
 {
-    return hello->standing != PEER_IN_CLUSTER && peer_hello_nonce(hello) == 0;
+    return hello->cluster_state != PEER_IN_CLUSTER && peer_hello_nonce(hello) == 0;
 }
 
 struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, const struct configuration *members,
@@ -64,7 +64,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
     const struct bootstrap_decision wait = {.cluster_id = 0};
     struct initial_member initial_members[MEMBERS_MAX] = {{0}};
     uint32_t count = 0;
-    member_set others_founded = 0;
+    member_set bootstrapped = 0;
     uint64_t known_id = 0;
     bool lost = state->bootstrap_nonce == 0;
     if (!lost)
@@ -77,7 +77,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
         if (id == 0) continue;
         if (known_id != 0 && known_id != id) return wait; /* their connections will report the conflict */
         known_id = id;
-        others_founded |= 1u << i;
+        bootstrapped |= 1u << i;
     }
     if (count == members->count) {
         uint64_t id = bootstrap_cluster_id(initial_members, count);
@@ -85,7 +85,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
         return (struct bootstrap_decision){.cluster_id = known_id == 0 ? id : known_id, .wiped = wiped};
     }
     /* These members can elect a leader without this one. So this member can safely catch up first, and will finish. */
-    if (configuration_is_quorum(members, others_founded)) {
+    if (configuration_is_quorum(members, bootstrapped)) {
         return (struct bootstrap_decision){.cluster_id = known_id, .wiped = !forced};
     }
     if (known_id != 0 && forced) return (struct bootstrap_decision){.cluster_id = known_id};
@@ -103,8 +103,8 @@ uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct confi
     return oldest;
 }
 
-void bootstrap_missing(const struct bootstrap *bootstrap, const struct configuration *members,
-                       const struct raft_state *state, struct buffer *out)
+void bootstrap_append_missing(const struct bootstrap *bootstrap, const struct configuration *members,
+                              const struct raft_state *state, struct buffer *out)
 {
     bool lost = state->bootstrap_nonce == 0, first = true;
     for (uint32_t i = 0; i < members->count; i++) {
@@ -112,7 +112,8 @@ void bootstrap_missing(const struct bootstrap *bootstrap, const struct configura
         const struct bootstrap_node *node = bootstrap_find(bootstrap, member->id);
         bool connected = node != NULL && node->connected;
         if (member->id == state->member) continue;
-        if (connected && (node->hello.standing == PEER_IN_CLUSTER || (peer_hello_nonce(&node->hello) != 0 && !lost)))
+        if (connected &&
+            (node->hello.cluster_state == PEER_IN_CLUSTER || (peer_hello_nonce(&node->hello) != 0 && !lost)))
             continue;
         bool no_initial_member = connected && has_lost_raft_state(&node->hello);
         buffer_append_format(out, "%s%s%s", first ? "" : ",", member->node_id,

@@ -1,4 +1,4 @@
-#include "node/memory_share.h"
+#include "node/memory_budget.h"
 
 /* With less memory, the process may be killed under an ordinary load. */
 #define LIMIT_BYTES_ADVISED (128u * 1024 * 1024)
@@ -10,34 +10,34 @@
 #define HISTORY_SHARE 4u
 #define CLIENTS_SHARE 8u
 
-static bool is_set(const struct config *config, enum setting_id id)
+static bool is_setting_given(const struct config *config, enum setting_id id)
 {
     return config->values[id].source != CONFIG_DEFAULT;
 }
 
-static void lower(uint64_t *value, uint64_t high)
+static void clamp_budget(uint64_t *value, uint64_t high)
 {
     if (*value > high) *value = high;
 }
 
-static void fit_witness(const struct config *config, struct server_config *server)
+static void apply_witness_budgets(const struct config *config, struct server_config *server)
 {
     struct member_config *member = &server->member;
-    if (!is_set(config, SETTING_SEGMENT_BYTES)) member->segment_bytes = 4 * MIB;
-    if (!is_set(config, SETTING_CACHE_BYTES)) member->cache_bytes_max = 256 * KIB;
-    if (!is_set(config, SETTING_LOG_TAIL_BYTES)) member->log_tail_bytes = 0;
+    if (!is_setting_given(config, SETTING_SEGMENT_BYTES)) member->segment_bytes = 4 * MIB;
+    if (!is_setting_given(config, SETTING_CACHE_BYTES)) member->cache_bytes_max = 256 * KIB;
+    if (!is_setting_given(config, SETTING_LOG_TAIL_BYTES)) member->log_tail_bytes = 0;
     member->inflight_bytes_max = member->unapplied_bytes_max = MIB;
     /* Only checks of health come, and clients that are sent away. */
-    if (!is_set(config, SETTING_MAX_CONNECTIONS)) server->connections_max = 256;
-    if (!is_set(config, SETTING_CONNECTION_MEMORY)) server->connection_memory_max = 4 * MIB;
+    if (!is_setting_given(config, SETTING_MAX_CONNECTIONS)) server->connections_max = 256;
+    if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) server->connection_memory_max = 4 * MIB;
     server->quota_bytes = 0;
 }
 
-void memory_share_apply(const struct config *config, uint64_t limit_bytes, struct server_config *server,
-                        struct logger *logger)
+void memory_budget_apply(const struct config *config, uint64_t limit_bytes, struct server_config *server,
+                         struct logger *logger)
 {
     if (member_config_self(&server->member)->witness) {
-        fit_witness(config, server);
+        apply_witness_budgets(config, server);
         return;
     }
     if (limit_bytes < LIMIT_BYTES_ADVISED) {
@@ -47,8 +47,8 @@ void memory_share_apply(const struct config *config, uint64_t limit_bytes, struc
                     (unsigned long long)limit_bytes, (unsigned long long)LIMIT_BYTES_ADVISED);
     }
     uint64_t quota_bytes = server->quota_bytes;
-    lower(&server->quota_bytes, limit_bytes / STORE_SHARE);
-    server->quota_is_lowered = is_set(config, SETTING_QUOTA) && server->quota_bytes < quota_bytes;
+    clamp_budget(&server->quota_bytes, limit_bytes / STORE_SHARE);
+    server->quota_is_lowered = is_setting_given(config, SETTING_QUOTA) && server->quota_bytes < quota_bytes;
     if (server->quota_is_lowered) {
         logger_warn(
             logger, "the quota doesn't fit into memory and was lowered",
@@ -56,11 +56,11 @@ void memory_share_apply(const struct config *config, uint64_t limit_bytes, struc
             "lower quota_bytes\"",
             (unsigned long long)quota_bytes, (unsigned long long)server->quota_bytes, (unsigned long long)limit_bytes);
     }
-    if (!is_set(config, SETTING_HISTORY)) lower(&server->member.offer, limit_bytes / HISTORY_SHARE);
-    if (!is_set(config, SETTING_CONNECTION_MEMORY)) {
-        lower(&server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
+    if (!is_setting_given(config, SETTING_HISTORY)) clamp_budget(&server->member.offer, limit_bytes / HISTORY_SHARE);
+    if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) {
+        clamp_budget(&server->connection_memory_max, limit_bytes / CLIENTS_SHARE);
         /* The largest request arrives as base64, in a buffer that grows by doubling. */
-        uint64_t least = 4 * server->value_bytes_max;
-        if (server->connection_memory_max < least) server->connection_memory_max = least;
+        uint64_t minimum = 4 * server->value_bytes_max;
+        if (server->connection_memory_max < minimum) server->connection_memory_max = minimum;
     }
 }

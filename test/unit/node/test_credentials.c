@@ -1,5 +1,5 @@
 /*
- * test_admission.c - the cluster secret and the join token, as editors, shells and people hand them over.
+ * test_credentials.c - the cluster secret and the join token, as editors, shells and people hand them over.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "node/admission.h"
 #include "node/config_read.h"
+#include "node/credentials.h"
 #include "node/join_token.h"
 #include "node/own_directory.h"
 
@@ -20,7 +20,7 @@
 static char message[ERROR_TEXT_BYTES];
 
 /* Reads the settings of a node that has this flag. With `has_data`, the node has run before. */
-static enum error read_flag(const char *name, const char *value, bool has_data, struct admission *out)
+static enum error read_flag(const char *name, const char *value, bool has_data, struct credentials *out)
 {
     char flag[2 * JOIN_TOKEN_TEXT_BYTES];
     snprintf(flag, sizeof flag, "--%s=%s", name, value);
@@ -30,21 +30,21 @@ static enum error read_flag(const char *name, const char *value, bool has_data, 
     assert_true(config_load(&config, ARRAY_COUNT(arguments), arguments, environment, &problems));
 
     if (has_data) own_directory_write("state", "");
-    enum error error = admission_read(&config, out, message);
+    enum error error = credentials_load(&config, out, message);
     unlink("state");
     config_free(&config);
     return error;
 }
 
-static enum error read_secret(const char *content, bool has_data, struct admission *out)
+static enum error read_secret(const char *content, bool has_data, struct credentials *out)
 {
     own_directory_write("secret", content);
     return read_flag("cluster-secret-file", "secret", has_data, out);
 }
 
-static struct join_credential token_of(uint32_t member_count)
+static struct join_token token_of(uint32_t member_count)
 {
-    struct join_credential token = {.key = {{1, 2, 0xfe}}, .member_count = member_count};
+    struct join_token token = {.key = {{1, 2, 0xfe}}, .member_count = member_count};
     for (uint32_t i = 0; i < member_count; i++) memset(token.members[i].bytes, 0xa0 + (int)i, KEY_ID_BYTES);
     return token;
 }
@@ -53,7 +53,7 @@ static void whitespace_around_a_secret_is_ignored(void **state)
 {
     (void)state;
     static const char *const contents[] = {SECRET "\n", SECRET " \r\nmore\n", "\n\t " SECRET, "\xef\xbb\xbf" SECRET};
-    struct admission bare, other;
+    struct credentials bare, other;
     assert_int_equal(read_secret(SECRET, false, &bare), ERR_OK);
     assert_true(bare.has_secret);
     for (size_t i = 0; i < ARRAY_COUNT(contents); i++) {
@@ -67,14 +67,14 @@ static void a_short_secret_is_rejected(void **state)
     (void)state;
     static const char *const contents[] = {"", "\n", &SECRET[1], "0123456789abcdef                \n",
                                            "short\n" SECRET};
-    struct admission admission;
+    struct credentials credentials;
     for (size_t i = 0; i < ARRAY_COUNT(contents); i++) {
-        assert_int_equal(read_secret(contents[i], false, &admission), ERR_CONFIG);
+        assert_int_equal(read_secret(contents[i], false, &credentials), ERR_CONFIG);
         assert_non_null(strstr(message, "is shorter than 32 characters"));
     }
 
     /* Release 0.4 accepted this one. */
-    assert_int_equal(read_secret("0123456789abcdef", true, &admission), ERR_CONFIG);
+    assert_int_equal(read_secret("0123456789abcdef", true, &credentials), ERR_CONFIG);
     assert_non_null(strstr(message, "give it to all nodes. Keep their data"));
 }
 
@@ -82,23 +82,23 @@ static void a_token_is_read_back_with_whitespace_around_it(void **state)
 {
     (void)state;
     for (uint32_t count = 1; count <= MEMBERS_MAX; count++) {
-        struct join_credential token = token_of(count);
+        struct join_token token = token_of(count);
         char text[JOIN_TOKEN_TEXT_BYTES], padded[JOIN_TOKEN_TEXT_BYTES + 3];
         join_token_format(&token, text);
         assert_int_equal(strspn(text, "0123456789abcdefjt"), strlen(text));
 
-        struct admission admission;
+        struct credentials credentials;
         snprintf(padded, sizeof padded, " %s\r\n", text);
-        assert_int_equal(read_flag("join-token", padded, false, &admission), ERR_OK);
-        assert_true(admission.has_token);
-        assert_memory_equal(&admission.token, &token, sizeof token);
+        assert_int_equal(read_flag("join-token", padded, false, &credentials), ERR_OK);
+        assert_true(credentials.has_join_token);
+        assert_memory_equal(&credentials.token, &token, sizeof token);
     }
 }
 
 static void a_cut_or_mistyped_token_is_rejected(void **state)
 {
     (void)state;
-    struct join_credential token = token_of(3);
+    struct join_token token = token_of(3);
     char text[JOIN_TOKEN_TEXT_BYTES];
     join_token_format(&token, text);
     for (size_t i = 0; text[i] != '\0'; i++) {
@@ -110,9 +110,9 @@ static void a_cut_or_mistyped_token_is_rejected(void **state)
         text[i] = right;
     }
 
-    struct admission admission;
+    struct credentials credentials;
     text[strlen(text) - 1] = '\0';
-    assert_int_equal(read_flag("join-token", text, false, &admission), ERR_CONFIG);
+    assert_int_equal(read_flag("join-token", text, false, &credentials), ERR_CONFIG);
     assert_non_null(strstr(message, "join_token: is incomplete"));
     assert_null(strstr(message, "0102fe"));
 }
@@ -120,7 +120,7 @@ static void a_cut_or_mistyped_token_is_rejected(void **state)
 static void a_token_names_only_valid_members(void **state)
 {
     (void)state;
-    struct join_credential token = token_of(MEMBERS_MAX - 1);
+    struct join_token token = token_of(MEMBERS_MAX - 1);
     assert_false(join_token_add_member(&token, bytes_of_string("")));
     assert_false(join_token_add_member(&token, bytes_of_string("00000000000000000000000000000000")));
     assert_false(join_token_add_member(&token, bytes_of_string("0123456789abcdef0123456789abcdeg")));
@@ -132,10 +132,10 @@ static void a_token_of_0_4_may_stay_in_the_settings_of_a_member(void **state)
 {
     (void)state;
     static const char token[] = "00112233445566778899aabbccddeeff";
-    struct admission admission;
-    assert_int_equal(read_flag("join-token", token, true, &admission), ERR_OK);
-    assert_false(admission.has_token);
-    assert_int_equal(read_flag("join-token", token, false, &admission), ERR_CONFIG);
+    struct credentials credentials;
+    assert_int_equal(read_flag("join-token", token, true, &credentials), ERR_OK);
+    assert_false(credentials.has_join_token);
+    assert_int_equal(read_flag("join-token", token, false, &credentials), ERR_CONFIG);
 }
 
 int main(void)

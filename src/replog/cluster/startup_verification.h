@@ -1,5 +1,5 @@
 /*
- * vetting.h - keeps a node that has just started from believing the first peer that it meets. Pure.
+ * startup_verification.h - keeps a node that has just started from believing the first peer that it meets. Pure.
  *
  * Raft doesn't tolerate a member that lies: whoever fools one member can take over the cluster. A node that was down
  * can be fooled, since admission.h can only go by the configuration in its files. That may still have a revoked key,
@@ -22,34 +22,36 @@
  * reported or turned out to have an unknown key. In the second case nobody is left who could know a newer policy. There is
  * no timeout for this, since an attacker could wait for it.
  */
-#ifndef CORACLE_REPLOG_CLUSTER_VETTING_H
-#define CORACLE_REPLOG_CLUSTER_VETTING_H
+#ifndef CORACLE_REPLOG_CLUSTER_STARTUP_VERIFICATION_H
+#define CORACLE_REPLOG_CLUSTER_STARTUP_VERIFICATION_H
 
 #include "replog/peers/peer_identity.h"
 
-enum vetting_phase { VETTING_IDLE, VETTING_COLLECTING, VETTING_CHECKING, VETTING_DONE };
+enum verification_phase { VERIFICATION_IDLE, VERIFICATION_COLLECTING, VERIFICATION_CHECKING, VERIFICATION_DONE };
 
 /* All 0 at a start. */
-struct vetting {
-    enum vetting_phase phase;
+struct startup_verification {
+    enum verification_phase phase;
     time_ns deadline;        /* of COLLECTING */
     bool has_logged_dispute; /* for the owner */
 };
 
 /* Returns true if this peer is subject to vetting. A node without a log needn't vet peers that have none either, nor
    those that have its secret. */
-bool vetting_applies(const struct vetting *vetting, const struct peer_identity *peer, bool has_log);
+bool startup_verification_applies(const struct startup_verification *verification, const struct peer_identity *peer,
+                                  bool has_log);
 /* Enters COLLECTING if the phase is IDLE. */
-void vetting_begin(struct vetting *vetting, time_ns deadline);
+void startup_verification_begin(struct startup_verification *verification, time_ns deadline);
 /* Returns true if nothing may be used yet that this peer says, to which vetting applies. `rules` are this node's. */
-bool vetting_holds(const struct vetting *vetting, const struct peer_survey *survey, const struct peer_identity *peer,
-                   const struct admission_rules *rules);
+bool startup_verification_blocks(const struct startup_verification *verification, const struct peer_survey *survey,
+                                 const struct peer_identity *peer, const struct admission_rules *rules);
 /* Returns true if it has entered the next phase. Then the peers have to be judged again. A node without a log never
    gets beyond CHECKING. */
-bool vetting_advance(struct vetting *vetting, const struct peer_survey *survey, const struct admission_rules *rules,
-                     time_ns now);
+bool startup_verification_advance(struct startup_verification *verification, const struct peer_survey *survey,
+                                  const struct admission_rules *rules, time_ns now);
 /* Returns true if no voter but `self` is left that could tell this member of a newer configuration. */
-bool vetting_has_asked_all(const struct vetting *vetting, const struct peer_survey *survey,
-                           const struct configuration *members, member_id self);
+bool startup_verification_has_queried_all(const struct startup_verification *verification,
+                                          const struct peer_survey *survey, const struct configuration *members,
+                                          member_id self);
 
 #endif

@@ -1,4 +1,4 @@
-#include "node/places.h"
+#include "node/data_dir.h"
 
 #include <glob.h>
 #include <unistd.h>
@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "replog/files/disk_tools.h"
 
-static enum error make_parent(struct disk *disk, const char *file)
+static enum error create_parent_directory(struct disk *disk, const char *file)
 {
     char *directory = path_directory(file);
     enum error error = disk_make_directories(disk, directory);
@@ -15,7 +15,7 @@ static enum error make_parent(struct disk *disk, const char *file)
 }
 
 /* Returns the directory in which an etcd with the same settings has its log: that of --wal-dir itself. */
-static char *etcd_log_directory(const struct config *config)
+static char *etcd_wal_directory(const struct config *config)
 {
     if (config->values[SETTING_LOG_ENTRY_PATH].source != CONFIG_DEFAULT) return mem_copy_string(config->log_directory);
     char *data = config_data_directory(config_text(config, SETTING_DATA_DIR)), *directory = path_join(data, "wal");
@@ -23,7 +23,7 @@ static char *etcd_log_directory(const struct config *config)
     return directory;
 }
 
-static enum error make_file(struct disk *disk, const char *directory, const char *path, const char *text)
+static enum error create_marker_file(struct disk *disk, const char *directory, const char *path, const char *text)
 {
     struct disk_file *file;
     enum error error = disk_make_directories(disk, directory);
@@ -35,60 +35,60 @@ static enum error make_file(struct disk *disk, const char *directory, const char
     return error == ERR_OK ? disk_sync_directory(disk, directory) : error;
 }
 
-static enum error keep_etcd_out(const struct config *config, struct disk *disk)
+static enum error create_etcd_guard_file(const struct config *config, struct disk *disk)
 {
     static const char text[] = "These are the data of Coracle. An etcd can't read them.\n";
-    char *directory = etcd_log_directory(config), *path = path_join(directory, "coracle.wal");
-    enum error error = access(path, F_OK) == 0 ? ERR_OK : make_file(disk, directory, path, text);
+    char *directory = etcd_wal_directory(config), *path = path_join(directory, "coracle.wal");
+    enum error error = access(path, F_OK) == 0 ? ERR_OK : create_marker_file(disk, directory, path, text);
     mem_free(path);
     mem_free(directory);
     return error == ERR_NO_SPACE ? ERR_OK : error; /* a full disk must not keep a node from starting */
 }
 
-enum error places_make(const struct config *config, struct disk *disk)
+enum error data_dir_create(const struct config *config, struct disk *disk)
 {
     enum error error = disk_make_directories(disk, config->log_directory);
     if (error == ERR_OK) error = disk_make_directories(disk, config->snapshot_directory);
-    if (error == ERR_OK) error = make_parent(disk, config->log_metadata_file);
-    if (error == ERR_OK) error = make_parent(disk, config->raft_state_file);
-    return error == ERR_OK ? keep_etcd_out(config, disk) : error;
+    if (error == ERR_OK) error = create_parent_directory(disk, config->log_metadata_file);
+    if (error == ERR_OK) error = create_parent_directory(disk, config->raft_state_file);
+    return error == ERR_OK ? create_etcd_guard_file(config, disk) : error;
 }
 
-static char *making_file(const struct config *config)
+static char *restore_marker_path(const struct config *config)
 {
     return path_join(config->snapshot_directory, "unfinished");
 }
 
-enum error places_mark_unfinished(const struct config *config, struct disk *disk)
+enum error data_dir_begin_restore(const struct config *config, struct disk *disk)
 {
     static const char text[] =
         "The data here are being made from a backup. If no program is doing that now, it has failed.\n";
-    char *path = making_file(config);
-    enum error error = make_file(disk, config->snapshot_directory, path, text);
+    char *path = restore_marker_path(config);
+    enum error error = create_marker_file(disk, config->snapshot_directory, path, text);
     mem_free(path);
     return error;
 }
 
-enum error places_mark_finished(const struct config *config, struct disk *disk)
+enum error data_dir_finish_restore(const struct config *config, struct disk *disk)
 {
-    char *path = making_file(config);
+    char *path = restore_marker_path(config);
     enum error error = disk_remove(disk, path);
     if (error == ERR_OK) error = disk_sync_directory(disk, config->snapshot_directory);
     mem_free(path);
     return error;
 }
 
-char *places_unfinished_marker(const struct config *config)
+char *data_dir_failed_restore_marker(const struct config *config)
 {
     /* The raft state is made last. */
-    char *path = making_file(config);
+    char *path = restore_marker_path(config);
     if (access(path, F_OK) == 0 && access(config->raft_state_file, F_OK) != 0) return path;
     mem_free(path);
     return NULL;
 }
 
 /* Returns true if there is a file of an etcd's log: "0000000000000000-0000000000000000.wal". */
-static bool has_log(const char *directory)
+static bool has_etcd_wal(const char *directory)
 {
     glob_t found;
     char *pattern = path_join(directory, "[0-9a-f]*-[0-9a-f]*.wal");
@@ -98,14 +98,14 @@ static bool has_log(const char *directory)
     return good;
 }
 
-bool places_have_etcd(const struct config *config)
+bool data_dir_belongs_to_etcd(const struct config *config)
 {
     /* If there are data of a node, an etcd that was kept out may have left its empty database. */
     if (access(config->raft_state_file, F_OK) == 0 || access(config->log_metadata_file, F_OK) == 0) return false;
     char *data = config_data_directory(config_text(config, SETTING_DATA_DIR)), *database = path_join(data, "snap/db"),
-         *log = etcd_log_directory(config);
-    bool found = access(database, F_OK) == 0 || has_log(log);
-    mem_free(log);
+         *wal = etcd_wal_directory(config);
+    bool found = access(database, F_OK) == 0 || has_etcd_wal(wal);
+    mem_free(wal);
     mem_free(database);
     mem_free(data);
     return found;

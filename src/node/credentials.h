@@ -1,24 +1,24 @@
 /*
- * admission.h - what the settings say to prove that a node belongs to its cluster (replog/cluster/admission.h):
+ * credentials.h - what the settings say to prove that a node belongs to its cluster (replog/cluster/admission.h):
  * the secret that all members share, and the token with which a new node joins.
  */
-#ifndef CORACLE_NODE_ADMISSION_H
-#define CORACLE_NODE_ADMISSION_H
+#ifndef CORACLE_NODE_CREDENTIALS_H
+#define CORACLE_NODE_CREDENTIALS_H
 
 #include "base/error.h"
 #include "node/config.h"
 #include "replog/member_config.h"
 
 /* The shortest secret. Whoever answers at a member's address gets a proof of it, and can test guesses offline. */
-#define ADMISSION_SECRET_BYTES_MIN 32u
+#define CLUSTER_SECRET_BYTES_MIN 32u
 
-struct admission {
+struct credentials {
     struct private_key secret;
-    struct join_credential token;
-    bool has_secret, has_token;
+    struct join_token token;
+    bool has_secret, has_join_token;
 };
 
 /* Ignores whitespace around both. Returns ERR_CONFIG if one can't be used; `text` says why, and quotes neither. */
-enum error admission_read(const struct config *config, struct admission *out, char text[static ERROR_TEXT_BYTES]);
+enum error credentials_load(const struct config *config, struct credentials *out, char text[static ERROR_TEXT_BYTES]);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * places.h - makes the directories for a node's data, and keeps programs from founding an empty cluster where data
+ * data_dir.h - makes the directories for a node's data, and keeps programs from founding an empty cluster where data
  * should be.
  *
  * etcd and this program keep their data in the same directory. Each would found an empty cluster there if it found no
@@ -8,22 +8,22 @@
  *
  * A node also doesn't start if its data were to be made from a backup, and that failed.
  */
-#ifndef CORACLE_NODE_PLACES_H
-#define CORACLE_NODE_PLACES_H
+#ifndef CORACLE_NODE_DATA_DIR_H
+#define CORACLE_NODE_DATA_DIR_H
 
 #include "node/config.h"
 #include "port/disk.h"
 
 /* Makes the missing directories, and coracle.wal. disk->error_text has the reason of a failure. */
-enum error places_make(const struct config *config, struct disk *disk);
+enum error data_dir_create(const struct config *config, struct disk *disk);
 
-/* Notes in a durable file that data are being made, until places_mark_finished. */
-enum error places_mark_unfinished(const struct config *config, struct disk *disk);
-enum error places_mark_finished(const struct config *config, struct disk *disk);
+/* Notes in a durable file that data are being made, until data_dir_finish_restore. */
+enum error data_dir_begin_restore(const struct config *config, struct disk *disk);
+enum error data_dir_finish_restore(const struct config *config, struct disk *disk);
 /* Returns the path of that file if the data were never completed, or NULL. The caller owns the path. */
-char *places_unfinished_marker(const struct config *config);
+char *data_dir_failed_restore_marker(const struct config *config);
 
 /* Returns true if there are data of an etcd, and none of a node. The paths must be resolved. */
-bool places_have_etcd(const struct config *config);
+bool data_dir_belongs_to_etcd(const struct config *config);
 
 #endif

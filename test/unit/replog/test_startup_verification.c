@@ -1,5 +1,5 @@
-/* Tests what a node that has just started believes (replog/cluster/vetting.h). */
-#include "replog/cluster/vetting.h"
+/* Tests what a node that has just started believes (replog/cluster/startup_verification.h). */
+#include "replog/cluster/startup_verification.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,7 +12,7 @@ enum { SELF = 1, HONEST, LIAR, THIRD };
 #define DEADLINE (5 * TIME_NS_PER_S)
 
 struct scene {
-    struct vetting vetting;
+    struct startup_verification verification;
     struct peer_survey survey;
     struct peer_identity peers[THIRD + 1];
     struct admission_evidence evidence[THIRD + 1];
@@ -52,11 +52,11 @@ static struct configuration *report(struct scene *scene, uint8_t id, enum admiss
     scene->evidence[id] = (struct admission_evidence){.key = {{id}}, .found_at = member_urls_of("host", id)};
     scene->peers[id] = (struct peer_identity){.admitted.credential = credential,
                                               .key = {{id}},
-                                              .hello = {.member = id, .standing = PEER_IN_CLUSTER},
+                                              .hello = {.member = id, .cluster_state = PEER_IN_CLUSTER},
                                               .members = &scene->reports[id],
                                               .evidence = &scene->evidence[id]};
     surveyed(scene, id)->identity = &scene->peers[id];
-    vetting_begin(&scene->vetting, DEADLINE);
+    startup_verification_begin(&scene->verification, DEADLINE);
     return &scene->reports[id];
 }
 
@@ -66,18 +66,18 @@ static struct admission_rules rules_of(const struct scene *scene, bool has_log)
         .latest = &scene->own, .committed = &scene->own, .settings = &scene->settings, .has_log = has_log};
 }
 
-static enum vetting_phase advance(struct scene *scene, bool has_log, time_ns now)
+static enum verification_phase advance(struct scene *scene, bool has_log, time_ns now)
 {
     struct admission_rules rules = rules_of(scene, has_log);
-    while (vetting_advance(&scene->vetting, &scene->survey, &rules, now)) continue;
-    return scene->vetting.phase;
+    while (startup_verification_advance(&scene->verification, &scene->survey, &rules, now)) continue;
+    return scene->verification.phase;
 }
 
 static bool holds(const struct scene *scene, member_id id, bool has_log)
 {
     struct admission_rules rules = rules_of(scene, has_log);
-    return vetting_applies(&scene->vetting, &scene->peers[id], has_log) &&
-           vetting_holds(&scene->vetting, &scene->survey, &scene->peers[id], &rules);
+    return startup_verification_applies(&scene->verification, &scene->peers[id], has_log) &&
+           startup_verification_blocks(&scene->verification, &scene->survey, &scene->peers[id], &rules);
 }
 
 static void the_first_peer_waits_for_all_that_can_be_reached(void **state)
@@ -85,11 +85,11 @@ static void the_first_peer_waits_for_all_that_can_be_reached(void **state)
     (void)state;
     struct scene *scene = scene_begin();
     report(scene, LIAR, ADMITTED_BY_KEY);
-    assert_int_equal(advance(scene, true, DEADLINE - 1), VETTING_COLLECTING);
+    assert_int_equal(advance(scene, true, DEADLINE - 1), VERIFICATION_COLLECTING);
     assert_true(holds(scene, LIAR, true));
 
     report(scene, HONEST, ADMITTED_BY_KEY);
-    assert_int_equal(advance(scene, true, 0), VETTING_DONE);
+    assert_int_equal(advance(scene, true, 0), VERIFICATION_DONE);
     assert_false(holds(scene, LIAR, true));
 }
 
@@ -98,7 +98,7 @@ static void a_silent_member_is_awaited_until_the_deadline(void **state)
     (void)state;
     struct scene *scene = scene_begin();
     report(scene, HONEST, ADMITTED_BY_KEY);
-    assert_int_equal(advance(scene, true, DEADLINE), VETTING_DONE);
+    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
 }
 
 static void a_peer_that_another_reports_as_removed_is_held(void **state)
@@ -107,7 +107,7 @@ static void a_peer_that_another_reports_as_removed_is_held(void **state)
     struct scene *scene = scene_begin();
     report(scene, LIAR, ADMITTED_BY_KEY);
     configuration_remove(report(scene, HONEST, ADMITTED_BY_KEY), LIAR);
-    assert_int_equal(advance(scene, true, DEADLINE), VETTING_CHECKING);
+    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_CHECKING);
     assert_true(holds(scene, LIAR, true));
     assert_false(holds(scene, HONEST, true));
 
@@ -121,7 +121,7 @@ static void a_peer_that_another_reports_as_removed_is_held(void **state)
     assert_true(holds(scene, LIAR, true) && holds(scene, THIRD, true));
     surveyed(scene, THIRD)->identity = NULL;
     surveyed(scene, LIAR)->identity = NULL;
-    assert_int_equal(advance(scene, true, DEADLINE), VETTING_DONE);
+    assert_int_equal(advance(scene, true, DEADLINE), VERIFICATION_DONE);
 }
 
 static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **state)
@@ -131,7 +131,7 @@ static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **
     report(scene, LIAR, ADMITTED_BY_ADDRESS)->policy = ADMISSION_ADDRESSES;
     scene->evidence[LIAR].key.bytes[1] = 66;
     struct configuration *honest = report(scene, HONEST, ADMITTED_BY_ADDRESS);
-    assert_int_equal(advance(scene, false, 0), VETTING_CHECKING);
+    assert_int_equal(advance(scene, false, 0), VERIFICATION_CHECKING);
     assert_true(holds(scene, LIAR, false));
     assert_false(holds(scene, HONEST, false));
 
@@ -148,13 +148,14 @@ static void an_empty_node_holds_a_key_that_another_member_has_not_pinned(void **
 static void whatever_was_revoked_is_held_in_any_standing(void **state)
 {
     (void)state;
-    for (enum peer_standing standing = PEER_BOOTSTRAPPING; standing <= PEER_IN_CLUSTER; standing++) {
+    for (enum peer_cluster_state cluster_state = PEER_BOOTSTRAPPING; cluster_state <= PEER_IN_CLUSTER;
+         cluster_state++) {
         struct scene *scene = scene_begin();
         report(scene, LIAR, ADMITTED_BY_KEY);
-        scene->peers[LIAR].hello.standing = standing;
+        scene->peers[LIAR].hello.cluster_state = cluster_state;
         struct configuration *honest = report(scene, HONEST, ADMITTED_BY_KEY);
         honest->items[LIAR - 1].key.bytes[1] = 7; /* another key was pinned */
-        assert_int_equal(advance(scene, true, 0), VETTING_CHECKING);
+        assert_int_equal(advance(scene, true, 0), VERIFICATION_CHECKING);
         assert_true(holds(scene, LIAR, true));
 
         scene->own.secret_key = honest->secret_key = scene->evidence[LIAR].secret_key = (struct public_key){{50}};
@@ -173,7 +174,7 @@ static void an_empty_node_does_not_follow_one_address_while_another_rejects_it(v
     struct scene *scene = scene_begin();
     report(scene, LIAR, ADMITTED_BY_ADDRESS);
     surveyed(scene, HONEST)->last_dial = DIAL_WAS_REJECTED;
-    assert_int_equal(advance(scene, false, DEADLINE), VETTING_CHECKING);
+    assert_int_equal(advance(scene, false, DEADLINE), VERIFICATION_CHECKING);
     assert_true(holds(scene, LIAR, false));
     report(scene, THIRD, ADMITTED_BY_ADDRESS);
     assert_false(holds(scene, LIAR, false));
@@ -185,7 +186,7 @@ static void an_empty_node_with_the_secret_need_not_wait(void **state)
 {
     (void)state;
     struct scene *scene = scene_begin();
-    report(scene, HONEST, ADMITTED_BY_TOKEN); /* its key may have been removed since the token was made */
+    report(scene, HONEST, ADMITTED_BY_JOIN_TOKEN); /* its key may have been removed since the token was made */
     assert_true(holds(scene, HONEST, false));
     report(scene, HONEST, ADMITTED_BY_SECRET);
     assert_false(holds(scene, HONEST, false));
@@ -199,14 +200,14 @@ static void a_voter_that_is_down_may_know_a_newer_policy(void **state)
     report(scene, HONEST, ADMITTED_BY_KEY);
     surveyed(scene, LIAR)->last_dial = DIAL_FOUND_OTHER;
     advance(scene, true, DEADLINE);
-    assert_false(vetting_has_asked_all(&scene->vetting, &scene->survey, &members, SELF));
+    assert_false(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
 
     members.items[THIRD - 1].role = MEMBER_LEARNER;
-    assert_true(vetting_has_asked_all(&scene->vetting, &scene->survey, &members, SELF));
+    assert_true(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
 
     members = all_four();
     surveyed(scene, THIRD)->last_dial = DIAL_FOUND_OTHER;
-    assert_true(vetting_has_asked_all(&scene->vetting, &scene->survey, &members, SELF));
+    assert_true(startup_verification_has_queried_all(&scene->verification, &scene->survey, &members, SELF));
 }
 
 int main(void)

@@ -1,4 +1,4 @@
-#include "node/admission.h"
+#include "node/credentials.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -11,27 +11,28 @@
 /* The length of a join token of release 0.4, which had only hexadecimal digits. */
 #define TOKEN_OF_0_4_BYTES 32u
 
-static bool is_space(uint8_t c)
+static bool is_ascii_whitespace(uint8_t c)
 {
     return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
 /* Removes what editors and shells put around a value: whitespace, and a byte order mark. */
-static struct bytes trim(struct bytes text)
+static struct bytes trim_credential(struct bytes text)
 {
     if (text.size >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) text = bytes_of(text.data + 3, text.size - 3);
-    while (text.size > 0 && is_space(text.data[0])) text = bytes_of(text.data + 1, text.size - 1);
-    while (text.size > 0 && is_space(text.data[text.size - 1])) text.size--;
+    while (text.size > 0 && is_ascii_whitespace(text.data[0])) text = bytes_of(text.data + 1, text.size - 1);
+    while (text.size > 0 && is_ascii_whitespace(text.data[text.size - 1])) text.size--;
     return text;
 }
 
-static bool has_data(const struct config *config)
+static bool has_raft_state(const struct config *config)
 {
     return config->raft_state_file != NULL && access(config->raft_state_file, F_OK) == 0;
 }
 
 /* The secret is the first line of the file that isn't blank. */
-static enum error read_secret(const struct config *config, struct admission *out, char text[static ERROR_TEXT_BYTES])
+static enum error load_cluster_secret(const struct config *config, struct credentials *out,
+                                      char text[static ERROR_TEXT_BYTES])
 {
     const char *path = config_text(config, SETTING_CLUSTER_SECRET_FILE);
     if (path == NULL) return ERR_OK;
@@ -46,17 +47,18 @@ static enum error read_secret(const struct config *config, struct admission *out
     }
     fclose(file);
 
-    struct bytes rest = trim(bytes_of(content, size));
+    struct bytes rest = trim_credential(bytes_of(content, size));
     size_t line_bytes = 0;
     while (line_bytes < rest.size && rest.data[line_bytes] != '\n' && rest.data[line_bytes] != '\r') line_bytes++;
-    struct bytes secret = trim(bytes_of(rest.data, line_bytes));
-    if (secret.size < ADMISSION_SECRET_BYTES_MIN) {
+    struct bytes secret = trim_credential(bytes_of(rest.data, line_bytes));
+    if (secret.size < CLUSTER_SECRET_BYTES_MIN) {
         snprintf(text, ERROR_TEXT_BYTES,
                  "cluster_secret_file: the secret in %.500s is shorter than %u characters, so it could be guessed; "
                  "make one with `openssl rand -hex 32`, and give it to all nodes%s",
-                 path, ADMISSION_SECRET_BYTES_MIN,
-                 has_data(config) ? ". Keep their data: members know each other by their keys, not by the old secret"
-                                  : "");
+                 path, CLUSTER_SECRET_BYTES_MIN,
+                 has_raft_state(config)
+                     ? ". Keep their data: members know each other by their keys, not by the old secret"
+                     : "");
         return ERR_CONFIG;
     }
     out->secret = os_key_of_text(secret);
@@ -64,19 +66,20 @@ static enum error read_secret(const struct config *config, struct admission *out
     return ERR_OK;
 }
 
-static enum error read_token(const struct config *config, struct admission *out, char text[static ERROR_TEXT_BYTES])
+static enum error load_join_token(const struct config *config, struct credentials *out,
+                                  char text[static ERROR_TEXT_BYTES])
 {
     const char *given = config_text(config, SETTING_JOIN_TOKEN);
     if (given == NULL) return ERR_OK;
 
-    struct bytes token = trim(bytes_of_string(given));
-    out->has_token = join_token_parse(token, &out->token);
-    if (out->has_token) return ERR_OK;
+    struct bytes token = trim_credential(bytes_of_string(given));
+    out->has_join_token = join_token_parse(token, &out->token);
+    if (out->has_join_token) return ERR_OK;
 
     /* A member may still have the token with which it joined under 0.4. */
     bool is_of_0_4 =
         token.size == TOKEN_OF_0_4_BYTES && strspn((const char *)token.data, "0123456789abcdef") == token.size;
-    if (is_of_0_4 && has_data(config)) return ERR_OK;
+    if (is_of_0_4 && has_raft_state(config)) return ERR_OK;
 
     snprintf(text, ERROR_TEXT_BYTES,
              "join_token: is incomplete, mistyped, or from another release; copy the whole word that `coracle member "
@@ -84,9 +87,9 @@ static enum error read_token(const struct config *config, struct admission *out,
     return ERR_CONFIG;
 }
 
-enum error admission_read(const struct config *config, struct admission *out, char text[static ERROR_TEXT_BYTES])
+enum error credentials_load(const struct config *config, struct credentials *out, char text[static ERROR_TEXT_BYTES])
 {
-    *out = (struct admission){0};
-    enum error error = read_token(config, out, text);
-    return error == ERR_OK ? read_secret(config, out, text) : error;
+    *out = (struct credentials){0};
+    enum error error = load_join_token(config, out, text);
+    return error == ERR_OK ? load_cluster_secret(config, out, text) : error;
 }

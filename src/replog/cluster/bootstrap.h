@@ -1,13 +1,13 @@
 /*
- * founding.h - decides from the Hello messages of other nodes whether to found the cluster, take part in it again, or wait.
+ * bootstrap.h - decides from the Hello messages of other nodes whether to found the cluster, take part in it again, or wait.
  *
  * An empty member makes a random founding nonce durable and sends it in its Hello. Once all members are connected, each of
  * them derives the cluster id from the nonces of all members, and stores the id. So a member that crashes in the
  * meantime derives the same id again. A member whose disk was wiped afterwards derives another id. In that case the
  * member takes its peers' id, and neither votes nor counts until it has caught up.
  */
-#ifndef CORACLE_REPLOG_CLUSTER_FOUNDING_H
-#define CORACLE_REPLOG_CLUSTER_FOUNDING_H
+#ifndef CORACLE_REPLOG_CLUSTER_BOOTSTRAP_H
+#define CORACLE_REPLOG_CLUSTER_BOOTSTRAP_H
 
 #include "replog/files/raft_state.h"
 #include "replog/peers/peer_identity.h"
@@ -27,8 +27,8 @@ struct bootstrap {
 
 /* Returns NULL if the node was never connected. */
 const struct bootstrap_node *bootstrap_find(const struct bootstrap *bootstrap, member_id id);
-void bootstrap_met(struct bootstrap *bootstrap, const struct peer_identity *peer);
-void bootstrap_lost(struct bootstrap *bootstrap, member_id id);
+void bootstrap_peer_connected(struct bootstrap *bootstrap, const struct peer_identity *peer);
+void bootstrap_peer_lost(struct bootstrap *bootstrap, member_id id);
 
 /* A founder and its nonce. bootstrap_cluster_id returns the cluster id of these founders, whatever their order. The id
    is never 0. */
@@ -51,7 +51,7 @@ struct bootstrap_decision bootstrap_decide(const struct bootstrap *bootstrap, co
 uint32_t bootstrap_release(const struct bootstrap *bootstrap, const struct configuration *members, uint32_t own);
 
 /* Appends the names of the members that this one waits for, separated by commas. */
-void bootstrap_missing(const struct bootstrap *bootstrap, const struct configuration *members,
-                       const struct raft_state *state, struct buffer *out);
+void bootstrap_append_missing(const struct bootstrap *bootstrap, const struct configuration *members,
+                              const struct raft_state *state, struct buffer *out);
 
 #endif

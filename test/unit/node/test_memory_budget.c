@@ -1,5 +1,5 @@
 /* The share of the available memory that a node uses, by default and with explicit settings. */
-#include "node/memory_share.h"
+#include "node/memory_budget.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -39,7 +39,7 @@ static struct server_config share(char *setting, uint64_t limit_bytes)
     assert_true(config_load(&config, setting != NULL ? 2 : 1, arguments, none, &problems));
     context_server_config(&config, &cluster, &(struct join_listen){0}, "0", &server);
     warnings = 0;
-    memory_share_apply(&config, limit_bytes, &server, &logger);
+    memory_budget_apply(&config, limit_bytes, &server, &logger);
     config_free(&config);
     return server;
 }

@@ -1,0 +1,264 @@
+#include "node/tls_config.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "os/certificate.h"
+
+#define SECONDS_PER_DAY 86400
+
+/* The same settings, once for each port. SETTING_COUNT means that the port doesn't have this one. */
+struct tls_setting_ids {
+    enum setting_id certificate, key, requires_auth, ca, revocations, names, hosts, optional, automatic;
+    enum setting_id dialing_certificate, dialing_key;
+};
+
+static const struct tls_setting_ids all_ids[] = {
+    [TLS_CLIENT_PORT] = {SETTING_CERT_FILE, SETTING_KEY_FILE, SETTING_CLIENT_CERT_AUTH, SETTING_TRUSTED_CA_FILE,
+                         SETTING_CLIENT_CRL_FILE, SETTING_COUNT, SETTING_CLIENT_CERT_ALLOWED_HOSTNAME, SETTING_COUNT,
+                         SETTING_AUTO_TLS, SETTING_COUNT, SETTING_COUNT},
+    [TLS_PEER_PORT] = {SETTING_PEER_CERT_FILE, SETTING_PEER_KEY_FILE, SETTING_PEER_CLIENT_CERT_AUTH,
+                       SETTING_PEER_TRUSTED_CA_FILE, SETTING_PEER_CRL_FILE, SETTING_PEER_CERT_ALLOWED_CN,
+                       SETTING_PEER_CERT_ALLOWED_HOSTNAME, SETTING_PEER_TLS_OPTIONAL, SETTING_PEER_AUTO_TLS,
+                       SETTING_PEER_CLIENT_CERT_FILE, SETTING_PEER_CLIENT_KEY_FILE},
+};
+
+static const char *tls_setting_text(const struct config *config, enum setting_id id)
+{
+    return id != SETTING_COUNT ? config_text(config, id) : NULL;
+}
+
+static bool tls_setting_is_on(const struct config *config, enum setting_id id)
+{
+    return id != SETTING_COUNT && config_number(config, id) != 0;
+}
+
+/* Returns true if the node makes its own certificate. A certificate that is given comes first. */
+static bool uses_auto_tls(const struct config *config, enum tls_port port)
+{
+    return tls_setting_is_on(config, all_ids[port].automatic) && config_text(config, all_ids[port].certificate) == NULL;
+}
+
+bool tls_config_is_enabled(const struct config *config, enum tls_port port)
+{
+    return config_text(config, all_ids[port].certificate) != NULL || uses_auto_tls(config, port);
+}
+
+bool tls_config_requires_certificates(const struct config *config, enum tls_port port)
+{
+    const struct tls_setting_ids *ids = &all_ids[port];
+    return tls_setting_is_on(config, ids->requires_auth) || tls_setting_text(config, ids->ca) != NULL;
+}
+
+bool tls_config_identifies_nodes(const struct config *config)
+{
+    const struct tls_setting_ids *ids = &all_ids[TLS_PEER_PORT];
+    bool has_rule = tls_setting_text(config, ids->names) != NULL || tls_setting_text(config, ids->hosts) != NULL;
+    bool accepts_any = uses_auto_tls(config, TLS_PEER_PORT) || tls_setting_is_on(config, ids->optional);
+    return tls_config_is_enabled(config, TLS_PEER_PORT) && tls_config_requires_certificates(config, TLS_PEER_PORT) &&
+           has_rule && !accepts_any;
+}
+
+/* ---- certificates that the node makes itself ---- */
+
+/* Returns "DATA/fixtures/client/cert.pem", as in etcd; owned by the caller. */
+static char *auto_certificate_path(const struct config *config, const char *name)
+{
+    struct buffer path = {0};
+    buffer_append_format(&path, "%s/fixtures/client/%s", config_text(config, SETTING_DATA_DIR), name);
+    buffer_append_byte(&path, '\0');
+    return (char *)path.data;
+}
+
+static bool auto_certificate_is_valid(const char *certificate_file, const char *key_file)
+{
+    struct certificate_pair pair;
+    char text[ERROR_TEXT_BYTES];
+    if (certificate_pair_read(certificate_file, key_file, &pair, text) != ERR_OK) return false;
+    bool good = pair.certificate->end_s > (int64_t)time(NULL) + OS_TLS_WARNING_DAYS * SECONDS_PER_DAY;
+    certificate_pair_free(&pair);
+    return good;
+}
+
+/* Makes the directories above a file. */
+static bool create_certificate_directory(char *file, char text[static ERROR_TEXT_BYTES])
+{
+    for (char *slash = file; (slash = strchr(slash + 1, '/')) != NULL;) {
+        *slash = '\0';
+        int outcome = mkdir(file, 0700), number = errno;
+        if (outcome != 0 && number != EEXIST) {
+            snprintf(text, ERROR_TEXT_BYTES, "can't make the directory %s for this node's own certificate: %s", file,
+                     strerror(number));
+        }
+        *slash = '/';
+        if (outcome != 0 && number != EEXIST) return false;
+    }
+    return true;
+}
+
+static enum error generate_auto_certificate(const struct config *config, const struct member_urls *listen,
+                                            const char *certificate_file, const char *key_file,
+                                            char text[static ERROR_TEXT_BYTES])
+{
+    char host_name[ADDRESS_BYTES_MAX + 1] = "localhost";
+    const char *hosts[MEMBER_URLS_MAX + 4] = {"localhost", "127.0.0.1", "::1"};
+    size_t count = 3;
+    if (gethostname(host_name, sizeof host_name - 1) == 0 && certificate_host_is_valid(host_name))
+        hosts[count++] = host_name;
+    for (uint32_t i = 0; i < listen->count; i++) {
+        if (certificate_host_is_valid(listen->items[i].host)) hosts[count++] = listen->items[i].host;
+    }
+    const struct certificate_request request = {.common_name = "coracle",
+                                                .hosts = hosts,
+                                                .host_count = count,
+                                                .uses = CERTIFICATE_SERVER | CERTIFICATE_CLIENT,
+                                                .now_s = (int64_t)time(NULL),
+                                                .days = 365 * config_number(config, SETTING_SELF_SIGNED_CERT_VALIDITY)};
+    struct certificate_pair pair;
+    enum error error = certificate_make(&request, NULL, &pair, text);
+    if (error != ERR_OK) return error;
+    error = certificate_write_key(pair.key, key_file, true, text);
+    if (error == ERR_OK) error = certificate_write(pair.certificate, certificate_file, true, text);
+    certificate_pair_free(&pair);
+    return error;
+}
+
+enum error tls_config_prepare_auto_certificate(const struct config *config, const struct member_urls *listen,
+                                               char text[static ERROR_TEXT_BYTES])
+{
+    if (!uses_auto_tls(config, TLS_CLIENT_PORT)) return ERR_OK;
+    char *certificate_file = auto_certificate_path(config, "cert.pem"),
+         *key_file = auto_certificate_path(config, "key.pem");
+    enum error error = ERR_OK;
+    if (!auto_certificate_is_valid(certificate_file, key_file)) {
+        error = create_certificate_directory(certificate_file, text)
+                    ? generate_auto_certificate(config, listen, certificate_file, key_file, text)
+                    : ERR_IO;
+    }
+    mem_free(certificate_file);
+    mem_free(key_file);
+    return error;
+}
+
+/* ---- starting ---- */
+
+struct os_tls *tls_config_load(const struct config *config, enum tls_port port, bool allows_plaintext,
+                               struct logger *logger, char text[static ERROR_TEXT_BYTES])
+{
+    static const enum os_tls_version versions[] = {OS_TLS_1_2, OS_TLS_1_3};
+    const struct tls_setting_ids *ids = &all_ids[port];
+    bool automatic = port == TLS_CLIENT_PORT && uses_auto_tls(config, port);
+    char *own[2] = {auto_certificate_path(config, "cert.pem"), auto_certificate_path(config, "key.pem")};
+    const struct os_tls_settings settings = {
+        .is_peer_port = port == TLS_PEER_PORT,
+        .certificate_file = automatic ? own[0] : tls_setting_text(config, ids->certificate),
+        .key_file = automatic ? own[1] : tls_setting_text(config, ids->key),
+        .dialling_certificate_file = tls_setting_text(config, ids->dialing_certificate),
+        .dialling_key_file = tls_setting_text(config, ids->dialing_key),
+        .skips_verification = automatic,
+        .allows_self_signed = tls_setting_is_on(config, ids->optional),
+        .authorities_file = tls_setting_text(config, ids->ca),
+        .revocations_file = tls_setting_text(config, ids->revocations),
+        .requires_certificates = tls_config_requires_certificates(config, port),
+        .ignores_hosts = port == TLS_CLIENT_PORT || tls_setting_is_on(config, SETTING_PEER_SKIP_SAN),
+        .allowed_names = tls_setting_text(config, ids->names),
+        .allowed_hosts = tls_setting_text(config, ids->hosts),
+        .cipher_suites = config_text(config, SETTING_CIPHER_SUITES),
+        .version_min = versions[config_number(config, SETTING_TLS_MIN_VERSION)],
+        .version_max = versions[config_number(config, SETTING_TLS_MAX_VERSION)],
+        .protocols = "h2,http/1.1",
+        .allows_plaintext = allows_plaintext,
+        .failure_event = "rejected connection on client endpoint",
+    };
+    struct os_tls *tls = os_tls_new(&settings, logger, text);
+    for (size_t i = 0; i < ARRAY_COUNT(own); i++) mem_free(own[i]);
+    return tls;
+}
+
+/* ---- checking ---- */
+
+/* Reports rules for a port without a certificate. These would keep nobody out, and look as if they did. */
+static void check_rules_need_certificate(const struct config *config, const struct tls_setting_ids *ids,
+                                         struct buffer *problems)
+{
+    const enum setting_id rules[] = {
+        ids->key,           ids->ca,       ids->revocations,         ids->names,      ids->hosts,
+        ids->requires_auth, ids->optional, ids->dialing_certificate, ids->dialing_key};
+    char remedy[96];
+    snprintf(remedy, sizeof remedy, "give %s and %s, too", config_field(ids->certificate), config_field(ids->key));
+    for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
+        if (rules[i] == SETTING_COUNT || config_text(config, rules[i]) == NULL) continue;
+        bool is_switch = rules[i] == ids->requires_auth || rules[i] == ids->optional;
+        if (is_switch && !tls_setting_is_on(config, rules[i])) continue;
+        config_problem(config, problems, rules[i], "needs a certificate for this node", remedy);
+    }
+}
+
+/* Reports rules about certificates that nobody is asked for, which wouldn't keep anybody out either. */
+static void check_rules_need_ca(const struct config *config, enum tls_port port, struct buffer *problems)
+{
+    const struct tls_setting_ids *ids = &all_ids[port];
+    if (tls_config_requires_certificates(config, port)) return;
+    const enum setting_id rules[] = {ids->names, ids->hosts, ids->revocations};
+    char remedy[96];
+    snprintf(remedy, sizeof remedy, "give %s, too", config_field(ids->ca));
+    for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
+        if (tls_setting_text(config, rules[i]) == NULL) continue;
+        config_problem(config, problems, rules[i], "is a rule for certificates, but none is needed to connect", remedy);
+    }
+}
+
+static void check_tls_port(const struct config *config, enum tls_port port, struct buffer *problems)
+{
+    const struct tls_setting_ids *ids = &all_ids[port];
+    char text[ERROR_TEXT_BYTES];
+    if (!tls_config_is_enabled(config, port)) {
+        check_rules_need_certificate(config, ids, problems);
+        return;
+    }
+    check_rules_need_ca(config, port, problems);
+    if (uses_auto_tls(config, port)) return; /* its certificate is made at the start */
+    if (config_text(config, ids->key) == NULL) {
+        config_problem(config, problems, ids->key, "is missing", "give the private key of the certificate");
+        return;
+    }
+    bool certificate = tls_setting_text(config, ids->dialing_certificate) != NULL,
+         key = tls_setting_text(config, ids->dialing_key) != NULL;
+    if (certificate != key) {
+        config_problem(config, problems, certificate ? ids->dialing_key : ids->dialing_certificate, "is missing",
+                       "give both, the certificate and its private key");
+        return;
+    }
+    struct os_tls *tls = tls_config_load(config, port, false, &logger_none, text);
+    if (tls == NULL) buffer_append_format(problems, "%s: %s\n", config_field(ids->certificate), text);
+    os_tls_free(tls);
+}
+
+/* Checks the cipher suites without a certificate, which may be missing or made at the start. Returns false if it added
+   a problem. */
+static bool check_cipher_suites(const struct config *config, struct buffer *problems)
+{
+    const struct os_tls_settings settings = {.cipher_suites = config_text(config, SETTING_CIPHER_SUITES)};
+    char text[ERROR_TEXT_BYTES];
+    if (settings.cipher_suites == NULL) return true;
+    struct os_tls *tls = os_tls_new(&settings, &logger_none, text);
+    if (tls == NULL) buffer_append_format(problems, "%s: %s\n", config_field(SETTING_CIPHER_SUITES), text);
+    os_tls_free(tls);
+    return tls != NULL;
+}
+
+void tls_config_check(const struct config *config, struct buffer *problems)
+{
+    if (!config->values[SETTING_TLS_MIN_VERSION].valid || !config->values[SETTING_TLS_MAX_VERSION].valid) return;
+    if (config_number(config, SETTING_TLS_MIN_VERSION) > config_number(config, SETTING_TLS_MAX_VERSION)) {
+        config_problem(config, problems, SETTING_TLS_MIN_VERSION, "is above tls_max_version", "lower it");
+        return;
+    }
+    if (!check_cipher_suites(config, problems)) return; /* each port would report them again */
+    check_tls_port(config, TLS_CLIENT_PORT, problems);
+    check_tls_port(config, TLS_PEER_PORT, problems);
+}

@@ -2,7 +2,7 @@
  * jwt.h - JSON Web Tokens that name a user, as etcd makes them. (RFC 7515, RFC 7519)
  *
  * The claims are "username", "revision" (the users' revision when the token was made), and optionally "exp" and
- * "nbf". Other claims are ignored, as in etcd. This module only reads and writes the text. port/signer.h makes and checks the signatures.
+ * "nbf". Other claims are ignored, as in etcd. This module only reads and writes the text. port/crypto.h makes and checks the signatures.
  */
 #ifndef CORACLE_API_JWT_H
 #define CORACLE_API_JWT_H

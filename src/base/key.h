@@ -1,5 +1,5 @@
 /*
- * key.h - a pair of keys with which a node proves who it is (Ed25519, RFC 8032). port/keys.h makes signatures with them.
+ * key.h - a pair of keys with which a node proves who it is (Ed25519, RFC 8032). port/crypto.h makes signatures with them.
  */
 #ifndef CORACLE_BASE_KEY_H
 #define CORACLE_BASE_KEY_H

@@ -144,7 +144,7 @@ const struct role *users_find_role(const struct users *users, struct bytes name)
 /* Returns true if the user has the role. */
 bool user_has_role(const struct user *user, struct bytes role);
 /* Returns the hash to compare a password with. If the user is NULL or has no password, this is "*", which no password
-   matches. The comparison then takes as long as for a real hash (port/passwords.h), so its time doesn't reveal which
+   matches. The comparison then takes as long as for a real hash (port/crypto.h), so its time doesn't reveal which
    users exist. */
 struct bytes user_password_hash(const struct user *user);
 /* Returns the number of the user root, or 0 if there is none. */

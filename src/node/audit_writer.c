@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -291,7 +292,7 @@ static int audit_write_missing_line(struct audit_writer *writer, const char *rea
     if (reason != NULL) {
         buffer_append_format(&line, "\"reason\":\"%s\"}\n", reason);
     } else {
-        buffer_append_format(&line, "\"count\":%llu}\n", (unsigned long long)writer->unreported);
+        buffer_append_format(&line, "\"count\":%" PRIu64 "}\n", writer->unreported);
     }
     struct bytes left = buffer_bytes(&line);
     int error = audit_write_lines(writer, &left);
@@ -576,7 +577,7 @@ static void audit_mark_closed(const struct audit_writer *writer)
     if (writer->marker_path == NULL || writer->unreported > 0 || writer->unreported_gap != NULL) return;
     char content[48];
     bool keeps_size = writer->is_regular && may_rename(writer->path); /* /dev/stdout is new at each start */
-    snprintf(content, sizeof content, "closed %llu\n", (unsigned long long)(keeps_size ? writer->file_bytes : 0));
+    snprintf(content, sizeof content, "closed %" PRIu64 "\n", (keeps_size ? writer->file_bytes : 0));
     audit_write_marker(writer->marker_path, content);
 }
 

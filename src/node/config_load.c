@@ -1,8 +1,9 @@
 #define _GNU_SOURCE 1
-#include "node/config_read.h"
-
+#include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -10,9 +11,11 @@
 #include "base/node_id.h"
 #include "base/options.h"
 #include "codec/json.h"
+#include "node/config.h"
+#include "node/credentials.h"
 #include "node/data_dir.h"
 #include "node/join.h"
-#include "node/settings_file.h"
+#include "node/tls_config.h"
 #include "replog/files/disk_tools.h"
 #include "server/server_config.h"
 
@@ -42,7 +45,7 @@ static void record_given_settings(struct config *config)
 static void set_default_number(struct config *config, enum setting_id id, uint64_t number)
 {
     char text[24];
-    snprintf(text, sizeof text, "%llu", (unsigned long long)number);
+    snprintf(text, sizeof text, "%" PRIu64, number);
     config_set(config, id, text, CONFIG_DEFAULT, "default");
 }
 
@@ -368,8 +371,7 @@ static void validate_related_settings(const struct config *config, struct buffer
     if (both_valid(config, SETTING_HEARTBEAT, SETTING_ELECTION_TIMEOUT)) {
         uint64_t timeout = config_number(config, SETTING_ELECTION_TIMEOUT);
         if (config_number(config, SETTING_HEARTBEAT) * HEARTBEATS_PER_ELECTION_TIMEOUT > timeout) {
-            snprintf(what, sizeof what, "is more than a third of election_timeout_in_millis, %llu",
-                     (unsigned long long)timeout);
+            snprintf(what, sizeof what, "is more than a third of election_timeout_in_millis, %" PRIu64, timeout);
             config_problem(config, problems, SETTING_HEARTBEAT, what,
                            "shorten it, or lengthen the election timeout; a tenth of it is usual");
         }
@@ -377,7 +379,7 @@ static void validate_related_settings(const struct config *config, struct buffer
     if (both_valid(config, SETTING_API_FWD_TIMEOUT, SETTING_API_TIMEOUT)) {
         uint64_t timeout = config_number(config, SETTING_API_TIMEOUT);
         if (config_number(config, SETTING_API_FWD_TIMEOUT) > timeout) {
-            snprintf(what, sizeof what, "is more than api_timeout_in_millis, %llu", (unsigned long long)timeout);
+            snprintf(what, sizeof what, "is more than api_timeout_in_millis, %" PRIu64, timeout);
             config_problem(config, problems, SETTING_API_FWD_TIMEOUT, what,
                            "shorten it; the request has been answered by then");
         }
@@ -554,4 +556,135 @@ void config_help(struct buffer *out)
     build_flag_rows(&config, &flags, rows);
     options_describe(rows, FLAG_COUNT, out);
     config_free(&config);
+}
+
+/* ---- checking the files and directories that the settings name ---- */
+
+struct created_directory {
+    char *path;
+    struct created_directory *next;
+};
+
+/* Makes the directory and its parents, and notes what it made, the deepest first. Returns 0 or an errno. */
+static int create_probe_directories(const char *path, struct created_directory **created)
+{
+    char *partial = mem_copy_string(path);
+    int failure = 0;
+    for (char *at = partial + 1; failure == 0; at++) {
+        if (*at != '/' && *at != '\0') continue;
+        bool last = *at == '\0';
+        *at = '\0';
+        if (mkdir(partial, 0700) == 0) {
+            struct created_directory *item = mem_alloc(sizeof *item);
+            *item = (struct created_directory){.path = mem_copy_string(partial), .next = *created};
+            *created = item;
+        } else if (errno != EEXIST) {
+            failure = errno;
+        } else if (!config_is_directory(partial)) {
+            failure = ENOTDIR;
+        }
+        if (last) break;
+        *at = '/';
+    }
+    mem_free(partial);
+    return failure;
+}
+
+static const char *remedy_for_errno(int failure)
+{
+    switch (failure) {
+    case EACCES:
+    case EPERM:
+        return "let this user write there, or choose another path";
+    case EROFS:
+        return "mount it writable, or choose another path";
+    case ENOTDIR:
+        return "a part of the path is a file; choose another path";
+    case ENOSPC:
+        return "make room on that file system";
+    default:
+        return "choose another path";
+    }
+}
+
+static void check_directory_setting(const struct config *config, enum setting_id id, const char *directory,
+                                    struct created_directory **created, struct buffer *problems)
+{
+    if (!config->values[id].valid) return; /* its problem was reported already, and others would only follow from it */
+    int failure = create_probe_directories(directory, created);
+    if (failure == 0 && access(directory, R_OK | W_OK | X_OK) != 0) failure = errno;
+    if (failure == 0) return;
+    char what[640];
+    snprintf(what, sizeof what, "can't be used: %.500s: %s", directory, strerror(failure));
+    config_problem(config, problems, id, what, remedy_for_errno(failure));
+}
+
+static void check_file_setting(const struct config *config, enum setting_id id, const char *file,
+                               struct created_directory **created, struct buffer *problems)
+{
+    if (!config->values[id].valid) return;
+    char *directory = path_directory(file);
+    check_directory_setting(config, id, directory, created, problems);
+    mem_free(directory);
+    struct stat about;
+    if (stat(file, &about) != 0) return;
+    if (!S_ISREG(about.st_mode)) {
+        config_problem(config, problems, id, "is not a regular file", "choose another path");
+    } else if (access(file, R_OK | W_OK) != 0) {
+        char what[128];
+        snprintf(what, sizeof what, "can't be used: %s", strerror(errno));
+        config_problem(config, problems, id, what, remedy_for_errno(errno));
+    }
+}
+
+static void check_credentials(const struct config *config, struct buffer *problems)
+{
+    struct os_signer *signer;
+    struct node_credentials credentials;
+    char text[ERROR_TEXT_BYTES] = "";
+    if (credentials_open_jwt_signer(config_text(config, SETTING_AUTH_TOKEN), &signer, text) != ERR_OK)
+        config_add_problem(problems, "%s", text);
+    os_signer_free(signer);
+    if (credentials_load(config, &credentials, text) != ERR_OK) config_add_problem(problems, "%s", text);
+}
+
+bool config_check_paths(const struct config *config, struct buffer *problems)
+{
+    const struct {
+        enum setting_id id;
+        const char *path;
+        void (*check)(const struct config *config, enum setting_id id, const char *path,
+                      struct created_directory **created, struct buffer *problems);
+    } paths[] = {
+        {SETTING_LOG_ENTRY_PATH, config->log_directory, check_directory_setting},
+        {SETTING_LOG_METADATA_PATH, config->log_metadata_file, check_file_setting},
+        {SETTING_RAFT_STATE_PATH, config->raft_state_file, check_file_setting},
+        {SETTING_SNAPSHOT_PATH, config->snapshot_directory, check_directory_setting},
+    };
+    size_t problems_before = problems->size;
+    struct created_directory *created = NULL;
+    char *data = config_data_directory(config_text(config, SETTING_DATA_DIR));
+    bool is_checked = false, is_good = true;
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        bool is_inside = strncmp(paths[i].path, data, strlen(data)) == 0 && paths[i].path[strlen(data)] == '/';
+        if (is_inside && !is_checked) {
+            size_t size = problems->size;
+            check_directory_setting(config, SETTING_DATA_DIR, data, &created, problems);
+            is_checked = true;
+            is_good = problems->size == size;
+        }
+        /* A problem with the data directory is reported once. */
+        if (!is_inside || is_good) paths[i].check(config, paths[i].id, paths[i].path, &created, problems);
+    }
+    mem_free(data);
+    while (created != NULL) {
+        struct created_directory *next = created->next;
+        rmdir(created->path); /* fails only if another program uses it by now, which is fine */
+        mem_free(created->path);
+        mem_free(created);
+        created = next;
+    }
+    tls_config_check(config, problems);
+    check_credentials(config, problems);
+    return problems->size == problems_before;
 }

@@ -1,7 +1,13 @@
+#define _GNU_SOURCE 1
 #include "node/context.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
@@ -10,14 +16,12 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "node/audit_writer.h"
-#include "node/auth_token.h"
+#include "node/config.h"
 #include "node/credentials.h"
-#include "node/cut_switch.h"
 #include "node/data_dir.h"
 #include "node/join.h"
 #include "node/join_k8s.h"
 #include "node/lifecycle.h"
-#include "node/memory_budget.h"
 #include "node/tls_config.h"
 #include "os/disk.h"
 #include "os/disk_queue.h"
@@ -54,7 +58,7 @@ struct context {
     struct os_tls *member_tls;
     struct os_passwords *passwords;
     struct os_signer *signer; /* for users' tokens; NULL if there is none */
-    struct credentials credentials;
+    struct node_credentials credentials;
     struct configuration pods; /* in mode k8s */
     struct audit_sink *audit;  /* NULL if there is no audit log */
     struct server *server;
@@ -151,8 +155,9 @@ static void context_log_lines(struct context *context, enum logger_level level, 
     }
 }
 
-static struct logger *context_new_logger(const struct config *config)
+static void start_logging(struct context *context)
 {
+    const struct config *config = context->config;
     static const enum logger_level levels[] = {LOGGER_LEVEL_DEBUG, LOGGER_LEVEL_INFO, LOGGER_LEVEL_WARN,
                                                LOGGER_LEVEL_ERROR};
     struct os_logger_options options = {
@@ -160,12 +165,7 @@ static struct logger *context_new_logger(const struct config *config)
         .format = (enum os_log_format)config_number(config, SETTING_LOG_FORMAT), /* in the order of the choices */
         .fd = STDERR_FILENO,
     };
-    return os_logger_new(&options);
-}
-
-static void start_logging(struct context *context)
-{
-    context->logger = context_new_logger(context->config);
+    context->logger = os_logger_new(&options);
     logger_info(context->logger, "starting", "version=%s", context->server_config.member.version);
     context_log_lines(context, LOGGER_LEVEL_INFO, "given settings", "", &context->config->given, "");
     context_log_lines(context, LOGGER_LEVEL_WARN, "odd configuration", "what=\"", &context->config->warnings, "\"");
@@ -191,9 +191,9 @@ static enum error apply_open_files_limit(struct context *context, char text[stat
     server->connections_max = (uint32_t)capacity;
     if (capacity < wanted) {
         logger_warn(context->logger, "limit of open files is low",
-                    "limit=%llu wanted=%llu connections=%llu remedy=\"%s; or lower max_connections\"",
-                    (unsigned long long)limit, (unsigned long long)(wanted + reserve), (unsigned long long)capacity,
-                    OS_OPEN_FILES_REMEDY);
+                    "limit=%" PRIu64 " wanted=%" PRIu64 " connections=%" PRIu64
+                    " remedy=\"%s; or lower max_connections\"",
+                    limit, (wanted + reserve), capacity, OS_OPEN_FILES_REMEDY);
     }
     return ERR_OK;
 }
@@ -370,6 +370,63 @@ static enum error context_stop_disk_queue(void *user, char text[static ERROR_TEX
     (void)text;
     free_disk_queue(user);
     return ERR_OK;
+}
+
+/* ---- simulated partitions (context.h) ---- */
+
+struct partition_switch {
+    struct net *members;
+    struct logger *logger;
+    const char *file;
+    struct os_signal *partition_signal, *heal_signal;
+    bool is_partitioned;
+};
+
+static void partition_switch_on_signal(void *user, int signal_number)
+{
+    struct partition_switch *partition_switch = user;
+    bool partitioned = signal_number == PARTITION_SIGNAL;
+    if (partitioned == partition_switch->is_partitioned) return;
+    partition_switch->is_partitioned = partitioned;
+    os_net_set_cut(partition_switch->members, partitioned);
+    if (partitioned) {
+        logger_warn(partition_switch->logger, "cut off from the other members", "remedy=\"coracle cluster start\"");
+    } else {
+        logger_info(partition_switch->logger, "no longer cut off from the other members", "signal=%d", signal_number);
+    }
+    int result = partitioned ? open(partition_switch->file, O_WRONLY | O_CREAT | O_CLOEXEC, 0644)
+                             : unlink(partition_switch->file);
+    if (result < 0) {
+        logger_warn(partition_switch->logger, "can't note whether this node is cut off", "file=%s error=\"%s\"",
+                    partition_switch->file, strerror(errno));
+    } else if (partitioned) {
+        close(result);
+    }
+}
+
+/* Returns NULL unless PARTITION_FILE_VARIABLE is set. `members` is the peer network port. All arguments are borrowed. */
+static struct partition_switch *partition_switch_new(struct os_loop *loop, struct net *members, struct logger *logger)
+{
+    const char *file = getenv(PARTITION_FILE_VARIABLE);
+    if (file == NULL || file[0] == '\0') return NULL;
+    struct partition_switch *partition_switch = mem_alloc(sizeof *partition_switch);
+    *partition_switch = (struct partition_switch){
+        .members = members,
+        .logger = logger,
+        .file = file,
+        .partition_signal = os_signal_new(loop, PARTITION_SIGNAL, partition_switch_on_signal, partition_switch),
+        .heal_signal = os_signal_new(loop, PARTITION_HEAL_SIGNAL, partition_switch_on_signal, partition_switch),
+    };
+    return partition_switch;
+}
+
+/* Call this before the network and the loop are freed. Accepts NULL. */
+static void partition_switch_free(struct partition_switch *partition_switch)
+{
+    if (partition_switch == NULL) return;
+    os_signal_free(partition_switch->partition_signal);
+    os_signal_free(partition_switch->heal_signal);
+    mem_free(partition_switch);
 }
 
 /* ---- network ---- */

@@ -11,9 +11,11 @@
 #ifndef CORACLE_NODE_CONTEXT_H
 #define CORACLE_NODE_CONTEXT_H
 
+#include <signal.h>
+
 #include "node/config.h"
 #include "node/join.h"
-#include "node/lifecycle_error.h"
+#include "node/lifecycle.h"
 #include "server/server_config.h"
 
 /* The exit codes of the process. */
@@ -39,5 +41,17 @@ bool context_destroy(struct context *context, struct lifecycle_error *error);
 /* Fills in the effective server configuration, for tests. */
 void context_server_config(const struct config *config, const struct configuration *cluster,
                            const struct join_listen *listen, const char *version, struct server_config *out);
+
+/*
+ * context.h - how `coracle cluster cut` cuts a node off from the other members, without the rights of root.
+ *
+ * Only a node that has the variable PARTITION_FILE_VARIABLE listens to the two signals. The variable names a file. The node
+ * makes the file when it is cut off, and removes it when it is joined again, so that the sender can wait for that.
+ * A process ignores both signals by default. So they can't end a node that isn't listening yet, and can be repeated.
+ */
+
+#define PARTITION_FILE_VARIABLE "CORACLE_CUT_FILE"
+#define PARTITION_SIGNAL SIGURG
+#define PARTITION_HEAL_SIGNAL SIGWINCH
 
 #endif

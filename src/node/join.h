@@ -1,5 +1,5 @@
 /*
- * join.h - finds the first members, and the addresses that this node listens on. The modes: join_static.h, join_k8s.h.
+ * join.h - finds the first members, and the addresses that this node listens on. The modes: join.h, join_k8s.h.
  */
 #ifndef CORACLE_NODE_JOIN_H
 #define CORACLE_NODE_JOIN_H
@@ -32,5 +32,21 @@ struct join_listen join_listen_on(const struct config *config, const char *liste
 
 /* Returns true for localhost, 127.0.0.0/8, ::1 or the path of a Unix socket. */
 bool join_host_is_loopback(const char *host);
+
+/*
+ * join.h - join mode `static`, also called `cluster-file`: the members come from a JSON file,
+ *
+ *     [{"node_id": "node-1", "rpc_url": "localhost:6666", "api_url": "localhost:7777"}, …]
+ *
+ * The file gives the members for the first start of the cluster. Parsing is separate from reading, so that it can be
+ * tested with text alone.
+ */
+
+/* Adds one line, "cluster_config_path: …", for each problem. Returns false if there is one; *out then has what could be
+   read, with empty texts for the rest. `name` is the file's name for these lines. `text` may be anything. */
+bool join_static_parse(struct bytes text, const char *name, struct configuration *out, struct buffer *problems);
+
+/* Reads the file at `path` and parses it. */
+bool join_static_read(const char *path, struct configuration *out, struct buffer *problems);
 
 #endif

@@ -5,7 +5,6 @@
 
 #include "base/mem.h"
 #include "node/config.h"
-#include "node/settings_file.h"
 
 enum label { LABEL_ID, LABEL_SIZE, LABEL_SERVICE, LABEL_COUNT };
 
@@ -83,7 +82,7 @@ static void parse_labels(struct bytes text, struct pod_labels *labels, struct bu
 }
 
 /* Returns true if the name can be part of a host name (RFC 1123). */
-static bool is_dns_name(const char *name)
+static bool is_rfc1123_name(const char *name)
 {
     size_t size = strlen(name);
     if (size == 0 || name[0] == '-' || name[size - 1] == '-' || name[0] == '.' || name[size - 1] == '.') return false;
@@ -108,7 +107,7 @@ static void check_namespace(struct bytes text, struct buffer *problems)
     char name[LABEL_BYTES_MAX + 1] = "";
     while (text.size > 0 && (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r')) text.size--;
     if (text.size <= LABEL_BYTES_MAX && text.size > 0) memcpy(name, text.data, text.size);
-    if (!is_dns_name(name)) {
+    if (!is_rfc1123_name(name)) {
         add_k8s_problem(problems, "k8s-ns", "isn't a valid namespace", name,
                         "let the downward API write metadata.namespace there");
     }
@@ -127,12 +126,12 @@ bool join_k8s_parse(struct bytes labels_text, struct bytes name_space, uint16_t 
     const char *service = labels.values[LABEL_SERVICE];
     uint32_t size = 0;
     if (labels.readable[LABEL_SIZE]) size = parse_cluster_size(labels.values[LABEL_SIZE], problems);
-    bool named = is_dns_name(id) && strlen(id) + 2 <= POD_NAME_BYTES_MAX;
+    bool named = is_rfc1123_name(id) && strlen(id) + 2 <= POD_NAME_BYTES_MAX;
     if (labels.readable[LABEL_ID] && !named) {
         add_k8s_problem(problems, "labels", "raft-cluster/id can't be part of a host name", id,
                         "give the StatefulSet's name: lower-case letters, digits and '-', at most 61");
     }
-    if (labels.readable[LABEL_SERVICE] && !is_dns_name(service)) {
+    if (labels.readable[LABEL_SERVICE] && !is_rfc1123_name(service)) {
         add_k8s_problem(problems, "labels", "raft-cluster/svcName can't be part of a host name", service,
                         "give the headless service's name");
     }

@@ -1,4 +1,7 @@
-#include "node/memory_budget.h"
+#include "node/config.h"
+
+#include "server/server_config.h"
+#include <inttypes.h>
 
 /* With less memory, the process may be killed under an ordinary load. */
 #define LIMIT_BYTES_ADVISED (128u * 1024 * 1024)
@@ -42,19 +45,19 @@ void memory_budget_apply(const struct config *config, uint64_t limit_bytes, stru
     }
     if (limit_bytes < LIMIT_BYTES_ADVISED) {
         logger_warn(logger, "limit of memory is low",
-                    "limit_bytes=%llu advised_bytes=%llu remedy=\"raise the "
+                    "limit_bytes=%" PRIu64 " advised_bytes=%" PRIu64 " remedy=\"raise the "
                     "container's limit; all keys and values are kept in memory\"",
-                    (unsigned long long)limit_bytes, (unsigned long long)LIMIT_BYTES_ADVISED);
+                    limit_bytes, (uint64_t)LIMIT_BYTES_ADVISED);
     }
     uint64_t quota_bytes = server->quota_bytes;
     clamp_budget(&server->quota_bytes, limit_bytes / STORE_SHARE);
     server->quota_is_lowered = is_setting_given(config, SETTING_QUOTA) && server->quota_bytes < quota_bytes;
     if (server->quota_is_lowered) {
-        logger_warn(
-            logger, "the quota doesn't fit into memory and was lowered",
-            "wanted_bytes=%llu quota_bytes=%llu limit_bytes=%llu remedy=\"give the node three times the quota, or "
-            "lower quota_bytes\"",
-            (unsigned long long)quota_bytes, (unsigned long long)server->quota_bytes, (unsigned long long)limit_bytes);
+        logger_warn(logger, "the quota doesn't fit into memory and was lowered",
+                    "wanted_bytes=%" PRIu64 " quota_bytes=%" PRIu64 " limit_bytes=%" PRIu64
+                    " remedy=\"give the node three times the quota, or "
+                    "lower quota_bytes\"",
+                    quota_bytes, server->quota_bytes, limit_bytes);
     }
     if (!is_setting_given(config, SETTING_HISTORY)) clamp_budget(&server->member.offer, limit_bytes / HISTORY_SHARE);
     if (!is_setting_given(config, SETTING_CONNECTION_MEMORY)) {

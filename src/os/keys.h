@@ -4,7 +4,7 @@
 #ifndef CORACLE_OS_KEYS_H
 #define CORACLE_OS_KEYS_H
 
-#include "port/keys.h"
+#include "port/crypto.h"
 
 extern const struct keys os_keys;
 

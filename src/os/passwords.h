@@ -15,7 +15,7 @@
 #define CORACLE_OS_PASSWORDS_H
 
 #include "os/loop.h"
-#include "port/passwords.h"
+#include "port/crypto.h"
 
 #define PASSWORDS_THREADS 2u
 /* If more passwords wait, one of them ends with ERR_OVERLOADED. */

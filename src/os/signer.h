@@ -6,7 +6,7 @@
 #define CORACLE_OS_SIGNER_H
 
 #include "base/error.h"
-#include "port/signer.h"
+#include "port/crypto.h"
 
 struct os_signer;
 

@@ -7,19 +7,11 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "base/types.h"
+#include "port/crypto.h"
 #include "port/disk.h"
-#include "port/keys.h"
 #include "port/loop.h"
 #include "port/net.h"
-#include "replog/cluster/configuration.h"
-
-/* The content of a join token. */
-struct join_token {
-    struct private_key key; /* authenticates the joiner; members have only its public half */
-    /* The members' keys at the time the token was made. They authenticate the cluster to the joiner. */
-    struct key_id members[MEMBERS_MAX];
-    uint32_t member_count;
-};
+#include "replog/cluster/join_token.h"
 
 struct member_config {
     char node_id[NODE_ID_BYTES_MAX + 1];

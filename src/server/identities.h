@@ -16,8 +16,8 @@
 
 #include "api/api.h"
 #include "api/credentials.h"
+#include "port/crypto.h"
 #include "port/loop.h"
-#include "port/signer.h"
 #include "server/scheduler.h"
 
 #define IDENTITIES_TOKEN_TTL_DEFAULT (300 * TIME_NS_PER_S)

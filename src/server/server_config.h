@@ -7,8 +7,7 @@
 
 #include "api/api.h"
 #include "base/audit_sink.h"
-#include "port/passwords.h"
-#include "port/signer.h"
+#include "port/crypto.h"
 #include "replog/member_config.h"
 
 /* File descriptors that clients' connections leave free, for the disk's files, members and the loop. */

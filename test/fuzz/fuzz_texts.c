@@ -14,10 +14,10 @@
 #include "cli/etcd/etcd_config_file.h"
 #include "cli/keys/txn_text.h"
 #include "client/endpoints.h"
-#include "node/config_read.h"
+#include "node/config.h"
+#include "node/join.h"
 #include "node/join_k8s.h"
-#include "node/join_static.h"
-#include "node/join_token.h"
+#include "replog/cluster/join_token.h"
 #include "test/sim/program/sim_seeds.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -22,7 +22,7 @@
 #include "backup/restore/snapshot_file.h"
 #include "backup/target_name.h"
 #include "base/mem.h"
-#include "node/config_read.h"
+#include "node/config.h"
 #include "node/join.h"
 #include "os/clock.h"
 #include "os/limits.h"

@@ -21,7 +21,7 @@
 #include "codec/json.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/backup_chunks.h"
-#include "node/config_read.h"
+#include "node/config.h"
 #include "replog/files/disk_tools.h"
 
 /* A running node may replace its snapshot after its metadata were read, and before the file is opened. */

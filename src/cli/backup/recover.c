@@ -16,8 +16,8 @@
 #include "base/mem.h"
 #include "cli/backup/recover_steps.h"
 #include "codec/json.h"
-#include "node/config_read.h"
-#include "node/join_static.h"
+#include "node/config.h"
+#include "node/join.h"
 
 #define PACKAGE_SETTINGS "/etc/coracle/coracle.json"
 #define PACKAGE_DATA "/var/lib/coracle"

@@ -15,8 +15,7 @@
 #include "cli/cli.h"
 #include "cli/progress.h"
 #include "kv/kv_chunks.h"
-#include "node/config_check.h"
-#include "node/config_read.h"
+#include "node/config.h"
 #include "replog/files/disk_tools.h"
 
 /* For a node's small files, and the first segment of its log. */

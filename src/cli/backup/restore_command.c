@@ -14,8 +14,7 @@
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/progress.h"
-#include "node/config_check.h"
-#include "node/config_read.h"
+#include "node/config.h"
 #include "node/join.h"
 
 static const char usage[] =

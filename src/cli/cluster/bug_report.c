@@ -11,7 +11,7 @@
 #include "cli/backup/new_file.h"
 #include "cli/cluster/ask_nodes.h"
 #include "cli/cluster/node_view.h"
-#include "node/config_read.h"
+#include "node/config.h"
 
 /* The newest part of a log that is taken. */
 #define LOG_BYTES (2l * 1024 * 1024)

@@ -14,9 +14,9 @@
 #include "codec/base64.h"
 #include "codec/json.h"
 #include "codec/json_parse.h"
-#include "node/join_token.h"
 #include "os/keys.h"
 #include "replog/cluster/configuration.h"
+#include "replog/cluster/join_token.h"
 
 #define MEMBERS_PATH "/v1/cluster/members"
 /* Longer than a node tries (--api-timeout), so that nothing happens after the command has given up. */

@@ -21,10 +21,8 @@
 #include "cli/etcd/etcd_cluster.h"
 #include "cli/etcd/etcd_given.h"
 #include "cli/run/serve.h"
-#include "node/config_check.h"
-#include "node/config_read.h"
+#include "node/config.h"
 #include "node/context.h"
-#include "node/settings.h"
 #include "node/tls_config.h"
 #include "os/logger.h"
 

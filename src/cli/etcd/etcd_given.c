@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "cli/cli.h"
-#include "node/settings.h"
+#include "node/config.h"
 
 #define CONFIG_FILE_BYTES_MAX (1024u * 1024)
 

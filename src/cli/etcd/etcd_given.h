@@ -11,7 +11,7 @@
 
 struct etcd_given {
     const char *values[ETCD_FLAG_COUNT]; /* NULL if nothing was given */
-    char *bare[ETCD_FLAG_COUNT];         /* values without the quotes around them (node/settings.h) */
+    char *bare[ETCD_FLAG_COUNT];         /* values without the quotes around them (node/config.h) */
     struct etcd_file_value file[ETCD_FLAG_COUNT];
     struct buffer problems, warnings; /* lines */
 };

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "cli/cli.h"
-#include "node/settings.h"
+#include "node/config.h"
 #include "os/srv.h"
 
 #define TIMEOUT_MS_MAX (24u * 3600 * 1000)

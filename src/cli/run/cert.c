@@ -13,7 +13,7 @@
 #include "cli/run/cert_print.h"
 #include "cli/run/cert_show.h"
 #include "codec/json.h"
-#include "node/join_static.h"
+#include "node/join.h"
 
 #define DEFAULT_DIRECTORY "certs"
 #define DEFAULT_DAYS 365

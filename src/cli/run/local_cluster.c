@@ -17,8 +17,8 @@
 #include "cli/cli.h"
 #include "cli/run/cert_files.h"
 #include "codec/json.h"
-#include "node/cut_switch.h"
-#include "node/join_static.h"
+#include "node/context.h"
+#include "node/join.h"
 #include "os/keys.h"
 #include "os/net_address.h"
 

@@ -8,7 +8,7 @@
  *     DIR/<node>/data/           its data; delete it to simulate a wiped disk
  *     DIR/<node>/server.log      its log messages
  *     DIR/<node>/pid             the id of the running process
- *     DIR/<node>/cut             the node has made it if it is cut off from the others (node/cut_switch.h)
+ *     DIR/<node>/cut             the node has made it if it is cut off from the others (node/context.h)
  */
 #ifndef CORACLE_CLI_RUN_LOCAL_CLUSTER_H
 #define CORACLE_CLI_RUN_LOCAL_CLUSTER_H

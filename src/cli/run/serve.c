@@ -6,8 +6,7 @@
 
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "node/config_check.h"
-#include "node/config_read.h"
+#include "node/config.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -32,12 +32,12 @@ static bool claim_fits(const struct admission_rules *rules, const struct configu
 {
     if (claim == NULL || claim->member == entry->id) return true;
     if (claim->is_in_cluster || configuration_find(rules->latest, claim->member) != NULL) return false;
-    return entry->node_id[0] == 0 || strcmp(entry->node_id, claim->node_id) == 0;
+    return !configured_member_has_started(entry) || strcmp(entry->node_id, claim->node_id) == 0;
 }
 
 /* Returns the member whose pinned key, or whose join token, has this public key, or NULL. */
 static const struct configured_member *find_member_by_key(const struct admission_rules *rules,
-                                                          const struct public_key *key, bool is_token,
+                                                          const struct public_key *key,
                                                           const struct admission_claim *claim)
 {
     const struct configuration *both[] = {rules->latest, rules->committed};
@@ -45,9 +45,8 @@ static const struct configured_member *find_member_by_key(const struct admission
         for (uint32_t j = 0; j < both[i]->count; j++) {
             const struct configured_member *entry = &both[i]->items[j];
             /* A member gets its name and its own key at once. Before that, the key is a token's, which may never expire. */
-            bool is_pinned = entry->join_token_expiry_s == 0 && entry->node_id[0] != 0;
-            if ((is_token || is_pinned) && is_proven_key(key, &entry->key) && claim_fits(rules, entry, claim))
-                return entry;
+            bool is_pinned = entry->join_token_expiry_s == 0 && configured_member_has_started(entry);
+            if (is_pinned && is_proven_key(key, &entry->key) && claim_fits(rules, entry, claim)) return entry;
         }
     }
     return NULL;
@@ -80,7 +79,7 @@ static bool is_found_at(const struct admission_rules *rules, const struct admiss
 {
     if (member_urls_find_common(&entry->peer_urls, &evidence->found_at) != NULL) return true;
     const struct configured_member *listed =
-        entry->node_id[0] != 0 ? configuration_find_name(rules->settings, entry->node_id) : NULL;
+        configured_member_has_started(entry) ? configuration_find_name(rules->settings, entry->node_id) : NULL;
     return listed != NULL && member_urls_find_common(&listed->peer_urls, &evidence->found_at) != NULL;
 }
 
@@ -89,7 +88,7 @@ static bool is_found_at(const struct admission_rules *rules, const struct admiss
 static bool awaits_first_key(const struct admission_rules *rules, const struct configured_member *entry)
 {
     if (!rules->has_log || !public_key_is_none(&entry->key)) return false;
-    return entry->node_id[0] == 0 || public_key_is_none(secret_in_effect(rules));
+    return !configured_member_has_started(entry) || public_key_is_none(secret_in_effect(rules));
 }
 
 static bool is_expected_node(const struct admission_rules *rules, const struct admission_evidence *evidence,
@@ -143,15 +142,14 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
                                            const struct admission_evidence *evidence,
                                            const struct admission_claim *claim)
 {
-    const struct configured_member *entry = find_member_by_key(rules, &evidence->key, false, claim);
+    const struct configured_member *entry = find_member_by_key(rules, &evidence->key, claim);
     if (entry != NULL) return admitted(ADMITTED_BY_KEY, entry);
     if (rules->only_pinned_keys) return (struct admission_decision){.error = ERR_UNPROVEN};
 
-    const struct configured_member *token_member = find_member_by_key(rules, &evidence->join_token_key, true, NULL);
-    bool has_expired = token_member != NULL && token_member->join_token_expiry_s != 0 &&
-                       token_member->join_token_expiry_s <= rules->now_s;
-    if (token_member != NULL && !has_expired && !rules->stale && claim_fits(rules, token_member, claim))
-        return admitted(ADMITTED_BY_JOIN_TOKEN, token_member);
+    struct join_token_check token =
+        join_token_verify(&evidence->join_token_key, rules->latest, rules->committed, rules->now_s);
+    if (token.member != NULL && !token.has_expired && !rules->stale && claim_fits(rules, token.member, claim))
+        return admitted(ADMITTED_BY_JOIN_TOKEN, token.member);
     bool is_contact = !rules->has_log && evidence->found_at.count > 0;
     if (is_contact && is_listed_in_token(rules, &evidence->key)) return admitted(ADMITTED_BY_JOIN_TOKEN, NULL);
 
@@ -163,11 +161,11 @@ struct admission_decision admission_decide(const struct admission_rules *rules,
     member_id removed = rules->has_log ? find_removed_member(rules->committed, &evidence->key) : 0;
     if (removed != 0) return (struct admission_decision){.member = removed, .error = ERR_REMOVED};
 
-    if (!rules->stale && !has_expired) {
+    if (!rules->stale && !token.has_expired) {
         struct admission_decision decision = decide_by_address(rules, evidence, claim);
         if (decision.credential != NOT_ADMITTED) return decision;
     }
-    return (struct admission_decision){.error = has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_UNPROVEN};
+    return (struct admission_decision){.error = token.has_expired ? ERR_JOIN_TOKEN_EXPIRED : ERR_UNPROVEN};
 }
 
 bool admission_next_policy(const struct admission_rules *rules, const struct public_key secret_keys[static MEMBERS_MAX],

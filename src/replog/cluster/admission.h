@@ -28,6 +28,7 @@
 #ifndef CORACLE_REPLOG_CLUSTER_ADMISSION_H
 #define CORACLE_REPLOG_CLUSTER_ADMISSION_H
 
+#include "replog/cluster/join_token.h"
 #include "replog/cluster/membership_change.h"
 
 /* What the other end of a connection has proven. Keys that it hasn't proven are none. */

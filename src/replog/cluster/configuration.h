@@ -85,6 +85,13 @@ struct configured_member {
     struct member_urls peer_urls;   /* where the other members find it; at least one */
     struct member_urls client_urls; /* where clients find it, for display; empty if unknown */
 };
+
+/* Returns false for a member that an operator has added, until a node has started as that member and registered its name. */
+static inline bool configured_member_has_started(const struct configured_member *member)
+{
+    return member->node_id[0] != 0;
+}
+
 /* Gives a founder its name, which has at most NODE_ID_BYTES_MAX bytes, and an id that is derived from the name.
    Founders need each other's ids before they have met. A member that joins later gets a random id, whatever its name
    is. */

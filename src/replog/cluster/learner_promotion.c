@@ -14,8 +14,10 @@
  * leader can continue it.
  */
 #include "base/probe.h"
+
 #include "replog/cluster/membership_change.h"
 #include "replog/replog_internal.h"
+#include <inttypes.h>
 
 static bool promotion_propose_change(struct replog *log, struct member_change change, struct replog_effects *effects)
 {
@@ -39,8 +41,7 @@ static void promote_if_caught_up(struct replog *log, member_id member, struct re
         return;
     PROBE(MEMBER_PROMOTED);
     if (is_any_peer_recovering(log)) PROBE(PROMOTED_WHILE_RECOVERING);
-    logger_info(log->logger, "a new member has caught up, and votes from now on", "member=%016llx",
-                (unsigned long long)member);
+    logger_info(log->logger, "a new member has caught up, and votes from now on", "member=%016" PRIx64, member);
 }
 
 static void remove_replaced_member(struct replog *log, const struct configured_member *successor,
@@ -50,8 +51,8 @@ static void remove_replaced_member(struct replog *log, const struct configured_m
     if (!promotion_propose_change(log, (struct member_change){.kind = MEMBER_REMOVE, .member.id = old}, effects))
         return;
     PROBE(MEMBER_REPLACED);
-    logger_info(log->logger, "removing the member that was replaced", "member=%016llx successor=%016llx",
-                (unsigned long long)old, (unsigned long long)self);
+    logger_info(log->logger, "removing the member that was replaced", "member=%016" PRIx64 " successor=%016" PRIx64,
+                old, self);
 }
 
 void promotion_continue(struct replog *log, struct replog_effects *effects)
@@ -66,6 +67,7 @@ void promotion_continue(struct replog *log, struct replog_effects *effects)
     }
     for (uint32_t i = 0; i < members->count && raft_may_change_members(log->raft) && !is_replacing; i++) {
         const struct configured_member *member = &members->items[i];
-        if (member->role == MEMBER_JOINING && member->node_id[0] != 0) promote_if_caught_up(log, member->id, effects);
+        if (member->role == MEMBER_JOINING && configured_member_has_started(member))
+            promote_if_caught_up(log, member->id, effects);
     }
 }

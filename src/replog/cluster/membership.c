@@ -4,6 +4,7 @@
 #include "base/probe.h"
 #include "base/random.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 /* ---- the members before there is a log ---- */
@@ -254,7 +255,7 @@ static bool has_unstarted_entry(const struct configuration *members, const struc
         const struct configured_member *entry = &members->items[i];
         bool is_meant =
             entry->id == joiner->admitted.member || member_urls_find_common(&entry->peer_urls, &urls) != NULL;
-        if (is_meant && entry->node_id[0] == 0) return true;
+        if (is_meant && !configured_member_has_started(entry)) return true;
     }
     return false;
 }
@@ -600,7 +601,7 @@ static const struct configured_member *find_own_entry(const struct membership *m
         token != NULL ? membership->ports->keys->public_of(&token->key) : (struct public_key){{0}};
     for (uint32_t i = 0; i < members->count; i++) {
         const struct configured_member *entry = &members->items[i];
-        if (entry->node_id[0] != 0) continue;
+        if (configured_member_has_started(entry)) continue;
         if (token != NULL && public_key_is(&entry->key, &join_token_key)) return entry;
         if (member_urls_find_common(&entry->peer_urls, &own->peer_urls) != NULL) self = entry;
     }
@@ -653,8 +654,8 @@ static enum error try_to_join(struct membership *membership, char text[static ER
     membership->joins = false;
     membership->has_changed = true;
     PROBE(MEMBER_JOINED);
-    logger_info(membership->ports->logger, "joined the cluster", "cluster_id=%016llx member=%016llx",
-                (unsigned long long)state->cluster_id, (unsigned long long)state->member);
+    logger_info(membership->ports->logger, "joined the cluster", "cluster_id=%016" PRIx64 " member=%016" PRIx64,
+                state->cluster_id, state->member);
     return state_file_save_now(membership->state_file, state, text);
 }
 
@@ -668,8 +669,8 @@ static enum error switch_to_joining(struct membership *membership, char text[sta
     state->no_vote_before_term = 0;
     membership->joins = true;
     membership->has_changed = true;
-    logger_info(membership->ports->logger, "the cluster is there already: asking to be added", "member=%016llx",
-                (unsigned long long)state->member);
+    logger_info(membership->ports->logger, "the cluster is there already: asking to be added", "member=%016" PRIx64,
+                state->member);
     return state_file_save_now(membership->state_file, state, text);
 }
 
@@ -710,11 +711,11 @@ enum error membership_bootstrap_or_join(struct membership *membership, char text
     if (decision.wiped) {
         PROBE(WIPED_MEMBER_JOINED);
         logger_warn(membership->ports->logger, "this node's disk was wiped: it must catch up before it votes again",
-                    "cluster_id=%016llx", (unsigned long long)state->cluster_id);
+                    "cluster_id=%016" PRIx64, state->cluster_id);
     } else {
         const char *event =
             config->force_start ? "voting without catching up, as the operator forced" : "founded the cluster";
-        logger_info(membership->ports->logger, event, "cluster_id=%016llx", (unsigned long long)state->cluster_id);
+        logger_info(membership->ports->logger, event, "cluster_id=%016" PRIx64, state->cluster_id);
     }
     return ERR_OK;
 }
@@ -741,7 +742,7 @@ static bool log_join_status(const struct membership *membership)
         logger_info(membership->ports->logger,
                     any_cluster_member(membership) == NULL ? "looking for a member of the cluster, to join it"
                                                            : "asked to be added to the cluster, and waits for that",
-                    "member=%016llx", (unsigned long long)membership->state->member);
+                    "member=%016" PRIx64, membership->state->member);
         return true;
     }
     if (!is_excluded_from_cluster(membership)) return false;
@@ -817,7 +818,7 @@ void membership_log_recovery_status(struct membership *membership, const struct 
         /* Leaders that need this member's confirmation may come and go in the meantime. */
         logger_warn(membership->ports->logger,
                     "this member lost data and can't vote: waiting for a leader that the others elect without it",
-                    "from_index=%llu file=%s", (unsigned long long)(status.raft.durable_index + 1),
+                    "from_index=%" PRIu64 " file=%s", (status.raft.durable_index + 1),
                     membership->config->raft_state_file);
     }
     buffer_free(&awaited);

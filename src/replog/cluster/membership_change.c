@@ -7,6 +7,9 @@
 /* The first release whose configurations have an admission policy. */
 #define POLICY_RELEASE 5u
 
+/* The leader can't process the request yet. The proposer queues and retries it, exactly as if there were no leader. */
+#define CHANGE_RETRY_LATER ERR_NO_LEADER
+
 static bool concerns_one_member(enum member_change_kind kind)
 {
     return kind != MEMBERS_RAISE_RELEASE && kind != MEMBERS_SET_POLICY;
@@ -157,7 +160,8 @@ enum error member_change_apply(const struct member_change *change, uint32_t lear
         return ERR_OK;
     }
     if (members->items[number].role == MEMBER_VOTER) return ERR_NOT_A_LEARNER;
-    if (members->items[number].node_id[0] == 0) return ERR_LEARNER_BEHIND; /* it has never taken part (recovering.c) */
+    if (!configured_member_has_started(&members->items[number]))
+        return ERR_LEARNER_BEHIND; /* it has never taken part (recovering.c) */
     members->items[number].role = MEMBER_VOTER;
     return check_member_limits(members, MEMBER_VOTER, learners_max);
 }
@@ -270,7 +274,7 @@ static enum error authorize_member_change(const struct replog *log, uint64_t req
 {
     struct raft_status status = raft_status(log->raft);
     if (requester == 0 || log->functions->authorize_change == NULL) return ERR_OK;
-    return log->moment.applied < status.commit ? ERR_NO_LEADER
+    return log->moment.applied < status.commit ? CHANGE_RETRY_LATER
                                                : log->functions->authorize_change(log->machine, requester);
 }
 
@@ -306,7 +310,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     if (!member_change_read(request, &change)) return ERR_BAD_REQUEST;
     if (!raft_may_change_members(log->raft)) {
         PROBE(CHANGE_WAITED);
-        return ERR_NO_LEADER;
+        return CHANGE_RETRY_LATER;
     }
     struct configuration next = *raft_members(log->raft);
     enum error error = authorize_member_change(log, requester);

@@ -31,7 +31,7 @@
  * id, incarnation, term, last term, last index; u64 incarnation below which all of this member's own lives are
  * accounted for; u8 count of its own earlier lives from there on, and the u64 incarnation of each, the newest first.
  *
- * Then the member's private key (port/keys.h).
+ * Then the member's private key (port/crypto.h).
  *
  * Then, if this is a witness that has dropped entries, its base (replog/witness_files.h): u64 index, u64 term, u32 chain.
  */

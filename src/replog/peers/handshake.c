@@ -471,7 +471,7 @@ static struct peer *add_guest(struct peers *peers, const struct peer_hello *hell
 static bool may_adopt_connection(struct peer_connection *connection, struct peer *peer)
 {
     const struct peer_hello *hello = &connection->identity.hello;
-    bool is_named = peer != NULL && !peer->guest && peer->member.node_id[0] != 0;
+    bool is_named = peer != NULL && !peer->guest && configured_member_has_started(&peer->member);
     if (hello->member == connection->peers->self || (is_named && strcmp(peer->member.node_id, hello->node_id) != 0)) {
         reject_peer(connection, &(struct peer_reject){.reason = ERR_UNKNOWN_MEMBER}, hello->node_id);
     } else if (!has_certificate_for_address(connection, peer)) {

@@ -3,7 +3,7 @@
  *
  * Every connection is TLS 1.3, which the network port provides (port/net.h). TLS alone says little about the other end,
  * since its certificate may be self-signed. So each end first proves its keys by signing the TLS exporter
- * (peer_proofs.h), and cluster/admission.h decides who that is. handshake_codec.h has the messages.
+ * (handshake_codec.h), and cluster/admission.h decides who that is. handshake_codec.h has the messages.
  *
  *     client (dials)                                       server (accepts)
  *        │ ── Authenticate: member key, secret, token ─────▶ │  admitted?

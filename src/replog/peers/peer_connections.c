@@ -1,10 +1,10 @@
 /*
  * peer_connections.c - a connection from its first to its last byte, and when the next one is made.
  */
+#include <stdio.h>
+
 #include "base/mem.h"
 #include "replog/peers/peer_connections_internal.h"
-
-#include <stdio.h>
 
 time_ns peers_now(const struct peers *peers)
 {
@@ -51,7 +51,7 @@ void peer_connections_free_closed(struct peers *peers)
 bool peer_should_dial_us(const struct peers *peers, const struct peer *peer)
 {
     if (peers->unnamed || (peers->assumed && peers->config->members.joins)) return false;
-    return peer->id < peers->self || peer->member.node_id[0] == 0;
+    return peer->id < peers->self || !configured_member_has_started(&peer->member);
 }
 
 void peer_schedule_retry(struct peers *peers, struct peer *peer)
@@ -136,7 +136,7 @@ static void log_peer_rejection(struct peers *peers, member_id member, const char
     if (logged->reason == reason || peers_now(peers) < logged->next_at) return;
 
     *logged = (struct logged_rejection){.reason = reason, .next_at = peers_now(peers) + PEERS_REJECTION_INTERVAL};
-    bool is_named = peer != NULL && peer->member.node_id[0] != 0;
+    bool is_named = peer != NULL && configured_member_has_started(&peer->member);
     logger_warn(peers->ports->logger, event, "node=%s address=%s code=%s what=\"%s\"",
                 is_named ? peer->member.node_id : "unknown", host, error_code(reason), detail);
 }
@@ -188,4 +188,33 @@ void peer_connection_flush(struct peer_connection *connection)
     if (net_queued_bytes(peers->ports->net, connection->stream) > PEERS_QUEUE_BYTES_MAX) {
         peer_connection_reset(connection, true);
     }
+}
+
+/* ---- round-trip time ---- */
+
+void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbeat, time_ns now)
+{
+    bool is_waited_for = trip->expects_reply && trip->sent != 0;
+    if (is_waited_for && heartbeat->term == trip->term) return;
+    /* A heartbeat that only announces a commit has no round. The next heartbeat repeats the last round, which the peer
+       has already confirmed. */
+    if (heartbeat->term != trip->term) trip->read_round = 0;
+    trip->expects_reply = heartbeat->context > trip->read_round;
+    if (trip->expects_reply) trip->read_round = heartbeat->context;
+    trip->term = heartbeat->term;
+    trip->sent = now;
+}
+
+void round_trip_received(struct round_trip *trip, const struct peer_message *reply, time_ns now)
+{
+    if (trip->sent == 0) return;
+    if (trip->expects_reply && reply->context < trip->read_round) return;
+    trip->last = now - trip->sent;
+    trip->sent = 0;
+    duration_histogram_add(&trip->all, trip->last);
+}
+
+void round_trip_lost(struct round_trip *trip)
+{
+    trip->sent = 0;
 }

@@ -5,14 +5,41 @@
 #ifndef CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
 #define CORACLE_REPLOG_PEERS_PEER_CONNECTIONS_INTERNAL_H
 
+#include <sys/queue.h>
+
+#include "base/duration_histogram.h"
 #include "base/random.h"
 #include "replog/peers/peer_connections.h"
-#include "replog/peers/round_trip.h"
-
-#include <sys/queue.h>
+#include "replog/peers/peer_message.h"
 
 /* A member that should dial this one is dialled if it has been missing for two to four times rpc_timeout. */
 #define PEER_MISSING_TIMEOUTS 2
+
+/*
+ * peer_connections_internal.h - how long a peer takes to answer, measured by the leader's heartbeats and their replies.
+ *
+ * An idle follower doesn't answer every heartbeat, so the time is measured from the newest one. But a heartbeat that
+ * begins a round of reads is answered at once, and its time is kept until the reply arrives. Otherwise no measured
+ * round trip could be longer than the time between two heartbeats.
+ */
+
+/* Set all fields to zero at first. */
+struct round_trip {
+    time_ns last; /* 0 if not measured yet */
+    struct duration_histogram all;
+
+    time_ns sent; /* when the heartbeat was sent; 0 if it was answered */
+    raft_term term;
+    uint64_t read_round;
+    bool expects_reply;
+};
+
+/* Call this when a PEER_APPEND without entries is sent. */
+void round_trip_sent(struct round_trip *trip, const struct peer_message *heartbeat, time_ns now);
+/* Call this when a PEER_APPEND_REPLY has arrived. */
+void round_trip_received(struct round_trip *trip, const struct peer_message *reply, time_ns now);
+/* Call this when the connection, and so the reply, is lost. */
+void round_trip_lost(struct round_trip *trip);
 
 struct peer;
 

@@ -1,4 +1,4 @@
-#include "replog/peers/peer_proofs.h"
+#include "replog/peers/handshake_codec.h"
 
 #define PADDING_BYTES 64u
 

@@ -260,7 +260,7 @@ static void remove_peer(struct peers *peers, uint32_t number)
 static struct member_urls configured_hints_of(const struct peers *peers, const struct configured_member *member)
 {
     const struct configured_member *listed = configuration_find_name(&peers->config->members, member->node_id);
-    bool further = listed != NULL && listed->node_id[0] != 0 &&
+    bool further = listed != NULL && configured_member_has_started(listed) &&
                    member_urls_find_common(&listed->peer_urls, &member->peer_urls) == NULL;
     return further ? listed->peer_urls : (struct member_urls){0};
 }
@@ -271,7 +271,7 @@ void peers_set_members(struct peers *peers, member_id self, const struct configu
     peers->assumed = assumed;
     const struct configured_member *own = member_config_self(peers->config);
     const struct configured_member *listed = configuration_find(members, self);
-    peers->unnamed = listed != NULL && listed->node_id[0] == 0;
+    peers->unnamed = listed != NULL && !configured_member_has_started(listed);
     if (peers->config->members.assumed && listed != NULL) own = listed;
     peers->own_url = own->peer_urls.items[0];
     for (uint32_t i = peers->count; i > 0; i--) {

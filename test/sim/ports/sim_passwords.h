@@ -1,5 +1,5 @@
 /*
- * sim_passwords.h - simulates the port for hashing passwords (port/passwords.h). A hash takes simulated time, and
+ * sim_passwords.h - simulates the port for hashing passwords (port/crypto.h). A hash takes simulated time, and
  * contains the password in plain text.
  */
 #ifndef CORACLE_SIM_PORTS_SIM_PASSWORDS_H
@@ -7,7 +7,7 @@
 
 #include <sys/queue.h>
 
-#include "port/passwords.h"
+#include "port/crypto.h"
 #include "test/sim/sim_world.h"
 
 struct sim_password_job;

@@ -21,8 +21,7 @@
 #include "cli/cluster/node_view.h"
 #include "cli/commands.h"
 #include "cli/run/local_cluster.h"
-#include "node/config_check.h"
-#include "node/config_read.h"
+#include "node/config.h"
 
 static char directory[512];
 

@@ -1,6 +1,6 @@
 /* bbolt's pages: everything that is written can be read back, and reading is safe for any damage. test/compat/etcd checks that
    bbolt itself agrees. */
-#include "etcd_files/bolt_format.h"
+#include "etcd_files/bolt.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

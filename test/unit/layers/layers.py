@@ -46,6 +46,7 @@ FACE = {
         "replog/member_config.h",
         "replog/log/entry.h",
         "replog/cluster/configuration.h",
+        "replog/cluster/join_token.h",
         "replog/files/disk_tools.h",
     },
 }

@@ -17,11 +17,8 @@
 
 #include "base/mem.h"
 #include "node/config.h"
-#include "node/config_check.h"
-#include "node/config_read.h"
 #include "node/join.h"
 #include "node/own_directory.h"
-#include "node/settings.h"
 #include "os/limits.h"
 
 #define ARGUMENTS_MAX 16

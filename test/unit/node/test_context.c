@@ -16,7 +16,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-#include "node/config_read.h"
+#include "node/config.h"
 #include "node/context.h"
 #include "own_directory.h"
 

@@ -10,17 +10,17 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "node/config_read.h"
+#include "node/config.h"
 #include "node/credentials.h"
-#include "node/join_token.h"
 #include "node/own_directory.h"
+#include "replog/cluster/join_token.h"
 
 #define SECRET "0123456789abcdef0123456789abcdef"
 
 static char message[ERROR_TEXT_BYTES];
 
 /* Reads the settings of a node that has this flag. With `has_data`, the node has run before. */
-static enum error read_flag(const char *name, const char *value, bool has_data, struct credentials *out)
+static enum error read_flag(const char *name, const char *value, bool has_data, struct node_credentials *out)
 {
     char flag[2 * JOIN_TOKEN_TEXT_BYTES];
     snprintf(flag, sizeof flag, "--%s=%s", name, value);
@@ -36,7 +36,7 @@ static enum error read_flag(const char *name, const char *value, bool has_data, 
     return error;
 }
 
-static enum error read_secret(const char *content, bool has_data, struct credentials *out)
+static enum error read_secret(const char *content, bool has_data, struct node_credentials *out)
 {
     own_directory_write("secret", content);
     return read_flag("cluster-secret-file", "secret", has_data, out);
@@ -53,7 +53,7 @@ static void whitespace_around_a_secret_is_ignored(void **state)
 {
     (void)state;
     static const char *const contents[] = {SECRET "\n", SECRET " \r\nmore\n", "\n\t " SECRET, "\xef\xbb\xbf" SECRET};
-    struct credentials bare, other;
+    struct node_credentials bare, other;
     assert_int_equal(read_secret(SECRET, false, &bare), ERR_OK);
     assert_true(bare.has_secret);
     for (size_t i = 0; i < ARRAY_COUNT(contents); i++) {
@@ -67,7 +67,7 @@ static void a_short_secret_is_rejected(void **state)
     (void)state;
     static const char *const contents[] = {"", "\n", &SECRET[1], "0123456789abcdef                \n",
                                            "short\n" SECRET};
-    struct credentials credentials;
+    struct node_credentials credentials;
     for (size_t i = 0; i < ARRAY_COUNT(contents); i++) {
         assert_int_equal(read_secret(contents[i], false, &credentials), ERR_CONFIG);
         assert_non_null(strstr(message, "is shorter than 32 characters"));
@@ -87,7 +87,7 @@ static void a_token_is_read_back_with_whitespace_around_it(void **state)
         join_token_format(&token, text);
         assert_int_equal(strspn(text, "0123456789abcdefjt"), strlen(text));
 
-        struct credentials credentials;
+        struct node_credentials credentials;
         snprintf(padded, sizeof padded, " %s\r\n", text);
         assert_int_equal(read_flag("join-token", padded, false, &credentials), ERR_OK);
         assert_true(credentials.has_join_token);
@@ -110,7 +110,7 @@ static void a_cut_or_mistyped_token_is_rejected(void **state)
         text[i] = right;
     }
 
-    struct credentials credentials;
+    struct node_credentials credentials;
     text[strlen(text) - 1] = '\0';
     assert_int_equal(read_flag("join-token", text, false, &credentials), ERR_CONFIG);
     assert_non_null(strstr(message, "join_token: is incomplete"));
@@ -132,7 +132,7 @@ static void a_token_of_0_4_may_stay_in_the_settings_of_a_member(void **state)
 {
     (void)state;
     static const char token[] = "00112233445566778899aabbccddeeff";
-    struct credentials credentials;
+    struct node_credentials credentials;
     assert_int_equal(read_flag("join-token", token, true, &credentials), ERR_OK);
     assert_false(credentials.has_join_token);
     assert_int_equal(read_flag("join-token", token, false, &credentials), ERR_CONFIG);

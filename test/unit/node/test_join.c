@@ -17,10 +17,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "node/config_read.h"
+#include "node/config.h"
 #include "node/join.h"
 #include "node/join_k8s.h"
-#include "node/join_static.h"
 #include "node/own_directory.h"
 
 static const char *text_of(struct buffer *buffer)

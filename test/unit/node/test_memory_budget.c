@@ -1,5 +1,5 @@
 /* The share of the available memory that a node uses, by default and with explicit settings. */
-#include "node/memory_budget.h"
+#include "node/config.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +8,6 @@
 
 #include <cmocka.h>
 
-#include "node/config_read.h"
 #include "node/context.h"
 #include "node/own_directory.h"
 

@@ -9,7 +9,7 @@
 
 #include "base/types.h"
 #include "os/keys.h"
-#include "replog/peers/peer_proofs.h"
+#include "replog/peers/handshake_codec.h"
 
 static const struct private_key own = {"the key of a node"}, other = {"the key of another node"};
 static const struct proof_binding binding = {.exporter = {1, 2, 3}, .signer_is_client = true};

@@ -1,4 +1,4 @@
-#include "replog/peers/round_trip.h"
+#include "replog/peers/peer_connections_internal.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "node/join_token.h"
+#include "replog/cluster/join_token.h"
 
 #include "base/check.h"
 #include "base/crc32c.h"
@@ -52,4 +52,19 @@ bool join_token_parse(struct bytes text, struct join_token *out)
     return offset == checksum_offset &&
            hex_decode(bytes_of(text.data + offset, 2 * CHECKSUM_BYTES), checksum, sizeof checksum) &&
            get_u32(checksum) == join_token_checksum(out);
+}
+
+struct join_token_check join_token_verify(const struct public_key *key, const struct configuration *latest,
+                                          const struct configuration *committed, uint64_t now_s)
+{
+    const struct configuration *both[] = {latest, committed};
+    for (size_t i = 0; i < ARRAY_COUNT(both) && !public_key_is_none(key); i++) {
+        for (uint32_t j = 0; j < both[i]->count; j++) {
+            const struct configured_member *member = &both[i]->items[j];
+            if (!public_key_is(key, &member->key)) continue;
+            uint64_t expiry_s = member->join_token_expiry_s;
+            return (struct join_token_check){.member = member, .has_expired = expiry_s != 0 && expiry_s <= now_s};
+        }
+    }
+    return (struct join_token_check){0};
 }

@@ -1,5 +1,7 @@
 #include "replog/cluster/membership_change.h"
 
+#include <inttypes.h>
+
 #include "base/node_id.h"
 #include "base/probe.h"
 #include "replog/replog_internal.h"
@@ -303,6 +305,38 @@ static enum error validate_member_change(const struct configuration *members, co
     return by_address && members->policy != ADMISSION_ADDRESSES ? ERR_UNPROVEN : ERR_OK;
 }
 
+enum promotion_rejection {
+    PROMOTION_CHANGE_PENDING,   /* the leader can't accept any change yet (raft_may_change_members) */
+    PROMOTION_NEVER_STARTED,    /* the learner has no name yet */
+    PROMOTION_NOT_CAUGHT_UP,    /* see may_be_promoted */
+    PROMOTION_QUORUM_UNHEALTHY, /* too few voters of the new configuration are healthy */
+    PROMOTION_INVALID_REQUEST,  /* the error has the details */
+};
+
+/* If the rejected change is a promotion, writes the reason to the debug log. Returns `error`. */
+static enum error reject_member_change(const struct replog *log, const struct member_change *change, enum error error)
+{
+    static const char *const reasons[] = {
+        [PROMOTION_CHANGE_PENDING] = "change_pending",   [PROMOTION_NEVER_STARTED] = "never_started",
+        [PROMOTION_NOT_CAUGHT_UP] = "not_caught_up",     [PROMOTION_QUORUM_UNHEALTHY] = "quorum_unhealthy",
+        [PROMOTION_INVALID_REQUEST] = "invalid_request",
+    };
+    if (change->kind != MEMBER_PROMOTE) return error;
+
+    member_id id = change->member.id;
+    enum promotion_rejection reason = PROMOTION_INVALID_REQUEST;
+    if (error == ERR_NO_LEADER) reason = PROMOTION_CHANGE_PENDING;
+    if (error == ERR_UNHEALTHY) reason = PROMOTION_QUORUM_UNHEALTHY;
+    if (error == ERR_LEARNER_BEHIND) {
+        bool has_started = configuration_find(raft_members(log->raft), id)->node_id[0] != 0;
+        reason = has_started ? PROMOTION_NOT_CAUGHT_UP : PROMOTION_NEVER_STARTED;
+    }
+    logger_debug(log->logger, "rejected a promotion",
+                 "reason=%s error=%s member=%016" PRIx64 " match=%" PRIu64 " last_index=%" PRIu64, reasons[reason],
+                 error_code(error), id, raft_peer_status(log->raft, id).match, raft_status(log->raft).last_index);
+    return error;
+}
+
 enum error member_change_prepare(struct replog *log, const struct entry *request, uint64_t requester,
                                  struct entry **out)
 {
@@ -310,7 +344,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     if (!member_change_read(request, &change)) return ERR_BAD_REQUEST;
     if (!raft_may_change_members(log->raft)) {
         PROBE(CHANGE_WAITED);
-        return CHANGE_RETRY_LATER;
+        return reject_member_change(log, &change, CHANGE_RETRY_LATER);
     }
     struct configuration next = *raft_members(log->raft);
     enum error error = authorize_member_change(log, requester);
@@ -324,7 +358,7 @@ enum error member_change_prepare(struct replog *log, const struct entry *request
     } else if (error == ERR_OK) {
         error = check_quorum_after_change(log, &change, &next);
     }
-    if (error != ERR_OK) return error;
+    if (error != ERR_OK) return reject_member_change(log, &change, error);
     if (change.kind == MEMBER_UPDATE && change.member.peer_urls.count > 0) PROBE(MEMBER_MOVED);
     struct entry_identity identity = entry_identity(request);
     *out = configuration_entry(&next);

@@ -58,11 +58,29 @@ static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_te
     return term > last_term || (term == last_term && index >= last_index);
 }
 
-static bool may_vote(const struct raft *raft, raft_term term)
+/* The conditions that votes and pre-votes have in common. */
+static enum vote_decision check_candidate(const struct raft *raft, const struct peer_message *request)
 {
-    if (election_listens(raft)) return false;
-    if (raft->recovering && !raft->extent_known) return false;
-    return term >= raft->no_vote_before_term;
+    if (election_listens(raft)) return VOTE_DENIED_JUST_STARTED;
+    if (raft->recovering && !raft->extent_known) return VOTE_DENIED_RECOVERING;
+    if (request->term < raft->no_vote_before_term) return VOTE_DENIED_MAY_HAVE_VOTED;
+    return log_is_up_to_date(raft, request->index, request->log_term) ? VOTE_GRANTED : VOTE_DENIED_LOG_BEHIND;
+}
+
+static enum vote_decision decide_prevote(const struct raft *raft, const struct peer_message *request)
+{
+    if (request->term <= raft->term) return VOTE_DENIED_STALE_TERM;
+    if (election_is_sticky(raft)) return VOTE_DENIED_LEADER_ACTIVE;
+    return check_candidate(raft, request);
+}
+
+/* raft_take_term has already rejected an older term, or adopted a newer one. */
+static enum vote_decision decide_vote(const struct raft *raft, const struct peer_message *request)
+{
+    if (request->term != raft->term) return VOTE_DENIED_STALE_TERM;
+    bool free_to_vote = raft->vote == request->from || (raft->vote == 0 && raft->leader == 0);
+    if (!free_to_vote) return raft->vote != 0 ? VOTE_DENIED_ALREADY_VOTED : VOTE_DENIED_LEADER_ACTIVE;
+    return check_candidate(raft, request);
 }
 
 static void clear_campaign(struct raft *raft)
@@ -212,8 +230,9 @@ static void note_candidate(struct raft *raft, const struct peer_message *message
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     note_candidate(raft, message);
-    bool granted = message->term > raft->term && !election_is_sticky(raft) && may_vote(raft, message->term) &&
-                   log_is_up_to_date(raft, message->index, message->log_term);
+    enum vote_decision decision = decide_prevote(raft, message);
+    bool granted = decision == VOTE_GRANTED;
+    if (!granted) raft_trace_vote_denial(raft, message, decision);
     if (!granted && election_is_sticky(raft)) PROBE(PREVOTE_REJECTED_LEADER_LIVES);
     if (granted && raft->leader_crashed && raft->election_deadline < raft->now + QUICK_RETRY) {
         /* Two members that campaign at the same time split the vote. So this member waits, and lets the first one
@@ -240,11 +259,10 @@ void election_on_prevote_reply(struct raft *raft, const struct peer_message *mes
 void election_on_vote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     note_candidate(raft, message);
-    /* The caller has already stepped into message->term if it was newer. */
-    bool free_to_vote = raft->vote == message->from || (raft->vote == 0 && raft->leader == 0);
-    bool granted = message->term == raft->term && free_to_vote && may_vote(raft, message->term) &&
-                   log_is_up_to_date(raft, message->index, message->log_term);
-    if (message->term == raft->term && free_to_vote && !granted) PROBE(VOTE_REJECTED_OLDER_LOG);
+    enum vote_decision decision = decide_vote(raft, message);
+    bool granted = decision == VOTE_GRANTED;
+    if (!granted) raft_trace_vote_denial(raft, message, decision);
+    if (decision == VOTE_DENIED_LOG_BEHIND) PROBE(VOTE_REJECTED_OLDER_LOG);
     if (granted) {
         raft_set_vote(raft, raft->term, message->from);
         election_reset_timer(raft);

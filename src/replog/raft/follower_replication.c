@@ -23,6 +23,10 @@ static void contradict(struct raft *raft, raft_index index)
 
 static void reject(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
+    bool is_missing = message->index > raft->log.last_index;
+    raft_trace_append_rejection(raft, message,
+                                is_missing ? APPEND_REJECTED_MISSING_ENTRY : APPEND_REJECTED_TERM_MISMATCH);
+
     struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, message->from);
     reply.rejected = true;
     reply.index = message->index;

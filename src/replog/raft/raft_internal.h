@@ -75,6 +75,25 @@ struct waiting_message {
     uint64_t save_number;
 };
 
+/* The decision on a vote or pre-vote request. It is logged, but not sent: the reply carries only `rejected`. */
+enum vote_decision {
+    VOTE_GRANTED,
+    VOTE_DENIED_STALE_TERM,
+    VOTE_DENIED_LEADER_ACTIVE, /* leader stickiness (dissertation §4.2.3), or the term already has a leader */
+    VOTE_DENIED_ALREADY_VOTED,
+    VOTE_DENIED_JUST_STARTED,   /* see raft_config.listen_time */
+    VOTE_DENIED_RECOVERING,     /* this member lost entries, and doesn't know how many */
+    VOTE_DENIED_MAY_HAVE_VOTED, /* this member lost its votes, and may have cast one in this term */
+    VOTE_DENIED_LOG_BEHIND,     /* the election restriction (dissertation §3.6.1) */
+};
+
+/* Why a follower rejects an append. It is logged, but not sent. */
+enum append_rejection {
+    APPEND_REJECTED_STALE_TERM,
+    APPEND_REJECTED_MISSING_ENTRY, /* the log ends before the entry that precedes the new ones */
+    APPEND_REJECTED_TERM_MISMATCH, /* the preceding entry has a different term here */
+};
+
 /* A read barrier that was asked for. `from` is the follower that asked, or 0 for this member. */
 struct pending_read {
     member_id from;
@@ -270,6 +289,10 @@ void read_index_forget(struct raft *raft, member_id from);
 void read_index_forget_forwarded(struct raft *raft, uint64_t context);
 
 /* ---- term_and_role.c ---- */
+/* These write the reason to the debug log. */
+void raft_trace_vote_denial(const struct raft *raft, const struct peer_message *request, enum vote_decision reason);
+void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *append,
+                                 enum append_rejection reason);
 void election_reset_timer(struct raft *raft);
 /* Returns true if vote requests are ignored because a leader was heard recently (dissertation §4.2.3). */
 bool election_is_sticky(const struct raft *raft);

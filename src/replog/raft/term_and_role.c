@@ -1,6 +1,8 @@
 /*
  * term_and_role.c - steps into newer terms, and follows the leader of a term (RaftStateManager).
  */
+#include <inttypes.h>
+
 #include "base/probe.h"
 #include "replog/raft/raft_internal.h"
 
@@ -56,6 +58,36 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
 
 /* ---- messages ---- */
 
+void raft_trace_vote_denial(const struct raft *raft, const struct peer_message *request, enum vote_decision reason)
+{
+    static const char *const reasons[] = {
+        [VOTE_DENIED_STALE_TERM] = "stale_term",           [VOTE_DENIED_LEADER_ACTIVE] = "leader_active",
+        [VOTE_DENIED_ALREADY_VOTED] = "already_voted",     [VOTE_DENIED_JUST_STARTED] = "just_started",
+        [VOTE_DENIED_RECOVERING] = "recovering",           [VOTE_DENIED_MAY_HAVE_VOTED] = "may_have_voted",
+        [VOTE_DENIED_LOG_BEHIND] = "candidate_log_behind",
+    };
+    logger_debug(raft->logger, request->type == PEER_PREVOTE ? "denied a pre-vote" : "denied a vote",
+                 "reason=%s candidate=%016" PRIx64 " term=%" PRIu64 " last_index=%" PRIu64 " last_term=%" PRIu64
+                 " own_term=%" PRIu64 " own_last_index=%" PRIu64 " own_last_term=%" PRIu64,
+                 reasons[reason], request->from, request->term, request->index, request->log_term, raft->term,
+                 raft->log.last_index, raft_log_last_term(&raft->log));
+}
+
+void raft_trace_append_rejection(const struct raft *raft, const struct peer_message *append,
+                                 enum append_rejection reason)
+{
+    static const char *const reasons[] = {
+        [APPEND_REJECTED_STALE_TERM] = "stale_term",
+        [APPEND_REJECTED_MISSING_ENTRY] = "missing_entry",
+        [APPEND_REJECTED_TERM_MISMATCH] = "term_mismatch",
+    };
+    logger_debug(raft->logger, "rejected an append",
+                 "reason=%s from=%016" PRIx64 " term=%" PRIu64 " prev_index=%" PRIu64 " prev_term=%" PRIu64
+                 " own_term=%" PRIu64 " own_last_index=%" PRIu64 " own_prev_term=%" PRIu64,
+                 reasons[reason], append->from, append->term, append->index, append->log_term, raft->term,
+                 raft->log.last_index, raft_log_term(&raft->log, append->index));
+}
+
 void raft_hear_term(struct raft *raft, member_id id, raft_term term)
 {
     struct progress *peer = raft_peer(raft, id);
@@ -77,6 +109,9 @@ static void reject_old_term(struct raft *raft, const struct peer_message *messag
     struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, message->from);
     if (message->type == PEER_VOTE) {
         reply.type = PEER_VOTE_REPLY;
+        raft_trace_vote_denial(raft, message, VOTE_DENIED_STALE_TERM);
+    } else if (message->type == PEER_APPEND) {
+        raft_trace_append_rejection(raft, message, APPEND_REJECTED_STALE_TERM);
     } else if (!is_from_leader(message->type)) {
         return;
     }
@@ -114,7 +149,10 @@ bool raft_take_term(struct raft *raft, const struct peer_message *message, struc
         return false;
     }
     if (message->term > raft->term) {
-        if (type == PEER_VOTE && !message->transfer && election_is_sticky(raft)) return false;
+        if (type == PEER_VOTE && !message->transfer && election_is_sticky(raft)) {
+            raft_trace_vote_denial(raft, message, VOTE_DENIED_LEADER_ACTIVE);
+            return false;
+        }
         raft_become_follower(raft, message->term, is_from_leader(type) ? message->from : 0, effects);
     }
     return true;

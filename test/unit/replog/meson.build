@@ -30,6 +30,7 @@ replog_tests = [
     'raft_state',
     'raft_state_file',
     'random',
+    'rejection_reasons',
     'round_trip',
     'scripts',
     'slots',

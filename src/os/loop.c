@@ -47,6 +47,12 @@ static time_ns port_now(struct loop *port)
     return loop->now;
 }
 
+static time_ns os_loop_precise_now(struct loop *port)
+{
+    (void)port;
+    return (time_ns)uv_hrtime();
+}
+
 static time_ns port_wall_clock(struct loop *port)
 {
     (void)port;
@@ -106,6 +112,7 @@ static void port_entropy(struct loop *port, void *data, size_t size)
 
 static const struct loop_operations operations = {
     .now = port_now,
+    .precise_now = os_loop_precise_now,
     .wall_clock = port_wall_clock,
     .set_timer = port_set_timer,
     .attach = loop_port_attach,

@@ -24,6 +24,8 @@ struct loop_handler {
 struct loop_operations {
     /* Returns monotonic time, which doesn't change within a turn. */
     time_ns (*now)(struct loop *loop);
+    /* Returns monotonic time without caching it, to measure durations within a loop iteration. */
+    time_ns (*precise_now)(struct loop *loop);
     /* Returns the wall-clock time since 1970. Only for people to read. */
     time_ns (*wall_clock)(struct loop *loop);
     /* Sets the deadline of the handler's only timer, in place of the previous one. TIME_NS_NEVER clears the timer. */
@@ -38,6 +40,10 @@ struct loop_operations {
 static inline time_ns loop_now(struct loop *loop)
 {
     return loop->operations->now(loop);
+}
+static inline time_ns loop_precise_now(struct loop *loop)
+{
+    return loop->operations->precise_now(loop);
 }
 static inline time_ns loop_wall_clock(struct loop *loop)
 {

@@ -45,11 +45,11 @@ void member_step_log(struct member *member, struct replog_event *event)
         replog_step(member->log, event, &member->effects);
         return;
     }
-    time_ns began = loop_wall_clock(member->ports.loop); /* the loop's own time doesn't advance during a turn */
+    time_ns began = loop_precise_now(member->ports.loop); /* loop_now is constant within a loop iteration */
     uint64_t work = work_done();
     replog_step(member->log, event, &member->effects);
     member->handler->worked(member->user, work_done() - work);
-    time_ns duration = loop_wall_clock(member->ports.loop) - began;
+    time_ns duration = loop_precise_now(member->ports.loop) - began;
     member_warn_if_slow(member, "the CPU is slow or busy", "applying entries", duration);
     if (duration >= SLOW_APPLY) member->stats.slow_applies++;
     bool is_late = duration >= member->config->heartbeat_interval;

@@ -96,6 +96,7 @@ static void loop_operation_entropy(struct loop *port, void *data, size_t size)
 
 static const struct loop_operations operations = {
     .now = loop_operation_now,
+    .precise_now = loop_operation_now,
     .wall_clock = loop_operation_wall_clock,
     .set_timer = loop_operation_set_timer,
     .attach = loop_operation_attach,

@@ -41,6 +41,7 @@ replog_tests = [
     'snapshots_while_serving',
     'startup_recovery',
     'startup_verification',
+    'step_timing',
     'turns',
     'unreadable',
     'upgrades',

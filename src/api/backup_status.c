@@ -47,7 +47,7 @@ struct backup_event backup_event_of(const struct backup_registry *registry, cons
     /* Archivers on two machines may have different names for one shared directory. Then no writer uses this one. */
     const struct archive_record *record = backup_registry_find(registry, event.target);
     bool has_writer = record != NULL && record->version != 0 &&
-                      backup_seconds_between(event.time_s, record->heard_s) < WRITER_SILENCE_S;
+                      backup_seconds_between(event.time_s, record->reported_s) < WRITER_SILENCE_S;
     if (report->kind == BACKUP_REPORT_SAFE && !has_writer) return event;
 
     event.kind = BACKUP_EVENT_STANDBY;
@@ -65,12 +65,12 @@ static bool is_problem_due(const char *recorded, uint64_t recorded_s, const stru
 
 static bool is_writer_event_due(const struct archive_record *record, const struct backup_event *event)
 {
-    if (backup_seconds_between(event->time_s, record->heard_s) >= BACKUP_HEARTBEAT_S) return true;
+    if (backup_seconds_between(event->time_s, record->reported_s) >= BACKUP_HEARTBEAT_S) return true;
     if ((event->error_count > 0 && record->error_count == 0) || (event->size_bytes > 0 && record->size_bytes == 0)) {
         return true;
     }
     bool is_same_problem = bytes_equal(event->problem, bytes_of_string(record->problem));
-    if (!is_same_problem && is_problem_due(record->problem, record->heard_s, event)) return true;
+    if (!is_same_problem && is_problem_due(record->problem, record->reported_s, event)) return true;
     if (event->kind == BACKUP_EVENT_VERIFYING) return false;
 
     if (!is_same_problem && event->problem.size == 0) return true;
@@ -161,7 +161,7 @@ void backup_status_make(const struct backup_registry *registry, const struct mem
         *archive = (struct archive_status){
             .record = record,
             .drill_age_s = age_of(record->drill_s, now_s),
-            .is_silent = age_of(record->heard_s, now_s) >= ARCHIVE_BEHIND_S,
+            .is_silent = age_of(record->reported_s, now_s) >= ARCHIVE_BEHIND_S,
             .problem = record->problem[0] != '\0' ? record->problem : record->standby_problem,
         };
 

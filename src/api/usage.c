@@ -25,7 +25,8 @@ static int64_t find_recent(const struct api *api, store_revision *since)
     struct timeline timeline;
     api->refresh_member(api->user);
     kv_timeline(api->kv, api->host->wall_clock, &timeline);
-    int64_t now = api->host->wall_clock / TIME_NS_PER_S, first = now - RECENT_S, reach = timeline_reach(&timeline);
+    int64_t now = api->host->wall_clock / TIME_NS_PER_S, first = now - RECENT_S,
+            reach = timeline_oldest_second(&timeline);
     if (first < reach) first = reach;
     *since = reach != REVISION_TIMES_UNKNOWN ? timeline_revisions_at(&timeline, first).last : timeline.current;
     return first < now ? now - first : 0;

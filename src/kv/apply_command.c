@@ -6,7 +6,7 @@
 #include "kv/log_clock.h"
 
 /* Folds an entry and its result into the apply hash. */
-static uint64_t fold(uint64_t hash, uint32_t chain, const struct kv_result *result)
+static uint64_t apply_hash_fold(uint64_t hash, uint32_t chain, const struct kv_result *result)
 {
     hash = random_mix(hash ^ ((uint64_t)chain << 32) ^ (uint64_t)result->revision ^ (result->count << 63));
     if (result->count <= 1 && result->error == ERR_OK) return hash;
@@ -17,30 +17,30 @@ static uint64_t fold(uint64_t hash, uint32_t chain, const struct kv_result *resu
 /* ---- commands ---- */
 
 /* Collects a command's answer if a client of this member waits for it. */
-struct answer_place {
+struct response_sink {
     struct kv_outcome *outcome; /* NULL if no client waits */
     struct arena *arena;
     struct txn_response *response;
 };
 
-static struct answer_place answer_place(bool wanted)
+static struct response_sink response_sink(bool wanted)
 {
-    if (!wanted) return (struct answer_place){.outcome = NULL};
+    if (!wanted) return (struct response_sink){.outcome = NULL};
     struct kv_outcome *outcome = mem_alloc_zero(sizeof *outcome);
-    return (struct answer_place){.outcome = outcome, .arena = &outcome->arena, .response = &outcome->response};
+    return (struct response_sink){.outcome = outcome, .arena = &outcome->arena, .response = &outcome->response};
 }
 
 /* Moves the answer into the result. Keeps its records alive, because the store may drop them before the answer is
    sent. */
-static void keep_answer(struct answer_place *place, struct kv_result *result)
+static void response_sink_finish(struct response_sink *sink, struct kv_result *result)
 {
-    if (place->outcome == NULL) return;
+    if (sink->outcome == NULL) return;
     if (result->error == ERR_OK) {
-        txn_response_ref(place->response);
-        result->outcome = place->outcome;
+        txn_response_ref(sink->response);
+        result->outcome = sink->outcome;
     } else {
-        place->outcome->response = (struct txn_response){.kind = TXN_NESTED};
-        kv_outcome_free(place->outcome);
+        sink->outcome->response = (struct txn_response){.kind = TXN_NESTED};
+        kv_outcome_free(sink->outcome);
     }
 }
 
@@ -55,28 +55,28 @@ static void apply_put(struct store *store, const struct put_request *put, bool a
         return;
     }
     uint64_t keys_before = store_key_count(store);
-    struct answer_place place = answer_place(awaited && put->want_previous);
-    result->error = txn_apply_put(store, put, place.arena, place.response);
+    struct response_sink sink = response_sink(awaited && put->want_previous);
+    result->error = txn_apply_put(store, put, sink.arena, sink.response);
     /* The count comes from the store, because only one member collects an answer. */
     result->count = result->error == ERR_OK && store_key_count(store) == keys_before;
-    keep_answer(&place, result);
+    response_sink_finish(&sink, result);
 }
 
 static void apply_delete(struct store *store, const struct delete_request *delete, bool awaited,
                          struct kv_result *result)
 {
     uint64_t keys_before = store_key_count(store);
-    struct answer_place place = answer_place(awaited && delete->want_previous);
-    result->error = txn_apply_delete(store, delete, place.arena, place.response);
+    struct response_sink sink = response_sink(awaited && delete->want_previous);
+    result->error = txn_apply_delete(store, delete, sink.arena, sink.response);
     result->count = keys_before - store_key_count(store);
-    keep_answer(&place, result);
+    response_sink_finish(&sink, result);
 }
 
 static void apply_txn(struct store *store, const struct txn *txn, bool awaited, struct kv_result *result)
 {
-    struct answer_place place = answer_place(awaited);
-    result->error = txn_apply(store, txn, place.arena, place.response);
-    keep_answer(&place, result);
+    struct response_sink sink = response_sink(awaited);
+    result->error = txn_apply(store, txn, sink.arena, sink.response);
+    response_sink_finish(&sink, result);
 }
 
 static void apply_checkpoint(struct kv *kv, struct bytes items)
@@ -106,12 +106,12 @@ static void apply_grant(struct kv *kv, const struct command *command, struct kv_
     uint64_t id = command->grant.id;
     result->error = store_lease_grant(kv->store, id, command->grant.ttl_s);
     if (result->error != ERR_OK) return;
-    kv_own_lease(kv, store_lease_find(kv->store, id), command->user);
+    quota_charge_lease(kv, store_lease_find(kv->store, id), command->user);
     if (command->grant.key_bound) store_lease_bind(kv->store, id);
     lessor_granted(kv, id);
 }
 
-static enum error revoke(struct kv *kv, uint64_t id, uint64_t *deleted)
+static enum error apply_revoke(struct kv *kv, uint64_t id, uint64_t *deleted)
 {
     lessor_revoking(kv, id);
     const struct lease *lease = store_lease_find(kv->store, id);
@@ -148,7 +148,7 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
         log_clock_apply(kv, command->clock);
         break;
     case COMMAND_HISTORY_BUDGET:
-        replog_set_machine_number(kv->log, command->history_budget);
+        replog_set_machine_number(kv->replog, command->history_budget);
         break;
     case COMMAND_TXN:
         apply_txn(store, &command->txn, awaited, result);
@@ -157,7 +157,7 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
         apply_grant(kv, command, result);
         break;
     case COMMAND_LEASE_REVOKE:
-        result->error = revoke(kv, command->revoke, &result->count);
+        result->error = apply_revoke(kv, command->revoke, &result->count);
         break;
     case COMMAND_LEASE_CHECKPOINT:
         apply_checkpoint(kv, command->checkpoint);
@@ -172,7 +172,7 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
         result->error = users_change(kv->users, &command->users);
         break;
     }
-    for (uint64_t id; (id = store_lease_next_keyless(store)) != 0;) revoke(kv, id, NULL);
+    for (uint64_t id; (id = store_lease_next_keyless(store)) != 0;) apply_revoke(kv, id, NULL);
     result->revision = store_current_revision(store);
 }
 
@@ -194,7 +194,7 @@ uint64_t kv_weigh(const struct kv *kv, const struct command *command)
     return TXN_CHANGE_VISITS;
 }
 
-uint64_t apply_weigh(const void *machine, const void *command)
+uint64_t apply_command_cost(const void *machine, const void *command)
 {
     return kv_weigh(machine, command);
 }
@@ -213,7 +213,7 @@ void apply_prefetch(const void *machine, const struct entry *const *entries, uns
 
 /* One revoke deletes a limited number of keys (store/store_leases.h). If the lease has more, the leader revokes it
    again. */
-bool apply_lease_is_over(const void *machine, uint64_t lease_id)
+bool apply_revoke_is_complete(const void *machine, uint64_t lease_id)
 {
     const struct kv *kv = machine;
     const struct lease *lease = store_lease_find(kv->store, lease_id);
@@ -221,20 +221,20 @@ bool apply_lease_is_over(const void *machine, uint64_t lease_id)
 }
 
 /* Notes the state before the entry is applied. Returns false if no observer wants to know of the entry. */
-static bool begin_observing(const struct kv *kv, const struct replog_entry *entry, struct kv_applied *out)
+static bool apply_begin_observation(const struct kv *kv, const struct replog_entry *entry, struct kv_applied *out)
 {
-    if (kv->observer.applied == NULL || entry->identity.origin != kv->log_settings->raft.self) return false;
+    if (kv->observer.applied == NULL || entry->identity.origin != kv->replog_config->raft.self) return false;
     const struct command *command = entry->command;
     bool revokes = command != NULL && command->kind == COMMAND_LEASE_REVOKE;
     *out = (struct kv_applied){.entry = entry,
                                .command = command,
                                .change_count = store_change_count(kv->store),
-                               .is_of_this_life = entry->identity.incarnation == kv->log_settings->incarnation,
-                               .lease_was_ending = revokes && !apply_lease_is_over(kv, command->revoke)};
+                               .is_current_incarnation = entry->identity.incarnation == kv->replog_config->incarnation,
+                               .lease_was_revoking = revokes && !apply_revoke_is_complete(kv, command->revoke)};
     return command != NULL || entry->members != NULL;
 }
 
-static void end_observing(const struct kv *kv, struct kv_applied *applied, enum error error)
+static void apply_end_observation(const struct kv *kv, struct kv_applied *applied, enum error error)
 {
     applied->error = error;
     applied->change_count = store_change_count(kv->store) - applied->change_count;
@@ -246,21 +246,21 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
     struct kv *kv = machine;
     struct kv_result result = {.revision = store_current_revision(kv->store)};
     struct kv_applied observed;
-    bool is_observed = begin_observing(kv, entry, &observed);
+    bool is_observed = apply_begin_observation(kv, entry, &observed);
     if (entry->unreadable) result.error = ERR_CORRUPT_FILE;
     const struct command *command = entry->command;
     if (command != NULL) {
         apply_command(kv, command, entry->awaited, &result);
         bool revoked = command->kind == COMMAND_LEASE_REVOKE && result.error == ERR_OK;
-        if (revoked && !apply_lease_is_over(kv, command->revoke)) {
+        if (revoked && !apply_revoke_is_complete(kv, command->revoke)) {
             entry->waits_for = command->revoke;
         } else if (entry->awaited) {
             result.request = entry->request;
             kv_add_result(kv, &result);
         }
     }
-    if (is_observed) end_observing(kv, &observed, result.error);
-    uint64_t hash = fold(entry->hash, entry->chain, &result);
+    if (is_observed) apply_end_observation(kv, &observed, result.error);
+    uint64_t hash = apply_hash_fold(entry->hash, entry->chain, &result);
     if (!content_scrub_is_due(&kv->scrub, entry->index)) return hash;
-    return random_mix(hash ^ content_scrub_slice(&kv->scrub, kv->store, replog_window_digest(kv->log)));
+    return random_mix(hash ^ content_scrub_step(&kv->scrub, kv->store, replog_window_digest(kv->replog)));
 }

@@ -3,8 +3,8 @@
 #include "base/mem.h"
 #include "kv/kv_chunks.h"
 
-void backup_write_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
-                        const struct snapshot_chunk *chunk, bool has_users, struct buffer *out)
+void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
+                                    const struct snapshot_chunk *chunk, bool has_users, struct buffer *out)
 {
     writer->snapshot_id = header->snapshot_id;
     if (chunk->type == SNAPSHOT_CHUNK_END) {

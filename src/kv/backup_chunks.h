@@ -11,7 +11,7 @@
 #include "replog/replog.h"
 
 /* Appends a chunk, as snapshot_reader_next returned it, to `out`. `writer` must be all zero before the first chunk. */
-void backup_write_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
-                        const struct snapshot_chunk *chunk, bool has_users, struct buffer *out);
+void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
+                                    const struct snapshot_chunk *chunk, bool has_users, struct buffer *out);
 
 #endif

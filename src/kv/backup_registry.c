@@ -6,7 +6,7 @@
 
 /* ---- texts ---- */
 
-static bool is_valid_text(struct bytes text)
+static bool backup_text_is_valid(struct bytes text)
 {
     for (size_t i = 0; i < text.size; i++) {
         if (text.data[i] < ' ' || text.data[i] > '~') return false;
@@ -14,7 +14,7 @@ static bool is_valid_text(struct bytes text)
     return text.size < BACKUP_TEXT_BYTES;
 }
 
-static void copy_text(char out[static BACKUP_TEXT_BYTES], struct bytes text)
+static void backup_text_copy(char out[static BACKUP_TEXT_BYTES], struct bytes text)
 {
     if (text.size > 0) memcpy(out, text.data, text.size);
     out[text.size] = '\0';
@@ -23,7 +23,7 @@ static void copy_text(char out[static BACKUP_TEXT_BYTES], struct bytes text)
 /* ---- events ---- */
 
 /* Returns registry->count if the target is unknown. */
-static uint32_t position_of(const struct backup_registry *registry, struct bytes target)
+static uint32_t backup_target_position(const struct backup_registry *registry, struct bytes target)
 {
     uint32_t at = 0;
     while (at < registry->count && !bytes_equal(bytes_of_string(registry->records[at].target), target)) at++;
@@ -32,13 +32,13 @@ static uint32_t position_of(const struct backup_registry *registry, struct bytes
 
 const struct archive_record *backup_registry_find(const struct backup_registry *registry, struct bytes target)
 {
-    uint32_t at = position_of(registry, target);
+    uint32_t at = backup_target_position(registry, target);
     return at < registry->count ? &registry->records[at] : NULL;
 }
 
-static enum error forget_target(struct backup_registry *registry, struct bytes target)
+static enum error backup_forget_target(struct backup_registry *registry, struct bytes target)
 {
-    uint32_t at = position_of(registry, target);
+    uint32_t at = backup_target_position(registry, target);
     if (at == registry->count) return ERR_NOT_FOUND;
 
     registry->count--;
@@ -47,14 +47,14 @@ static enum error forget_target(struct backup_registry *registry, struct bytes t
     return ERR_OK;
 }
 
-static void apply_writer_event(struct archive_record *record, const struct backup_event *event)
+static void backup_apply_writer_event(struct archive_record *record, const struct backup_event *event)
 {
-    record->heard_s = event->time_s;
+    record->reported_s = event->time_s;
     if (event->size_bytes > 0) record->size_bytes = event->size_bytes;
 
     /* An archiver that has just started knows nothing yet, so it may add trouble, but not end any. */
     if (event->kind == BACKUP_EVENT_VERIFYING) {
-        if (event->problem.size > 0) copy_text(record->problem, event->problem);
+        if (event->problem.size > 0) backup_text_copy(record->problem, event->problem);
         if (event->error_count > record->error_count) record->error_count = event->error_count;
         return;
     }
@@ -65,23 +65,23 @@ static void apply_writer_event(struct archive_record *record, const struct backu
     record->safe_revision = is_safe ? event->revision : 0;
     record->interval_s = event->interval_s;
     record->error_count = event->error_count;
-    copy_text(record->problem, event->problem);
+    backup_text_copy(record->problem, event->problem);
     if (is_safe && backup_seconds_between(event->time_s, record->standby_s) >= BACKUP_STANDBY_PROBLEM_S) {
         record->standby_problem[0] = '\0';
     }
 }
 
-static enum error apply_report(struct backup_registry *registry, const struct backup_event *event)
+static enum error backup_apply_report(struct backup_registry *registry, const struct backup_event *event)
 {
     bool is_drill = event->kind == BACKUP_EVENT_DRILL_PASSED || event->kind == BACKUP_EVENT_DRILL_FAILED;
     const struct archive_record *known = backup_registry_find(registry, event->target);
     bool is_first = !is_drill && (known == NULL || known->state == ARCHIVE_ONLY_DRILLED);
     struct bytes unnamed = bytes_of_string(BACKUP_UNNAMED_TARGET);
     if ((is_first || event->kind == BACKUP_EVENT_VERIFYING) && !bytes_equal(event->target, unnamed)) {
-        forget_target(registry, unnamed);
+        backup_forget_target(registry, unnamed);
     }
 
-    uint32_t at = position_of(registry, event->target);
+    uint32_t at = backup_target_position(registry, event->target);
     if (at == BACKUP_REGISTRY_TARGETS_MAX) {
         registry->has_overflowed = true;
         return ERR_QUOTA;
@@ -89,24 +89,24 @@ static enum error apply_report(struct backup_registry *registry, const struct ba
     struct archive_record *record = &registry->records[at];
     if (at == registry->count) {
         *record = (struct archive_record){.state = ARCHIVE_ONLY_DRILLED};
-        copy_text(record->target, event->target);
+        backup_text_copy(record->target, event->target);
         registry->count++;
     }
     if (is_first) {
         record->state = ARCHIVE_UNVERIFIED;
-        record->first_s = record->heard_s = event->time_s;
+        record->first_s = record->reported_s = event->time_s;
     }
 
     if (is_drill) {
         record->drill_s = event->time_s;
         record->drill_failed = event->kind == BACKUP_EVENT_DRILL_FAILED;
-        copy_text(record->drill_problem, event->problem);
+        backup_text_copy(record->drill_problem, event->problem);
     } else if (event->kind != BACKUP_EVENT_STANDBY) {
-        apply_writer_event(record, event);
+        backup_apply_writer_event(record, event);
         if (event->kind != BACKUP_EVENT_VERIFYING) record->version = ++registry->last_version;
     } else if (event->problem.size > 0) {
         record->standby_s = event->time_s;
-        copy_text(record->standby_problem, event->problem);
+        backup_text_copy(record->standby_problem, event->problem);
     }
     return ERR_OK;
 }
@@ -122,9 +122,9 @@ enum error backup_registry_apply(struct backup_registry *registry, const struct 
         registry->backup_s = 0;
         return ERR_OK;
     case BACKUP_EVENT_FORGET_TARGET:
-        return forget_target(registry, event->target);
+        return backup_forget_target(registry, event->target);
     default:
-        return apply_report(registry, event);
+        return backup_apply_report(registry, event);
     }
 }
 
@@ -149,20 +149,20 @@ enum error backup_event_decode(uint64_t kind, struct bytes target, struct bytes 
     out->problem = reader_bytes(&reader, reader_left(&reader));
 
     bool has_target = kind != BACKUP_EVENT_BACKUP_MADE && kind != BACKUP_EVENT_FORGET_BACKUP;
-    bool is_valid =
-        out->time_s > 0 && (target.size > 0) == has_target && is_valid_text(target) && is_valid_text(out->problem);
+    bool is_valid = out->time_s > 0 && (target.size > 0) == has_target && backup_text_is_valid(target) &&
+                    backup_text_is_valid(out->problem);
     return is_valid ? ERR_OK : ERR_CORRUPT_FILE;
 }
 
 /* ---- snapshots ---- */
 
 #define AT(field) offsetof(struct archive_record, field)
-static const size_t number_offsets[] = {AT(first_s),       AT(heard_s),    AT(safe_s),
+static const size_t number_offsets[] = {AT(first_s),       AT(reported_s), AT(safe_s),
                                         AT(safe_revision), AT(interval_s), AT(size_bytes),
                                         AT(error_count),   AT(standby_s),  AT(drill_s)};
 static const size_t text_offsets[] = {AT(target), AT(problem), AT(standby_problem), AT(drill_problem)};
 
-static void encode_record(const struct archive_record *record, struct buffer *out)
+static void backup_encode_record(const struct archive_record *record, struct buffer *out)
 {
     buffer_append_u8(out, (uint8_t)record->state);
     buffer_append_u8(out, record->drill_failed);
@@ -179,7 +179,7 @@ static void encode_record(const struct archive_record *record, struct buffer *ou
     }
 }
 
-static bool decode_record(struct reader *reader, struct archive_record *out)
+static bool backup_decode_record(struct reader *reader, struct archive_record *out)
 {
     uint8_t state = reader_u8(reader), drill_failed = reader_u8(reader);
     if (state > ARCHIVE_UNRESTORABLE || drill_failed > 1) return false;
@@ -192,8 +192,8 @@ static bool decode_record(struct reader *reader, struct archive_record *out)
     }
     for (size_t i = 0; i < ARRAY_COUNT(text_offsets); i++) {
         struct bytes text = reader_bytes(reader, reader_u8(reader));
-        if (reader->failed || !is_valid_text(text)) return false;
-        copy_text((char *)out + text_offsets[i], text);
+        if (reader->failed || !backup_text_is_valid(text)) return false;
+        backup_text_copy((char *)out + text_offsets[i], text);
     }
     return out->target[0] != '\0';
 }
@@ -206,7 +206,7 @@ void backup_registry_encode(const struct backup_registry *registry, struct buffe
     buffer_append_u64(out, registry->backup_s);
     buffer_append_u32(out, registry->last_version);
     buffer_append_u8(out, registry->has_overflowed);
-    for (uint32_t i = 0; i < registry->count; i++) encode_record(&registry->records[i], out);
+    for (uint32_t i = 0; i < registry->count; i++) backup_encode_record(&registry->records[i], out);
 }
 
 enum error backup_registry_decode(struct backup_registry *registry, struct bytes payload)
@@ -224,7 +224,7 @@ enum error backup_registry_decode(struct backup_registry *registry, struct bytes
     while (reader_left(&reader) > 0) {
         if (registry->count == BACKUP_REGISTRY_TARGETS_MAX) return ERR_CORRUPT_FILE;
         struct archive_record *record = &registry->records[registry->count];
-        if (!decode_record(&reader, record)) return ERR_CORRUPT_FILE;
+        if (!backup_decode_record(&reader, record)) return ERR_CORRUPT_FILE;
         if (backup_registry_find(registry, bytes_of_string(record->target)) != NULL) return ERR_CORRUPT_FILE;
         registry->count++;
     }

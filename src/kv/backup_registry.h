@@ -67,10 +67,10 @@ enum archive_record_state {
 struct archive_record {
     enum archive_record_state state;
     bool drill_failed;
-    uint32_t version; /* identifies the writer's last event among those of all targets; 0 if there is none */
-    uint64_t first_s; /* when an archiver first reported */
-    uint64_t heard_s; /* when the writer last reported, or else first_s */
-    uint64_t safe_s;  /* only with ARCHIVE_SAFE, as is safe_revision */
+    uint32_t version;    /* identifies the writer's last event among those of all targets; 0 if there is none */
+    uint64_t first_s;    /* when an archiver first reported */
+    uint64_t reported_s; /* when the writer last reported, or else first_s */
+    uint64_t safe_s;     /* only with ARCHIVE_SAFE, as is safe_revision */
     uint64_t safe_revision, interval_s, size_bytes, error_count;
     uint64_t standby_s; /* when standby_problem was last reported */
     uint64_t drill_s;   /* 0 if no drill has run */

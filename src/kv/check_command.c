@@ -16,7 +16,7 @@ enum error alarms_check(const struct alarms *alarms, const struct command *comma
 
 /* ---- rights ---- */
 
-struct check {
+struct authorization {
     struct users *users;
     const struct store *store;
     const struct caller *caller;
@@ -25,7 +25,7 @@ struct check {
 
 /* A put that names a lease also needs the permission for the lease's other keys. Otherwise a user could attach a key to
    a lease that the user may not revoke. */
-static enum error check_put(struct check *check, const struct put_request *put)
+static enum error authorize_put(struct authorization *check, const struct put_request *put)
 {
     struct bytes none = bytes_of(NULL, 0);
     enum error error = users_check_write(check->users, check->caller, put->key, none);
@@ -37,16 +37,16 @@ static enum error check_put(struct check *check, const struct put_request *put)
     return error;
 }
 
-static enum error check_delete(struct check *check, const struct delete_request *delete)
+static enum error authorize_delete(struct authorization *check, const struct delete_request *delete)
 {
     enum error error = users_check_write(check->users, check->caller, delete->key, delete->range_end);
     if (error != ERR_OK || !delete->want_previous) return error;
     return users_check_read(check->users, check->caller, delete->key, delete->range_end);
 }
 
-static enum error check_txn(struct check *check, const struct txn *txn);
+static enum error authorize_txn(struct authorization *check, const struct txn *txn);
 
-static enum error check_ops(struct check *check, const struct txn_op *ops, uint32_t count)
+static enum error authorize_ops(struct authorization *check, const struct txn_op *ops, uint32_t count)
 {
     enum error error = ERR_OK;
     for (uint32_t i = 0; error == ERR_OK && i < count; i++) {
@@ -56,27 +56,27 @@ static enum error check_ops(struct check *check, const struct txn_op *ops, uint3
             error = users_check_read(check->users, check->caller, op->range.key, op->range.range_end);
             break;
         case TXN_PUT:
-            error = check_put(check, &op->put);
+            error = authorize_put(check, &op->put);
             break;
         case TXN_DELETE:
-            error = check_delete(check, &op->delete);
+            error = authorize_delete(check, &op->delete);
             break;
         case TXN_NESTED:
-            error = check_txn(check, &op->nested);
+            error = authorize_txn(check, &op->nested);
             break;
         }
     }
     return error;
 }
 
-static enum error check_txn(struct check *check, const struct txn *txn)
+static enum error authorize_txn(struct authorization *check, const struct txn *txn)
 {
     enum error error = ERR_OK;
     for (uint32_t i = 0; error == ERR_OK && i < txn->compare_count; i++) {
         error = users_check_read(check->users, check->caller, txn->compares[i].key, txn->compares[i].range_end);
     }
-    if (error == ERR_OK) error = check_ops(check, txn->success, txn->success_count);
-    if (error == ERR_OK) error = check_ops(check, txn->failure, txn->failure_count);
+    if (error == ERR_OK) error = authorize_ops(check, txn->success, txn->success_count);
+    if (error == ERR_OK) error = authorize_ops(check, txn->failure, txn->failure_count);
     return error;
 }
 
@@ -84,15 +84,15 @@ enum error users_check(struct users *users, const struct store *store, const str
                        const struct command *command)
 {
     if (!users->enabled) return ERR_OK;
-    struct check check = {.users = users, .store = store, .caller = caller};
+    struct authorization check = {.users = users, .store = store, .caller = caller};
     switch (command->kind) {
     case COMMAND_PUT:
-        return check_put(&check, &command->put);
+        return authorize_put(&check, &command->put);
     case COMMAND_DELETE:
-        return check_delete(&check, &command->delete);
+        return authorize_delete(&check, &command->delete);
     case COMMAND_TXN: /* an empty transaction needs no user, but bad credentials are refused */
-        if (users_has_old_token(users, caller)) return ERR_OLD_TOKEN;
-        return caller->problem != ERR_OK ? caller->problem : check_txn(&check, &command->txn);
+        if (users_has_stale_token(users, caller)) return ERR_OLD_TOKEN;
+        return caller->problem != ERR_OK ? caller->problem : authorize_txn(&check, &command->txn);
     case COMMAND_LEASE_GRANT:
         return users_identify(users, caller);
     case COMMAND_LEASE_REVOKE:

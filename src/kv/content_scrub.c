@@ -8,14 +8,14 @@
 
 #define CONTENT_SCRUB_VERSION 1u
 
-static bool are_sound(const struct content_scrub_limits *limits)
+static bool scrub_limits_are_valid(const struct content_scrub_limits *limits)
 {
     return limits->interval == 0 || (limits->keys_max > 0 && limits->bytes_max > 0);
 }
 
 void content_scrub_init(struct content_scrub *scrub, const struct content_scrub_limits *limits)
 {
-    CHECK(are_sound(limits));
+    CHECK(scrub_limits_are_valid(limits));
     *scrub = (struct content_scrub){.limits = *limits};
 }
 
@@ -24,11 +24,11 @@ void content_scrub_free(struct content_scrub *scrub)
     buffer_free(&scrub->next_key);
 }
 
-uint64_t content_scrub_slice(struct content_scrub *scrub, const struct store *store, uint64_t window_digest)
+uint64_t content_scrub_step(struct content_scrub *scrub, const struct store *store, uint64_t window_digest)
 {
-    bool goes_on = scrub->next_key.size > 0;
+    bool is_mid_pass = scrub->next_key.size > 0;
     uint64_t digest = store_digest(store, &scrub->next_key, scrub->limits.keys_max, scrub->limits.bytes_max);
-    if (goes_on && scrub->next_key.size == 0) PROBE(CONTENTS_SCRUBBED);
+    if (is_mid_pass && scrub->next_key.size == 0) PROBE(CONTENTS_SCRUBBED);
     digest = random_mix(digest ^ window_digest);
     digest = random_mix(digest ^ (uint64_t)store_current_revision(store));
     digest = random_mix(digest ^ (uint64_t)store_compacted_revision(store));
@@ -57,7 +57,7 @@ enum error content_scrub_decode(struct content_scrub *scrub, struct bytes payloa
     struct bytes next_key = reader_bytes(&reader, reader_left(&reader));
     if (reader.failed) return ERR_CORRUPT_FILE;
     if (version != CONTENT_SCRUB_VERSION) return ERR_BAD_VERSION;
-    if (!are_sound(&limits) || next_key.size > STORE_KEY_BYTES_MAX) return ERR_CORRUPT_FILE;
+    if (!scrub_limits_are_valid(&limits) || next_key.size > STORE_KEY_BYTES_MAX) return ERR_CORRUPT_FILE;
     scrub->limits = limits;
     buffer_clear(&scrub->next_key);
     buffer_append(&scrub->next_key, next_key.data, next_key.size);

@@ -53,7 +53,7 @@ static inline bool content_scrub_is_due(const struct content_scrub *scrub, raft_
     return scrub->limits.interval > 0 && applied % scrub->limits.interval == 0;
 }
 /* Returns the digest of the next slice, and of the state that is read each time. Moves the cursor. */
-uint64_t content_scrub_slice(struct content_scrub *scrub, const struct store *store, uint64_t window_digest);
+uint64_t content_scrub_step(struct content_scrub *scrub, const struct store *store, uint64_t window_digest);
 
 void content_scrub_encode(const struct content_scrub *scrub, struct buffer *out);
 /* Replaces the limits and the cursor. Returns ERR_CORRUPT_FILE or ERR_BAD_VERSION if it can't; then they are unchanged. */

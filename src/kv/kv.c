@@ -19,7 +19,7 @@ void kv_add_result(struct kv *kv, const struct kv_result *result)
     results->items[results->count++] = *result;
 }
 
-static void release(struct kv_results *results)
+static void kv_results_clear(struct kv_results *results)
 {
     for (uint32_t i = 0; i < results->count; i++) kv_outcome_free(results->items[i].outcome);
     results->count = 0;
@@ -29,20 +29,20 @@ enum error kv_propose(struct kv *kv, const struct command *command, struct replo
 {
     struct command own = *command;
     if (kv->users->enabled) own.user = users_root(kv->users);
-    return replog_propose_own(kv->log, command_encode(&own), effects);
+    return replog_propose_own(kv->replog, command_encode(&own), effects);
 }
 
-void kv_take_results(struct kv *kv, struct kv_results *results)
+void kv_drain_results(struct kv *kv, struct kv_results *results)
 {
-    release(results);
-    struct kv_results taken = kv->results;
+    kv_results_clear(results);
+    struct kv_results drained = kv->results;
     kv->results = *results;
-    *results = taken;
+    *results = drained;
 }
 
 void kv_results_free(struct kv_results *results)
 {
-    release(results);
+    kv_results_clear(results);
     mem_free(results->items);
     *results = (struct kv_results){0};
 }
@@ -66,7 +66,7 @@ struct watch_registry *kv_watch_registry(const struct kv *kv)
 
 uint64_t kv_hash_seed(const struct kv *kv)
 {
-    return random_mix(kv->log_settings->raft.seed);
+    return random_mix(kv->replog_config->raft.seed);
 }
 
 const struct alarms *kv_alarms(const struct kv *kv)
@@ -86,14 +86,14 @@ struct users *kv_users(const struct kv *kv)
 
 /* ---- owners and callers ---- */
 
-uint32_t kv_lease_owner(uint64_t owner)
+uint32_t quota_lease_owner(uint64_t owner)
 {
     return owner != 0 ? (uint32_t)random_mix(owner) | 1 : 0;
 }
 
-void kv_own_lease(struct kv *kv, struct lease *lease, uint64_t owner)
+void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner)
 {
-    lease->owner = kv_lease_owner(owner);
+    lease->owner = quota_lease_owner(owner);
     shares_take(&kv->lease_shares, lease->owner, 1);
 }
 
@@ -115,14 +115,14 @@ bool kv_is_compacting(const struct kv *kv)
 uint64_t kv_new_lease_id(const struct kv *kv, uint64_t count)
 {
     /* The id doesn't depend on the seed, because clients see the id and could compute the seed from it. */
-    uint64_t life = random_mix(kv->log_settings->raft.self ^ random_mix(kv->log_settings->incarnation));
-    return (random_mix(life + count) & INT64_MAX) | KV_NEW_LEASE_ID_MIN;
+    uint64_t incarnation_hash = random_mix(kv->replog_config->raft.self ^ random_mix(kv->replog_config->incarnation));
+    return (random_mix(incarnation_hash + count) & INT64_MAX) | KV_NEW_LEASE_ID_MIN;
 }
 
 void kv_status(const struct kv *kv, struct kv_status *out)
 {
     *out = (struct kv_status){
-        .history_bytes_budget = replog_machine_number(kv->log),
+        .history_bytes_budget = replog_machine_number(kv->replog),
         .early_compactions = kv->retention.early_count,
         .leases_expired = kv->lessor.expired,
         .leases_renewed = kv->lessor.renewed,

@@ -3,7 +3,7 @@
  * retention of history.
  *
  * Each member has one struct kv. The log calls it through kv_machine. The answers for clients come out as results
- * (kv_take_results). A linearizable read is a REPLOG_READ event. When its result arrives, the host reads kv_store() at
+ * (kv_drain_results). A linearizable read is a REPLOG_READ event. When its result arrives, the host reads kv_store() at
  * once.
  */
 #ifndef CORACLE_KV_KV_H
@@ -24,10 +24,10 @@
 #define KV_HISTORY_BYTES_BUDGET (32ull * 1024 * 1024)
 
 /* The default for the work that is applied between two ticks, in looks at keys. Takes about 10 ms. */
-#define KV_APPLY_LOOKS_MAX TXN_VISITS_MAX
+#define KV_APPLY_VISITS_MAX TXN_VISITS_MAX
 
 struct kv_config {
-    uint64_t snapshot_slice_bytes;    /* the approximate size of a snapshot's slice; 0 means the format's default */
+    uint64_t snapshot_step_bytes;     /* the approximate size of a snapshot's slice; 0 means the format's default */
     uint64_t quota_bytes;             /* above it, the leader raises ALARM_NO_SPACE (retention.h); 0 means no limit */
     time_ns history_age;              /* the leader compacts older history (retention.h); 0 means that no age is set */
     store_revision history_revisions; /* the leader keeps only the last N revisions; 0 means that no number is set */
@@ -37,10 +37,10 @@ struct kv_config {
 
 /* The share (1/N) of the quota that leases without their keys may take up, and the memory of a lease. This budget is
    divided among the users, or without authentication among their machines (base/shares.h). */
-#define KV_LEASES_SHARE_OF_QUOTA 8u
-#define KV_LEASE_BYTES 128u
+#define QUOTA_SHARE_OF_LEASES 8u
+#define QUOTA_LEASE_BYTES 128u
 /* The share (1/N) of the quota that only root may fill while authentication is on. */
-#define KV_ROOTS_SHARE_OF_QUOTA 16u
+#define QUOTA_SHARE_OF_ROOT 16u
 
 struct kv;
 
@@ -94,7 +94,7 @@ struct kv_results {
     uint32_t count, capacity;
 };
 /* Moves the results since the last call into `results`, and releases the old ones there. */
-void kv_take_results(struct kv *kv, struct kv_results *results);
+void kv_drain_results(struct kv *kv, struct kv_results *results);
 void kv_results_free(struct kv_results *results);
 
 /* ---- observing what this member has proposed ---- */
@@ -104,8 +104,8 @@ struct kv_applied {
     const struct command *command; /* NULL for a change of the members */
     enum error error;
     uint64_t change_count; /* keys that were put or deleted; if there are any, they are the store's newest revision */
-    bool is_of_this_life;  /* the entry was proposed since the node has started */
-    bool lease_was_ending; /* a revoke goes on with a lease that has too many keys for one command */
+    bool is_current_incarnation; /* the entry was proposed since the node has started */
+    bool lease_was_revoking;     /* a revoke goes on with a lease that has too many keys for one command */
 };
 
 /* Both functions are called within a step of the log, and may only read. */
@@ -151,7 +151,7 @@ void kv_view_close(struct kv *kv, const struct kv_view *view);
 void kv_timeline(const struct kv *kv, time_ns wall_clock, struct timeline *out);
 const struct alarms *kv_alarms(const struct kv *kv);
 const struct backup_registry *kv_backups(const struct kv *kv);
-/* Read-only for callers, except that rights.c notes denials there. Borrowed until the next step of the log. */
+/* Read-only for callers, except that permissions.c notes denials there. Borrowed until the next step of the log. */
 struct users *kv_users(const struct kv *kv);
 /* Checks whether the caller may propose this entry, and notes the caller's user in it, which may replace *entry. Sets
    *work for replog_event. Returns errors like users_check, and ERR_TOO_MANY_LEASES or ERR_QUOTA if the caller has used

@@ -59,13 +59,13 @@ struct lease_requests {
     uint64_t first_sequence;
     uint32_t own_count, peer_count; /* requests that aren't done, of own clients and of other members */
     struct shares shares;           /* the own clients' requests that aren't done, by owner */
-    uint32_t unsettled_count;       /* how many of them are in a state UNTIL_… */
+    uint32_t awaiting_apply_count;  /* how many of them are in a state UNTIL_… */
     time_ns deadline;               /* not after the earliest deadline of any request; TIME_NS_NEVER if there is none */
     time_ns retry_at;               /* when the UNSENT requests are tried again; TIME_NS_NEVER if there are none */
 };
 
 /* See lessor.h, Limits. */
-#define LESSOR_REVOKES_UNDER_WAY_MAX 1024u
+#define LESSOR_REVOKES_IN_FLIGHT_MAX 1024u
 
 struct proposed_revoke {
     uint64_t lease;
@@ -77,7 +77,7 @@ struct lessor {
     raft_term term; /* the term in which it leads, or led last */
     time_ns since;
     struct lease_queue queue;
-    struct proposed_revoke revokes[LESSOR_REVOKES_UNDER_WAY_MAX]; /* a ring buffer */
+    struct proposed_revoke revokes[LESSOR_REVOKES_IN_FLIGHT_MAX]; /* a ring buffer */
     uint32_t revokes_first, revoke_count;
     struct buffer resets;          /* checkpoints with 0, which are proposed at the end of the turn */
     raft_index batch_index;        /* of the last batch of checkpoints; 0 if there is none */
@@ -88,18 +88,18 @@ struct lessor {
     uint64_t expired, renewed;     /* for metrics */
 };
 
-/* History may be kept longer than necessary, by up to 1/(RETENTION_MARKS - 2) of its age. */
-#define RETENTION_MARKS 64u
+/* History may be kept longer than necessary, by up to 1/(RETENTION_SAMPLES - 2) of its age. */
+#define RETENTION_SAMPLES 64u
 
 /* `revision` was the newest one at the time `at`. */
-struct retention_mark {
+struct retention_sample {
     time_ns at;
     store_revision revision;
 };
 
-struct retention {
+struct kv_retention {
     /* A ring buffer. Only the first mark may be older than the age that is kept. */
-    struct retention_mark marks[RETENTION_MARKS];
+    struct retention_sample samples[RETENTION_SAMPLES];
     uint32_t first, count;
     time_ns revisions_due;       /* when the number of revisions is checked next */
     raft_index compaction_index; /* of the last compaction that this member proposed */
@@ -129,9 +129,9 @@ struct log_clock {
 struct kv {
     struct kv_config config;
     struct logger *logger;
-    struct replog *log;
-    const struct replog_time *moment;         /* owned by the log */
-    const struct replog_config *log_settings; /* owned by the log */
+    struct replog *replog;
+    const struct replog_time *time;            /* owned by the log */
+    const struct replog_config *replog_config; /* owned by the log */
     struct kv_results results;
     struct kv_observer observer; /* all zero if there is none */
 
@@ -155,10 +155,10 @@ struct kv {
     struct shares lease_shares; /* the number of leases by owner: a hash of caller_owner; 0 if a snapshot had them */
     struct lessor lessor;
     struct lease_requests lease_requests;
-    raft_index leases_settled_at; /* the applied index at the last settle */
+    raft_index leases_applied_index; /* the applied index at the last settle */
 
     /* Compaction */
-    struct retention retention;
+    struct kv_retention retention;
     uint64_t changes_seen;   /* the store's change count at the last turn */
     bool compaction_pending; /* there is memory left to free */
     bool compaction_held;    /* some memory can't be freed until watchers have received its changes */
@@ -188,9 +188,9 @@ struct kv {
 };
 
 /* Returns the owner of leases in kv->lease_shares. A hash is enough, and fits into struct lease. */
-uint32_t kv_lease_owner(uint64_t owner);
+uint32_t quota_lease_owner(uint64_t owner);
 /* Notes that the lease, which was just granted, takes up a part of this owner's share (caller_owner). */
-void kv_own_lease(struct kv *kv, struct lease *lease, uint64_t owner);
+void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner);
 /* The result's outcome is moved. */
 void kv_add_result(struct kv *kv, const struct kv_result *result);
 /* Proposes a command of this member's own, as the leader. The entry's index is in effects->raft.proposed_index. */
@@ -200,19 +200,19 @@ enum error kv_propose(struct kv *kv, const struct command *command, struct replo
 /* Returns the work of applying the command, in looks at keys. */
 uint64_t kv_weigh(const struct kv *kv, const struct command *command);
 /* These functions are described at struct replog_machine. */
-uint64_t apply_weigh(const void *machine, const void *command);
+uint64_t apply_command_cost(const void *machine, const void *command);
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count);
 uint64_t apply_entry(void *machine, struct replog_entry *entry);
 /* Returns true if the lease was revoked and all of its keys are deleted. */
-bool apply_lease_is_over(const void *machine, uint64_t lease);
+bool apply_revoke_is_complete(const void *machine, uint64_t lease);
 
 /* ---- retention.c ---- */
 /* Work at the end of a turn. Each member frees a slice of the memory of compacted versions. A leader that may serve also
    proposes compactions, the budget, and the alarm NO_SPACE. */
-void retention_turn(struct kv *kv, struct replog_effects *effects);
+void retention_flush(struct kv *kv, struct replog_effects *effects);
 /* Returns the bytes that count against the quota: the live keys, and the part of the history that can't make room for
    them. */
-uint64_t retention_quota_used(const struct kv *kv);
+uint64_t quota_used_bytes(const struct kv *kv);
 
 /* ---- lessor.c ---- */
 /* Returns true if the lessor must stop, because this member no longer leads, or leads in another term. */
@@ -226,7 +226,7 @@ bool lessor_propose_resets(struct kv *kv, enum error *error, struct replog_effec
 /* Proposes a slice of what is due. Called at the end of a turn. */
 void lessor_flush(struct kv *kv, struct replog_effects *effects);
 /* Called when more entries are applied. */
-void lessor_settle(struct kv *kv);
+void lessor_after_apply(struct kv *kv);
 /* Called when these commands are applied; lessor_revoking before the lease is revoked, and lessor_revoked after it. */
 void lessor_granted(struct kv *kv, uint64_t id);
 void lessor_revoking(struct kv *kv, uint64_t id);
@@ -254,12 +254,12 @@ void lease_requests_unconfirmed(struct kv *kv, uint64_t sequence, struct replog_
 /* Proposes the resets for which renewals wait. Called at the end of a turn. */
 void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects);
 /* Called when more entries are applied. */
-void lease_requests_settle(struct kv *kv, struct replog_effects *effects);
+void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects);
 /* Sends the requests to the leader again, if there is one, because earlier messages may be lost. */
-void lease_requests_send_again(void *machine, struct replog_effects *effects);
+void lease_requests_resend(void *machine, struct replog_effects *effects);
 /* Starts or stops the lessor when leadership begins or ends. Called with the current raft status before anything that
    depends on it. */
-void lease_requests_follow(struct kv *kv, const struct raft_status *status, struct replog_effects *effects);
+void lease_requests_track_leadership(struct kv *kv, const struct raft_status *status, struct replog_effects *effects);
 /* Stops the lessor, and asks the next leader what waited for it. */
 void lease_requests_deposed(void *machine, struct replog_effects *effects);
 void lease_requests_expire(void *machine, struct replog_effects *effects);
@@ -274,7 +274,7 @@ void kv_snapshot_end(void *machine);
 void kv_load_begin(void *machine, const struct snapshot_header *header);
 enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload);
 enum error kv_load_finish(void *machine);
-void kv_load_take(void *machine);
-void kv_load_abandon(void *machine);
+void kv_load_commit(void *machine);
+void kv_load_abort(void *machine);
 
 #endif

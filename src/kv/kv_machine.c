@@ -17,15 +17,15 @@ struct kv *kv_new(const struct kv_config *config, struct logger *logger)
     return kv;
 }
 
-static void attach(void *machine, struct replog *log)
+static void kv_attach(void *machine, struct replog *replog)
 {
     struct kv *kv = machine;
-    kv->log = log;
-    kv->moment = replog_time(log);
-    kv->log_settings = replog_settings(log);
+    kv->replog = replog;
+    kv->time = replog_time(replog);
+    kv->replog_config = replog_settings(replog);
     kv->store = store_new_seeded(kv_hash_seed(kv));
     kv->watch_registry = watch_registry_new(kv->store, kv_hash_seed(kv));
-    replog_set_machine_number(log, KV_HISTORY_BYTES_BUDGET);
+    replog_set_machine_number(replog, KV_HISTORY_BYTES_BUDGET);
 }
 
 void kv_free(struct kv *kv)
@@ -41,7 +41,7 @@ void kv_free(struct kv *kv)
     }
     content_scrub_free(&kv->scrub);
     users_free(kv->users);
-    buffer_free(&kv->times.marks);
+    buffer_free(&kv->times.markers);
     kv_results_free(&kv->results);
     mem_free(kv);
 }
@@ -61,7 +61,7 @@ static bool kv_before_append(void *machine, const struct entry *entry, struct re
     return true;
 }
 
-static void kv_on_answer(void *machine, const struct replog_answer *response)
+static void kv_on_response(void *machine, const struct replog_answer *response)
 {
     struct kv *kv = machine;
     struct kv_result result = {.request = response->request,
@@ -80,14 +80,14 @@ static bool kv_decode(void *machine, const struct entry *entry, void *command)
     return command_decode(entry, &kv->command_arena, command) == ERR_OK;
 }
 
-static enum error kv_on_admit(const void *machine, uint64_t requester)
+static enum error kv_authorize_change(const void *machine, uint64_t requester)
 {
     const struct kv *kv = machine;
     struct caller caller = kv_caller_of(requester);
     return users_check_admin(kv->users, &caller);
 }
 
-static void kv_on_confirmed(void *machine, uint64_t request, bool leads, struct replog_effects *effects)
+static void kv_on_leadership_checked(void *machine, uint64_t request, bool leads, struct replog_effects *effects)
 {
     if (leads) {
         lease_requests_confirmed(machine, request, effects);
@@ -105,45 +105,45 @@ static void kv_on_message(void *machine, const struct peer_message *message, str
     }
 }
 
-static void kv_on_turn(void *machine, struct replog_effects *effects)
+static void kv_before_flush(void *machine, struct replog_effects *effects)
 {
-    log_clock_turn(machine, effects);
-    retention_turn(machine, effects);
+    log_clock_flush(machine, effects);
+    retention_flush(machine, effects);
     lease_requests_propose_resets(machine, effects);
     lessor_flush(machine, effects);
 }
 
-static void kv_on_settle(void *machine, struct replog_effects *effects)
+static void kv_after_step(void *machine, struct replog_effects *effects)
 {
     struct kv *kv = machine;
     struct raft_status status;
-    replog_consensus(kv->log, &status);
-    lease_requests_follow(kv, &status, effects);
-    if (kv->leases_settled_at == kv->moment->applied) return;
-    kv->leases_settled_at = kv->moment->applied;
-    lessor_settle(kv);
-    lease_requests_settle(kv, effects);
+    replog_consensus(kv->replog, &status);
+    lease_requests_track_leadership(kv, &status, effects);
+    if (kv->leases_applied_index == kv->time->applied) return;
+    kv->leases_applied_index = kv->time->applied;
+    lessor_after_apply(kv);
+    lease_requests_after_apply(kv, effects);
 }
 
 /* History slots that are freed after each part of the log that is applied at recovery. */
 #define RECOVERY_COMPACT_SLOTS 4096u
 
-static void kv_on_recovered(void *machine)
+static void kv_after_replay(void *machine)
 {
     struct kv *kv = machine;
     if (kv->compaction_pending) kv->compaction_pending = store_compact_step(kv->store, RECOVERY_COMPACT_SLOTS);
 }
 
-static time_ns deadline(const void *machine)
+static time_ns kv_deadline(const void *machine)
 {
     const struct kv *kv = machine;
     /* Some work is left that no event will trigger. */
-    if (kv->compaction_pending) return kv->moment->now;
+    if (kv->compaction_pending) return kv->time->now;
     time_ns lessor = lessor_deadline(kv), requests = lease_requests_deadline(kv);
     return lessor < requests ? lessor : requests;
 }
 
-static uint64_t state_bytes(const void *machine)
+static uint64_t kv_state_bytes(const void *machine)
 {
     const struct kv *kv = machine;
     return store_live_bytes(kv->store) + store_history_bytes(kv->store);
@@ -151,33 +151,33 @@ static uint64_t state_bytes(const void *machine)
 
 const struct replog_machine kv_machine = {
     .apply = apply_entry,
-    .respond = kv_on_answer,
-    .snapshot = {.state_bytes = state_bytes,
+    .respond = kv_on_response,
+    .snapshot = {.state_bytes = kv_state_bytes,
                  .begin = kv_snapshot_begin,
                  .next = kv_snapshot_next,
                  .end = kv_snapshot_end},
     .restore = {.begin = kv_load_begin,
                 .chunk = kv_load_chunk,
                 .finish = kv_load_finish,
-                .commit = kv_load_take,
-                .abort = kv_load_abandon},
+                .commit = kv_load_commit,
+                .abort = kv_load_abort},
     .commands = {.decode = kv_decode,
                  .decoded_bytes = sizeof(struct command),
                  .before_append = kv_before_append,
-                 .cost = apply_weigh,
+                 .cost = apply_command_cost,
                  .prefetch = apply_prefetch,
-                 .is_complete = apply_lease_is_over},
+                 .is_complete = apply_revoke_is_complete},
     .requests = {.submit = lease_requests_add,
-                 .leadership_checked = kv_on_confirmed,
+                 .leadership_checked = kv_on_leadership_checked,
                  .receive = kv_on_message,
                  .fail_all = lease_requests_reject_all},
-    .hooks = {.attach = attach,
+    .hooks = {.attach = kv_attach,
               .proposals_abandoned = lease_requests_deposed,
               .tick = lease_requests_expire,
-              .before_flush = kv_on_turn,
-              .after_step = kv_on_settle,
-              .leader_changed = lease_requests_send_again,
-              .after_replay = kv_on_recovered,
-              .deadline = deadline},
-    .authorize_change = kv_on_admit,
+              .before_flush = kv_before_flush,
+              .after_step = kv_after_step,
+              .leader_changed = lease_requests_resend,
+              .after_replay = kv_after_replay,
+              .deadline = kv_deadline},
+    .authorize_change = kv_authorize_change,
 };

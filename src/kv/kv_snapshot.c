@@ -33,7 +33,7 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
 #define LEASES_BYTES_MAX (SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET / STORE_LEASE_ITEM_BYTES * STORE_LEASE_ITEM_BYTES)
 
 /* Writes a slice of the leases, which come before all keys. Returns false if no leases are left. */
-static bool write_leases(struct kv *kv, struct snapshot_writer *writer, struct buffer *out)
+static bool kv_snapshot_write_leases(struct kv *kv, struct snapshot_writer *writer, struct buffer *out)
 {
     struct buffer *leases = &kv->snapshot_leases;
     size_t size = leases->size < LEASES_BYTES_MAX ? leases->size : LEASES_BYTES_MAX;
@@ -43,11 +43,12 @@ static bool write_leases(struct kv *kv, struct snapshot_writer *writer, struct b
     return true;
 }
 
-_Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARK_BYTES == 0, "no mark is split");
+_Static_assert(SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET % REVISION_TIMES_MARKER_BYTES == 0, "no mark is split");
 _Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET, "the registry is one chunk");
 
 /* Writes the next slice of `left`, and removes it there. Returns false if nothing is left. */
-static bool write_slice(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left, struct buffer *out)
+static bool kv_snapshot_write_part(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left,
+                                   struct buffer *out)
 {
     size_t size = left->size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? left->size : SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
     if (size == 0) return false;
@@ -59,11 +60,11 @@ static bool write_slice(struct snapshot_writer *writer, enum kv_chunk type, stru
 void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done)
 {
     struct kv *kv = machine;
-    if (write_leases(kv, writer, out)) return;
-    write_slice(writer, KV_CHUNK_ALARMS, &kv->snapshot_alarms, out);
-    if (write_slice(writer, KV_CHUNK_USERS, &kv->snapshot_users, out)) return;
-    if (write_slice(writer, KV_CHUNK_TIMES, &kv->snapshot_times, out)) return;
-    write_slice(writer, KV_CHUNK_BACKUPS, &kv->snapshot_backups, out);
+    if (kv_snapshot_write_leases(kv, writer, out)) return;
+    kv_snapshot_write_part(writer, KV_CHUNK_ALARMS, &kv->snapshot_alarms, out);
+    if (kv_snapshot_write_part(writer, KV_CHUNK_USERS, &kv->snapshot_users, out)) return;
+    if (kv_snapshot_write_part(writer, KV_CHUNK_TIMES, &kv->snapshot_times, out)) return;
+    kv_snapshot_write_part(writer, KV_CHUNK_BACKUPS, &kv->snapshot_backups, out);
     if (kv->snapshot_scrub.size > 0) {
         snapshot_write_chunk(writer, KV_CHUNK_CONTENT_SCRUB, buffer_bytes(&kv->snapshot_scrub), out);
         buffer_clear(&kv->snapshot_scrub);
@@ -72,7 +73,7 @@ void kv_snapshot_next(void *machine, struct snapshot_writer *writer, struct buff
     }
     buffer_clear(&kv->snapshot_scratch);
     size_t target = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
-    if (kv->config.snapshot_slice_bytes > 0) target = (size_t)kv->config.snapshot_slice_bytes;
+    if (kv->config.snapshot_step_bytes > 0) target = (size_t)kv->config.snapshot_step_bytes;
     store_snapshot_next(kv->store, &kv->snapshot_writer, target, &kv->snapshot_scratch);
     if (kv->snapshot_scratch.size > 0) {
         snapshot_write_chunk(writer, KV_CHUNK_KEYS, buffer_bytes(&kv->snapshot_scratch), out);
@@ -112,12 +113,12 @@ void kv_load_begin(void *machine, const struct snapshot_header *header)
 }
 
 /* A secret of zeros means that there is none. */
-static enum error load_secret(struct kv *kv, struct bytes secret)
+static enum error kv_load_secret(struct kv *kv, struct bytes secret)
 {
-    bool is_there = false;
-    for (size_t i = 0; i < secret.size; i++) is_there |= secret.data[i] != 0;
+    bool is_set = false;
+    for (size_t i = 0; i < secret.size; i++) is_set |= secret.data[i] != 0;
     if (secret.size != USERS_SECRET_BYTES || kv->load_secret.size > 0) return ERR_CORRUPT_FILE;
-    if (is_there) buffer_append(&kv->load_secret, secret.data, secret.size);
+    if (is_set) buffer_append(&kv->load_secret, secret.data, secret.size);
     return ERR_OK;
 }
 
@@ -133,7 +134,7 @@ enum error kv_load_chunk(void *machine, uint8_t type, struct bytes payload)
         buffer_append(&kv->load_users_chunks, payload.data, payload.size);
         return ERR_OK;
     }
-    if (type == KV_CHUNK_TOKEN_SECRET) return load_secret(kv, payload);
+    if (type == KV_CHUNK_TOKEN_SECRET) return kv_load_secret(kv, payload);
     if (type != KV_CHUNK_CONTENT_SCRUB) return ERR_BAD_VERSION;
     if (kv->load_scrub_seen) return ERR_CORRUPT_FILE;
     kv->load_scrub_seen = true;
@@ -145,7 +146,7 @@ enum error kv_load_finish(void *machine)
     struct kv *kv = machine;
     enum error error = store_loader_finish(kv->loader);
     kv->loader = NULL;
-    revision_times_cut(&kv->load_times, store_current_revision(kv->load_store));
+    revision_times_truncate(&kv->load_times, store_current_revision(kv->load_store));
     if (kv->load_users_chunks.size == 0) {
         kv->load_users = users_new();
     } else if (error == ERR_OK) {
@@ -157,14 +158,14 @@ enum error kv_load_finish(void *machine)
     return error;
 }
 
-void kv_load_abandon(void *machine)
+void kv_load_abort(void *machine)
 {
     struct kv *kv = machine;
     if (kv->loader != NULL) store_loader_free(kv->loader);
     store_free(kv->load_store);
     content_scrub_free(&kv->load_scrub);
     buffer_free(&kv->load_users_chunks);
-    buffer_free(&kv->load_times.marks);
+    buffer_free(&kv->load_times.markers);
     kv->load_times.segment_count = 0;
     buffer_free(&kv->load_secret);
     users_free(kv->load_users);
@@ -173,7 +174,7 @@ void kv_load_abandon(void *machine)
     kv->load_store = NULL;
 }
 
-void kv_load_take(void *machine)
+void kv_load_commit(void *machine)
 {
     struct kv *kv = machine;
     CHECK(!kv->lessor.leads); /* the lessor has pointers to leases of the old store */
@@ -187,13 +188,13 @@ void kv_load_take(void *machine)
     shares_take(&kv->lease_shares, 0, store_lease_count(kv->store));
     kv->scrub = kv->load_scrub;
     kv->alarms = kv->load_alarms;
-    buffer_free(&kv->times.marks);
+    buffer_free(&kv->times.markers);
     kv->times = kv->load_times;
-    kv->load_times = (struct revision_times){.marks = {0}};
+    kv->load_times = (struct revision_times){.markers = {0}};
     users_free(kv->users);
     kv->users = kv->load_users;
     kv->load_users = NULL;
-    log_clock_forget(kv);
+    log_clock_reset(kv);
     kv->backups = kv->load_backups;
     watch_registry_store_replaced(kv->watch_registry, kv->store);
     kv->compaction_pending = true; /* the snapshot may have versions that are compacted already */

@@ -14,7 +14,7 @@
 enum { REQUEST_LEASE, REQUEST_RENEW /* 0: asks for the remaining time */, REQUEST_TIMEOUT_MS };
 enum { RESPONSE_TTL, RESPONSE_GRANTED_TTL };
 
-static struct lease_request *find(struct lease_requests *requests, uint64_t sequence)
+static struct lease_request *lease_request_find(struct lease_requests *requests, uint64_t sequence)
 {
     if (sequence < requests->first_sequence + requests->head) return NULL;
     if (sequence >= requests->first_sequence + requests->count) return NULL;
@@ -22,24 +22,25 @@ static struct lease_request *find(struct lease_requests *requests, uint64_t sequ
     return request->state == LEASE_DONE ? NULL : request;
 }
 
-static uint64_t sequence_of(const struct lease_requests *requests, const struct lease_request *request)
+static uint64_t lease_request_sequence(const struct lease_requests *requests, const struct lease_request *request)
 {
     return requests->first_sequence + (uint64_t)(request - requests->items);
 }
 
-static bool is_unsettled(enum lease_request_state state)
+static bool lease_request_awaits_apply(enum lease_request_state state)
 {
     return state == LEASE_UNTIL_APPLIED || state == LEASE_UNTIL_RESET || state == LEASE_UNTIL_REVOKED;
 }
 
-static void set_state(struct lease_requests *requests, struct lease_request *request, enum lease_request_state state)
+static void lease_request_set_state(struct lease_requests *requests, struct lease_request *request,
+                                    enum lease_request_state state)
 {
-    requests->unsettled_count += is_unsettled(state);
-    requests->unsettled_count -= is_unsettled(request->state);
+    requests->awaiting_apply_count += lease_request_awaits_apply(state);
+    requests->awaiting_apply_count -= lease_request_awaits_apply(request->state);
     request->state = state;
 }
 
-static void make_room(struct lease_requests *requests)
+static void lease_requests_reserve(struct lease_requests *requests)
 {
     if (requests->count < requests->capacity && requests->head < requests->count) return;
     if (2 * requests->head >= requests->count) {
@@ -54,10 +55,10 @@ static void make_room(struct lease_requests *requests)
     MEM_GROW(requests->items, requests->count, requests->capacity);
 }
 
-static struct lease_request *add(struct lease_requests *requests, const struct lease_request *request)
+static struct lease_request *lease_request_insert(struct lease_requests *requests, const struct lease_request *request)
 {
     bool empty = requests->own_count + requests->peer_count == 0;
-    make_room(requests);
+    lease_requests_reserve(requests);
     if (empty || request->deadline < requests->deadline) requests->deadline = request->deadline;
     if (request->from == 0) {
         shares_take(&requests->shares, request->owner, 1);
@@ -69,7 +70,7 @@ static struct lease_request *add(struct lease_requests *requests, const struct l
     return &requests->items[requests->count++];
 }
 
-static void forget(struct lease_requests *requests, struct lease_request *request)
+static void lease_request_remove(struct lease_requests *requests, struct lease_request *request)
 {
     if (request->from == 0) {
         shares_give_back(&requests->shares, request->owner, 1);
@@ -77,20 +78,20 @@ static void forget(struct lease_requests *requests, struct lease_request *reques
     } else {
         requests->peer_count--;
     }
-    set_state(requests, request, LEASE_DONE);
+    lease_request_set_state(requests, request, LEASE_DONE);
     while (requests->head < requests->count && requests->items[requests->head].state == LEASE_DONE) requests->head++;
 }
 
 /* ---- answers ---- */
 
 /* `rejected` means that the lease wasn't looked up. `error` then says why. */
-static void reply(struct kv *kv, const struct lease_request *request, bool rejected, enum error error,
-                  struct replog_effects *effects)
+static void lease_request_reply_to_peer(struct kv *kv, const struct lease_request *request, bool rejected,
+                                        enum error error, struct replog_effects *effects)
 {
     struct raft_status status;
-    replog_consensus(kv->log, &status);
+    replog_consensus(kv->replog, &status);
     struct peer_message message = {.type = PEER_MACHINE_REPLY,
-                                   .from = kv->log_settings->raft.self,
+                                   .from = kv->replog_config->raft.self,
                                    .to = request->from,
                                    .context = request->context,
                                    .incarnation = request->incarnation,
@@ -98,7 +99,7 @@ static void reply(struct kv *kv, const struct lease_request *request, bool rejec
                                    .reason = error};
     if (!rejected) {
         message.term = status.term;
-        message.index = kv->moment->applied;
+        message.index = kv->time->applied;
         message.commit = status.commit;
         message.machine[RESPONSE_TTL] = (uint64_t)request->ttl_s;
         message.machine[RESPONSE_GRANTED_TTL] = (uint64_t)request->granted_ttl_s;
@@ -106,7 +107,7 @@ static void reply(struct kv *kv, const struct lease_request *request, bool rejec
     raft_effects_add_message(&effects->raft, &message);
 }
 
-static void finish_own(struct kv *kv, struct lease_request *request, enum error error)
+static void lease_request_finish_local(struct kv *kv, struct lease_request *request, enum error error)
 {
     struct kv_result result = {.request = request->request,
                                .error = error,
@@ -114,152 +115,156 @@ static void finish_own(struct kv *kv, struct lease_request *request, enum error 
                                .ttl_s = request->ttl_s,
                                .granted_ttl_s = request->granted_ttl_s};
     kv_add_result(kv, &result);
-    forget(&kv->lease_requests, request);
+    lease_request_remove(&kv->lease_requests, request);
 }
 
 /* Answers a request whose lease was looked up. `error` is ERR_OK or ERR_LEASE_NOT_FOUND. */
-static void response(struct kv *kv, struct lease_request *request, enum error error, struct replog_effects *effects)
+static void lease_request_respond(struct kv *kv, struct lease_request *request, enum error error,
+                                  struct replog_effects *effects)
 {
     if (error != ERR_OK) request->ttl_s = request->granted_ttl_s = 0;
     if (request->from == 0) {
-        finish_own(kv, request, error);
+        lease_request_finish_local(kv, request, error);
     } else {
-        reply(kv, request, false, error, effects);
-        forget(&kv->lease_requests, request);
+        lease_request_reply_to_peer(kv, request, false, error, effects);
+        lease_request_remove(&kv->lease_requests, request);
     }
 }
 
-static void reject(struct kv *kv, struct lease_request *request, enum error error, struct replog_effects *effects)
+static void lease_request_reject(struct kv *kv, struct lease_request *request, enum error error,
+                                 struct replog_effects *effects)
 {
     request->ttl_s = request->granted_ttl_s = 0;
     if (request->from == 0) {
-        finish_own(kv, request, error);
+        lease_request_finish_local(kv, request, error);
     } else {
-        reply(kv, request, true, error, effects);
-        forget(&kv->lease_requests, request);
+        lease_request_reply_to_peer(kv, request, true, error, effects);
+        lease_request_remove(&kv->lease_requests, request);
     }
 }
 
 /* ---- the leader's part ---- */
 
-static enum error judge(const struct kv *kv, const struct lease_request *request, const struct lease *lease)
+static enum error lease_request_authorize(const struct kv *kv, const struct lease_request *request,
+                                          const struct lease *lease)
 {
     if (!request->renew || request->requester == 0) return ERR_OK;
     struct caller caller = kv_caller_of(request->requester);
     return users_check_lease_write(kv->users, &caller, lease);
 }
 
-static void look(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
+static void lease_request_serve(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
 {
     struct lease *lease = store_lease_find(kv->store, request->lease);
     if (lease == NULL) {
-        response(kv, request, ERR_LEASE_NOT_FOUND, effects);
+        lease_request_respond(kv, request, ERR_LEASE_NOT_FOUND, effects);
         return;
     }
-    enum error rejected = judge(kv, request, lease);
+    enum error rejected = lease_request_authorize(kv, request, lease);
     if (rejected != ERR_OK) {
-        reject(kv, request, rejected, effects);
+        lease_request_reject(kv, request, rejected, effects);
         return;
     }
     request->granted_ttl_s = lease->ttl_s;
     if (!request->renew) {
         request->ttl_s = lessor_left_s(kv, lease);
-        response(kv, request, ERR_OK, effects);
+        lease_request_respond(kv, request, ERR_OK, effects);
         return;
     }
     request->ttl_s = lease->ttl_s;
     if (lessor_has_expired(kv, lease)) {
         PROBE(LEASE_RENEWED_TOO_LATE);
-        set_state(&kv->lease_requests, request, LEASE_UNTIL_REVOKED);
+        lease_request_set_state(&kv->lease_requests, request, LEASE_UNTIL_REVOKED);
         return;
     }
     lessor_extend(kv, lease);
     if (lessor_needs_reset(kv, lease, &request->index)) {
-        set_state(&kv->lease_requests, request, LEASE_UNTIL_RESET);
+        lease_request_set_state(&kv->lease_requests, request, LEASE_UNTIL_RESET);
         return;
     }
     kv->lessor.renewed++;
-    response(kv, request, ERR_OK, effects);
+    lease_request_respond(kv, request, ERR_OK, effects);
 }
 
 /* Extends the lease before the barrier has answered. The renewal came in time, so the lease mustn't expire while the
    barrier is under way. */
-static void extend_at_once(struct kv *kv, const struct lease_request *request)
+static void lease_request_extend_early(struct kv *kv, const struct lease_request *request)
 {
     if (!request->renew || !kv->lessor.leads) return;
     struct lease *lease = store_lease_find(kv->store, request->lease);
-    if (lease == NULL || lessor_has_expired(kv, lease) || judge(kv, request, lease) != ERR_OK) return;
+    if (lease == NULL || lessor_has_expired(kv, lease) || lease_request_authorize(kv, request, lease) != ERR_OK) return;
     lessor_extend(kv, lease);
 }
 
 /* ---- sending ---- */
 
-static void forward(struct kv *kv, struct lease_request *request, member_id leader, struct replog_effects *effects)
+static void lease_request_forward(struct kv *kv, struct lease_request *request, member_id leader,
+                                  struct replog_effects *effects)
 {
-    time_ns latest = kv->moment->now + kv->log_settings->forward_timeout;
-    if (kv->log_settings->forward_timeout != 0 && request->deadline > latest) request->deadline = latest;
+    time_ns latest = kv->time->now + kv->replog_config->forward_timeout;
+    if (kv->replog_config->forward_timeout != 0 && request->deadline > latest) request->deadline = latest;
     if (request->deadline < kv->lease_requests.deadline) kv->lease_requests.deadline = request->deadline;
-    time_ns left = request->deadline - kv->moment->now, left_ms = left > 0 ? left / TIME_NS_PER_MS + 1 : 1;
+    time_ns left = request->deadline - kv->time->now, left_ms = left > 0 ? left / TIME_NS_PER_MS + 1 : 1;
     struct peer_message message = {
         .type = PEER_MACHINE_REQUEST,
-        .from = kv->log_settings->raft.self,
+        .from = kv->replog_config->raft.self,
         .to = leader,
-        .context = sequence_of(&kv->lease_requests, request),
-        .incarnation = kv->log_settings->incarnation,
+        .context = lease_request_sequence(&kv->lease_requests, request),
+        .incarnation = kv->replog_config->incarnation,
         .requester = request->requester,
         .machine = {request->lease, request->renew, left_ms < UINT32_MAX ? (uint32_t)left_ms : UINT32_MAX}};
     raft_effects_add_message(&effects->raft, &message);
-    set_state(&kv->lease_requests, request, LEASE_FORWARDED);
+    lease_request_set_state(&kv->lease_requests, request, LEASE_FORWARDED);
 }
 
-static void wait_for_leader(struct kv *kv, struct lease_request *request)
+static void lease_request_await_leader(struct kv *kv, struct lease_request *request)
 {
-    time_ns retry_at = kv->moment->now + kv->log_settings->raft.heartbeat_interval;
-    set_state(&kv->lease_requests, request, LEASE_UNSENT);
+    time_ns retry_at = kv->time->now + kv->replog_config->raft.heartbeat_interval;
+    lease_request_set_state(&kv->lease_requests, request, LEASE_UNSENT);
     if (retry_at < kv->lease_requests.retry_at) kv->lease_requests.retry_at = retry_at;
 }
 
-static void dispatch(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
+static void lease_request_dispatch(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
 {
     struct raft_status status;
-    replog_consensus(kv->log, &status);
+    replog_consensus(kv->replog, &status);
     if (status.role == RAFT_LEADER) {
-        extend_at_once(kv, request);
-        set_state(&kv->lease_requests, request, LEASE_CONFIRMING);
-        replog_confirm(kv->log, sequence_of(&kv->lease_requests, request), request->deadline);
+        lease_request_extend_early(kv, request);
+        lease_request_set_state(&kv->lease_requests, request, LEASE_CONFIRMING);
+        replog_confirm(kv->replog, lease_request_sequence(&kv->lease_requests, request), request->deadline);
     } else if (request->from != 0) {
-        reject(kv, request, ERR_NO_LEADER, effects);
+        lease_request_reject(kv, request, ERR_NO_LEADER, effects);
     } else if (status.leader != 0) {
-        forward(kv, request, status.leader, effects);
+        lease_request_forward(kv, request, status.leader, effects);
     } else {
-        wait_for_leader(kv, request);
+        lease_request_await_leader(kv, request);
     }
 }
 
 void lease_requests_add(void *machine, const struct replog_request *submitted, struct replog_effects *effects)
 {
     struct kv *kv = machine;
-    const struct kv_lease_request *asked = submitted->payload;
+    const struct kv_lease_request *payload = submitted->payload;
     const struct lease_requests *requests = &kv->lease_requests;
-    uint32_t max = kv->log_settings->requests_max;
+    uint32_t max = kv->replog_config->requests_max;
     if (requests->own_count >= max || !shares_allow(&requests->shares, submitted->owner, 1, max)) {
         kv_add_result(kv, &(struct kv_result){.request = submitted->id, .error = ERR_OVERLOADED});
         return;
     }
     struct lease_request request = {.state = LEASE_UNSENT,
-                                    .renew = asked->renew,
+                                    .renew = payload->renew,
                                     .request = submitted->id,
                                     .owner = submitted->owner,
-                                    .lease = asked->lease,
+                                    .lease = payload->lease,
                                     .requester = submitted->requester,
                                     .deadline = submitted->deadline};
-    dispatch(kv, add(&kv->lease_requests, &request), effects);
+    lease_request_dispatch(kv, lease_request_insert(&kv->lease_requests, &request), effects);
 }
 
 void lease_requests_on_message(struct kv *kv, const struct peer_message *message, struct replog_effects *effects)
 {
     time_ns timeout = (time_ns)(uint32_t)message->machine[REQUEST_TIMEOUT_MS] * TIME_NS_PER_MS;
-    if (timeout > kv->log_settings->request_timeout) timeout = kv->log_settings->request_timeout;
+    if (timeout > kv->replog_config->request_timeout) timeout = kv->replog_config->request_timeout;
     struct lease_request request = {.state = LEASE_UNSENT,
                                     .renew = message->machine[REQUEST_RENEW] != 0,
                                     .from = message->from,
@@ -267,28 +272,28 @@ void lease_requests_on_message(struct kv *kv, const struct peer_message *message
                                     .incarnation = message->incarnation,
                                     .lease = message->machine[REQUEST_LEASE],
                                     .requester = message->requester,
-                                    .deadline = kv->moment->now + timeout};
-    bool too_many = kv->lease_requests.peer_count >= kv->log_settings->requests_max;
-    if (too_many || kv->moment->diverged) {
-        reply(kv, &request, true, kv->moment->diverged ? ERR_DIVERGED : ERR_OVERLOADED, effects);
+                                    .deadline = kv->time->now + timeout};
+    bool too_many = kv->lease_requests.peer_count >= kv->replog_config->requests_max;
+    if (too_many || kv->time->diverged) {
+        lease_request_reply_to_peer(kv, &request, true, kv->time->diverged ? ERR_DIVERGED : ERR_OVERLOADED, effects);
         return;
     }
-    dispatch(kv, add(&kv->lease_requests, &request), effects);
+    lease_request_dispatch(kv, lease_request_insert(&kv->lease_requests, &request), effects);
 }
 
 void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;
-    struct lease_request *request = find(requests, message->context);
-    if (request == NULL || request->from != 0 || message->incarnation != kv->log_settings->incarnation) return;
+    struct lease_request *request = lease_request_find(requests, message->context);
+    if (request == NULL || request->from != 0 || message->incarnation != kv->replog_config->incarnation) return;
     if (request->state != LEASE_FORWARDED && request->state != LEASE_UNSENT) return;
     enum error reason = message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
     if (message->rejected) {
         /* The other member doesn't lead. The leader will be known soon. */
         if (reason == ERR_NO_LEADER) {
-            wait_for_leader(kv, request);
+            lease_request_await_leader(kv, request);
         } else {
-            reject(kv, request, reason == ERR_OK ? ERR_INTERNAL : reason, effects);
+            lease_request_reject(kv, request, reason == ERR_OK ? ERR_INTERNAL : reason, effects);
         }
         return;
     }
@@ -296,31 +301,31 @@ void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, 
     request->ttl_s = (int64_t)message->machine[RESPONSE_TTL];
     request->granted_ttl_s = (int64_t)message->machine[RESPONSE_GRANTED_TTL];
     request->index = message->index;
-    if (request->index <= kv->moment->applied) {
-        response(kv, request, request->error, effects);
+    if (request->index <= kv->time->applied) {
+        lease_request_respond(kv, request, request->error, effects);
     } else {
-        set_state(requests, request, LEASE_UNTIL_APPLIED);
+        lease_request_set_state(requests, request, LEASE_UNTIL_APPLIED);
     }
 }
 
 void lease_requests_confirmed(struct kv *kv, uint64_t sequence, struct replog_effects *effects)
 {
-    struct lease_request *request = find(&kv->lease_requests, sequence);
+    struct lease_request *request = lease_request_find(&kv->lease_requests, sequence);
     if (request == NULL || request->state != LEASE_CONFIRMING) return;
     struct raft_status status;
-    replog_consensus(kv->log, &status);
-    lease_requests_follow(kv, &status, effects);
+    replog_consensus(kv->replog, &status);
+    lease_requests_track_leadership(kv, &status, effects);
     if (kv->lessor.leads) {
-        look(kv, request, effects);
+        lease_request_serve(kv, request, effects);
     } else {
-        dispatch(kv, request, effects);
+        lease_request_dispatch(kv, request, effects);
     }
 }
 
 void lease_requests_unconfirmed(struct kv *kv, uint64_t sequence, struct replog_effects *effects)
 {
-    struct lease_request *request = find(&kv->lease_requests, sequence);
-    if (request != NULL && request->state == LEASE_CONFIRMING) dispatch(kv, request, effects);
+    struct lease_request *request = lease_request_find(&kv->lease_requests, sequence);
+    if (request != NULL && request->state == LEASE_CONFIRMING) lease_request_dispatch(kv, request, effects);
 }
 
 /* ---- functions for all requests in a state ---- */
@@ -330,19 +335,19 @@ static bool is_in(const struct lease_request *request, enum lease_request_state 
     return request->state == a || request->state == b;
 }
 
-static void dispatch_all(struct kv *kv, enum lease_request_state a, enum lease_request_state b,
-                         struct replog_effects *effects)
+static void lease_requests_dispatch_all(struct kv *kv, enum lease_request_state a, enum lease_request_state b,
+                                        struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;
     for (uint32_t i = requests->head; i < requests->count; i++) {
-        if (is_in(&requests->items[i], a, b)) dispatch(kv, &requests->items[i], effects);
+        if (is_in(&requests->items[i], a, b)) lease_request_dispatch(kv, &requests->items[i], effects);
     }
 }
 
-void lease_requests_send_again(void *machine, struct replog_effects *effects)
+void lease_requests_resend(void *machine, struct replog_effects *effects)
 {
     struct kv *kv = machine;
-    dispatch_all(kv, LEASE_FORWARDED, LEASE_UNSENT, effects);
+    lease_requests_dispatch_all(kv, LEASE_FORWARDED, LEASE_UNSENT, effects);
 }
 
 void lease_requests_deposed(void *machine, struct replog_effects *effects)
@@ -350,10 +355,10 @@ void lease_requests_deposed(void *machine, struct replog_effects *effects)
     struct kv *kv = machine;
     if (!kv->lessor.leads) return;
     lessor_stop(kv);
-    dispatch_all(kv, LEASE_UNTIL_RESET, LEASE_UNTIL_REVOKED, effects);
+    lease_requests_dispatch_all(kv, LEASE_UNTIL_RESET, LEASE_UNTIL_REVOKED, effects);
 }
 
-void lease_requests_follow(struct kv *kv, const struct raft_status *status, struct replog_effects *effects)
+void lease_requests_track_leadership(struct kv *kv, const struct raft_status *status, struct replog_effects *effects)
 {
     if (lessor_is_deposed(kv, status)) lease_requests_deposed(kv, effects);
     lessor_try_start(kv, status);
@@ -370,65 +375,65 @@ void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects
         if (error == ERR_OK) {
             request->index = kv->lessor.reset_index;
         } else if (error == ERR_NO_LEADER) { /* leadership is being handed over */
-            wait_for_leader(kv, request);
+            lease_request_await_leader(kv, request);
         } else {
-            reject(kv, request, error, effects);
+            lease_request_reject(kv, request, error, effects);
         }
     }
 }
 
-static void settle_reset(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
+static void lease_request_after_reset(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
 {
     struct lease *lease = store_lease_find(kv->store, request->lease);
     if (lease != NULL && kv->lessor.checkpoint_applied < request->index) {
         /* The reset had no effect, because it counted as a repeat (see raise_incarnation in replog.c). */
         lease->checkpointed = true;
-        dispatch(kv, request, effects);
+        lease_request_dispatch(kv, request, effects);
         return;
     }
     kv->lessor.renewed += lease != NULL;
-    response(kv, request, lease == NULL ? ERR_LEASE_NOT_FOUND : ERR_OK, effects);
+    lease_request_respond(kv, request, lease == NULL ? ERR_LEASE_NOT_FOUND : ERR_OK, effects);
 }
 
-static void settle_revoked(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
+static void lease_request_after_revoke(struct kv *kv, struct lease_request *request, struct replog_effects *effects)
 {
     const struct lease *lease = store_lease_find(kv->store, request->lease);
     /* Another lease with the same id may have been granted meanwhile. */
-    if (lease == NULL || !lessor_has_expired(kv, lease)) look(kv, request, effects);
+    if (lease == NULL || !lessor_has_expired(kv, lease)) lease_request_serve(kv, request, effects);
 }
 
-void lease_requests_settle(struct kv *kv, struct replog_effects *effects)
+void lease_requests_after_apply(struct kv *kv, struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;
-    if (requests->unsettled_count == 0) return;
+    if (requests->awaiting_apply_count == 0) return;
     for (uint32_t i = requests->head; i < requests->count; i++) {
         struct lease_request *request = &requests->items[i];
-        bool applied = request->index != 0 && request->index <= kv->moment->applied;
+        bool applied = request->index != 0 && request->index <= kv->time->applied;
         if (request->state == LEASE_UNTIL_APPLIED && applied) {
-            response(kv, request, request->error, effects);
+            lease_request_respond(kv, request, request->error, effects);
         } else if (request->state == LEASE_UNTIL_RESET && applied) {
-            settle_reset(kv, request, effects);
+            lease_request_after_reset(kv, request, effects);
         } else if (request->state == LEASE_UNTIL_REVOKED) {
-            settle_revoked(kv, request, effects);
+            lease_request_after_revoke(kv, request, effects);
         }
     }
 }
 
 /* Ends the requests whose deadline has passed. Requests from other members get no answer, because nobody waits for it
    any more. */
-static void expire_all(struct kv *kv, struct replog_effects *effects)
+static void lease_requests_time_out(struct kv *kv, struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;
     requests->deadline = TIME_NS_NEVER;
     for (uint32_t i = requests->head; i < requests->count; i++) {
         struct lease_request *request = &requests->items[i];
         if (request->state == LEASE_DONE) continue;
-        if (request->deadline > kv->moment->now) {
+        if (request->deadline > kv->time->now) {
             if (request->deadline < requests->deadline) requests->deadline = request->deadline;
         } else if (request->from == 0) {
-            reject(kv, request, request->state == LEASE_UNSENT ? ERR_NO_LEADER : ERR_TIMEOUT, effects);
+            lease_request_reject(kv, request, request->state == LEASE_UNSENT ? ERR_NO_LEADER : ERR_TIMEOUT, effects);
         } else {
-            forget(requests, request);
+            lease_request_remove(requests, request);
         }
     }
 }
@@ -438,10 +443,10 @@ void lease_requests_expire(void *machine, struct replog_effects *effects)
     struct kv *kv = machine;
     struct lease_requests *requests = &kv->lease_requests;
     if (requests->own_count + requests->peer_count == 0) return;
-    if (requests->deadline <= kv->moment->now) expire_all(kv, effects);
-    if (requests->retry_at > kv->moment->now) return;
+    if (requests->deadline <= kv->time->now) lease_requests_time_out(kv, effects);
+    if (requests->retry_at > kv->time->now) return;
     requests->retry_at = TIME_NS_NEVER;
-    dispatch_all(kv, LEASE_UNSENT, LEASE_UNSENT, effects);
+    lease_requests_dispatch_all(kv, LEASE_UNSENT, LEASE_UNSENT, effects);
 }
 
 void lease_requests_reject_all(void *machine, enum error error, struct replog_effects *effects)
@@ -449,7 +454,7 @@ void lease_requests_reject_all(void *machine, enum error error, struct replog_ef
     struct kv *kv = machine;
     struct lease_requests *requests = &kv->lease_requests;
     for (uint32_t i = requests->head; i < requests->count; i++) {
-        if (requests->items[i].state != LEASE_DONE) reject(kv, &requests->items[i], error, effects);
+        if (requests->items[i].state != LEASE_DONE) lease_request_reject(kv, &requests->items[i], error, effects);
     }
 }
 

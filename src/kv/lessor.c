@@ -12,12 +12,12 @@
    passed. */
 #define CHECKPOINT_PARTS_LED 3
 
-_Static_assert(LESSOR_BATCH_LEASES_MAX <= LESSOR_TURN_LOOKS_MAX, "a turn can fill a batch");
+_Static_assert(LESSOR_BATCH_LEASES_MAX <= LESSOR_ITERATION_VISITS_MAX, "a turn can fill a batch");
 _Static_assert(LESSOR_BATCH_LEASES_MAX *COMMAND_CHECKPOINT_ITEM_BYTES < ENTRY_PAYLOAD_BYTES_MAX / 2,
                "one entry holds it");
 _Static_assert(REPLOG_REQUESTS_LIMIT * 2 * COMMAND_CHECKPOINT_ITEM_BYTES < ENTRY_PAYLOAD_BYTES_MAX / 2,
                "one entry holds all resets of a turn");
-_Static_assert(LESSOR_REVOKES_UNDER_WAY_MAX < REPLOG_REQUESTS_LIMIT,
+_Static_assert(LESSOR_REVOKES_IN_FLIGHT_MAX < REPLOG_REQUESTS_LIMIT,
                "a client's command isn't older than the window because of ours");
 
 int64_t lessor_ttl_min_s(time_ns election_timeout)
@@ -27,7 +27,7 @@ int64_t lessor_ttl_min_s(time_ns election_timeout)
 
 /* ---- times ---- */
 
-static time_ns after(time_ns from, int64_t seconds)
+static time_ns deadline_after(time_ns from, int64_t seconds)
 {
     if (seconds <= 0) return from;
     return seconds > LESSOR_TTL_MAX_S || seconds >= (TIME_NS_NEVER - from) / TIME_NS_PER_S
@@ -35,13 +35,13 @@ static time_ns after(time_ns from, int64_t seconds)
                : from + seconds * TIME_NS_PER_S;
 }
 
-static time_ns whole_second(time_ns time)
+static time_ns round_up_to_second(time_ns time)
 {
     return time > TIME_NS_NEVER - TIME_NS_PER_S ? time : (time + TIME_NS_PER_S - 1) / TIME_NS_PER_S * TIME_NS_PER_S;
 }
 
 /* Returns the remaining time that the log has for the lease. */
-static int64_t recorded_s(const struct lease *lease)
+static int64_t lease_recorded_s(const struct lease *lease)
 {
     return lease->remaining_s > 0 && lease->remaining_s < lease->ttl_s ? lease->remaining_s : lease->ttl_s;
 }
@@ -52,8 +52,8 @@ static int64_t steady_interval_s(const struct lease *lease)
     if (lease->ttl_s < LESSOR_CHECKPOINT_TTL_MIN_S) return 0;
     int64_t interval = lease->ttl_s / (lease->renewed ? CHECKPOINT_PARTS_RENEWED : CHECKPOINT_PARTS);
     if (interval > LESSOR_CHECKPOINT_INTERVAL_MAX_S) interval = LESSOR_CHECKPOINT_INTERVAL_MAX_S;
-    int64_t least = lease->ttl_s / CHECKPOINT_PARTS_MAX;
-    return interval > least ? interval : least;
+    int64_t shortest = lease->ttl_s / CHECKPOINT_PARTS_MAX;
+    return interval > shortest ? interval : shortest;
 }
 
 /* Returns the interval between checkpoints. The interval is shorter for leases that a new leader took over, because
@@ -62,23 +62,23 @@ static int64_t checkpoint_interval_s(const struct kv *kv, const struct lease *le
 {
     int64_t steady = steady_interval_s(lease);
     if (!lease->inherited) return steady;
-    int64_t interval = (kv->moment->now - kv->lessor.since) / TIME_NS_PER_S / CHECKPOINT_PARTS_LED;
+    int64_t interval = (kv->time->now - kv->lessor.since) / TIME_NS_PER_S / CHECKPOINT_PARTS_LED;
     if (interval < 1) interval = 1;
     return steady != 0 && steady < interval ? steady : interval;
 }
 
 /* Returns when the time that the holder was promised is over. The election timeout that a new leader adds isn't
    included. The next leader adds its own, so the lease would otherwise get longer with each leader change. */
-static time_ns promised_until(const struct kv *kv, const struct lease *lease)
+static time_ns lease_guaranteed_until(const struct kv *kv, const struct lease *lease)
 {
-    return lease->inherited ? lease->deadline - kv->log_settings->raft.election_timeout : lease->deadline;
+    return lease->inherited ? lease->deadline - kv->replog_config->raft.election_timeout : lease->deadline;
 }
 
 static time_ns checkpoint_due(const struct kv *kv, const struct lease *lease)
 {
-    int64_t interval = checkpoint_interval_s(kv, lease), recorded = recorded_s(lease);
+    int64_t interval = checkpoint_interval_s(kv, lease), recorded = lease_recorded_s(lease);
     if (interval == 0 || recorded <= interval || recorded > LESSOR_TTL_MAX_S) return TIME_NS_NEVER;
-    return whole_second(promised_until(kv, lease) - (recorded - interval) * TIME_NS_PER_S);
+    return round_up_to_second(lease_guaranteed_until(kv, lease) - (recorded - interval) * TIME_NS_PER_S);
 }
 
 static time_ns earlier(time_ns a, time_ns b)
@@ -86,44 +86,44 @@ static time_ns earlier(time_ns a, time_ns b)
     return a < b ? a : b;
 }
 
-static time_ns next_due(const struct kv *kv, const struct lease *lease)
+static time_ns lessor_next_due(const struct kv *kv, const struct lease *lease)
 {
     return earlier(lease->deadline, checkpoint_due(kv, lease));
 }
 
 bool lessor_has_expired(const struct kv *kv, const struct lease *lease)
 {
-    return lease->deadline <= kv->moment->now;
+    return lease->deadline <= kv->time->now;
 }
 
 int64_t lessor_left_s(const struct kv *kv, const struct lease *lease)
 {
-    return lessor_has_expired(kv, lease) ? 0 : (lease->deadline - kv->moment->now) / TIME_NS_PER_S;
+    return lessor_has_expired(kv, lease) ? 0 : (lease->deadline - kv->time->now) / TIME_NS_PER_S;
 }
 
 /* ---- leadership ---- */
 
 /* `anew` means that this member led before in the same term. Commands that it proposed then may still take effect. */
-static void start(struct kv *kv, raft_term term, bool anew)
+static void lessor_start(struct kv *kv, raft_term term, bool is_restart)
 {
     struct lessor *lessor = &kv->lessor;
     const struct store *store = kv->store;
     lessor->leads = true;
     lessor->term = term;
-    lessor->since = kv->moment->now;
+    lessor->since = kv->time->now;
     lessor->blocked = false;
     lessor->retry_at = 0;
-    time_ns base = kv->moment->now + kv->log_settings->raft.election_timeout;
+    time_ns base = kv->time->now + kv->replog_config->raft.election_timeout;
     lease_queue_reserve(&lessor->queue, (uint32_t)store_lease_count(store));
-    for (size_t place = 0; place < store_lease_count(store); place++) {
-        struct lease *lease = store_lease_at(store, place);
+    for (size_t position = 0; position < store_lease_count(store); position++) {
+        struct lease *lease = store_lease_at(store, position);
         lease->revoke_proposed = false;
-        lease->checkpointed = lease->remaining_s > 0 || anew;
+        lease->checkpointed = lease->remaining_s > 0 || is_restart;
         lease->renewed = false;
         lease->inherited = true;
-        lease->deadline = lease->is_revoking ? kv->moment->now : after(base, recorded_s(lease));
+        lease->deadline = lease->is_revoking ? kv->time->now : deadline_after(base, lease_recorded_s(lease));
         PROBE(LEASES_TAKEN_OVER);
-        lease_queue_add_unordered(&lessor->queue, lease, next_due(kv, lease));
+        lease_queue_add_unordered(&lessor->queue, lease, lessor_next_due(kv, lease));
     }
     lease_queue_order(&lessor->queue);
 }
@@ -139,22 +139,22 @@ void lessor_stop(struct kv *kv)
     lessor->reset_index = 0;
 }
 
-static bool may_lead(const struct kv *kv, const struct raft_status *status)
+static bool lessor_may_lead(const struct kv *kv, const struct raft_status *status)
 {
-    return status->may_serve && !kv->moment->diverged;
+    return status->may_serve && !kv->time->diverged;
 }
 
 bool lessor_is_deposed(const struct kv *kv, const struct raft_status *status)
 {
-    return kv->lessor.leads && (!may_lead(kv, status) || kv->lessor.term != status->term);
+    return kv->lessor.leads && (!lessor_may_lead(kv, status) || kv->lessor.term != status->term);
 }
 
 void lessor_try_start(struct kv *kv, const struct raft_status *status)
 {
     struct lessor *lessor = &kv->lessor;
     /* An entry of this term is committed and applied. So everything that earlier leaders proposed has taken effect. */
-    if (may_lead(kv, status) && !lessor->leads && kv->moment->applied_term == status->term) {
-        start(kv, status->term, lessor->term == status->term);
+    if (lessor_may_lead(kv, status) && !lessor->leads && kv->time->applied_term == status->term) {
+        lessor_start(kv, status->term, lessor->term == status->term);
     }
 }
 
@@ -165,8 +165,8 @@ void lessor_granted(struct kv *kv, uint64_t id)
     if (!kv->lessor.leads) return;
     struct lease *lease = store_lease_find(kv->store, id);
     lease->inherited = false;
-    lease->deadline = after(kv->moment->now, lease->ttl_s);
-    lease_queue_add(&kv->lessor.queue, lease, next_due(kv, lease));
+    lease->deadline = deadline_after(kv->time->now, lease->ttl_s);
+    lease_queue_add(&kv->lessor.queue, lease, lessor_next_due(kv, lease));
 }
 
 void lessor_revoking(struct kv *kv, uint64_t id)
@@ -182,18 +182,18 @@ void lessor_revoked(struct kv *kv, uint64_t id)
     struct lease *lease = store_lease_find(kv->store, id);
     if (!kv->lessor.leads || lease == NULL) return;
     lease->revoke_proposed = false;
-    lease->deadline = kv->moment->now;
+    lease->deadline = kv->time->now;
     lease_queue_add(&kv->lessor.queue, lease, lease->deadline);
 }
 
 void lessor_checkpointed(struct kv *kv, uint64_t id)
 {
     struct lessor *lessor = &kv->lessor;
-    lessor->checkpoint_applied = kv->moment->applied + 1;
+    lessor->checkpoint_applied = kv->time->applied + 1;
     if (!lessor->leads) return;
     struct lease *lease = store_lease_find(kv->store, id);
     if (lease == NULL || !lease_queue_has(lease)) return;
-    time_ns due = next_due(kv, lease);
+    time_ns due = lessor_next_due(kv, lease);
     if (due < lease_queue_due(&lessor->queue, lease)) lease_queue_move(&lessor->queue, lease, due);
 }
 
@@ -205,7 +205,7 @@ void lessor_extend(struct kv *kv, struct lease *lease)
     CHECK(kv->lessor.leads && !lessor_has_expired(kv, lease));
     lease->renewed = true;
     lease->inherited = false;
-    time_ns deadline = after(kv->moment->now, lease->ttl_s);
+    time_ns deadline = deadline_after(kv->time->now, lease->ttl_s);
     if (deadline > lease->deadline) lease->deadline = deadline;
 }
 
@@ -230,22 +230,22 @@ bool lessor_needs_reset(struct kv *kv, struct lease *lease, raft_index *index)
     return true;
 }
 
-static enum error propose(struct kv *kv, const struct command *command, struct replog_effects *effects)
+static enum error lessor_propose(struct kv *kv, const struct command *command, struct replog_effects *effects)
 {
-    return kv->moment->disk_full ? ERR_NO_SPACE : kv_propose(kv, command, effects);
+    return kv->time->disk_full ? ERR_NO_SPACE : kv_propose(kv, command, effects);
 }
 
 /* `items` has the same format as the value of COMMAND_LEASE_CHECKPOINT. */
-static enum error propose_checkpoint(struct kv *kv, const struct buffer *items, struct replog_effects *effects)
+static enum error lessor_propose_checkpoint(struct kv *kv, const struct buffer *items, struct replog_effects *effects)
 {
-    return propose(kv, &(struct command){COMMAND_LEASE_CHECKPOINT, .checkpoint = buffer_bytes(items)}, effects);
+    return lessor_propose(kv, &(struct command){COMMAND_LEASE_CHECKPOINT, .checkpoint = buffer_bytes(items)}, effects);
 }
 
 bool lessor_propose_resets(struct kv *kv, enum error *error, struct replog_effects *effects)
 {
     struct lessor *lessor = &kv->lessor;
     if (!lessor->leads || lessor->resets.size == 0) return false;
-    *error = propose_checkpoint(kv, &lessor->resets, effects);
+    *error = lessor_propose_checkpoint(kv, &lessor->resets, effects);
     if (*error == ERR_OK) {
         lessor->reset_index = effects->raft.proposed_index;
     } else {
@@ -262,23 +262,24 @@ bool lessor_propose_resets(struct kv *kv, enum error *error, struct replog_effec
 
 /* ---- what is due ---- */
 
-static bool revoke(struct kv *kv, struct lease *lease, struct replog_effects *effects)
+static bool lessor_propose_revoke(struct kv *kv, struct lease *lease, struct replog_effects *effects)
 {
     struct lessor *lessor = &kv->lessor;
-    if (propose(kv, &(struct command){COMMAND_LEASE_REVOKE, .revoke = lease->id}, effects) != ERR_OK) return false;
-    uint32_t place = (lessor->revokes_first + lessor->revoke_count++) % LESSOR_REVOKES_UNDER_WAY_MAX;
-    lessor->revokes[place] = (struct proposed_revoke){.lease = lease->id, .index = effects->raft.proposed_index};
+    if (lessor_propose(kv, &(struct command){COMMAND_LEASE_REVOKE, .revoke = lease->id}, effects) != ERR_OK)
+        return false;
+    uint32_t position = (lessor->revokes_first + lessor->revoke_count++) % LESSOR_REVOKES_IN_FLIGHT_MAX;
+    lessor->revokes[position] = (struct proposed_revoke){.lease = lease->id, .index = effects->raft.proposed_index};
     lease->revoke_proposed = true;
     lease_queue_remove(&lessor->queue, lease);
     return true;
 }
 
-static void checkpoint(struct kv *kv, struct lease *lease, struct buffer *batch)
+static void lessor_add_checkpoint(struct kv *kv, struct lease *lease, struct buffer *batch)
 {
-    int64_t left = (promised_until(kv, lease) - kv->moment->now + TIME_NS_PER_S - 1) / TIME_NS_PER_S;
+    int64_t left = (lease_guaranteed_until(kv, lease) - kv->time->now + TIME_NS_PER_S - 1) / TIME_NS_PER_S;
     if (left < 1) left = 1; /* 0 would be a reset */
-    time_ns next = whole_second(after(kv->moment->now, checkpoint_interval_s(kv, lease)));
-    if (left < recorded_s(lease)) {
+    time_ns next = round_up_to_second(deadline_after(kv->time->now, checkpoint_interval_s(kv, lease)));
+    if (left < lease_recorded_s(lease)) {
         buffer_append_u64(batch, lease->id);
         buffer_append_u64(batch, (uint64_t)left);
         lease->checkpointed = true;
@@ -288,38 +289,38 @@ static void checkpoint(struct kv *kv, struct lease *lease, struct buffer *batch)
 
 /* Revokes or checkpoints the first lease in the queue, if it is due. Returns false if nothing more can be done in this
    turn. */
-static bool handle_first(struct kv *kv, uint32_t *revokes, struct buffer *batch, struct replog_effects *effects)
+static bool lessor_process_first(struct kv *kv, uint32_t *revokes, struct buffer *batch, struct replog_effects *effects)
 {
     struct lessor *lessor = &kv->lessor;
     const struct lease_due *first = lease_queue_first(&lessor->queue);
-    if (first == NULL || first->due > kv->moment->now) return false;
+    if (first == NULL || first->due > kv->time->now) return false;
     struct lease *lease = first->lease;
     if (lessor_has_expired(kv, lease)) {
-        lessor->blocked = lessor->revoke_count == LESSOR_REVOKES_UNDER_WAY_MAX;
-        if (lessor->blocked || *revokes == LESSOR_TURN_REVOKES_MAX) return false;
-        bool rejected = !revoke(kv, lease, effects);
-        if (rejected) lessor->retry_at = kv->moment->now + kv->log_settings->raft.heartbeat_interval;
+        lessor->blocked = lessor->revoke_count == LESSOR_REVOKES_IN_FLIGHT_MAX;
+        if (lessor->blocked || *revokes == LESSOR_ITERATION_REVOKES_MAX) return false;
+        bool rejected = !lessor_propose_revoke(kv, lease, effects);
+        if (rejected) lessor->retry_at = kv->time->now + kv->replog_config->raft.heartbeat_interval;
         *revokes += 1;
         return !rejected;
     }
-    if (checkpoint_due(kv, lease) > kv->moment->now) { /* the lease was renewed */
-        lease_queue_move(&lessor->queue, lease, next_due(kv, lease));
+    if (checkpoint_due(kv, lease) > kv->time->now) { /* the lease was renewed */
+        lease_queue_move(&lessor->queue, lease, lessor_next_due(kv, lease));
         return true;
     }
-    lessor->blocked = lessor->batch_index > kv->moment->applied;
+    lessor->blocked = lessor->batch_index > kv->time->applied;
     if (lessor->blocked || batch->size == LESSOR_BATCH_LEASES_MAX * COMMAND_CHECKPOINT_ITEM_BYTES) return false;
-    checkpoint(kv, lease, batch);
+    lessor_add_checkpoint(kv, lease, batch);
     return true;
 }
 
-static void propose_due(struct kv *kv, struct replog_effects *effects)
+static void lessor_propose_due(struct kv *kv, struct replog_effects *effects)
 {
     struct lessor *lessor = &kv->lessor;
     struct buffer batch = {0};
-    uint32_t revokes = 0, looks = 0;
-    while (looks++ < LESSOR_TURN_LOOKS_MAX && handle_first(kv, &revokes, &batch, effects)) continue;
+    uint32_t revokes = 0, visits = 0;
+    while (visits++ < LESSOR_ITERATION_VISITS_MAX && lessor_process_first(kv, &revokes, &batch, effects)) continue;
     /* If the batch is refused, these leases are checkpointed again only after their next interval. */
-    if (batch.size > 0 && propose_checkpoint(kv, &batch, effects) == ERR_OK) {
+    if (batch.size > 0 && lessor_propose_checkpoint(kv, &batch, effects) == ERR_OK) {
         lessor->batch_index = effects->raft.proposed_index;
     }
     buffer_free(&batch);
@@ -327,23 +328,23 @@ static void propose_due(struct kv *kv, struct replog_effects *effects)
 
 void lessor_flush(struct kv *kv, struct replog_effects *effects)
 {
-    if (kv->lessor.leads && lessor_deadline(kv) <= kv->moment->now) propose_due(kv, effects);
+    if (kv->lessor.leads && lessor_deadline(kv) <= kv->time->now) lessor_propose_due(kv, effects);
 }
 
-void lessor_settle(struct kv *kv)
+void lessor_after_apply(struct kv *kv)
 {
     struct lessor *lessor = &kv->lessor;
     if (!lessor->leads) return;
     lessor->blocked = false;
-    while (lessor->revoke_count > 0 && lessor->revokes[lessor->revokes_first].index <= kv->moment->applied) {
+    while (lessor->revoke_count > 0 && lessor->revokes[lessor->revokes_first].index <= kv->time->applied) {
         struct lease *lease = store_lease_find(kv->store, lessor->revokes[lessor->revokes_first].lease);
         if (lease != NULL && lease->revoke_proposed) { /* the revoke had no effect, and is proposed again */
             lease->revoke_proposed = false;
-            lease_queue_add(&lessor->queue, lease, kv->moment->now);
+            lease_queue_add(&lessor->queue, lease, kv->time->now);
         } else if (lease == NULL || !lease->is_revoking) {
             lessor->expired++;
         }
-        lessor->revokes_first = (lessor->revokes_first + 1) % LESSOR_REVOKES_UNDER_WAY_MAX;
+        lessor->revokes_first = (lessor->revokes_first + 1) % LESSOR_REVOKES_IN_FLIGHT_MAX;
         lessor->revoke_count--;
     }
 }
@@ -351,7 +352,7 @@ void lessor_settle(struct kv *kv)
 time_ns lessor_deadline(const struct kv *kv)
 {
     const struct lessor *lessor = &kv->lessor;
-    if (!lessor->leads || lessor->blocked || kv->moment->disk_full) return TIME_NS_NEVER;
+    if (!lessor->leads || lessor->blocked || kv->time->disk_full) return TIME_NS_NEVER;
     /* No lease is revoked until the alarm is disarmed. */
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return TIME_NS_NEVER;
     const struct lease_due *first = lease_queue_first(&lessor->queue);

@@ -34,8 +34,8 @@
  *
  * ---- Limits ----
  *
- * In one turn the lessor looks at no more than LESSOR_TURN_LOOKS_MAX leases, revokes LESSOR_TURN_REVOKES_MAX, and
- * proposes one batch of checkpoints. No more than LESSOR_REVOKES_UNDER_WAY_MAX revokes and one batch are under way at a
+ * In one turn the lessor looks at no more than LESSOR_ITERATION_VISITS_MAX leases, revokes LESSOR_ITERATION_REVOKES_MAX, and
+ * proposes one batch of checkpoints. No more than LESSOR_REVOKES_IN_FLIGHT_MAX revokes and one batch are under way at a
  * time. A revoke that is refused is proposed again soon, a checkpoint after its interval. Nothing is proposed while the
  * disk is full.
  */
@@ -44,8 +44,8 @@
 
 #include "base/types.h"
 
-#define LESSOR_TURN_LOOKS_MAX 2048u
-#define LESSOR_TURN_REVOKES_MAX 256u
+#define LESSOR_ITERATION_VISITS_MAX 2048u
+#define LESSOR_ITERATION_REVOKES_MAX 256u
 #define LESSOR_BATCH_LEASES_MAX 2048u
 #define LESSOR_CHECKPOINT_INTERVAL_MAX_S 60
 #define LESSOR_CHECKPOINT_TTL_MIN_S 10

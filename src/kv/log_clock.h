@@ -16,10 +16,10 @@ struct kv;
 /* For a leader, before it proposes a command that may change keys: proposes the time if this is a new second. */
 void log_clock_precede_change(struct kv *kv, struct replog_effects *effects);
 /* For each loop iteration. A leader proposes a step at once, so that it isn't lost if no change follows. */
-void log_clock_turn(struct kv *kv, struct replog_effects *effects);
+void log_clock_flush(struct kv *kv, struct replog_effects *effects);
 /* Applies COMMAND_CLOCK. */
 void log_clock_apply(struct kv *kv, struct clock_reading reading);
 /* Forgets the estimate, because a snapshot has replaced entries that may have changed the clock. */
-void log_clock_forget(struct kv *kv);
+void log_clock_reset(struct kv *kv);
 
 #endif

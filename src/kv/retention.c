@@ -12,130 +12,130 @@
 #define BUDGET_SHARE_FREED 8u
 /* The history slots that are freed in one turn. One more is freed for each change since the last turn, up to
    COMPACT_FOR_CHANGES_MAX, because a busy cluster would otherwise never finish. */
-#define COMPACT_SLICE 512u
+#define COMPACT_STEP_SLOTS 512u
 #define COMPACT_FOR_CHANGES_MAX 16384u
 
 /* ---- ages ---- */
 
-static time_ns age_kept(const struct kv *kv)
+static time_ns retention_age(const struct kv *kv)
 {
     return kv->config.history_age > 0 ? kv->config.history_age : RETENTION_AGE_DEFAULT;
 }
 
-static struct retention_mark *mark_at(struct retention *retention, uint32_t place)
+static struct retention_sample *retention_sample_at(struct kv_retention *retention, uint32_t position)
 {
-    return &retention->marks[(retention->first + place) % RETENTION_MARKS];
+    return &retention->samples[(retention->first + position) % RETENTION_SAMPLES];
 }
 
 /* Notes the current time and revision. */
-static void note_time(struct kv *kv)
+static void retention_take_sample(struct kv *kv)
 {
-    struct retention *retention = &kv->retention;
-    time_ns age = age_kept(kv), now = kv->moment->now;
-    while (retention->count >= 2 && mark_at(retention, 1)->at + age <= now) {
-        retention->first = (retention->first + 1) % RETENTION_MARKS;
+    struct kv_retention *retention = &kv->retention;
+    time_ns age = retention_age(kv), now = kv->time->now;
+    while (retention->count >= 2 && retention_sample_at(retention, 1)->at + age <= now) {
+        retention->first = (retention->first + 1) % RETENTION_SAMPLES;
         retention->count--;
     }
     /* The marks are so far apart that the first mark of a full ring is dropped before the next mark is added. */
-    time_ns step = age / (RETENTION_MARKS - 2) + 1;
-    if (retention->count > 0 && now < mark_at(retention, retention->count - 1)->at + step) return;
-    CHECK(retention->count < RETENTION_MARKS);
-    *mark_at(retention, retention->count++) =
-        (struct retention_mark){.at = now, .revision = store_current_revision(kv->store)};
+    time_ns step = age / (RETENTION_SAMPLES - 2) + 1;
+    if (retention->count > 0 && now < retention_sample_at(retention, retention->count - 1)->at + step) return;
+    CHECK(retention->count < RETENTION_SAMPLES);
+    *retention_sample_at(retention, retention->count++) =
+        (struct retention_sample){.at = now, .revision = store_current_revision(kv->store)};
 }
 
 /* Returns the newest revision up to which nothing has to be kept, or 0 if none is known. */
 static store_revision compactable_revision(const struct kv *kv)
 {
-    const struct retention *retention = &kv->retention;
+    const struct kv_retention *retention = &kv->retention;
     if (kv->config.history_revisions > 0) {
         store_revision current = store_current_revision(kv->store);
         return current > kv->config.history_revisions ? current - kv->config.history_revisions : 0;
     }
-    const struct retention_mark *first = &retention->marks[retention->first];
-    return retention->count > 0 && first->at + age_kept(kv) <= kv->moment->now ? first->revision : 0;
+    const struct retention_sample *first = &retention->samples[retention->first];
+    return retention->count > 0 && first->at + retention_age(kv) <= kv->time->now ? first->revision : 0;
 }
 
 /* ---- compaction ---- */
 
 /* Returns true if revisions that needn't be kept are to be compacted now. */
-static bool is_due(const struct kv *kv)
+static bool retention_is_due(const struct kv *kv)
 {
-    if (kv->config.history_revisions > 0) return kv->moment->now >= kv->retention.revisions_due;
+    if (kv->config.history_revisions > 0) return kv->time->now >= kv->retention.revisions_due;
     return kv->config.history_age > 0 || store_history_bytes(kv->store) > RETENTION_BYTES_FREE;
 }
 
-static uint64_t share_of_history(const struct kv *kv)
+static uint64_t quota_history_share(const struct kv *kv)
 {
     return kv->config.quota_bytes / QUOTA_SHARE_OF_HISTORY;
 }
 
 /* Returns the bytes that the history may take. */
-static uint64_t room_for_history(const struct kv *kv)
+static uint64_t quota_history_limit(const struct kv *kv)
 {
-    uint64_t budget = replog_machine_number(kv->log), quota = kv->config.quota_bytes;
+    uint64_t budget = replog_machine_number(kv->replog), quota = kv->config.quota_bytes;
     if (quota == 0) return budget;
-    uint64_t share = share_of_history(kv);
+    uint64_t share = quota_history_share(kv);
     uint64_t live_bytes = store_used_bytes(kv->store) - store_history_bytes(kv->store);
-    uint64_t room = quota - share > live_bytes + share ? quota - share - live_bytes : share;
-    return room < budget ? room : budget;
+    uint64_t limit = quota - share > live_bytes + share ? quota - share - live_bytes : share;
+    return limit < budget ? limit : budget;
 }
 
-uint64_t retention_quota_used(const struct kv *kv)
+uint64_t quota_used_bytes(const struct kv *kv)
 {
-    uint64_t history_bytes = store_history_bytes(kv->store), share = share_of_history(kv);
+    uint64_t history_bytes = store_history_bytes(kv->store), share = quota_history_share(kv);
     uint64_t live_bytes = store_used_bytes(kv->store) - history_bytes;
     return live_bytes + (history_bytes < share ? history_bytes : share);
 }
 
-static void note_early(struct kv *kv, store_revision revision, uint64_t room)
+static void retention_report_early(struct kv *kv, store_revision revision, uint64_t limit)
 {
-    struct retention *retention = &kv->retention;
+    struct kv_retention *retention = &kv->retention;
     retention->early_count++;
-    if (kv->moment->now < retention->quiet_until) return;
-    retention->quiet_until = kv->moment->now + EARLY_LOG_INTERVAL;
+    if (kv->time->now < retention->quiet_until) return;
+    retention->quiet_until = kv->time->now + EARLY_LOG_INTERVAL;
     logger_warn(
         kv->logger, "history is compacted early, because it takes too much memory",
         "revision=%lld history_bytes=%llu room_bytes=%llu budget_bytes=%llu remedy=\"give the nodes more memory, "
         "or compact more often\"",
-        (long long)revision, (unsigned long long)store_history_bytes(kv->store), (unsigned long long)room,
-        (unsigned long long)replog_machine_number(kv->log));
+        (long long)revision, (unsigned long long)store_history_bytes(kv->store), (unsigned long long)limit,
+        (unsigned long long)replog_machine_number(kv->replog));
 }
 
-static void propose_compaction(struct kv *kv, struct replog_effects *effects)
+static void retention_propose_compaction(struct kv *kv, struct replog_effects *effects)
 {
-    struct retention *retention = &kv->retention;
-    time_ns next_due = kv->moment->now + RETENTION_REVISIONS_INTERVAL;
+    struct kv_retention *retention = &kv->retention;
+    time_ns next_due = kv->time->now + RETENTION_REVISIONS_INTERVAL;
     if (retention->revisions_due == 0) retention->revisions_due = next_due;
-    if (retention->compaction_index > kv->moment->applied) return;
+    if (retention->compaction_index > kv->time->applied) return;
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return; /* the command would be refused */
     store_revision kept = compactable_revision(kv);
-    bool due = is_due(kv);
+    bool due = retention_is_due(kv);
     store_revision revision = due ? kept : 0;
-    uint64_t room = room_for_history(kv);
+    uint64_t limit = quota_history_limit(kv);
     bool is_early = false;
-    if (store_history_bytes(kv->store) > room) {
+    if (store_history_bytes(kv->store) > limit) {
         PROBE(HISTORY_COMPACTED);
-        store_revision cut = store_revision_within_budget(kv->store, room - room / BUDGET_SHARE_FREED);
-        if (cut > revision) revision = cut;
-        is_early = cut > kept;
+        store_revision needed = store_revision_within_budget(kv->store, limit - limit / BUDGET_SHARE_FREED);
+        if (needed > revision) revision = needed;
+        is_early = needed > kept;
     }
     if (revision > store_compacted_revision(kv->store)) {
         enum error error = kv_propose(kv, &(struct command){COMMAND_COMPACT, .compact = revision}, effects);
         if (error != ERR_OK) return; /* the next turn tries again */
         retention->compaction_index = effects->raft.proposed_index;
-        if (is_early) note_early(kv, revision, room);
+        if (is_early) retention_report_early(kv, revision, limit);
     }
     if (due) retention->revisions_due = next_due;
 }
 
 /* ---- the budget ---- */
 
-static void propose_budget(struct kv *kv, struct replog_effects *effects)
+static void retention_propose_budget(struct kv *kv, struct replog_effects *effects)
 {
-    uint64_t smallest = replog_smallest_offer(kv->log); /* 0 if not all members have sent an offer */
-    if (smallest == 0 || smallest == replog_machine_number(kv->log)) return;
-    if (kv->retention.budget_index > kv->moment->applied) return;
+    uint64_t smallest = replog_smallest_offer(kv->replog); /* 0 if not all members have sent an offer */
+    if (smallest == 0 || smallest == replog_machine_number(kv->replog)) return;
+    if (kv->retention.budget_index > kv->time->applied) return;
     enum error error = kv_propose(kv, &(struct command){COMMAND_HISTORY_BUDGET, .history_budget = smallest}, effects);
     if (error == ERR_OK) kv->retention.budget_index = effects->raft.proposed_index;
 }
@@ -147,15 +147,15 @@ static void propose_budget(struct kv *kv, struct replog_effects *effects)
  * keys and compacts. So nothing may be added until somebody disarms the alarm. One alarm is enough, whichever member it
  * is about. If there is no room for another alarm, none is proposed.
  */
-static void propose_quota_alarm(struct kv *kv, struct replog_effects *effects)
+static void quota_propose_alarm(struct kv *kv, struct replog_effects *effects)
 {
-    struct alarm alarm = {.member = kv->log_settings->raft.self, .type = ALARM_NO_SPACE};
-    uint64_t used_bytes = retention_quota_used(kv);
+    struct alarm alarm = {.member = kv->replog_config->raft.self, .type = ALARM_NO_SPACE};
+    uint64_t used_bytes = quota_used_bytes(kv);
     if (kv->config.quota_bytes == 0 || used_bytes <= kv->config.quota_bytes) return;
     /* Somebody disarmed the alarm, and nothing was changed since. */
     if (kv->disarmed_at == store_change_count(kv->store)) return;
     bool rejects = alarms_any(&kv->alarms, ALARM_NO_SPACE) || kv->alarms.count == ALARMS_MAX;
-    if (kv->alarm_index > kv->moment->applied || rejects) return;
+    if (kv->alarm_index > kv->time->applied || rejects) return;
     logger_warn(kv->logger, "the store is over its quota", "bytes=%llu quota_bytes=%llu",
                 (unsigned long long)used_bytes, (unsigned long long)kv->config.quota_bytes);
     struct command command = {COMMAND_ALARM, .alarm_change = {alarm, .raised = true}};
@@ -165,7 +165,7 @@ static void propose_quota_alarm(struct kv *kv, struct replog_effects *effects)
 
 /* ---- the end of a turn ---- */
 
-void retention_turn(struct kv *kv, struct replog_effects *effects)
+void retention_flush(struct kv *kv, struct replog_effects *effects)
 {
     bool held = watch_holds_compacted(kv->watch_registry);
     if (kv->compaction_held && !held) kv->compaction_pending = true;
@@ -173,15 +173,15 @@ void retention_turn(struct kv *kv, struct replog_effects *effects)
     uint64_t changes = store_change_count(kv->store) - kv->changes_seen;
     if (kv->compaction_pending) {
         uint64_t more = changes < COMPACT_FOR_CHANGES_MAX ? changes : COMPACT_FOR_CHANGES_MAX;
-        kv->compaction_pending = store_compact_step(kv->store, COMPACT_SLICE + more);
+        kv->compaction_pending = store_compact_step(kv->store, COMPACT_STEP_SLOTS + more);
     }
     kv->changes_seen += changes;
     struct raft_status status;
-    replog_consensus(kv->log, &status);
-    note_time(kv);
+    replog_consensus(kv->replog, &status);
+    retention_take_sample(kv);
     if (status.may_serve) {
-        propose_budget(kv, effects);
-        propose_compaction(kv, effects);
-        propose_quota_alarm(kv, effects);
+        retention_propose_budget(kv, effects);
+        retention_propose_compaction(kv, effects);
+        quota_propose_alarm(kv, effects);
     }
 }

@@ -25,9 +25,9 @@
 #include "base/error.h"
 #include "base/types.h"
 
-#define REVISION_TIMES_MARK_BYTES 16u
+#define REVISION_TIMES_MARKER_BYTES 16u
 /* Six days with a change in each second. Beyond that, the oldest eighth is dropped. */
-#define REVISION_TIMES_MARKS_MAX (512u * 1024)
+#define REVISION_TIMES_MARKERS_MAX (512u * 1024)
 /* Beyond that, the oldest segment is dropped with its marks. */
 #define REVISION_TIMES_SEGMENTS_MAX 128u
 /* By how much a time that somebody asks for may be ahead of the clock. */
@@ -48,7 +48,7 @@ struct clock_reading {
 };
 
 struct time_segment {
-    size_t first_mark;
+    size_t first_marker;
     enum clock_change change; /* CLOCK_CONTINUES only in the first segment */
     /* For CLOCK_RESTARTED, the distance from the previous mark. That is the step plus the time that really passed. */
     int64_t step_s;
@@ -56,7 +56,7 @@ struct time_segment {
 
 /* All zero means that there are no marks. Each segment has at least one mark. */
 struct revision_times {
-    struct buffer marks; /* as in the chunk */
+    struct buffer markers; /* as in the chunk */
     struct time_segment segments[REVISION_TIMES_SEGMENTS_MAX];
     uint32_t segment_count;
 };
@@ -65,13 +65,13 @@ struct revision_times {
    store's revisions. */
 bool revision_times_accept(const struct revision_times *times, int64_t second, store_revision compacted);
 /* Notes that the revisions after `current` are made at this reading. A change of the clock is always accepted. */
-void revision_times_note(struct revision_times *times, struct clock_reading reading, store_revision compacted,
-                         store_revision current);
+void revision_times_record(struct revision_times *times, struct clock_reading reading, store_revision compacted,
+                           store_revision current);
 /* Drops the marks that only describe revisions below `compacted`. */
 void revision_times_compact(struct revision_times *times, store_revision compacted);
 /* Drops the marks of revisions above `current`. Only a snapshot that has lost keys can have such marks. Also drops a
    last segment whose marks were never decoded. */
-void revision_times_cut(struct revision_times *times, store_revision current);
+void revision_times_truncate(struct revision_times *times, store_revision current);
 
 /* Appends the records, which may be split into chunks between any two. */
 void revision_times_encode(const struct revision_times *times, struct buffer *out);
@@ -79,8 +79,8 @@ void revision_times_encode(const struct revision_times *times, struct buffer *ou
 enum error revision_times_decode(struct revision_times *times, struct bytes payload);
 
 size_t revision_times_count(const struct revision_times *times);
-int64_t revision_times_second(const struct revision_times *times, size_t mark);
-store_revision revision_times_revision(const struct revision_times *times, size_t mark);
+int64_t revision_times_second(const struct revision_times *times, size_t marker);
+store_revision revision_times_revision(const struct revision_times *times, size_t marker);
 /* Returns the second of the newest mark, or 0. */
 int64_t revision_times_last_second(const struct revision_times *times);
 /* Returns the index after the segment's last mark. */

@@ -19,11 +19,11 @@
 #define TIMELINE_TOLERANCE_S 4
 /* A difference of up to REVISION_TIMES_SLACK_S is usually drift, or a pause of a virtual machine. It casts doubt only on
    this last part of a segment. */
-#define TIMELINE_SMALL_STEP_REACH_S 600
+#define TIMELINE_SMALL_STEP_WINDOW_S 600
 
 /* Marks whose seconds have the same error. */
 struct timeline_span {
-    size_t first_mark, end_mark;
+    size_t first_marker, end_marker;
     int64_t low_s, high_s; /* what may have to be added to their seconds; both 0 if they are trusted */
     int64_t not_before;    /* a second before which none of their changes was made; 0 if only low_s is known */
 };
@@ -50,8 +50,8 @@ void timeline_init(struct timeline *timeline, const struct revision_times *times
 int64_t timeline_second_of(const struct timeline *timeline, store_revision revision);
 /* Returns the first second at which the state is known: 0 if that is so since the store was empty, and
    REVISION_TIMES_UNKNOWN if there is no such second yet. */
-int64_t timeline_reach(const struct timeline *timeline);
-/* Returns the revisions at this second. Before timeline_reach, an even older revision may be the right one. */
+int64_t timeline_oldest_second(const struct timeline *timeline);
+/* Returns the revisions at this second. Before timeline_oldest_second, an even older revision may be the right one. */
 struct revision_range timeline_revisions_at(const struct timeline *timeline, int64_t second);
 
 #endif

@@ -4,7 +4,7 @@
 #include "kv/users_internal.h"
 #include "store/store_request.h"
 
-static void set_text(struct buffer *text, struct bytes bytes)
+static void users_set_text(struct buffer *text, struct bytes bytes)
 {
     buffer_clear(text);
     if (bytes.size > 0) buffer_append(text, bytes.data, bytes.size);
@@ -13,7 +13,7 @@ static void set_text(struct buffer *text, struct bytes bytes)
 /* ---- names ---- */
 
 /* Returns the place of the name in the sorted list, or the place where it belongs. */
-static uint32_t place_of(const struct users_names *names, struct bytes name)
+static uint32_t users_name_position(const struct users_names *names, struct bytes name)
 {
     uint32_t low = 0, high = names->count;
     while (low < high) {
@@ -27,51 +27,51 @@ static uint32_t place_of(const struct users_names *names, struct bytes name)
     return low;
 }
 
-static struct buffer *find_name(const struct users_names *names, struct bytes name)
+static struct buffer *users_find_name(const struct users_names *names, struct bytes name)
 {
-    uint32_t place = place_of(names, name);
-    bool found = place < names->count && bytes_equal(buffer_bytes(names->items[place]), name);
-    return found ? names->items[place] : NULL;
+    uint32_t position = users_name_position(names, name);
+    bool found = position < names->count && bytes_equal(buffer_bytes(names->items[position]), name);
+    return found ? names->items[position] : NULL;
 }
 
-static struct user *find_user(const struct users *users, struct bytes name)
+static struct user *users_lookup_user(const struct users *users, struct bytes name)
 {
-    struct buffer *found = find_name(&users->users, name);
+    struct buffer *found = users_find_name(&users->users, name);
     return found != NULL ? CONTAINER_OF(found, struct user, name) : NULL;
 }
 
-static struct role *find_role(const struct users *users, struct bytes name)
+static struct role *users_lookup_role(const struct users *users, struct bytes name)
 {
-    struct buffer *found = find_name(&users->roles, name);
+    struct buffer *found = users_find_name(&users->roles, name);
     return found != NULL ? CONTAINER_OF(found, struct role, name) : NULL;
 }
 
 void users_insert_name(struct users_names *names, struct buffer *item)
 {
     MEM_GROW(names->items, names->count, names->capacity);
-    uint32_t place = place_of(names, buffer_bytes(item));
-    memmove(names->items + place + 1, names->items + place, (names->count - place) * sizeof names->items[0]);
-    names->items[place] = item;
+    uint32_t position = users_name_position(names, buffer_bytes(item));
+    memmove(names->items + position + 1, names->items + position, (names->count - position) * sizeof names->items[0]);
+    names->items[position] = item;
     names->count++;
 }
 
-static void remove_name(struct users_names *names, const struct buffer *item)
+static void users_remove_name(struct users_names *names, const struct buffer *item)
 {
-    uint32_t place = place_of(names, buffer_bytes(item));
+    uint32_t position = users_name_position(names, buffer_bytes(item));
     names->count--;
-    memmove(names->items + place, names->items + place + 1, (names->count - place) * sizeof names->items[0]);
+    memmove(names->items + position, names->items + position + 1, (names->count - position) * sizeof names->items[0]);
 }
 
 /* ---- users ---- */
 
 /* Returns the place of the user with this number, or the place where it belongs. Numbers grow, so a new user is the
    last. */
-static uint32_t place_of_number(const struct users *users, uint64_t number)
+static uint32_t users_id_position(const struct users *users, uint64_t id)
 {
     uint32_t low = 0, high = users->users.count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (users->by_number[middle]->number < number) {
+        if (users->by_id[middle]->id < id) {
             low = middle + 1;
         } else {
             high = middle;
@@ -80,33 +80,33 @@ static uint32_t place_of_number(const struct users *users, uint64_t number)
     return low;
 }
 
-static void remove_number(struct users *users, const struct user *user)
+static void users_remove_id(struct users *users, const struct user *user)
 {
-    uint32_t place = place_of_number(users, user->number);
-    memmove(users->by_number + place, users->by_number + place + 1,
-            (users->users.count - place - 1) * sizeof users->by_number[0]);
+    uint32_t position = users_id_position(users, user->id);
+    memmove(users->by_id + position, users->by_id + position + 1,
+            (users->users.count - position - 1) * sizeof users->by_id[0]);
 }
 
 void users_insert_user(struct users *users, struct user *user)
 {
-    MEM_GROW(users->by_number, users->users.count, users->by_number_capacity);
-    uint32_t place = place_of_number(users, user->number);
-    memmove(users->by_number + place + 1, users->by_number + place,
-            (users->users.count - place) * sizeof users->by_number[0]);
-    users->by_number[place] = user;
+    MEM_GROW(users->by_id, users->users.count, users->by_id_capacity);
+    uint32_t position = users_id_position(users, user->id);
+    memmove(users->by_id + position + 1, users->by_id + position,
+            (users->users.count - position) * sizeof users->by_id[0]);
+    users->by_id[position] = user;
     users_insert_name(&users->users, &user->name);
 }
 
 struct buffer *users_copy_name(struct bytes name)
 {
     struct buffer *copy = mem_alloc_zero(sizeof *copy);
-    set_text(copy, name);
+    users_set_text(copy, name);
     return copy;
 }
 
 static void free_role_name(struct user *user, struct buffer *name)
 {
-    remove_name(&user->roles, name);
+    users_remove_name(&user->roles, name);
     buffer_free(name);
     mem_free(name);
 }
@@ -124,7 +124,7 @@ void users_free_user(struct user *user)
 
 /* ---- roles ---- */
 
-static struct bytes copy_bytes(struct bytes bytes)
+static struct bytes permission_copy_bytes(struct bytes bytes)
 {
     if (bytes.size == 0) return bytes_of(NULL, 0);
     uint8_t *copy = mem_alloc(bytes.size);
@@ -165,12 +165,13 @@ bool users_is_range(struct bytes key, struct bytes range_end)
 void users_insert_permission(struct role *role, const struct permission *permission)
 {
     MEM_GROW(role->permissions, role->count, role->capacity);
-    uint32_t place = role->count;
-    while (place > 0 && bytes_compare(role->permissions[place - 1].key, permission->key) > 0) place--;
-    memmove(role->permissions + place + 1, role->permissions + place,
-            (role->count - place) * sizeof role->permissions[0]);
-    role->permissions[place] = (struct permission){
-        .type = permission->type, .key = copy_bytes(permission->key), .range_end = copy_bytes(permission->range_end)};
+    uint32_t position = role->count;
+    while (position > 0 && bytes_compare(role->permissions[position - 1].key, permission->key) > 0) position--;
+    memmove(role->permissions + position + 1, role->permissions + position,
+            (role->count - position) * sizeof role->permissions[0]);
+    role->permissions[position] = (struct permission){.type = permission->type,
+                                                      .key = permission_copy_bytes(permission->key),
+                                                      .range_end = permission_copy_bytes(permission->range_end)};
     role->count++;
 }
 
@@ -194,31 +195,31 @@ void users_free(struct users *users)
         users_free_role(CONTAINER_OF(users->roles.items[i], struct role, name));
     mem_free(users->users.items);
     mem_free(users->roles.items);
-    mem_free(users->by_number);
+    mem_free(users->by_id);
     buffer_free(&users->secret);
     mem_free(users);
 }
 
 const struct user *users_find(const struct users *users, struct bytes name)
 {
-    return find_user(users, name);
+    return users_lookup_user(users, name);
 }
 
 const struct role *users_find_role(const struct users *users, struct bytes name)
 {
-    return find_role(users, name);
+    return users_lookup_role(users, name);
 }
 
-const struct user *users_find_number(const struct users *users, uint64_t number)
+const struct user *users_find_id(const struct users *users, uint64_t id)
 {
-    uint32_t place = place_of_number(users, number);
-    bool found = place < users->users.count && users->by_number[place]->number == number;
-    return found ? users->by_number[place] : NULL;
+    uint32_t position = users_id_position(users, id);
+    bool found = position < users->users.count && users->by_id[position]->id == id;
+    return found ? users->by_id[position] : NULL;
 }
 
 bool user_has_role(const struct user *user, struct bytes role)
 {
-    return find_name(&user->roles, role) != NULL;
+    return users_find_name(&user->roles, role) != NULL;
 }
 
 struct bytes user_password_hash(const struct user *user)
@@ -230,12 +231,12 @@ struct bytes user_password_hash(const struct user *user)
 uint64_t users_root(const struct users *users)
 {
     const struct user *root = users_find(users, bytes_of_string(USERS_ROOT));
-    return root != NULL ? root->number : 0;
+    return root != NULL ? root->id : 0;
 }
 
 /* ---- changes ---- */
 
-static bool is_root(struct bytes name)
+static bool name_is_root(struct bytes name)
 {
     return bytes_equal(name, bytes_of_string(USERS_ROOT));
 }
@@ -245,7 +246,7 @@ static bool is_root(struct bytes name)
 #define ITEM_BYTES 128u
 
 /* Counts the memory anew for each change, because changes are rare. */
-static size_t memory_bytes(const struct users *users)
+static size_t users_accounted_bytes(const struct users *users)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < users->users.count; i++) {
@@ -263,12 +264,12 @@ static size_t memory_bytes(const struct users *users)
     return bytes;
 }
 
-static bool adds(enum users_change_kind kind)
+static bool users_change_grows(enum users_change_kind kind)
 {
     return kind == USER_ADD || kind == USER_GRANT || kind == ROLE_ADD || kind == ROLE_GRANT;
 }
 
-static enum error enable(struct users *users)
+static enum error users_enable(struct users *users)
 {
     const struct user *root = users_find(users, bytes_of_string(USERS_ROOT));
     if (users->enabled) return ERR_OK;
@@ -279,7 +280,7 @@ static enum error enable(struct users *users)
     return ERR_OK;
 }
 
-static enum error disable(struct users *users)
+static enum error users_disable(struct users *users)
 {
     if (!users->enabled) return ERR_OK;
     users->enabled = false;
@@ -287,148 +288,149 @@ static enum error disable(struct users *users)
     return ERR_OK;
 }
 
-static enum error add_user(struct users *users, const struct users_change *change)
+static enum error users_add_user(struct users *users, const struct users_change *change)
 {
     if (change->name.size == 0) return ERR_NO_USER_NAME;
     if (users_find(users, change->name) != NULL) return ERR_USER_EXISTS;
     struct user *user = mem_alloc_zero(sizeof *user);
-    user->number = users->revision + 1;
+    user->id = users->revision + 1;
     user->no_password = change->no_password;
-    set_text(&user->name, change->name);
-    set_text(&user->password, change->secret);
+    users_set_text(&user->name, change->name);
+    users_set_text(&user->password, change->secret);
     users_insert_user(users, user);
     return ERR_OK;
 }
 
-static enum error delete_user(struct users *users, struct user *user)
+static enum error users_delete_user(struct users *users, struct user *user)
 {
-    if (users->enabled && is_root(buffer_bytes(&user->name))) return ERR_BAD_PERMISSIONS;
-    remove_number(users, user);
-    remove_name(&users->users, &user->name);
+    if (users->enabled && name_is_root(buffer_bytes(&user->name))) return ERR_BAD_PERMISSIONS;
+    users_remove_id(users, user);
+    users_remove_name(&users->users, &user->name);
     users_free_user(user);
     return ERR_OK;
 }
 
-static enum error change_password(struct users *users, struct user *user, struct bytes hash)
+static enum error users_change_password(struct users *users, struct user *user, struct bytes hash)
 {
-    remove_number(users, user);
-    user->number = users->revision + 1;
-    users->by_number[users->users.count - 1] = user;
-    if (!user->no_password) set_text(&user->password, hash);
+    users_remove_id(users, user);
+    user->id = users->revision + 1;
+    users->by_id[users->users.count - 1] = user;
+    if (!user->no_password) users_set_text(&user->password, hash);
     return ERR_OK;
 }
 
 /* The role root needn't exist. *changed is false if the user already has the role. */
-static enum error grant_role(const struct users *users, struct user *user, struct bytes role, bool *changed)
+static enum error users_grant_role(const struct users *users, struct user *user, struct bytes role, bool *changed)
 {
-    if (!is_root(role) && users_find_role(users, role) == NULL) return ERR_ROLE_NOT_FOUND;
+    if (!name_is_root(role) && users_find_role(users, role) == NULL) return ERR_ROLE_NOT_FOUND;
     *changed = !user_has_role(user, role);
     if (*changed) users_insert_name(&user->roles, users_copy_name(role));
     return ERR_OK;
 }
 
-static enum error revoke_role(const struct users *users, struct user *user, struct bytes role)
+static enum error users_revoke_role(const struct users *users, struct user *user, struct bytes role)
 {
-    if (users->enabled && is_root(buffer_bytes(&user->name)) && is_root(role)) return ERR_BAD_PERMISSIONS;
-    struct buffer *name = find_name(&user->roles, role);
+    if (users->enabled && name_is_root(buffer_bytes(&user->name)) && name_is_root(role)) return ERR_BAD_PERMISSIONS;
+    struct buffer *name = users_find_name(&user->roles, role);
     if (name == NULL) return ERR_ROLE_NOT_GRANTED;
     free_role_name(user, name);
     return ERR_OK;
 }
 
-static enum error add_role(struct users *users, struct bytes name)
+static enum error users_add_role(struct users *users, struct bytes name)
 {
     if (name.size == 0) return ERR_NO_ROLE_NAME;
     if (users_find_role(users, name) != NULL) return ERR_ROLE_EXISTS;
     struct role *role = mem_alloc_zero(sizeof *role);
-    set_text(&role->name, name);
+    users_set_text(&role->name, name);
     users_insert_name(&users->roles, &role->name);
     return ERR_OK;
 }
 
-static enum error delete_role(struct users *users, struct role *role)
+static enum error users_delete_role(struct users *users, struct role *role)
 {
     struct bytes name = buffer_bytes(&role->name);
     for (uint32_t i = 0; i < users->users.count; i++) {
         struct user *user = CONTAINER_OF(users->users.items[i], struct user, name);
-        struct buffer *granted = find_name(&user->roles, name);
+        struct buffer *granted = users_find_name(&user->roles, name);
         if (granted != NULL) free_role_name(user, granted);
     }
-    remove_name(&users->roles, &role->name);
+    users_remove_name(&users->roles, &role->name);
     users_free_role(role);
     return ERR_OK;
 }
 
-static enum error grant_permission(struct role *role, const struct permission *permission)
+static enum error users_grant_permission(struct role *role, const struct permission *permission)
 {
-    uint32_t place = find_permission(role, permission);
-    if (place < role->count) {
-        role->permissions[place].type = permission->type;
+    uint32_t position = find_permission(role, permission);
+    if (position < role->count) {
+        role->permissions[position].type = permission->type;
     } else {
         users_insert_permission(role, permission);
     }
     return ERR_OK;
 }
 
-static enum error revoke_permission(struct role *role, const struct permission *permission)
+static enum error users_revoke_permission(struct role *role, const struct permission *permission)
 {
-    uint32_t place = find_permission(role, permission);
-    if (place == role->count) return ERR_PERMISSION_NOT_GRANTED;
-    free_permission(&role->permissions[place]);
+    uint32_t position = find_permission(role, permission);
+    if (position == role->count) return ERR_PERMISSION_NOT_GRANTED;
+    free_permission(&role->permissions[position]);
     role->count--;
-    memmove(role->permissions + place, role->permissions + place + 1,
-            (role->count - place) * sizeof role->permissions[0]);
+    memmove(role->permissions + position, role->permissions + position + 1,
+            (role->count - position) * sizeof role->permissions[0]);
     return ERR_OK;
 }
 
-static enum error change_user(struct users *users, const struct users_change *change, bool *changed)
+static enum error users_change_user(struct users *users, const struct users_change *change, bool *changed)
 {
-    struct user *user = find_user(users, change->name);
+    struct user *user = users_lookup_user(users, change->name);
     if (user == NULL) return ERR_USER_NOT_FOUND;
-    if (change->kind == USER_DELETE) return delete_user(users, user);
-    if (change->kind == USER_PASSWORD) return change_password(users, user, change->secret);
-    if (change->kind == USER_GRANT) return grant_role(users, user, change->role, changed);
-    return revoke_role(users, user, change->role);
+    if (change->kind == USER_DELETE) return users_delete_user(users, user);
+    if (change->kind == USER_PASSWORD) return users_change_password(users, user, change->secret);
+    if (change->kind == USER_GRANT) return users_grant_role(users, user, change->role, changed);
+    return users_revoke_role(users, user, change->role);
 }
 
-static enum error change_role(struct users *users, const struct users_change *change)
+static enum error users_change_role(struct users *users, const struct users_change *change)
 {
     const struct permission *permission = &change->permission;
     if (change->kind == ROLE_GRANT && !users_is_range(permission->key, permission->range_end))
         return ERR_BAD_PERMISSIONS;
-    if (change->kind == ROLE_DELETE && users->enabled && is_root(change->name)) return ERR_BAD_PERMISSIONS;
-    struct role *role = find_role(users, change->name);
+    if (change->kind == ROLE_DELETE && users->enabled && name_is_root(change->name)) return ERR_BAD_PERMISSIONS;
+    struct role *role = users_lookup_role(users, change->name);
     if (role == NULL) return ERR_ROLE_NOT_FOUND;
-    if (change->kind == ROLE_DELETE) return delete_role(users, role);
-    return change->kind == ROLE_GRANT ? grant_permission(role, permission) : revoke_permission(role, permission);
+    if (change->kind == ROLE_DELETE) return users_delete_role(users, role);
+    return change->kind == ROLE_GRANT ? users_grant_permission(role, permission)
+                                      : users_revoke_permission(role, permission);
 }
 
 enum error users_change(struct users *users, const struct users_change *change)
 {
-    if (adds(change->kind) && memory_bytes(users) >= USERS_BYTES_MAX) return ERR_QUOTA;
+    if (users_change_grows(change->kind) && users_accounted_bytes(users) >= USERS_BYTES_MAX) return ERR_QUOTA;
     bool changed = true;
     enum error error;
     switch (change->kind) {
     case USERS_ENABLE:
-        return enable(users);
+        return users_enable(users);
     case USERS_DISABLE:
-        return disable(users);
+        return users_disable(users);
     case USERS_SECRET:
-        if (users->secret.size == 0) set_text(&users->secret, change->secret);
+        if (users->secret.size == 0) users_set_text(&users->secret, change->secret);
         return ERR_OK;
     case USER_ADD:
-        error = add_user(users, change);
+        error = users_add_user(users, change);
         break;
     case ROLE_ADD:
-        error = add_role(users, change->name);
+        error = users_add_role(users, change->name);
         break;
     case ROLE_DELETE:
     case ROLE_GRANT:
     case ROLE_REVOKE:
-        error = change_role(users, change);
+        error = users_change_role(users, change);
         break;
     default:
-        error = change_user(users, change, &changed);
+        error = users_change_user(users, change, &changed);
         break;
     }
     if (error == ERR_OK && changed) users->revision++;

@@ -8,7 +8,7 @@
  * of the old one. No number is used twice.
  *
  *     users.c           the state, and its changes
- *     rights.c          checks which keys a user may read and write (for whole commands: check_command.h)
+ *     permissions.c          checks which keys a user may read and write (for whole commands: check_command.h)
  *     users_format.c    the state in a snapshot, and a change in the log
  */
 #ifndef CORACLE_KV_USERS_H
@@ -91,7 +91,7 @@ struct permissions {
 
 struct user {
     struct buffer name;
-    uint64_t number;
+    uint64_t id;
     bool no_password;
     struct buffer password; /* the password's hash */
     struct users_names roles;
@@ -120,8 +120,8 @@ struct users {
     uint64_t revision;    /* counts the changes; starts at 1 */
     struct buffer secret; /* signs tokens; empty if there is none */
     struct users_names users, roles;
-    struct user **by_number;
-    uint32_t by_number_capacity;
+    struct user **by_id;
+    uint32_t by_id_capacity;
     struct denial denial;
 };
 
@@ -139,7 +139,7 @@ enum error users_change(struct users *users, const struct users_change *change);
 
 /* These functions return NULL if there is none. The result is borrowed until the next change. */
 const struct user *users_find(const struct users *users, struct bytes name);
-const struct user *users_find_number(const struct users *users, uint64_t number);
+const struct user *users_find_id(const struct users *users, uint64_t id);
 const struct role *users_find_role(const struct users *users, struct bytes name);
 /* Returns true if the user has the role. */
 bool user_has_role(const struct user *user, struct bytes role);
@@ -185,7 +185,7 @@ static inline uint64_t caller_owner(const struct caller *caller)
  */
 enum error users_identify(const struct users *users, const struct caller *caller);
 /* Returns true if the users have changed since the caller's JSON Web Token was made. */
-bool users_has_old_token(const struct users *users, const struct caller *caller);
+bool users_has_stale_token(const struct users *users, const struct caller *caller);
 /* Returns the error to tell this caller, where `error` comes from a check that knew only the user's number. */
 enum error users_error_for(const struct caller *caller, enum error error);
 enum error users_check_admin(struct users *users, const struct caller *caller);

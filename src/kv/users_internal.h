@@ -1,5 +1,5 @@
 /*
- * users_internal.h - functions that users.c, rights.c and users_format.c share. Other files don't use them.
+ * users_internal.h - functions that users.c, permissions.c and users_format.c share. Other files don't use them.
  */
 #ifndef CORACLE_KV_USERS_INTERNAL_H
 #define CORACLE_KV_USERS_INTERNAL_H

@@ -147,7 +147,7 @@ static time_ns wall_clock_s(const struct identities *identities)
 static bool make_jwt(struct identities *identities, uint64_t number, struct buffer *out)
 {
     const struct users *users = kv_users(identities->api->kv);
-    const struct user *user = users_find_number(users, number);
+    const struct user *user = users_find_id(users, number);
     struct signer *signer = identities->signer;
     uint64_t expires_s = (uint64_t)(wall_clock_s(identities) + signer->token_ttl / TIME_NS_PER_S);
     struct buffer signature = {0};
@@ -209,7 +209,7 @@ static bool find_by_token(struct identities *identities, struct bytes token, con
         return false;
     }
     bool is_good = users->secret.size > 0 && is_signed(identities, token, &reader, &mark);
-    if (!is_good || users_find_number(users, number) == NULL) return true;
+    if (!is_good || users_find_id(users, number) == NULL) return true;
     bool is_new = wall_clock_s(identities) <= (time_ns)made_s + identities->token_ttl / TIME_NS_PER_S;
     if (!is_new && find_user(identities, mark) != number) return true;
     note_user(identities, mark, number);
@@ -230,7 +230,7 @@ static bool read_jwt(struct identities *identities, struct bytes token, struct s
     uint64_t mark = mark_of(signature);
     struct seen *seen = find_seen(identities, mark);
     /* A user with a new password has a new number. */
-    if (seen == NULL || users_find_number(users, seen->user) == NULL) {
+    if (seen == NULL || users_find_id(users, seen->user) == NULL) {
         struct jwt jwt;
         bool good = jwt_read(token, identities->signer->algorithm, &jwt) &&
                     signer_verify(identities->signer, jwt.signed_part, buffer_bytes(&jwt.signature));
@@ -238,7 +238,7 @@ static bool read_jwt(struct identities *identities, struct bytes token, struct s
         *out = (struct seen){
             .mark = mark, .revision = jwt.revision, .not_before_s = jwt.not_before_s, .expires_s = jwt.expires_s};
         out->used = loop_now(identities->loop);
-        if (user != NULL) out->user = user->number;
+        if (user != NULL) out->user = user->id;
         jwt_free(&jwt);
         if (!good) return false;
         if (out->user != 0) note(identities, out); /* else this member may not know the user yet */
@@ -277,7 +277,7 @@ static bool begin_comparison(struct identities *identities, struct bytes text, s
     buffer_clear(&identities->decoded);
     if (!credentials_decode(text, &identities->decoded, &name, &password)) return false;
     const struct user *user = users_find(kv_users(identities->api->kv), name);
-    out->user = user != NULL ? user->number : 0;
+    out->user = user != NULL ? user->id : 0;
     awaited_request->wait = API_CHECK_PASSWORD;
     awaited_request->password = password;
     awaited_request->hash = user_password_hash(user);
@@ -295,7 +295,7 @@ static bool find_by_password(struct identities *identities, struct bytes text, c
     uint64_t mark = mark_of(signature);
     bool was_compared = result != NULL && out->problem == ERR_BAD_PASSWORD;
     uint64_t number = was_compared ? out->user : find_user(identities, mark);
-    if (number != 0 && users_find_number(users, number) != NULL) {
+    if (number != 0 && users_find_id(users, number) != NULL) {
         note_user(identities, mark, number);
         *out = (struct caller){.user = number};
         return true;
@@ -335,7 +335,7 @@ static bool find_by_name(const struct users *users, const char *name, const stru
         awaited_request->wait = API_READ;
         return false;
     }
-    *out = user != NULL ? (struct caller){.user = user->number} : (struct caller){.problem = ERR_DENIED};
+    *out = user != NULL ? (struct caller){.user = user->id} : (struct caller){.problem = ERR_DENIED};
     return true;
 }
 

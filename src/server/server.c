@@ -188,7 +188,7 @@ static void take_read_index(struct server *server, enum error error)
 /* Passes the results of the log's steps to the calls that wait for them. */
 static void answer_clients(struct server *server)
 {
-    kv_take_results(server->kv, &server->results);
+    kv_drain_results(server->kv, &server->results);
     for (uint32_t i = 0; i < server->results.count; i++) {
         const struct kv_result *result = &server->results.items[i];
         if (result->error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_REQUESTS]++;
@@ -350,7 +350,7 @@ static void announce_ready(struct server *server)
 
 static void log_denial(struct server *server, struct denial *denial)
 {
-    const struct user *user = users_find_number(kv_users(server->kv), denial->user);
+    const struct user *user = users_find_id(kv_users(server->kv), denial->user);
     struct buffer fields = {0};
     buffer_append_string(&fields, "user=");
     buffer_append_quoted(&fields, user != NULL ? buffer_bytes(&user->name) : bytes_of_string("?"));
@@ -531,7 +531,7 @@ struct server *server_new(const struct server_config *config, const struct serve
                                      .watch_progress_interval = config->watch_progress_interval,
                                      .watch_memory_max = config->connection_memory_max,
                                      .wall_clock_start = loop_wall_clock(ports->loop)};
-    struct kv_config kv = {.snapshot_slice_bytes = config->snapshot_slice_bytes,
+    struct kv_config kv = {.snapshot_step_bytes = config->snapshot_step_bytes,
                            .quota_bytes = config->quota_bytes,
                            .history_age = config->history_age,
                            .history_revisions = config->history_revisions,

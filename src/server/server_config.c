@@ -16,7 +16,7 @@ void server_config_defaults(struct server_config *config)
         .streams_max = HTTP2_STREAMS_MAX_DEFAULT,
         .quota_bytes = 8ull * 1024 * 1024 * 1024,
         .content_scrub = CONTENT_SCRUB_LIMITS_DEFAULT,
-        .snapshot_slice_bytes = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
+        .snapshot_step_bytes = SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET,
         .connections_max = 20000,
         .connection_memory_max = 1024ull * 1024 * 1024, /* an idle HTTP/2 connection takes 32 KiB */
         .idle_timeout = 600 * TIME_NS_PER_S,
@@ -25,7 +25,7 @@ void server_config_defaults(struct server_config *config)
         .token_ttl = IDENTITIES_TOKEN_TTL_DEFAULT,
     };
     member_config_defaults(&config->member);
-    config->member.apply_work_max = KV_APPLY_LOOKS_MAX;
+    config->member.apply_work_max = KV_APPLY_VISITS_MAX;
     config->member.offer = 4ull * 1024 * 1024 * 1024;
 }
 

@@ -32,7 +32,7 @@ struct server_config {
     store_revision history_revisions;
     /* Used only for a new cluster. Afterwards the limits are replicated state, and not a setting of the node. */
     struct content_scrub_limits content_scrub;
-    uint64_t snapshot_slice_bytes; /* for a snapshot that is being made; one slice is made between two turns */
+    uint64_t snapshot_step_bytes; /* for a snapshot that is being made; one slice is made between two turns */
     uint32_t connections_max;
     uint64_t connection_memory_max; /* limit for all clients' buffers together */
     time_ns idle_timeout;           /* for a client's connection without a request */

@@ -79,7 +79,8 @@ static enum error read_file(struct snapshot_copy *copy, struct disk *disk)
     snapshot_reader_feed(copy->reader, bytes_of(copy->slice.data, size));
     struct snapshot_chunk chunk;
     while ((error = snapshot_reader_next(copy->reader, &chunk)) == ERR_OK) {
-        backup_write_chunk(&copy->writer, snapshot_reader_header(copy->reader), &chunk, copy->has_users, &copy->data);
+        kv_snapshot_write_backup_chunk(&copy->writer, snapshot_reader_header(copy->reader), &chunk, copy->has_users,
+                                       &copy->data);
         set_size(copy, copy->pin.snapshot.size_bytes - snapshot_reader_offset(copy->reader));
     }
     if (error != ERR_NOT_READY) return corrupt(copy, snapshot_reader_corruption(copy->reader));

@@ -92,7 +92,7 @@ static void draw_config(struct random *random, uint32_t load, struct server_conf
     config->member.append_bytes_max = PICK(random, 1, 1, 500, 4096, 512 * 1024, 512 * 1024);
     config->member.inflight_bytes_max = PICK(random, 1, 4096, 64 * 1024, 4096 * 1024, 4096 * 1024, 4096 * 1024);
     /* Small snapshots take several turns as well, and entries are applied between them. */
-    config->snapshot_slice_bytes = PICK(random, 2, 16, 256) * 1024;
+    config->snapshot_step_bytes = PICK(random, 2, 16, 256) * 1024;
 }
 
 /* Slices have few keys, because few are live at a time. Slices are frequent, because runs are short. */

@@ -181,9 +181,9 @@ static struct audit_call *call_new(struct audit *audit, const struct audit_clien
     }
     *call = (struct audit_call){.audit = audit, .who = call->who, .subject = call->subject};
     const struct users *users = kv_users(audit->kv);
-    const struct user *user = caller->user != 0 ? users_find_number(users, caller->user) : NULL;
+    const struct user *user = caller->user != 0 ? users_find_id(users, caller->user) : NULL;
     call->is_stranger = users->enabled && user == NULL;
-    call->budget = (uint32_t)(user != NULL ? user->number % USER_BUDGETS
+    call->budget = (uint32_t)(user != NULL ? user->id % USER_BUDGETS
                                            : USER_BUDGETS + random_mix(caller->origin) % STRANGER_BUDGETS);
     if (user != NULL) audit_append_text(&call->who, "user", buffer_bytes(&user->name));
     if (call->is_stranger) append_claimed_user(&call->who, &client->credentials);
@@ -535,7 +535,7 @@ static void log_own(struct audit *audit, const struct kv_applied *applied)
         buffer_append_byte(line, ']');
         write_ok(audit, false);
     } else if (applied->error == ERR_OK && audit_action_of(command) != NULL) {
-        bool expires = command->kind == COMMAND_LEASE_REVOKE && !applied->lease_was_ending;
+        bool expires = command->kind == COMMAND_LEASE_REVOKE && !applied->lease_was_revoking;
         append_word(line, "action", expires ? "lease_expire" : audit_action_of(command));
         size_t who_end = line->size;
         audit_append_command(line, command);
@@ -550,7 +550,8 @@ static void audit_on_applied(void *user, const struct kv_applied *applied)
     struct proposal *proposal = find_awaited(audit, entry->request);
     if (proposal == NULL) proposal = find_late(audit, &entry->identity);
     if (proposal == NULL) {
-        if (applied->is_of_this_life && entry->identity.sequence > audit->forgotten_sequence) log_own(audit, applied);
+        if (applied->is_current_incarnation && entry->identity.sequence > audit->forgotten_sequence)
+            log_own(audit, applied);
         return;
     }
     if (applied->error != ERR_OK) {

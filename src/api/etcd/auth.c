@@ -180,7 +180,7 @@ static void check_password(struct etcd_call *call)
     } else if (user != NULL && user->no_password) {
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: authentication failed, password was given for no password user");
     } else {
-        call->number = user != NULL ? (int64_t)user->number : 0;
+        call->number = user != NULL ? (int64_t)user->id : 0;
         keep_password(call, text(request->password));
         call->awaited_request.hash = user_password_hash(user);
         call->next = API_CHECK_PASSWORD;
@@ -202,7 +202,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         check_password(call);
         return;
     }
-    const struct user *user = users_find_number(kv_users(api->kv), (uint64_t)call->number);
+    const struct user *user = users_find_id(kv_users(api->kv), (uint64_t)call->number);
     if (user == NULL) { /* the password was changed while the old one was being checked */
         call->next = API_READ;
         return;
@@ -212,7 +212,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         return;
     }
     struct buffer token = {0};
-    if (!api->make_token(api->user, user->number, &token)) {
+    if (!api->make_token(api->user, user->id, &token)) {
         buffer_free(&token);
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: token signing attempted with verify-only key");
         return;
@@ -324,7 +324,7 @@ static bool may_see(const struct api *api, struct etcd_call *call, struct bytes 
 {
     struct users *users = kv_users(api->kv);
     const struct caller *caller = &call->awaited_request.caller;
-    const struct user *self = users->enabled ? users_find_number(users, caller->user) : NULL;
+    const struct user *self = users->enabled ? users_find_id(users, caller->user) : NULL;
     bool own = self != NULL && (is_role ? user_has_role(self, name) : bytes_equal(buffer_bytes(&self->name), name));
     enum error error = own ? users_identify(users, caller) : users_check_admin(users, caller);
     if (error != ERR_OK) etcd_fail(call, etcd_error_of(error));

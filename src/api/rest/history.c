@@ -58,7 +58,7 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     char text[CALENDAR_TEXT_BYTES];
     struct timeline timeline;
     read_timeline(api, &timeline);
-    int64_t reach = timeline_reach(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
+    int64_t reach = timeline_oldest_second(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
     /* A clock that went back may be behind now. Then a time just ahead of it is in fact in the past. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
         buffer_append_format(why, "this time is in the future; the node's clock says %s. Is that wrong? " BY_REVISION,
@@ -229,7 +229,7 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
         read_timeline(call->api, &timeline);
         listing.timeline = &timeline;
         store_revision compacted = timeline.compacted;
-        int64_t reach = timeline_reach(&timeline);
+        int64_t reach = timeline_oldest_second(&timeline);
         json_append_format(&listing.body, "{'revision':%ld,'oldest_revision':%ld", revision,
                            compacted > 1 ? compacted : 1);
         if (reach != 0) append_time(&listing.body, "oldest_time", reach);

@@ -212,7 +212,7 @@ static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd
     struct bytes sender = request->header != NULL ? proto_bytes(request->header->username) : bytes_of(NULL, 0);
     offline_log_revision(&reading->log); /* applies all entries so far, so that the users are up to date */
     const struct user *user = users_find(kv_users(reading->log.kv), sender);
-    command.user = user == NULL ? 0 : user->number;
+    command.user = user == NULL ? 0 : user->id;
     offline_log_apply_command(&reading->log, &command);
 }
 

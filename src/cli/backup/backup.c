@@ -124,7 +124,7 @@ static bool backup_append_chunk(void *user, const struct snapshot_header *header
 {
     struct backup *backup = user;
     buffer_clear(&backup->encoded);
-    backup_write_chunk(&backup->writer, header, chunk, true, &backup->encoded);
+    kv_snapshot_write_backup_chunk(&backup->writer, header, chunk, true, &backup->encoded);
     return new_file_append(backup->file, buffer_bytes(&backup->encoded));
 }
 

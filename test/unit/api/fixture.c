@@ -81,7 +81,7 @@ struct kv_result fixture_apply(struct fixture *fixture, struct entry *entry)
     step(fixture,
          (struct replog_event){REPLOG_PROPOSE, .request = {.id = request, .proposal.entry = entry_ref(entry)}});
     fixture_turn(fixture);
-    kv_take_results(fixture->kv, &fixture->results);
+    kv_drain_results(fixture->kv, &fixture->results);
     CHECK(fixture->results.count == 1 && fixture->results.items[0].request == request);
     return fixture->results.items[0];
 }
@@ -260,7 +260,7 @@ struct caller fixture_switch_users_on(struct fixture *fixture)
         {.kind = USERS_ENABLE},
     };
     for (size_t i = 0; i < ARRAY_COUNT(changes); i++) fixture_change_users(fixture, &changes[i]);
-    return (struct caller){.user = users_find(kv_users(fixture->kv), ann)->number};
+    return (struct caller){.user = users_find(kv_users(fixture->kv), ann)->id};
 }
 
 const char *fixture_ask(struct fixture *fixture, const char *line, const char *body)

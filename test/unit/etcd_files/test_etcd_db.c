@@ -161,7 +161,7 @@ static void check_users(const struct users *users, struct bytes payload)
     const struct user *root = users_find(got, TEXT("root")), *cert = users_find(got, TEXT("cert"));
     assert_true(bytes_equal(user_password_hash(root), TEXT("$2a$hash")) && user_has_role(root, TEXT("root")));
     assert_true(cert->no_password && user_has_role(cert, TEXT("r")) && !user_has_role(cert, TEXT("root")));
-    struct caller caller = {.user = cert->number};
+    struct caller caller = {.user = cert->id};
     assert_int_equal(users_check_write(got, &caller, TEXT("a1"), bytes_of(NULL, 0)), ERR_OK);
     assert_int_equal(users_check_write(got, &caller, TEXT("k"), bytes_of(NULL, 0)), ERR_DENIED);
     assert_int_equal(users_check_read(got, &caller, TEXT("k"), bytes_of("", 1)), ERR_OK);

@@ -35,7 +35,7 @@ static void fill_in(struct harness_options *options)
     if (options->content_scrub.interval == 0) {
         options->content_scrub = (struct content_scrub_limits){.interval = 3, .keys_max = 5, .bytes_max = 64};
     }
-    if (options->apply_looks_max == 0) options->apply_looks_max = KV_APPLY_LOOKS_MAX;
+    if (options->apply_looks_max == 0) options->apply_looks_max = KV_APPLY_VISITS_MAX;
     if (options->history_bytes_budget == 0) options->history_bytes_budget = KV_HISTORY_BYTES_BUDGET;
 }
 
@@ -161,7 +161,7 @@ static void carry_out(struct harness *harness, struct harness_member *member)
     for (uint32_t i = 0; i < effects->raft.snapshot_peer_count; i++) {
         harness_send_snapshot(harness, member, effects->raft.snapshot_peers[i]);
     }
-    kv_take_results(member->kv, &member->responses);
+    kv_drain_results(member->kv, &member->responses);
     for (uint32_t i = 0; i < member->responses.count; i++) {
         struct kv_result *result = &member->responses.items[i];
         harness_take_result(harness, member, result);

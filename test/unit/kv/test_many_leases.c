@@ -79,11 +79,11 @@ static void test_many_expire(void **state)
     while (left > 0) {
         /* The member asks for another turn while there is more to do that isn't in progress. */
         alone_turn(&alone);
-        assert_true(store_lease_count(alone.store) + LESSOR_TURN_REVOKES_MAX >= left);
+        assert_true(store_lease_count(alone.store) + LESSOR_ITERATION_REVOKES_MAX >= left);
         assert_true(store_lease_count(alone.store) < left || alone.turns <= 3);
         left = store_lease_count(alone.store);
     }
-    assert_int_equal(alone.entries_max, LESSOR_TURN_REVOKES_MAX);
+    assert_int_equal(alone.entries_max, LESSOR_ITERATION_REVOKES_MAX);
     struct kv_status leases;
     kv_status(alone.member->kv, &leases);
     assert_int_equal(leases.leases_expired, MANY);
@@ -101,7 +101,7 @@ static void test_under_way_is_bounded(void **state)
     static const struct {
         int64_t ttl_s, passed_s;
         uint64_t under_way;
-    } samples[] = {{5, 6, LESSOR_REVOKES_UNDER_WAY_MAX}, {480, 61, 1}};
+    } samples[] = {{5, 6, LESSOR_REVOKES_IN_FLIGHT_MAX}, {480, 61, 1}};
     for (size_t sample = 0; sample < ARRAY_COUNT(samples); sample++) {
         struct alone alone;
         alone_start(&alone);

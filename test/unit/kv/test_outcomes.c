@@ -286,7 +286,7 @@ static void test_answer_that_nobody_took(void **state)
     harness_complete_write(harness, follower, true);
     harness_flush(harness, follower);
     requests_deliver_first(harness, PEER_APPEND_REPLY, follower, leader);
-    kv_take_results(harness->members[leader].kv, &harness->members[leader].responses);
+    kv_drain_results(harness->members[leader].kv, &harness->members[leader].responses);
     assert_int_equal(harness->members[leader].responses.count, 1);
     assert_non_null(harness->members[leader].responses.items[0].outcome);
     harness_crash(harness, leader, true);

@@ -26,7 +26,7 @@ static const struct timeline *timeline_of(const struct revision_times *times, st
 
 static int64_t reach_of(const struct revision_times *times, store_revision compacted, store_revision current)
 {
-    return timeline_reach(timeline_of(times, compacted, current));
+    return timeline_oldest_second(timeline_of(times, compacted, current));
 }
 
 static int64_t second_of(const struct revision_times *times, store_revision revision)
@@ -44,13 +44,13 @@ static void marks_agree_with_a_time_for_each_revision(void **state)
 {
     (void)state;
     static int64_t made[3000];
-    struct revision_times times = {.marks = {0}};
+    struct revision_times times = {.markers = {0}};
     store_revision current = 1, compacted = 0;
     int64_t now = NOON;
     for (uint64_t step = 1; current + 1 < (store_revision)ARRAY_COUNT(made); step++) {
         uint64_t drawn = random_mix(step);
         now += drawn % 4 == 0 ? (int64_t)(drawn >> 8) % 3 : 0;
-        revision_times_note(&times, (struct clock_reading){.second = now}, compacted, current);
+        revision_times_record(&times, (struct clock_reading){.second = now}, compacted, current);
         if ((drawn >> 16) % 3 != 0) made[++current] = now; /* otherwise the command has changed nothing */
         if ((drawn >> 24) % 200 == 0) {
             compacted += (store_revision)((drawn >> 32) % (uint64_t)(current - compacted + 1));
@@ -65,43 +65,44 @@ static void marks_agree_with_a_time_for_each_revision(void **state)
             if (expected > 1) assert_int_equal(second_of(&times, expected), made[expected]);
         }
     }
-    assert_true(compacted > 1000 && times.marks.size < (size_t)(now - made[compacted] + 2) * REVISION_TIMES_MARK_BYTES);
-    buffer_free(&times.marks);
+    assert_true(compacted > 1000 &&
+                times.markers.size < (size_t)(now - made[compacted] + 2) * REVISION_TIMES_MARKER_BYTES);
+    buffer_free(&times.markers);
 }
 
 static void marks_are_limited_and_checked_when_loaded(void **state)
 {
     (void)state;
-    struct revision_times times = {.marks = {0}}, loaded = {.marks = {0}};
+    struct revision_times times = {.markers = {0}}, loaded = {.markers = {0}};
     store_revision current = 5; /* older revisions were made without times */
     assert_int_equal(reach_of(&times, 0, current), REVISION_TIMES_UNKNOWN);
-    for (; current < REVISION_TIMES_MARKS_MAX + 10; current++)
-        revision_times_note(&times, (struct clock_reading){.second = NOON + current}, 0, current);
-    assert_int_equal(reach_of(&times, 0, current), NOON + 5 + REVISION_TIMES_MARKS_MAX / 8);
+    for (; current < REVISION_TIMES_MARKERS_MAX + 10; current++)
+        revision_times_record(&times, (struct clock_reading){.second = NOON + current}, 0, current);
+    assert_int_equal(reach_of(&times, 0, current), NOON + 5 + REVISION_TIMES_MARKERS_MAX / 8);
     assert_int_equal(second_of(&times, 6), REVISION_TIMES_UNKNOWN);
-    assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.marks)), ERR_OK);
-    assert_true(bytes_equal(buffer_bytes(&loaded.marks), buffer_bytes(&times.marks)));
-    assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.marks)), ERR_CORRUPT_FILE); /* goes back */
-    revision_times_cut(&loaded, 0);
-    assert_int_equal(revision_times_decode(&loaded, bytes_of(times.marks.data, 17)), ERR_CORRUPT_FILE);
-    buffer_free(&times.marks);
-    buffer_free(&loaded.marks);
+    assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.markers)), ERR_OK);
+    assert_true(bytes_equal(buffer_bytes(&loaded.markers), buffer_bytes(&times.markers)));
+    assert_int_equal(revision_times_decode(&loaded, buffer_bytes(&times.markers)), ERR_CORRUPT_FILE); /* goes back */
+    revision_times_truncate(&loaded, 0);
+    assert_int_equal(revision_times_decode(&loaded, bytes_of(times.markers.data, 17)), ERR_CORRUPT_FILE);
+    buffer_free(&times.markers);
+    buffer_free(&loaded.markers);
 }
 
 static void times_begin_anew_once_those_of_a_wrong_clock_are_compacted(void **state)
 {
     (void)state;
-    struct revision_times times = {.marks = {0}};
-    revision_times_note(&times, (struct clock_reading){.second = NOON}, 0, 1);
-    revision_times_note(&times, (struct clock_reading){.second = 2 * (int64_t)NOON}, 0, 5);
+    struct revision_times times = {.markers = {0}};
+    revision_times_record(&times, (struct clock_reading){.second = NOON}, 0, 1);
+    revision_times_record(&times, (struct clock_reading){.second = 2 * (int64_t)NOON}, 0, 5);
     assert_false(revision_times_accept(&times, NOON + 9, 5));
     assert_false(revision_times_accept(&times, 2 * (int64_t)NOON - REVISION_TIMES_SLACK_S, 6));
     revision_times_compact(&times, 6);
-    revision_times_note(&times, (struct clock_reading){.second = NOON + 9}, 6, 8);
+    revision_times_record(&times, (struct clock_reading){.second = NOON + 9}, 6, 8);
     assert_int_equal(second_of(&times, 8), REVISION_TIMES_UNKNOWN);
     assert_int_equal(second_of(&times, 9), NOON + 9);
     assert_int_equal(reach_of(&times, 6, 9), NOON + 9);
-    buffer_free(&times.marks);
+    buffer_free(&times.markers);
 }
 
 /* ---- wrong clocks ---- */
@@ -118,7 +119,7 @@ struct period {
 /* No second may give a wrong revision. The trusted periods keep their times, also in a snapshot. */
 static void check_periods(const struct period *periods, size_t count)
 {
-    struct revision_times noted = {.marks = {0}}, times = {.marks = {0}};
+    struct revision_times noted = {.markers = {0}}, times = {.markers = {0}};
     int64_t made[64], now = NOON;
     store_revision current = 1;
     for (size_t i = 0; i < count; i++) {
@@ -129,14 +130,15 @@ static void check_periods(const struct period *periods, size_t count)
                 reading.change = periods[i].downtime_s > 0 ? CLOCK_RESTARTED : CLOCK_STEPPED;
                 reading.step_s = periods[i].error_s - periods[i - 1].error_s;
             }
-            revision_times_note(&noted, reading, 0, current);
+            revision_times_record(&noted, reading, 0, current);
             made[++current] = now;
         }
     }
     struct buffer encoded = {0};
     revision_times_encode(&noted, &encoded);
-    for (size_t at = 0; at < encoded.size; at += REVISION_TIMES_MARK_BYTES) {
-        assert_int_equal(revision_times_decode(&times, bytes_of(encoded.data + at, REVISION_TIMES_MARK_BYTES)), ERR_OK);
+    for (size_t at = 0; at < encoded.size; at += REVISION_TIMES_MARKER_BYTES) {
+        assert_int_equal(revision_times_decode(&times, bytes_of(encoded.data + at, REVISION_TIMES_MARKER_BYTES)),
+                         ERR_OK);
     }
 
     store_revision expected = 1;
@@ -152,8 +154,8 @@ static void check_periods(const struct period *periods, size_t count)
         assert_int_equal(revision_at(&times, made[revision] + 1, current), is_trusted ? revision : AMBIGUOUS);
     }
     buffer_free(&encoded);
-    buffer_free(&noted.marks);
-    buffer_free(&times.marks);
+    buffer_free(&noted.markers);
+    buffer_free(&times.markers);
 }
 
 #define CHECK_PERIODS(...)                                                                                             \
@@ -187,22 +189,22 @@ static void a_restart_hides_no_wrong_clock_that_was_seen(void **state)
 static void a_small_correction_leaves_old_times_alone(void **state)
 {
     (void)state;
-    struct revision_times times = {.marks = {0}};
-    revision_times_note(&times, (struct clock_reading){.second = NOON}, 0, 1);
-    revision_times_note(&times, (struct clock_reading){.second = NOON + HOUR}, 0, 2);
-    revision_times_note(&times, (struct clock_reading){NOON + HOUR + 20, CLOCK_STEPPED, 10}, 0, 3);
+    struct revision_times times = {.markers = {0}};
+    revision_times_record(&times, (struct clock_reading){.second = NOON}, 0, 1);
+    revision_times_record(&times, (struct clock_reading){.second = NOON + HOUR}, 0, 2);
+    revision_times_record(&times, (struct clock_reading){NOON + HOUR + 20, CLOCK_STEPPED, 10}, 0, 3);
     assert_int_equal(revision_at(&times, NOON + 5, 3), 2);
     assert_int_equal(revision_at(&times, NOON + HOUR + 5, 3), AMBIGUOUS);
-    buffer_free(&times.marks);
+    buffer_free(&times.markers);
 }
 
 static void segments_are_limited(void **state)
 {
     (void)state;
-    struct revision_times times = {.marks = {0}};
+    struct revision_times times = {.markers = {0}};
     store_revision current = 1;
     for (; current <= REVISION_TIMES_SEGMENTS_MAX + 2; current++) {
-        revision_times_note(&times, (struct clock_reading){NOON + current, CLOCK_RESTARTED, 0}, 0, current);
+        revision_times_record(&times, (struct clock_reading){NOON + current, CLOCK_RESTARTED, 0}, 0, current);
     }
     assert_int_equal(reach_of(&times, 0, current), NOON + 3);
 
@@ -216,7 +218,7 @@ static void segments_are_limited(void **state)
     assert_int_equal(revision_times_decode(&times, buffer_bytes(&more)),
                      ERR_CORRUPT_FILE); /* a segment without marks */
     buffer_free(&more);
-    buffer_free(&times.marks);
+    buffer_free(&times.markers);
 }
 
 /* ---- a cluster ---- */

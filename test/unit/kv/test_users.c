@@ -36,7 +36,7 @@ static struct caller caller_of(const struct users *users, const char *name)
 {
     const struct user *user = users_find(users, text(name));
     assert_non_null(user);
-    return (struct caller){.user = user->number};
+    return (struct caller){.user = user->id};
 }
 
 static enum error may_read(struct users *users, const char *name, const char *key, const char *range_end)

@@ -341,7 +341,7 @@ static void take_errors(struct harness *harness, member_id id, enum error *error
     struct harness_member *member = &harness->members[id];
     struct replog_event tick = {.type = REPLOG_TICK, .now = harness->now};
     replog_step(member->replog, &tick, &member->effects);
-    kv_take_results(member->kv, &member->responses);
+    kv_drain_results(member->kv, &member->responses);
     for (uint32_t i = 0; i < member->responses.count; i++) {
         errors[member->responses.items[i].request] = member->responses.items[i].error;
     }

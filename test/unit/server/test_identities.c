@@ -48,7 +48,7 @@ static void change(enum users_change_kind kind, const char *name, const char *ro
 
 static uint64_t number_of(const char *name)
 {
-    return users_find(users(), text(name))->number;
+    return users_find(users(), text(name))->id;
 }
 
 static int begin_with(struct signer *signer)

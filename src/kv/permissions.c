@@ -1,4 +1,4 @@
-/* rights.c - checks which keys a user may read and write. The permissions of a user's roles are combined into one
+/* permissions.c - checks which keys a user may read and write. The permissions of a user's roles are combined into one
    sorted list of ranges. */
 #include "base/mem.h"
 #include "base/work.h"
@@ -8,12 +8,12 @@
 
 /* ---- bounds ---- */
 
-static size_t size_of(const struct permissions_bound *bound)
+static size_t bound_size(const struct permissions_bound *bound)
 {
     return bound->key.size + bound->after; /* the key after "a" is "a\0" */
 }
 
-static uint8_t byte_at(const struct permissions_bound *bound, size_t at)
+static uint8_t bound_byte_at(const struct permissions_bound *bound, size_t at)
 {
     return at < bound->key.size ? bound->key.data[at] : 0;
 }
@@ -25,13 +25,13 @@ static int compare_bounds(const struct permissions_bound *a, const struct permis
     int order = common > 0 ? memcmp(a->key.data, b->key.data, common) : 0;
     /* Each bound has at most one byte beyond its key. */
     for (size_t at = common; order == 0; at++) {
-        if (at >= size_of(a) || at >= size_of(b)) return (int)(at < size_of(a)) - (int)(at < size_of(b));
-        order = (int)byte_at(a, at) - (int)byte_at(b, at);
+        if (at >= bound_size(a) || at >= bound_size(b)) return (int)(at < bound_size(a)) - (int)(at < bound_size(b));
+        order = (int)bound_byte_at(a, at) - (int)bound_byte_at(b, at);
     }
     return order;
 }
 
-static struct permissions_range range_of(struct bytes key, struct bytes range_end)
+static struct permissions_range permissions_range_of(struct bytes key, struct bytes range_end)
 {
     struct permissions_range range = {.begin = {.key = key}, .end = {.key = range_end}};
     if (range_end.size == 0) range.end = (struct permissions_bound){.key = key, .after = true};
@@ -41,20 +41,20 @@ static struct permissions_range range_of(struct bytes key, struct bytes range_en
 
 /* ---- all roles of a user together ---- */
 
-static bool allows(enum permission_type has, enum permission_type needed)
+static bool permission_allows(enum permission_type has, enum permission_type needed)
 {
     return has == PERMISSION_READ_WRITE || has == needed;
 }
 
 /* Merges the role's ranges into the sorted list. Ranges that touch or overlap are joined at the end. */
-static void add_role(struct permissions *permissions, const struct role *role, enum permission_type needed)
+static void permissions_add_role(struct permissions *permissions, const struct role *role, enum permission_type needed)
 {
     struct permissions_range *merged = mem_alloc((permissions->count + (size_t)role->count + 1) * sizeof merged[0]);
     uint32_t count = 0, left = 0;
     for (uint32_t i = 0; i < role->count; i++) {
         const struct permission *permission = &role->permissions[i];
-        if (!allows(permission->type, needed)) continue;
-        struct permissions_range range = range_of(permission->key, permission->range_end);
+        if (!permission_allows(permission->type, needed)) continue;
+        struct permissions_range range = permissions_range_of(permission->key, permission->range_end);
         while (left < permissions->count && compare_bounds(&permissions->items[left].begin, &range.begin) <= 0) {
             merged[count++] = permissions->items[left++];
         }
@@ -65,7 +65,7 @@ static void add_role(struct permissions *permissions, const struct role *role, e
     *permissions = (struct permissions){.items = merged, .count = count};
 }
 
-static void unite(struct permissions *permissions)
+static void permissions_coalesce(struct permissions *permissions)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < permissions->count; i++) {
@@ -80,21 +80,21 @@ static void unite(struct permissions *permissions)
     permissions->count = count;
 }
 
-static void gather(const struct users *users, const struct user *user, enum permission_type needed,
-                   struct permissions *permissions)
+static void permissions_build(const struct users *users, const struct user *user, enum permission_type needed,
+                              struct permissions *permissions)
 {
     permissions->count = 0;
     for (uint32_t i = 0; i < user->roles.count; i++) {
         const struct role *role = users_find_role(users, buffer_bytes(user->roles.items[i]));
-        if (role != NULL) add_role(permissions, role, needed);
+        if (role != NULL) permissions_add_role(permissions, role, needed);
         if (role != NULL) work_add_key_visits(role->count + permissions->count);
     }
-    unite(permissions);
+    permissions_coalesce(permissions);
 }
 
-static bool covers(const struct permissions *permissions, struct bytes key, struct bytes range_end)
+static bool permissions_cover(const struct permissions *permissions, struct bytes key, struct bytes range_end)
 {
-    struct permissions_range range = range_of(key, range_end);
+    struct permissions_range range = permissions_range_of(key, range_end);
     /* Finds the last range that begins at `key` or before it. */
     uint32_t low = 0, high = permissions->count;
     while (low < high) {
@@ -112,7 +112,7 @@ static bool covers(const struct permissions *permissions, struct bytes key, stru
 
 /* ---- the caller ---- */
 
-bool users_has_old_token(const struct users *users, const struct caller *caller)
+bool users_has_stale_token(const struct users *users, const struct caller *caller)
 {
     return users->enabled && caller->token_revision != 0 && caller->token_revision < users->revision;
 }
@@ -123,22 +123,22 @@ enum error users_error_for(const struct caller *caller, enum error error)
 }
 
 /* Finds the caller's user. While authentication is off, sets *out to NULL and returns ERR_OK. */
-static enum error find_user(const struct users *users, const struct caller *caller, const struct user **out)
+static enum error caller_find_user(const struct users *users, const struct caller *caller, const struct user **out)
 {
     *out = NULL;
     if (!users->enabled) return ERR_OK;
     if (caller->problem != ERR_OK) return caller->problem;
     if (caller->user == 0) return users_error_for(caller, ERR_ANONYMOUS);
-    *out = users_find_number(users, caller->user);
+    *out = users_find_id(users, caller->user);
     return *out != NULL ? ERR_OK : ERR_BAD_TOKEN;
 }
 
-static bool is_administrator(const struct user *user)
+static bool user_is_admin(const struct user *user)
 {
     return user_has_role(user, bytes_of_string(USERS_ROOT));
 }
 
-static struct denial *note_denial(struct users *users, const struct caller *caller)
+static struct denial *record_denial(struct users *users, const struct caller *caller)
 {
     struct denial *denial = &users->denial;
     denial->count++;
@@ -149,10 +149,10 @@ static struct denial *note_denial(struct users *users, const struct caller *call
     return denial;
 }
 
-static void note_denied_range(struct users *users, const struct caller *caller, struct bytes key,
-                              struct bytes range_end, enum permission_type needed)
+static void record_denied_range(struct users *users, const struct caller *caller, struct bytes key,
+                                struct bytes range_end, enum permission_type needed)
 {
-    struct denial *denial = note_denial(users, caller);
+    struct denial *denial = record_denial(users, caller);
     denial->needs_root = false;
     denial->needed = needed;
     buffer_append(&denial->key, key.data, key.size);
@@ -162,15 +162,15 @@ static void note_denied_range(struct users *users, const struct caller *caller, 
 enum error users_identify(const struct users *users, const struct caller *caller)
 {
     const struct user *user;
-    return find_user(users, caller, &user);
+    return caller_find_user(users, caller, &user);
 }
 
 enum error users_check_admin(struct users *users, const struct caller *caller)
 {
     const struct user *user;
-    enum error error = find_user(users, caller, &user);
-    if (error != ERR_OK || user == NULL || is_administrator(user)) return error;
-    if (!caller->quiet) note_denial(users, caller);
+    enum error error = caller_find_user(users, caller, &user);
+    if (error != ERR_OK || user == NULL || user_is_admin(user)) return error;
+    if (!caller->quiet) record_denial(users, caller);
     return ERR_DENIED;
 }
 
@@ -180,45 +180,45 @@ static enum error permissions_of(struct users *users, const struct caller *calle
 {
     const struct user *found;
     *out = NULL;
-    if (users_has_old_token(users, caller)) return ERR_OLD_TOKEN;
-    enum error error = find_user(users, caller, &found);
-    if (error != ERR_OK || found == NULL || is_administrator(found)) return error;
+    if (users_has_stale_token(users, caller)) return ERR_OLD_TOKEN;
+    enum error error = caller_find_user(users, caller, &found);
+    if (error != ERR_OK || found == NULL || user_is_admin(found)) return error;
     struct user *user = (struct user *)found; /* changes only the cached rights */
     if (user->permissions_revision != users->revision) {
-        gather(users, user, PERMISSION_READ, &user->reads);
-        gather(users, user, PERMISSION_WRITE, &user->writes);
+        permissions_build(users, user, PERMISSION_READ, &user->reads);
+        permissions_build(users, user, PERMISSION_WRITE, &user->writes);
         user->permissions_revision = users->revision;
     }
     *out = needed == PERMISSION_READ ? &user->reads : &user->writes;
     return ERR_OK;
 }
 
-static enum error check_range(struct users *users, const struct caller *caller, struct bytes key,
-                              struct bytes range_end, enum permission_type needed)
+static enum error authorize_range(struct users *users, const struct caller *caller, struct bytes key,
+                                  struct bytes range_end, enum permission_type needed)
 {
     const struct permissions *permissions;
     enum error error = permissions_of(users, caller, needed, &permissions);
-    if (error != ERR_OK || permissions == NULL || covers(permissions, key, range_end)) return error;
-    if (!caller->quiet) note_denied_range(users, caller, key, range_end, needed);
+    if (error != ERR_OK || permissions == NULL || permissions_cover(permissions, key, range_end)) return error;
+    if (!caller->quiet) record_denied_range(users, caller, key, range_end, needed);
     return ERR_DENIED;
 }
 
 enum error users_check_read(struct users *users, const struct caller *caller, struct bytes key, struct bytes range_end)
 {
-    return check_range(users, caller, key, range_end, PERMISSION_READ);
+    return authorize_range(users, caller, key, range_end, PERMISSION_READ);
 }
 
 enum error users_check_read_all(struct users *users, const struct caller *caller)
 {
-    struct caller with_new_token = *caller;
-    with_new_token.token_revision = 0;
+    struct caller with_fresh_token = *caller;
+    with_fresh_token.token_revision = 0;
     struct bytes zero = bytes_of("", 1);
-    return users_check_read(users, &with_new_token, zero, zero);
+    return users_check_read(users, &with_fresh_token, zero, zero);
 }
 
 enum error users_check_write(struct users *users, const struct caller *caller, struct bytes key, struct bytes range_end)
 {
-    return check_range(users, caller, key, range_end, PERMISSION_WRITE);
+    return authorize_range(users, caller, key, range_end, PERMISSION_WRITE);
 }
 
 /* ---- leases ---- */
@@ -237,14 +237,14 @@ static uint32_t lease_keys_in(const struct lease *lease, const struct permission
 }
 
 /* Notes the first key of the lease that the rights don't cover. */
-static void note_denied_lease(struct users *users, const struct caller *caller, const struct lease *lease,
-                              const struct permissions *permissions, enum permission_type needed)
+static void record_denied_lease(struct users *users, const struct caller *caller, const struct lease *lease,
+                                const struct permissions *permissions, enum permission_type needed)
 {
     const struct store_record **keys = mem_alloc(lease->key_count * sizeof keys[0]);
     uint32_t i = 0;
     lease_first_keys(lease, lease->key_count, keys);
-    while (covers(permissions, store_record_key(keys[i]), bytes_of(NULL, 0))) i++;
-    note_denied_range(users, caller, store_record_key(keys[i]), bytes_of(NULL, 0), needed);
+    while (permissions_cover(permissions, store_record_key(keys[i]), bytes_of(NULL, 0))) i++;
+    record_denied_range(users, caller, store_record_key(keys[i]), bytes_of(NULL, 0), needed);
     work_add_key_visits(lease->key_count);
     mem_free(keys);
 }
@@ -252,31 +252,31 @@ static void note_denied_lease(struct users *users, const struct caller *caller, 
 /* Checks the permission for all keys of the lease. The rights' ranges don't overlap, so they cover the lease if they
    contain as many of its keys as it has. Counting keys by range is fast: a lease may have very many keys, but a user
    seldom has many ranges. */
-static enum error check_lease(struct users *users, const struct caller *caller, const struct lease *lease,
-                              enum permission_type needed)
+static enum error authorize_lease(struct users *users, const struct caller *caller, const struct lease *lease,
+                                  enum permission_type needed)
 {
     const struct user *user;
     const struct permissions *permissions;
-    enum error error = find_user(users, caller, &user);
-    bool is_free = user == NULL || is_administrator(user) || lease == NULL || lease->key_count == 0;
-    if (error == ERR_OK && !is_free) error = permissions_of(users, caller, needed, &permissions);
-    if (error != ERR_OK || is_free) return error;
+    enum error error = caller_find_user(users, caller, &user);
+    bool is_unrestricted = user == NULL || user_is_admin(user) || lease == NULL || lease->key_count == 0;
+    if (error == ERR_OK && !is_unrestricted) error = permissions_of(users, caller, needed, &permissions);
+    if (error != ERR_OK || is_unrestricted) return error;
     uint32_t covered = 0;
     for (uint32_t i = 0; i < permissions->count && covered < lease->key_count; i++) {
         covered += lease_keys_in(lease, &permissions->items[i]);
     }
     work_add_key_visits(permissions->count);
     if (covered == lease->key_count) return ERR_OK;
-    if (!caller->quiet) note_denied_lease(users, caller, lease, permissions, needed);
+    if (!caller->quiet) record_denied_lease(users, caller, lease, permissions, needed);
     return ERR_DENIED;
 }
 
 enum error users_check_lease_write(struct users *users, const struct caller *caller, const struct lease *lease)
 {
-    return check_lease(users, caller, lease, PERMISSION_WRITE);
+    return authorize_lease(users, caller, lease, PERMISSION_WRITE);
 }
 
 enum error users_check_lease_read(struct users *users, const struct caller *caller, const struct lease *lease)
 {
-    return check_lease(users, caller, lease, PERMISSION_READ);
+    return authorize_lease(users, caller, lease, PERMISSION_READ);
 }

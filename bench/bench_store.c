@@ -16,7 +16,6 @@
 #include "base/random.h"
 #include "kv/content_scrub.h"
 #include "store/store.h"
-#include "store/store_digest.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 

@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "base/random.h"
-#include "kv/txn_format.h"
+#include "kv/command.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 #include "store/txn_evaluation.h"

@@ -2,7 +2,6 @@
 
 #include "base/random.h"
 #include "codec/base64.h"
-#include "kv/check_command.h"
 
 /* Room for names, braces and white space around key and value. */
 #define BODY_BYTES_AROUND 4096u

@@ -13,7 +13,7 @@
 #include "kv/alarms.h"
 #include "kv/content_scrub.h"
 #include "kv/kv.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "kv/users.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"

@@ -11,7 +11,7 @@
 #include "etcd_files/bolt.h"
 #include "etcd_files/etcd_db.h"
 #include "kv/alarms.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "kv/users.h"
 #include "proto/binary.h"
 #include "proto/etcd_files.pb-c.h"

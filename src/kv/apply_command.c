@@ -1,9 +1,11 @@
 /* apply_command.c - applies commands to the store. The result is the same on every member, and doesn't depend on the
    time. */
+#include <inttypes.h>
+#include <sys/param.h>
+
 #include "base/probe.h"
-#include "kv/check_command.h"
 #include "kv/kv_internal.h"
-#include "kv/log_clock.h"
+#include "kv/quota.h"
 
 /* Folds an entry and its result into the apply hash. */
 static uint64_t apply_hash_fold(uint64_t hash, uint32_t chain, const struct kv_result *result)
@@ -97,8 +99,7 @@ static void apply_alarm(struct kv *kv, struct alarm alarm, bool raised, struct k
     if (!changed) return;
     if (!raised && alarm.type == ALARM_NO_SPACE) kv->disarmed_at = store_change_count(kv->store);
     logger_warn(kv->logger, raised ? "an alarm was raised: changes are refused" : "an alarm was disarmed",
-                "type=%s member=%016llx", alarm.type == ALARM_NO_SPACE ? "NOSPACE" : "CORRUPT",
-                (unsigned long long)alarm.member);
+                "type=%s member=%016" PRIx64, alarm.type == ALARM_NO_SPACE ? "NOSPACE" : "CORRUPT", alarm.member);
 }
 
 static void apply_grant(struct kv *kv, const struct command *command, struct kv_result *result)
@@ -178,8 +179,10 @@ static void apply_command(struct kv *kv, const struct command *command, bool awa
 
 /* ---- entries ---- */
 
-uint64_t kv_weigh(const struct kv *kv, const struct command *command)
+uint64_t apply_command_cost(const void *machine, const void *decoded)
 {
+    const struct kv *kv = machine;
+    const struct command *command = decoded;
     if (command->kind == COMMAND_TXN) return txn_visits(kv->store, &command->txn);
     if (command->kind == COMMAND_DELETE) {
         struct txn_op op = {.kind = TXN_DELETE, .delete = command->delete};
@@ -188,15 +191,10 @@ uint64_t kv_weigh(const struct kv *kv, const struct command *command)
     if (command->kind == COMMAND_LEASE_REVOKE) {
         const struct lease *lease = store_lease_find(kv->store, command->revoke);
         if (lease == NULL) return TXN_CHANGE_VISITS;
-        uint32_t keys = lease->key_count < LEASE_REVOKED_KEYS_MAX ? lease->key_count : LEASE_REVOKED_KEYS_MAX;
+        uint32_t keys = MIN(lease->key_count, LEASE_REVOKED_KEYS_MAX);
         return (1 + (uint64_t)keys) * TXN_CHANGE_VISITS;
     }
     return TXN_CHANGE_VISITS;
-}
-
-uint64_t apply_command_cost(const void *machine, const void *command)
-{
-    return kv_weigh(machine, command);
 }
 
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count)
@@ -263,4 +261,31 @@ uint64_t apply_entry(void *machine, struct replog_entry *entry)
     uint64_t hash = apply_hash_fold(entry->hash, entry->chain, &result);
     if (!content_scrub_is_due(&kv->scrub, entry->index)) return hash;
     return random_mix(hash ^ content_scrub_step(&kv->scrub, kv->store, replog_window_digest(kv->replog)));
+}
+
+/* ---- admission ---- */
+
+enum error kv_admit(const struct kv *kv, const struct caller *caller, struct entry **entry, uint64_t *work)
+{
+    *work = 0;
+    if (entry_type_of(*entry) != ENTRY_COMMAND) return users_check_admin(kv->users, caller);
+    if (!kv->users->enabled && command_kind_of(*entry) == COMMAND_PUT) return ERR_OK;
+    struct arena arena = {.chunks = NULL};
+    struct command command;
+    enum error error = command_decode(*entry, &arena, &command);
+    if (error == ERR_OK) error = users_check(kv->users, kv->store, caller, &command);
+    if (error == ERR_OK) error = quota_admit(kv, caller, &command);
+    if (error == ERR_OK) *work = apply_command_cost(kv, &command);
+    command.user = kv->users->enabled ? caller->user : command.kind == COMMAND_LEASE_GRANT ? caller_owner(caller) : 0;
+    if (error == ERR_OK && command.user != 0) {
+        if (command_bytes(&command) > ENTRY_PAYLOAD_BYTES_MAX) {
+            error = ERR_TOO_LARGE;
+        } else {
+            struct entry *attributed = command_encode(&command);
+            entry_unref(*entry);
+            *entry = attributed;
+        }
+    }
+    arena_free(&arena);
+    return error;
 }

@@ -11,7 +11,7 @@
  *
  * Where a slice begins and ends depends only on the log and on the state at that index. So the limits and the cursor
  * are replicated state, and are part of the snapshot. Compactions, snapshots and restarts of a member don't affect the
- * scrub. Superseded versions aren't compared (store/store_digest.h).
+ * scrub. Superseded versions aren't compared (store/store.h).
  *
  * The scrub runs only when entries are applied. If nothing is written, nothing is compared.
  *

@@ -86,17 +86,6 @@ struct users *kv_users(const struct kv *kv)
 
 /* ---- owners and callers ---- */
 
-uint32_t quota_lease_owner(uint64_t owner)
-{
-    return owner != 0 ? (uint32_t)random_mix(owner) | 1 : 0;
-}
-
-void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner)
-{
-    lease->owner = quota_lease_owner(owner);
-    shares_take(&kv->lease_shares, lease->owner, 1);
-}
-
 uint64_t kv_requester(const struct caller *caller)
 {
     return caller->user != 0 ? caller->user : REPLOG_NOBODY;
@@ -127,4 +116,28 @@ void kv_status(const struct kv *kv, struct kv_status *out)
         .leases_expired = kv->lessor.expired,
         .leases_renewed = kv->lessor.renewed,
     };
+}
+
+/* ---- views ---- */
+
+void kv_view_open(struct kv *kv, store_revision revision, struct kv_view *out)
+{
+    *out = (struct kv_view){.revision = revision,
+                            .pin = store_pin(kv->store, revision),
+                            .store_number = kv->store_number,
+                            .compacted_bytes = store_compacted_bytes_at(kv->store, revision)};
+}
+
+const struct store *kv_view_store(const struct kv *kv, const struct kv_view *view)
+{
+    if (view->store_number != kv->store_number) return NULL;
+    bool keeps_too_much = store_compacted_bytes(kv->store) > view->compacted_bytes + KV_VIEW_BYTES_MAX;
+    return keeps_too_much ? NULL : kv->store;
+}
+
+void kv_view_close(struct kv *kv, const struct kv_view *view)
+{
+    if (view->store_number != kv->store_number) return;
+    store_unpin(kv->store, view->pin);
+    kv->compaction_pending = true; /* memory that the pin held back can be freed */
 }

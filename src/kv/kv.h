@@ -12,7 +12,7 @@
 #include "kv/alarms.h"
 #include "kv/command.h"
 #include "kv/content_scrub.h"
-#include "kv/timeline.h"
+#include "kv/revision_times.h"
 #include "replog/replog.h"
 #include "store/store.h"
 #include "store/store_leases.h"
@@ -34,13 +34,6 @@ struct kv_config {
     /* Used at the first start, and the same for all members. Later the snapshot's values are used. */
     struct content_scrub_limits content_scrub;
 };
-
-/* The share (1/N) of the quota that leases without their keys may take up, and the memory of a lease. This budget is
-   divided among the users, or without authentication among their machines (base/shares.h). */
-#define QUOTA_SHARE_OF_LEASES 8u
-#define QUOTA_LEASE_BYTES 128u
-/* The share (1/N) of the quota that only root may fill while authentication is on. */
-#define QUOTA_SHARE_OF_ROOT 16u
 
 struct kv;
 

@@ -2,13 +2,13 @@
  * kv_internal.h - the state of the key-value machine. Only the files of this folder use it.
  *
  *     kv_machine.c       creation, and the table of functions for the log
- *     admit_command.c    decides who may propose a command
+ *     apply_command.c    decides who may propose a command
  *     apply_command.c    applies commands to the store
  *     lease_requests.c   renewals of leases, and requests for their remaining time
  *     lessor.c           expires leases, on the leader
  *     retention.c        how long history is kept: compaction, its budget, and the quota
  *     kv_snapshot.c      makes and loads snapshots
- *     revision_view.c    keeps revisions readable
+ *     kv.c    keeps revisions readable
  *     kv.c               results, and functions that read the state
  *
  * Files call only files further down in this list.
@@ -108,7 +108,7 @@ struct kv_retention {
     time_ns quiet_until;         /* until then, early compactions aren't logged again */
 };
 
-/* The state of log_clock.h. All zero means that nothing is known. */
+/* The state of log_clock.c. All zero means that nothing is known. */
 struct log_clock {
     time_ns own_offset; /* of this member's wall clock; 0 if the host has none */
 
@@ -187,20 +187,14 @@ struct kv {
     struct users *load_users;
 };
 
-/* Returns the owner of leases in kv->lease_shares. A hash is enough, and fits into struct lease. */
-uint32_t quota_lease_owner(uint64_t owner);
-/* Notes that the lease, which was just granted, takes up a part of this owner's share (caller_owner). */
-void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner);
 /* The result's outcome is moved. */
 void kv_add_result(struct kv *kv, const struct kv_result *result);
 /* Proposes a command of this member's own, as the leader. The entry's index is in effects->raft.proposed_index. */
 enum error kv_propose(struct kv *kv, const struct command *command, struct replog_effects *effects);
 
 /* ---- apply_command.c ---- */
-/* Returns the work of applying the command, in looks at keys. */
-uint64_t kv_weigh(const struct kv *kv, const struct command *command);
 /* These functions are described at struct replog_machine. */
-uint64_t apply_command_cost(const void *machine, const void *command);
+uint64_t apply_command_cost(const void *machine, const void *decoded);
 void apply_prefetch(const void *machine, const struct entry *const *entries, unsigned count);
 uint64_t apply_entry(void *machine, struct replog_entry *entry);
 /* Returns true if the lease was revoked and all of its keys are deleted. */
@@ -210,9 +204,16 @@ bool apply_revoke_is_complete(const void *machine, uint64_t lease);
 /* Work at the end of a turn. Each member frees a slice of the memory of compacted versions. A leader that may serve also
    proposes compactions, the budget, and the alarm NO_SPACE. */
 void retention_flush(struct kv *kv, struct replog_effects *effects);
-/* Returns the bytes that count against the quota: the live keys, and the part of the history that can't make room for
-   them. */
-uint64_t quota_used_bytes(const struct kv *kv);
+
+/* ---- log_clock.c ---- */
+/* For a leader, before it proposes a command that may change keys: proposes the time if this is a new second. */
+void log_clock_precede_change(struct kv *kv, struct replog_effects *effects);
+/* For each loop iteration. A leader proposes a step at once, so that it isn't lost if no change follows. */
+void log_clock_flush(struct kv *kv, struct replog_effects *effects);
+/* Applies COMMAND_CLOCK. */
+void log_clock_apply(struct kv *kv, struct clock_reading reading);
+/* Forgets the estimate, because a snapshot has replaced entries that may have changed the clock. */
+void log_clock_reset(struct kv *kv);
 
 /* ---- lessor.c ---- */
 /* Returns true if the lessor must stop, because this member no longer leads, or leads in another term. */
@@ -247,10 +248,9 @@ void lessor_free(struct kv *kv);
 void lease_requests_add(void *machine, const struct replog_request *submitted, struct replog_effects *effects);
 void lease_requests_on_message(struct kv *kv, const struct peer_message *message, struct replog_effects *effects);
 void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, struct replog_effects *effects);
-/* The result of the barrier. Confirmed means that this member led after the request arrived, and has applied everything
-   that was committed by then. Unconfirmed means that it doesn't know. */
-void lease_requests_confirmed(struct kv *kv, uint64_t sequence, struct replog_effects *effects);
-void lease_requests_unconfirmed(struct kv *kv, uint64_t sequence, struct replog_effects *effects);
+/* Receives the result of a read barrier. If `leads` is true, this member was the leader after the request arrived, and
+   has applied everything that was committed by then. Otherwise the barrier failed, and the request is retried. */
+void lease_requests_leadership_checked(void *machine, uint64_t sequence, bool leads, struct replog_effects *effects);
 /* Proposes the resets for which renewals wait. Called at the end of a turn. */
 void lease_requests_propose_resets(struct kv *kv, struct replog_effects *effects);
 /* Called when more entries are applied. */

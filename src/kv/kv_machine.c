@@ -1,6 +1,7 @@
 /* kv_machine.c - creates the state machine, and passes the log's calls on to the other files. */
+#include <sys/param.h>
+
 #include "kv/kv_internal.h"
-#include "kv/log_clock.h"
 
 /* ---- creation ---- */
 
@@ -87,15 +88,6 @@ static enum error kv_authorize_change(const void *machine, uint64_t requester)
     return users_check_admin(kv->users, &caller);
 }
 
-static void kv_on_leadership_checked(void *machine, uint64_t request, bool leads, struct replog_effects *effects)
-{
-    if (leads) {
-        lease_requests_confirmed(machine, request, effects);
-    } else {
-        lease_requests_unconfirmed(machine, request, effects);
-    }
-}
-
 static void kv_on_message(void *machine, const struct peer_message *message, struct replog_effects *effects)
 {
     if (message->type == PEER_MACHINE_REPLY) {
@@ -140,7 +132,7 @@ static time_ns kv_deadline(const void *machine)
     /* Some work is left that no event will trigger. */
     if (kv->compaction_pending) return kv->time->now;
     time_ns lessor = lessor_deadline(kv), requests = lease_requests_deadline(kv);
-    return lessor < requests ? lessor : requests;
+    return MIN(lessor, requests);
 }
 
 static uint64_t kv_state_bytes(const void *machine)
@@ -168,7 +160,7 @@ const struct replog_machine kv_machine = {
                  .prefetch = apply_prefetch,
                  .is_complete = apply_revoke_is_complete},
     .requests = {.submit = lease_requests_add,
-                 .leadership_checked = kv_on_leadership_checked,
+                 .leadership_checked = lease_requests_leadership_checked,
                  .receive = kv_on_message,
                  .fail_all = lease_requests_reject_all},
     .hooks = {.attach = kv_attach,

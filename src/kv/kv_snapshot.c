@@ -1,29 +1,24 @@
 /* kv_snapshot.c - writes the state as a snapshot's chunks, and loads it from them. Format:
    replog/snapshot/snapshot.h. */
-#include "kv/kv_internal.h"
+#include "kv/kv_snapshot.h"
 
+#include <sys/param.h>
+
+#include "base/mem.h"
 #include "base/probe.h"
-#include "kv/kv_chunks.h"
-#include "kv/log_clock.h"
+#include "kv/kv_internal.h"
 
 /* ---- making a snapshot ---- */
 
 void kv_snapshot_begin(void *machine, struct snapshot_header *header)
 {
     struct kv *kv = machine;
-    buffer_clear(&kv->snapshot_leases);
     store_leases_encode(kv->store, &kv->snapshot_leases);
-    buffer_clear(&kv->snapshot_scrub);
     content_scrub_encode(&kv->scrub, &kv->snapshot_scrub);
-    buffer_clear(&kv->snapshot_alarms);
     alarms_encode(&kv->alarms, &kv->snapshot_alarms);
-    buffer_clear(&kv->snapshot_users);
     if (kv->users->revision > 1) users_encode(kv->users, &kv->snapshot_users);
-    buffer_clear(&kv->snapshot_times);
     revision_times_encode(&kv->times, &kv->snapshot_times);
-    buffer_clear(&kv->snapshot_backups);
     backup_registry_encode(&kv->backups, &kv->snapshot_backups);
-    buffer_clear(&kv->snapshot_secret);
     buffer_append(&kv->snapshot_secret, kv->users->secret.data, kv->users->secret.size);
     store_snapshot_begin(kv->store, &kv->snapshot_writer);
     header->position = store_current_revision(kv->store);
@@ -36,7 +31,7 @@ void kv_snapshot_begin(void *machine, struct snapshot_header *header)
 static bool kv_snapshot_write_leases(struct kv *kv, struct snapshot_writer *writer, struct buffer *out)
 {
     struct buffer *leases = &kv->snapshot_leases;
-    size_t size = leases->size < LEASES_BYTES_MAX ? leases->size : LEASES_BYTES_MAX;
+    size_t size = MIN(leases->size, LEASES_BYTES_MAX);
     if (size == 0) return false;
     leases->size -= size; /* their order has no meaning */
     snapshot_write_chunk(writer, KV_CHUNK_LEASES, bytes_of(leases->data + leases->size, size), out);
@@ -50,7 +45,7 @@ _Static_assert(sizeof(struct backup_registry) <= SNAPSHOT_CHUNK_PAYLOAD_BYTES_TA
 static bool kv_snapshot_write_part(struct snapshot_writer *writer, enum kv_chunk type, struct buffer *left,
                                    struct buffer *out)
 {
-    size_t size = left->size < SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET ? left->size : SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET;
+    size_t size = MIN(left->size, SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET);
     if (size == 0) return false;
     snapshot_write_chunk(writer, type, bytes_of(left->data, size), out);
     buffer_consume(left, size);
@@ -198,4 +193,23 @@ void kv_load_commit(void *machine)
     kv->backups = kv->load_backups;
     watch_registry_store_replaced(kv->watch_registry, kv->store);
     kv->compaction_pending = true; /* the snapshot may have versions that are compacted already */
+}
+
+/* ---- backups ---- */
+
+void kv_snapshot_write_backup_chunk(struct snapshot_writer *writer, const struct snapshot_header *header,
+                                    const struct snapshot_chunk *chunk, bool has_users, struct buffer *out)
+{
+    writer->snapshot_id = header->snapshot_id;
+    if (chunk->type == SNAPSHOT_CHUNK_END) {
+        snapshot_write_end(writer, out);
+    } else if (chunk->type == KV_CHUNK_TOKEN_SECRET) {
+        uint8_t *zeros = mem_alloc_zero(chunk->payload.size + 1);
+        snapshot_write_chunk(writer, chunk->type, bytes_of(zeros, chunk->payload.size), out);
+        mem_free(zeros);
+    } else if (chunk->type == KV_CHUNK_USERS && !has_users) {
+        snapshot_write_chunk(writer, chunk->type, bytes_of(NULL, 0), out);
+    } else {
+        snapshot_write_copy(writer, chunk, out);
+    }
 }

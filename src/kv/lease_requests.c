@@ -7,6 +7,8 @@
  * Both kinds of requests may be repeated without harm. So a request that may have been lost is sent again, until there
  * is an answer or the deadline has passed. If there is no leader, requests wait for the next one.
  */
+#include <sys/param.h>
+
 #include "base/probe.h"
 #include "kv/kv_internal.h"
 
@@ -107,40 +109,35 @@ static void lease_request_reply_to_peer(struct kv *kv, const struct lease_reques
     raft_effects_add_message(&effects->raft, &message);
 }
 
-static void lease_request_finish_local(struct kv *kv, struct lease_request *request, enum error error)
+/* Completes a request, with a result for a local client or a reply to the member that forwarded it. */
+static void lease_request_finish(struct kv *kv, struct lease_request *request, bool rejected, enum error error,
+                                 struct replog_effects *effects)
 {
-    struct kv_result result = {.request = request->request,
-                               .error = error,
-                               .revision = store_current_revision(kv->store),
-                               .ttl_s = request->ttl_s,
-                               .granted_ttl_s = request->granted_ttl_s};
-    kv_add_result(kv, &result);
+    if (rejected || error != ERR_OK) request->ttl_s = request->granted_ttl_s = 0;
+    if (request->from == 0) {
+        struct kv_result result = {.request = request->request,
+                                   .error = error,
+                                   .revision = store_current_revision(kv->store),
+                                   .ttl_s = request->ttl_s,
+                                   .granted_ttl_s = request->granted_ttl_s};
+        kv_add_result(kv, &result);
+    } else {
+        lease_request_reply_to_peer(kv, request, rejected, error, effects);
+    }
     lease_request_remove(&kv->lease_requests, request);
 }
 
-/* Answers a request whose lease was looked up. `error` is ERR_OK or ERR_LEASE_NOT_FOUND. */
+/* Completes a request whose lease was looked up. `error` is ERR_OK or ERR_LEASE_NOT_FOUND. */
 static void lease_request_respond(struct kv *kv, struct lease_request *request, enum error error,
                                   struct replog_effects *effects)
 {
-    if (error != ERR_OK) request->ttl_s = request->granted_ttl_s = 0;
-    if (request->from == 0) {
-        lease_request_finish_local(kv, request, error);
-    } else {
-        lease_request_reply_to_peer(kv, request, false, error, effects);
-        lease_request_remove(&kv->lease_requests, request);
-    }
+    lease_request_finish(kv, request, false, error, effects);
 }
 
 static void lease_request_reject(struct kv *kv, struct lease_request *request, enum error error,
                                  struct replog_effects *effects)
 {
-    request->ttl_s = request->granted_ttl_s = 0;
-    if (request->from == 0) {
-        lease_request_finish_local(kv, request, error);
-    } else {
-        lease_request_reply_to_peer(kv, request, true, error, effects);
-        lease_request_remove(&kv->lease_requests, request);
-    }
+    lease_request_finish(kv, request, true, error, effects);
 }
 
 /* ---- the leader's part ---- */
@@ -308,39 +305,32 @@ void lease_requests_on_reply(struct kv *kv, const struct peer_message *message, 
     }
 }
 
-void lease_requests_confirmed(struct kv *kv, uint64_t sequence, struct replog_effects *effects)
+void lease_requests_leadership_checked(void *machine, uint64_t sequence, bool leads, struct replog_effects *effects)
 {
+    struct kv *kv = machine;
     struct lease_request *request = lease_request_find(&kv->lease_requests, sequence);
     if (request == NULL || request->state != LEASE_CONFIRMING) return;
-    struct raft_status status;
-    replog_consensus(kv->replog, &status);
-    lease_requests_track_leadership(kv, &status, effects);
-    if (kv->lessor.leads) {
+    if (leads) {
+        struct raft_status status;
+        replog_consensus(kv->replog, &status);
+        lease_requests_track_leadership(kv, &status, effects);
+    }
+    if (leads && kv->lessor.leads) {
         lease_request_serve(kv, request, effects);
     } else {
         lease_request_dispatch(kv, request, effects);
     }
 }
 
-void lease_requests_unconfirmed(struct kv *kv, uint64_t sequence, struct replog_effects *effects)
-{
-    struct lease_request *request = lease_request_find(&kv->lease_requests, sequence);
-    if (request != NULL && request->state == LEASE_CONFIRMING) lease_request_dispatch(kv, request, effects);
-}
-
 /* ---- functions for all requests in a state ---- */
-
-static bool is_in(const struct lease_request *request, enum lease_request_state a, enum lease_request_state b)
-{
-    return request->state == a || request->state == b;
-}
 
 static void lease_requests_dispatch_all(struct kv *kv, enum lease_request_state a, enum lease_request_state b,
                                         struct replog_effects *effects)
 {
     struct lease_requests *requests = &kv->lease_requests;
     for (uint32_t i = requests->head; i < requests->count; i++) {
-        if (is_in(&requests->items[i], a, b)) lease_request_dispatch(kv, &requests->items[i], effects);
+        struct lease_request *request = &requests->items[i];
+        if (request->state == a || request->state == b) lease_request_dispatch(kv, request, effects);
     }
 }
 
@@ -462,7 +452,7 @@ time_ns lease_requests_deadline(const struct kv *kv)
 {
     const struct lease_requests *requests = &kv->lease_requests;
     if (requests->own_count + requests->peer_count == 0) return TIME_NS_NEVER;
-    return requests->retry_at < requests->deadline ? requests->retry_at : requests->deadline;
+    return MIN(requests->retry_at, requests->deadline);
 }
 
 void lease_requests_free(struct kv *kv)

@@ -1,5 +1,7 @@
 #include "kv/lessor.h"
 
+#include <sys/param.h>
+
 #include "base/probe.h"
 #include "kv/kv_internal.h"
 
@@ -52,8 +54,7 @@ static int64_t steady_interval_s(const struct lease *lease)
     if (lease->ttl_s < LESSOR_CHECKPOINT_TTL_MIN_S) return 0;
     int64_t interval = lease->ttl_s / (lease->renewed ? CHECKPOINT_PARTS_RENEWED : CHECKPOINT_PARTS);
     if (interval > LESSOR_CHECKPOINT_INTERVAL_MAX_S) interval = LESSOR_CHECKPOINT_INTERVAL_MAX_S;
-    int64_t shortest = lease->ttl_s / CHECKPOINT_PARTS_MAX;
-    return interval > shortest ? interval : shortest;
+    return MAX(interval, lease->ttl_s / CHECKPOINT_PARTS_MAX);
 }
 
 /* Returns the interval between checkpoints. The interval is shorter for leases that a new leader took over, because
@@ -81,14 +82,9 @@ static time_ns checkpoint_due(const struct kv *kv, const struct lease *lease)
     return round_up_to_second(lease_guaranteed_until(kv, lease) - (recorded - interval) * TIME_NS_PER_S);
 }
 
-static time_ns earlier(time_ns a, time_ns b)
-{
-    return a < b ? a : b;
-}
-
 static time_ns lessor_next_due(const struct kv *kv, const struct lease *lease)
 {
-    return earlier(lease->deadline, checkpoint_due(kv, lease));
+    return MIN(lease->deadline, checkpoint_due(kv, lease));
 }
 
 bool lessor_has_expired(const struct kv *kv, const struct lease *lease)
@@ -284,7 +280,7 @@ static void lessor_add_checkpoint(struct kv *kv, struct lease *lease, struct buf
         buffer_append_u64(batch, (uint64_t)left);
         lease->checkpointed = true;
     }
-    lease_queue_move(&kv->lessor.queue, lease, earlier(lease->deadline, next));
+    lease_queue_move(&kv->lessor.queue, lease, MIN(lease->deadline, next));
 }
 
 /* Revokes or checkpoints the first lease in the queue, if it is due. Returns false if nothing more can be done in this
@@ -357,7 +353,7 @@ time_ns lessor_deadline(const struct kv *kv)
     if (alarms_any(&kv->alarms, ALARM_CORRUPT)) return TIME_NS_NEVER;
     const struct lease_due *first = lease_queue_first(&lessor->queue);
     if (first == NULL) return TIME_NS_NEVER;
-    return first->due > lessor->retry_at ? first->due : lessor->retry_at;
+    return MAX(first->due, lessor->retry_at);
 }
 
 void lessor_free(struct kv *kv)

@@ -1,5 +1,10 @@
-#include "kv/log_clock.h"
-
+/*
+ * log_clock.c - the leader puts its wall clock into the log, and reports when that clock changes (revision_times.h).
+ *
+ * The monotonic clock is the yardstick. A wall clock is known by its offset from it, and a step is a change of the offset.
+ * A follower estimates the offset of the log's clock from the entries that reach it without delay. So if it becomes the
+ * leader, it knows by how much its own clock differs from its predecessor's. None of this state is replicated.
+ */
 #include "base/calendar.h"
 #include "kv/kv_internal.h"
 

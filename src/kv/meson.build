@@ -1,10 +1,7 @@
 kv_sources = files(
-    'admit_command.c',
     'alarms.c',
     'apply_command.c',
-    'backup_chunks.c',
     'backup_registry.c',
-    'check_command.c',
     'command.c',
     'content_scrub.c',
     'kv.c',
@@ -15,11 +12,8 @@ kv_sources = files(
     'lessor.c',
     'log_clock.c',
     'permissions.c',
+    'quota.c',
     'retention.c',
     'revision_times.c',
-    'revision_view.c',
-    'timeline.c',
-    'txn_format.c',
     'users.c',
-    'users_format.c',
 )

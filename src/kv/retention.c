@@ -1,13 +1,14 @@
 #include "kv/retention.h"
 
+#include <inttypes.h>
+#include <sys/param.h>
+
 #include "base/probe.h"
 #include "kv/kv_internal.h"
+#include "kv/quota.h"
 
 /* Early compactions are logged at most once in this time. */
 #define EARLY_LOG_INTERVAL (60 * TIME_NS_PER_S)
-/* The share (1/N) of the quota that is reserved for the history. Without it, a store full of live keys would have to
-   compact with every change. */
-#define QUOTA_SHARE_OF_HISTORY 16u
 /* The share (1/N) of its room that the history gives up if it exceeds that room. So such compactions are rare. */
 #define BUDGET_SHARE_FREED 8u
 /* The history slots that are freed in one turn. One more is freed for each change since the last turn, up to
@@ -65,41 +66,17 @@ static bool retention_is_due(const struct kv *kv)
     return kv->config.history_age > 0 || store_history_bytes(kv->store) > RETENTION_BYTES_FREE;
 }
 
-static uint64_t quota_history_share(const struct kv *kv)
-{
-    return kv->config.quota_bytes / QUOTA_SHARE_OF_HISTORY;
-}
-
-/* Returns the bytes that the history may take. */
-static uint64_t quota_history_limit(const struct kv *kv)
-{
-    uint64_t budget = replog_machine_number(kv->replog), quota = kv->config.quota_bytes;
-    if (quota == 0) return budget;
-    uint64_t share = quota_history_share(kv);
-    uint64_t live_bytes = store_used_bytes(kv->store) - store_history_bytes(kv->store);
-    uint64_t limit = quota - share > live_bytes + share ? quota - share - live_bytes : share;
-    return limit < budget ? limit : budget;
-}
-
-uint64_t quota_used_bytes(const struct kv *kv)
-{
-    uint64_t history_bytes = store_history_bytes(kv->store), share = quota_history_share(kv);
-    uint64_t live_bytes = store_used_bytes(kv->store) - history_bytes;
-    return live_bytes + (history_bytes < share ? history_bytes : share);
-}
-
 static void retention_report_early(struct kv *kv, store_revision revision, uint64_t limit)
 {
     struct kv_retention *retention = &kv->retention;
     retention->early_count++;
     if (kv->time->now < retention->quiet_until) return;
     retention->quiet_until = kv->time->now + EARLY_LOG_INTERVAL;
-    logger_warn(
-        kv->logger, "history is compacted early, because it takes too much memory",
-        "revision=%lld history_bytes=%llu room_bytes=%llu budget_bytes=%llu remedy=\"give the nodes more memory, "
-        "or compact more often\"",
-        (long long)revision, (unsigned long long)store_history_bytes(kv->store), (unsigned long long)limit,
-        (unsigned long long)replog_machine_number(kv->replog));
+    logger_warn(kv->logger, "history is compacted early, because it takes too much memory",
+                "revision=%" PRId64 " history_bytes=%" PRIu64 " room_bytes=%" PRIu64 " budget_bytes=%" PRIu64
+                " remedy=\"give the nodes more memory, "
+                "or compact more often\"",
+                revision, store_history_bytes(kv->store), limit, replog_machine_number(kv->replog));
 }
 
 static void retention_propose_compaction(struct kv *kv, struct replog_effects *effects)
@@ -140,29 +117,6 @@ static void retention_propose_budget(struct kv *kv, struct replog_effects *effec
     if (error == ERR_OK) kv->retention.budget_index = effects->raft.proposed_index;
 }
 
-/* ---- the quota ---- */
-
-/*
- * Proposes the alarm NO_SPACE if the store is over its quota. The store stays over its quota until somebody deletes
- * keys and compacts. So nothing may be added until somebody disarms the alarm. One alarm is enough, whichever member it
- * is about. If there is no room for another alarm, none is proposed.
- */
-static void quota_propose_alarm(struct kv *kv, struct replog_effects *effects)
-{
-    struct alarm alarm = {.member = kv->replog_config->raft.self, .type = ALARM_NO_SPACE};
-    uint64_t used_bytes = quota_used_bytes(kv);
-    if (kv->config.quota_bytes == 0 || used_bytes <= kv->config.quota_bytes) return;
-    /* Somebody disarmed the alarm, and nothing was changed since. */
-    if (kv->disarmed_at == store_change_count(kv->store)) return;
-    bool rejects = alarms_any(&kv->alarms, ALARM_NO_SPACE) || kv->alarms.count == ALARMS_MAX;
-    if (kv->alarm_index > kv->time->applied || rejects) return;
-    logger_warn(kv->logger, "the store is over its quota", "bytes=%llu quota_bytes=%llu",
-                (unsigned long long)used_bytes, (unsigned long long)kv->config.quota_bytes);
-    struct command command = {COMMAND_ALARM, .alarm_change = {alarm, .raised = true}};
-    enum error error = kv_propose(kv, &command, effects);
-    if (error == ERR_OK) kv->alarm_index = effects->raft.proposed_index;
-}
-
 /* ---- the end of a turn ---- */
 
 void retention_flush(struct kv *kv, struct replog_effects *effects)
@@ -172,7 +126,7 @@ void retention_flush(struct kv *kv, struct replog_effects *effects)
     kv->compaction_held = held;
     uint64_t changes = store_change_count(kv->store) - kv->changes_seen;
     if (kv->compaction_pending) {
-        uint64_t more = changes < COMPACT_FOR_CHANGES_MAX ? changes : COMPACT_FOR_CHANGES_MAX;
+        uint64_t more = MIN(changes, COMPACT_FOR_CHANGES_MAX);
         kv->compaction_pending = store_compact_step(kv->store, COMPACT_STEP_SLOTS + more);
     }
     kv->changes_seen += changes;

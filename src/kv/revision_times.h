@@ -1,13 +1,13 @@
 /*
  * revision_times.h - in which second each revision was made, by the leader's clock. Replicated state.
  *
- * Before the first change of a second, the leader puts this second into the log (COMMAND_CLOCK; log_clock.h). Each member
+ * Before the first change of a second, the leader puts this second into the log (COMMAND_CLOCK; log_clock.c). Each member
  * then notes a mark: the second, and the revision that is the newest one so far. The revisions after it, up to that of the
  * next mark, were made in this second. The state "at" a second has all changes that were made before this second began.
  *
  * Clocks get set, and leaders change. So marks are grouped in segments. The marks of a segment come from one continuous
  * clock, and their seconds grow. Each segment records how its clock relates to that of the previous one. This state only
- * says what the clocks showed; timeline.h decides which of them to believe.
+ * says what the clocks showed; revision_times.h decides which of them to believe.
  *
  * Release 0.4 knows no segments. Until its upgrade is finished, a cluster ignores a second that isn't after the last mark,
  * unless it is far behind and the history is compacted beyond that mark: then all marks are dropped.
@@ -89,5 +89,59 @@ size_t revision_times_segment_end(const struct revision_times *times, uint32_t s
 size_t revision_times_count_below(const struct revision_times *times, store_revision revision);
 /* Returns the first mark in [first, end) that isn't before the second, or `end`. These marks must be of one segment. */
 size_t revision_times_find_second(const struct revision_times *times, size_t first, size_t end, int64_t second);
+
+/* ---- the timeline ---- */
+
+/*
+ * revision_times.h - maps times to revisions and back, as far as the clocks behind the marks (revision_times.h) can be believed.
+ * Pure, and not replicated.
+ *
+ * The reference is the present clock of the member that is asked. The recorded steps tell by how much the clock of each
+ * segment differed from it. A segment that didn't differ is trusted. For any other one, nobody can tell which of the two
+ * clocks was right, so each of its changes has a range of possible times. A time maps to a revision only if all
+ * possibilities give the same one. So a clock that was wrong for a while spoils only that while.
+ *
+ * Across a restart the step isn't known. The clock before it is believed, unless it showed times that hadn't come yet, or
+ * had gone back before and has caught up during the restart. A clock that is wrong and never corrected goes unnoticed.
+ */
+
+/* Clocks that differ by less count as the same one. */
+#define TIMELINE_TOLERANCE_S 4
+/* A difference of up to REVISION_TIMES_SLACK_S is usually drift, or a pause of a virtual machine. It casts doubt only on
+   this last part of a segment. */
+#define TIMELINE_SMALL_STEP_WINDOW_S 600
+
+/* Marks whose seconds have the same error. */
+struct timeline_span {
+    size_t first_marker, end_marker;
+    int64_t low_s, high_s; /* what may have to be added to their seconds; both 0 if they are trusted */
+    int64_t not_before;    /* a second before which none of their changes was made; 0 if only low_s is known */
+};
+
+/* Borrows `times`, and is valid until they change. */
+struct timeline {
+    const struct revision_times *times;
+    store_revision compacted, current;
+    struct timeline_span spans[2 * REVISION_TIMES_SEGMENTS_MAX]; /* newest first */
+    uint32_t span_count;
+    bool went_back; /* some span's clock was ahead of the present one */
+};
+
+/* The revisions that a time may stand for. They are equal if the time is unambiguous. */
+struct revision_range {
+    store_revision first, last;
+};
+
+/* `now` is the member's clock, and how it relates to the clock of the newest mark. O(segments · log marks). */
+void timeline_init(struct timeline *timeline, const struct revision_times *times, struct clock_reading now,
+                   store_revision compacted, store_revision current);
+
+/* Returns the second in which the revision was made, or REVISION_TIMES_UNKNOWN if it has no mark that is trusted. */
+int64_t timeline_second_of(const struct timeline *timeline, store_revision revision);
+/* Returns the first second at which the state is known: 0 if that is so since the store was empty, and
+   REVISION_TIMES_UNKNOWN if there is no such second yet. */
+int64_t timeline_oldest_second(const struct timeline *timeline);
+/* Returns the revisions at this second. Before timeline_oldest_second, an even older revision may be the right one. */
+struct revision_range timeline_revisions_at(const struct timeline *timeline, int64_t second);
 
 #endif

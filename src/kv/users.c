@@ -1,7 +1,6 @@
 #include "kv/users.h"
 
 #include "base/mem.h"
-#include "kv/users_internal.h"
 #include "store/store_request.h"
 
 static void users_set_text(struct buffer *text, struct bytes bytes)
@@ -46,7 +45,8 @@ static struct role *users_lookup_role(const struct users *users, struct bytes na
     return found != NULL ? CONTAINER_OF(found, struct role, name) : NULL;
 }
 
-void users_insert_name(struct users_names *names, struct buffer *item)
+/* The item is moved. Its name must not be in the list yet. */
+static void users_insert_name(struct users_names *names, struct buffer *item)
 {
     MEM_GROW(names->items, names->count, names->capacity);
     uint32_t position = users_name_position(names, buffer_bytes(item));
@@ -87,7 +87,7 @@ static void users_remove_id(struct users *users, const struct user *user)
             (users->users.count - position - 1) * sizeof users->by_id[0]);
 }
 
-void users_insert_user(struct users *users, struct user *user)
+static void users_insert_user(struct users *users, struct user *user)
 {
     MEM_GROW(users->by_id, users->users.count, users->by_id_capacity);
     uint32_t position = users_id_position(users, user->id);
@@ -97,7 +97,7 @@ void users_insert_user(struct users *users, struct user *user)
     users_insert_name(&users->users, &user->name);
 }
 
-struct buffer *users_copy_name(struct bytes name)
+static struct buffer *users_copy_name(struct bytes name)
 {
     struct buffer *copy = mem_alloc_zero(sizeof *copy);
     users_set_text(copy, name);
@@ -111,7 +111,7 @@ static void free_role_name(struct user *user, struct buffer *name)
     mem_free(name);
 }
 
-void users_free_user(struct user *user)
+static void users_free_user(struct user *user)
 {
     while (user->roles.count > 0) free_role_name(user, user->roles.items[user->roles.count - 1]);
     mem_free(user->roles.items);
@@ -138,7 +138,7 @@ static void free_permission(const struct permission *permission)
     mem_free((void *)permission->range_end.data);
 }
 
-void users_free_role(struct role *role)
+static void users_free_role(struct role *role)
 {
     for (uint32_t i = 0; i < role->count; i++) free_permission(&role->permissions[i]);
     mem_free(role->permissions);
@@ -157,12 +157,14 @@ static uint32_t find_permission(const struct role *role, const struct permission
     return i;
 }
 
-bool users_is_range(struct bytes key, struct bytes range_end)
+/* Returns true if a permission may have this range: there is a key, and the range isn't empty. */
+static bool users_is_range(struct bytes key, struct bytes range_end)
 {
     return key.size > 0 && (range_end.size == 0 || range_is_endless(range_end) || bytes_compare(key, range_end) < 0);
 }
 
-void users_insert_permission(struct role *role, const struct permission *permission)
+/* The permission's keys are copied. */
+static void users_insert_permission(struct role *role, const struct permission *permission)
 {
     MEM_GROW(role->permissions, role->count, role->capacity);
     uint32_t position = role->count;
@@ -435,4 +437,146 @@ enum error users_change(struct users *users, const struct users_change *change)
     }
     if (error == ERR_OK && changed) users->revision++;
     return error;
+}
+
+/* ---- encoding ---- */
+
+enum { NO_PASSWORD = 1 };
+
+static void users_append_text(struct buffer *out, struct bytes text)
+{
+    buffer_append_u32(out, (uint32_t)text.size);
+    if (text.size > 0) buffer_append(out, text.data, text.size);
+}
+
+static struct bytes users_read_text(struct reader *reader)
+{
+    uint32_t size = reader_u32(reader);
+    return reader_bytes(reader, size);
+}
+
+void users_change_encode(const struct users_change *change, struct buffer *out)
+{
+    buffer_append_u8(out, change->no_password ? NO_PASSWORD : 0);
+    buffer_append_u8(out, (uint8_t)change->permission.type);
+    users_append_text(out, change->role);
+    users_append_text(out, change->secret);
+    users_append_text(out, change->permission.key);
+    users_append_text(out, change->permission.range_end);
+}
+
+enum error users_change_decode(struct bytes payload, struct users_change *out)
+{
+    struct reader reader = reader_of(payload);
+    uint8_t flags = reader_u8(&reader), type = reader_u8(&reader);
+    out->no_password = flags & NO_PASSWORD;
+    out->permission.type = (enum permission_type)type;
+    out->role = users_read_text(&reader);
+    out->secret = users_read_text(&reader);
+    out->permission.key = users_read_text(&reader);
+    out->permission.range_end = users_read_text(&reader);
+    bool valid = !reader.failed && reader_left(&reader) == 0 && flags <= NO_PASSWORD && type <= PERMISSION_READ_WRITE;
+    return valid ? ERR_OK : ERR_CORRUPT_FILE;
+}
+
+void users_encode(const struct users *users, struct buffer *out)
+{
+    buffer_append_u8(out, users->enabled);
+    buffer_append_u64(out, users->revision);
+    buffer_append_u32(out, users->users.count);
+    for (uint32_t i = 0; i < users->users.count; i++) {
+        const struct user *user = CONTAINER_OF(users->users.items[i], struct user, name);
+        users_append_text(out, buffer_bytes(&user->name));
+        buffer_append_u64(out, user->id);
+        buffer_append_u8(out, user->no_password ? NO_PASSWORD : 0);
+        users_append_text(out, buffer_bytes(&user->password));
+        buffer_append_u32(out, user->roles.count);
+        for (uint32_t j = 0; j < user->roles.count; j++) users_append_text(out, buffer_bytes(user->roles.items[j]));
+    }
+    buffer_append_u32(out, users->roles.count);
+    for (uint32_t i = 0; i < users->roles.count; i++) {
+        const struct role *role = CONTAINER_OF(users->roles.items[i], struct role, name);
+        users_append_text(out, buffer_bytes(&role->name));
+        buffer_append_u32(out, role->count);
+        for (uint32_t j = 0; j < role->count; j++) {
+            buffer_append_u8(out, (uint8_t)role->permissions[j].type);
+            users_append_text(out, role->permissions[j].key);
+            users_append_text(out, role->permissions[j].range_end);
+        }
+    }
+}
+
+/* Returns true if the name sorts after the last one in the list. So each name can be there only once. */
+static bool users_name_is_next(const struct users_names *names, struct bytes name)
+{
+    return name.size > 0 &&
+           (names->count == 0 || bytes_compare(buffer_bytes(names->items[names->count - 1]), name) < 0);
+}
+
+static bool users_decode_user(struct reader *reader, struct users *users)
+{
+    struct user *user = mem_alloc_zero(sizeof *user);
+    users_set_text(&user->name, users_read_text(reader));
+    user->id = reader_u64(reader);
+    uint8_t flags = reader_u8(reader);
+    user->no_password = flags & NO_PASSWORD;
+    users_set_text(&user->password, users_read_text(reader));
+    bool valid = true;
+    for (uint32_t left = reader_u32(reader); valid && left > 0; left--) {
+        struct bytes role = users_read_text(reader);
+        valid = !reader->failed && users_name_is_next(&user->roles, role);
+        if (valid) users_insert_name(&user->roles, users_copy_name(role));
+    }
+    valid = valid && !reader->failed && flags <= NO_PASSWORD &&
+            users_name_is_next(&users->users, buffer_bytes(&user->name)) && user->id > 1 &&
+            user->id <= users->revision && users_find_id(users, user->id) == NULL;
+    if (valid) {
+        users_insert_user(users, user);
+    } else {
+        users_free_user(user);
+    }
+    return valid;
+}
+
+static bool users_decode_role(struct reader *reader, struct users *users)
+{
+    struct role *role = mem_alloc_zero(sizeof *role);
+    users_set_text(&role->name, users_read_text(reader));
+    bool valid = true;
+    for (uint32_t left = reader_u32(reader); valid && left > 0; left--) {
+        struct permission permission = {.type = (enum permission_type)reader_u8(reader)};
+        permission.key = users_read_text(reader);
+        permission.range_end = users_read_text(reader);
+        valid = !reader->failed && permission.type <= PERMISSION_READ_WRITE &&
+                users_is_range(permission.key, permission.range_end) &&
+                (role->count == 0 || bytes_compare(role->permissions[role->count - 1].key, permission.key) <= 0);
+        if (valid) users_insert_permission(role, &permission);
+    }
+    valid = valid && !reader->failed && users_name_is_next(&users->roles, buffer_bytes(&role->name));
+    if (valid) {
+        users_insert_name(&users->roles, &role->name);
+    } else {
+        users_free_role(role);
+    }
+    return valid;
+}
+
+enum error users_decode(struct bytes payload, struct users **out)
+{
+    struct reader reader = reader_of(payload);
+    struct users *users = users_new();
+    uint8_t enabled = reader_u8(&reader);
+    users->enabled = enabled == 1;
+    users->revision = reader_u64(&reader);
+    bool valid = !reader.failed && enabled <= 1 && users->revision > 0;
+    for (uint32_t left = valid ? reader_u32(&reader) : 0; valid && left > 0; left--)
+        valid = users_decode_user(&reader, users);
+    for (uint32_t left = valid ? reader_u32(&reader) : 0; valid && left > 0; left--)
+        valid = users_decode_role(&reader, users);
+    if (!valid || reader.failed || reader_left(&reader) > 0) {
+        users_free(users);
+        return ERR_CORRUPT_FILE;
+    }
+    *out = users;
+    return ERR_OK;
 }

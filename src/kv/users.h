@@ -8,8 +8,8 @@
  * of the old one. No number is used twice.
  *
  *     users.c           the state, and its changes
- *     permissions.c          checks which keys a user may read and write (for whole commands: check_command.h)
- *     users_format.c    the state in a snapshot, and a change in the log
+ *     permissions.c          checks which keys a user may read and write (for whole commands: quota.h)
+ *     users.c    the state in a snapshot, and a change in the log
  */
 #ifndef CORACLE_KV_USERS_H
 #define CORACLE_KV_USERS_H
@@ -19,6 +19,7 @@
 #include "store/store.h"
 
 struct audit_call;
+struct command;
 struct lease;
 
 /* The name of a user and of a role. While authentication is on, this user always has this role, which may do
@@ -198,7 +199,12 @@ enum error users_check_write(struct users *users, const struct caller *caller, s
 enum error users_check_lease_write(struct users *users, const struct caller *caller, const struct lease *lease);
 enum error users_check_lease_read(struct users *users, const struct caller *caller, const struct lease *lease);
 
-/* ---- users_format.c ---- */
+/* Returns errors like users_check_read. A transaction needs the permissions for all of its conditions and operations,
+   whichever of them are executed. */
+enum error users_check(struct users *users, const struct store *store, const struct caller *caller,
+                       const struct command *command);
+
+/* ---- encoding ---- */
 
 /*
  * A change in the log follows the name: u8 (1: no_password), u8 type, then role, secret, key and range_end, each as u32

@@ -4,7 +4,7 @@
 #include "base/digest.h"
 #include "base/mem.h"
 #include "etcd_files/etcd_db.h"
-#include "kv/backup_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "replog/files/disk_tools.h"
 
 #include <sys/queue.h>

@@ -1,7 +1,7 @@
 /*
  * snapshot_copies.h - reads and checks the current snapshot for clients that download it (struct api_snapshots).
  *
- * A copy is sent in parts, without the secret that signs the cluster's tokens (kv/backup_chunks.h). The disk job that
+ * A copy is sent in parts, without the secret that signs the cluster's tokens (kv/kv_snapshot.h). The disk job that
  * reads a part also checks it, and adds it to the SHA-256 at the end of the copy. Such jobs also make etcd's database.
  * The file stays on the disk while it is being copied.
  */

@@ -16,7 +16,6 @@ _Static_assert(INDEX_LEAF_SLOTS <= UINT16_MAX && INDEX_INNER_SLOTS <= UINT16_MAX
 
 /* The number of slots between a walk and the record that it prefetches. */
 #define PREFETCH_SLOTS 8u
-#define CACHE_LINE_BYTES 64u
 
 /* The value of prefix_bytes while the hints of a node aren't valid. */
 #define PREFIX_UNKNOWN UINT32_MAX

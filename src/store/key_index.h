@@ -28,6 +28,8 @@
 
 #include "store/store_record.h"
 
+#define CACHE_LINE_BYTES 64u
+
 #define INDEX_LEAF_SLOTS 128u
 #define INDEX_INNER_SLOTS 64u
 /* Nodes that aren't on the right edge are at least a quarter full, so 12 levels hold more keys than fit into memory. */

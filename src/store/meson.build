@@ -6,7 +6,6 @@ store_sources = files(
     'range_evaluation.c',
     'skip_index.c',
     'store.c',
-    'store_digest.c',
     'store_leases.c',
     'store_record.c',
     'store_snapshot.c',

@@ -172,6 +172,17 @@ uint64_t store_memory_bytes(const struct store *store);
    versions, the history, and the structures to find them. O(1). */
 uint64_t store_used_bytes(const struct store *store);
 
+/* ---- digests ---- */
+
+/*
+ * Returns the digest of the live keys from *next_key on; an empty *next_key means the first key. The digest ends after
+ * `keys_max` keys, or with the key that brings the total size of keys and values to `bytes_max` or more. So a long
+ * value is always covered as a whole. Both limits are at least 1. *next_key is set to the key to continue from, or is
+ * empty at the end. No transaction may be open. Takes O(keys_max + log n) and the time to read the bytes, however many
+ * dead keys lie in between.
+ */
+uint64_t store_digest(const struct store *store, struct buffer *next_key, uint32_t keys_max, uint64_t bytes_max);
+
 /* Walks through everything and CHECKs the invariants (order, counts, chains, history, byte totals). For tests. O(n). */
 void store_verify(const struct store *store);
 

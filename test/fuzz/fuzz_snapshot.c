@@ -8,7 +8,7 @@
  */
 #include "base/check.h"
 #include "cli/backup/debug_print.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "replog/snapshot/snapshot.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -8,8 +8,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "kv/txn_format.h"
-#include "store/store_digest.h"
+#include "kv/command.h"
+#include "store/store.h"
 #include "store/store_leases.h"
 #include "store/txn_evaluation.h"
 

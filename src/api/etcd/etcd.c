@@ -5,7 +5,7 @@
 #include "api/audit/audit.h"
 #include "base/check.h"
 #include "codec/protobuf_message.h"
-#include "kv/check_command.h"
+#include "kv/quota.h"
 
 /* Buffers up to this size stay with their call. */
 #define KEPT_BYTES 16384u

@@ -4,7 +4,7 @@
 #include "api/etcd/request.h"
 #include "api/etcd/stream.h"
 #include "base/check.h"
-#include "kv/check_command.h"
+#include "kv/quota.h"
 #include "proto/etcd/rpc.pb-c.h"
 
 /* What a conditional write may have besides one key and its value: framing, and a mirror's position. */

@@ -9,7 +9,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "store/range_evaluation.h"
 #include "store/store_snapshot.h"
 

@@ -5,7 +5,7 @@
 
 #include "backup/key_pages.h"
 #include "base/mem.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 

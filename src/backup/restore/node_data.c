@@ -8,7 +8,7 @@
 #include "backup/restore/snapshot_salvage.h"
 #include "base/mem.h"
 #include "base/random.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 #include "replog/files/raft_state.h"

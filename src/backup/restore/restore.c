@@ -30,7 +30,7 @@
 #include "base/random.h"
 #include "base/release.h"
 #include "base/version.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "node/data_dir.h"
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"

@@ -6,7 +6,7 @@
 #include "backup/restore/slots_file.h"
 #include "base/digest.h"
 #include "base/mem.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "os/disk.h"
 #include "replog/files/disk_tools.h"
 

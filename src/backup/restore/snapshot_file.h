@@ -17,7 +17,7 @@ struct snapshot_summary {
     uint64_t chunk_count;
     uint64_t key_count; /* keys that exist at its revision */
     bool is_etcd;       /* an etcd database, whose chunks are made while it is read (etcd_files/etcd_db.h) */
-    bool lacks_users;   /* a backup that a user without the role root made (kv/backup_chunks.h) */
+    bool lacks_users;   /* a backup that a user without the role root made (kv/kv_snapshot.h) */
     bool lacks_log;     /* an etcd database without its log, which may have had newer writes */
 };
 

@@ -3,7 +3,7 @@
 #include "backup/restore/slots_file.h"
 #include "base/mem.h"
 #include "kv/kv.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "replog/command_sessions.h"
 #include "replog/files/disk_tools.h"
 #include "store/store_snapshot.h"

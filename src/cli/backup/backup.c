@@ -20,7 +20,7 @@
 #include "cli/progress.h"
 #include "codec/json.h"
 #include "etcd_files/etcd_db.h"
-#include "kv/backup_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "replog/files/disk_tools.h"
 

@@ -6,7 +6,7 @@
 #include "base/calendar.h"
 #include "base/mem.h"
 #include "kv/command.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "replog/files/raft_state.h"
 #include "replog/log/log_batch.h"
 #include "replog/log/log_format.h"

@@ -14,7 +14,7 @@
 #include "cli/backup/archive_load.h"
 #include "cli/cli.h"
 #include "cli/progress.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "replog/files/disk_tools.h"
 

@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/protobuf_wire.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "store/store_snapshot.h"
 #include "world.h"
 

@@ -14,7 +14,6 @@
 #include "base/protobuf_wire.h"
 #include "fixture.h"
 #include "kv/command.h"
-#include "kv/txn_format.h"
 
 #define KEY_BYTES_MORE (STORE_KEY_BYTES_MAX + 1)
 

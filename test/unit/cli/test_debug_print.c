@@ -1,5 +1,5 @@
 #include "cli/backup/debug_print.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 
 #include <setjmp.h>
 #include <stdlib.h>

@@ -25,7 +25,7 @@
 #include "cli/call_table.h"
 #include "cli/cli.h"
 #include "cli/commands.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "kv/users.h"
 #include "os/disk.h"
 #include "replog/files/raft_state.h"

@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "etcd_files/bolt.h"
 #include "kv/alarms.h"
-#include "kv/kv_chunks.h"
+#include "kv/kv_snapshot.h"
 #include "kv/users.h"
 #include "os/disk.h"
 #include "store/store_leases.h"

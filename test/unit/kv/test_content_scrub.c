@@ -9,8 +9,8 @@
 
 #include "../harness/harness.h"
 #include "base/mem.h"
-#include "kv/kv_chunks.h"
 #include "kv/kv_internal.h"
+#include "kv/kv_snapshot.h"
 
 #define INTERVAL 16u
 #define KEYS_MAX 4u

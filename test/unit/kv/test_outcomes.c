@@ -10,7 +10,7 @@
 #include "../harness/requests.h"
 #include "../txn_maker.h"
 #include "base/mem.h"
-#include "store/store_digest.h"
+#include "store/store.h"
 
 #define MS TIME_NS_PER_MS
 #define TEXT(text) bytes_of_string(text)

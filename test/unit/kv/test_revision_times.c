@@ -9,7 +9,7 @@
 #include "../harness/harness.h"
 #include "../harness/requests.h"
 #include "base/random.h"
-#include "kv/timeline.h"
+#include "kv/revision_times.h"
 
 #define NOON 1798200000
 #define HOUR 3600

@@ -2,7 +2,7 @@
  * Transactions as bytes: decoding returns what was encoded. Any other input is refused, or encodes to exactly the same
  * bytes.
  */
-#include "kv/txn_format.h"
+#include "kv/command.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "store/store.h"
 
-/* From the table in txn_format.h. */
+/* From the table in command.h. */
 #define TXN_HEADER_BYTES 6u
 #define COMPARE_HEADER_BYTES 22u
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "store/store_digest.h"
+#include "store/store.h"
 #include "store/store_leases.h"
 #include "store/store_snapshot.h"
 #include "store_model.h"

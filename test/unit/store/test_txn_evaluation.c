@@ -12,7 +12,7 @@
 
 #include "../txn_maker.h"
 #include "base/mem.h"
-#include "store/store_digest.h"
+#include "store/store.h"
 #include "store/store_leases.h"
 
 #define TEXT(text) bytes_of_string(text)

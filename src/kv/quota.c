@@ -1,0 +1,86 @@
+#include "kv/quota.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "kv/kv_internal.h"
+
+/* ---- accounting ---- */
+
+static uint64_t quota_history_share(const struct kv *kv)
+{
+    return kv->config.quota_bytes / QUOTA_SHARE_OF_HISTORY;
+}
+
+/* Returns the bytes that count against the quota: the live data, and history up to its reserved share. */
+static uint64_t quota_used_bytes(const struct kv *kv)
+{
+    uint64_t history_bytes = store_history_bytes(kv->store), share = quota_history_share(kv);
+    uint64_t live_bytes = store_used_bytes(kv->store) - history_bytes;
+    return live_bytes + MIN(history_bytes, share);
+}
+
+uint64_t quota_history_limit(const struct kv *kv)
+{
+    uint64_t budget = replog_machine_number(kv->replog), quota = kv->config.quota_bytes;
+    if (quota == 0) return budget;
+    uint64_t share = quota_history_share(kv);
+    uint64_t live_bytes = store_used_bytes(kv->store) - store_history_bytes(kv->store);
+    uint64_t limit = quota - share > live_bytes + share ? quota - share - live_bytes : share;
+    return MIN(limit, budget);
+}
+
+/* Returns the key of an owner in kv->lease_shares. It is a 32-bit hash, so that it fits into struct lease. */
+static uint32_t quota_lease_owner(uint64_t owner)
+{
+    return owner != 0 ? (uint32_t)random_mix(owner) | 1 : 0;
+}
+
+void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner)
+{
+    lease->owner = quota_lease_owner(owner);
+    shares_take(&kv->lease_shares, lease->owner, 1);
+}
+
+/* ---- enforcement ---- */
+
+enum error quota_admit(const struct kv *kv, const struct caller *caller, const struct command *command)
+{
+    uint64_t quota = kv->config.quota_bytes;
+    if (quota == 0 || !command_may_grow(command)) return ERR_OK;
+    uint64_t leases_max = quota / QUOTA_SHARE_OF_LEASES / QUOTA_LEASE_BYTES;
+    bool is_grant = command->kind == COMMAND_LEASE_GRANT;
+    if (is_grant && !shares_allow(&kv->lease_shares, quota_lease_owner(caller_owner(caller)), 1, leases_max)) {
+        return ERR_TOO_MANY_LEASES;
+    }
+    if (!kv->users->enabled || quota_used_bytes(kv) <= quota - quota / QUOTA_SHARE_OF_ROOT) return ERR_OK;
+    struct caller probe = *caller;
+    probe.quiet = true;
+    return users_check_admin(kv->users, &probe) == ERR_OK ? ERR_OK : ERR_QUOTA;
+}
+
+void quota_propose_alarm(struct kv *kv, struct replog_effects *effects)
+{
+    struct alarm alarm = {.member = kv->replog_config->raft.self, .type = ALARM_NO_SPACE};
+    uint64_t used_bytes = quota_used_bytes(kv);
+    if (kv->config.quota_bytes == 0 || used_bytes <= kv->config.quota_bytes) return;
+    /* Somebody disarmed the alarm, and nothing was changed since. */
+    if (kv->disarmed_at == store_change_count(kv->store)) return;
+    bool rejects = alarms_any(&kv->alarms, ALARM_NO_SPACE) || kv->alarms.count == ALARMS_MAX;
+    if (kv->alarm_index > kv->time->applied || rejects) return;
+    logger_warn(kv->logger, "the store is over its quota", "bytes=%" PRIu64 " quota_bytes=%" PRIu64, used_bytes,
+                kv->config.quota_bytes);
+    struct command command = {COMMAND_ALARM, .alarm_change = {alarm, .raised = true}};
+    enum error error = kv_propose(kv, &command, effects);
+    if (error == ERR_OK) kv->alarm_index = effects->raft.proposed_index;
+}
+
+enum error alarms_check(const struct alarms *alarms, const struct command *command)
+{
+    if (alarms->count == 0) return ERR_OK;
+    bool changes = command->kind != COMMAND_ALARM && command->kind != COMMAND_LEASE_CHECKPOINT &&
+                   command->kind != COMMAND_HISTORY_BUDGET && command->kind != COMMAND_CLOCK &&
+                   command->kind != COMMAND_USERS && command->kind != COMMAND_BACKUP_EVENT;
+    if (changes && alarms_any(alarms, ALARM_CORRUPT)) return ERR_DIVERGED;
+    return command_may_grow(command) && alarms_any(alarms, ALARM_NO_SPACE) ? ERR_QUOTA : ERR_OK;
+}

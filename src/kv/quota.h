@@ -1,0 +1,43 @@
+/*
+ * quota.h - enforces the storage quota (kv_config.quota_bytes; 0 disables it), and the alarms that block writes.
+ *
+ * As in etcd, the quota is a soft limit. Members don't compare sizes when they apply a command, because their memory
+ * use may differ. Instead the leader proposes ALARM_NO_SPACE when its own store exceeds the quota. The alarm is
+ * replicated (alarms.h), so all members reject the same commands, until an operator disarms it.
+ *
+ * Three shares of the quota are treated specially:
+ *
+ *     history   is reserved for history. Beyond this share, history only gets what live data leaves free, and is
+ *               compacted (retention.h) rather than counted against the quota.
+ *     leases    limits the number of leases. It is divided among users, or among client hosts while authentication is
+ *               disabled (base/shares.h).
+ *     root      may only be filled by users with the root role while authentication is enabled.
+ *
+ * The last two are checked by the member that admits a request, and not again when the command is applied.
+ */
+#ifndef CORACLE_KV_QUOTA_H
+#define CORACLE_KV_QUOTA_H
+
+#include "kv/kv.h"
+
+/* Each share is 1/N of the quota. Without one for history, a full store would have to compact after every change. */
+#define QUOTA_SHARE_OF_HISTORY 16u
+#define QUOTA_SHARE_OF_LEASES 8u
+#define QUOTA_SHARE_OF_ROOT 16u
+/* The accounted size of a lease without its keys. */
+#define QUOTA_LEASE_BYTES 128u
+
+/* Returns the maximum size of the history in bytes: its budget, or less if live data leaves less of the quota. */
+uint64_t quota_history_limit(const struct kv *kv);
+/* Charges a newly granted lease to the share of `owner` (caller_owner). */
+void quota_charge_lease(struct kv *kv, struct lease *lease, uint64_t owner);
+
+/* Checks a command against the caller's shares before it is proposed. Errors: ERR_TOO_MANY_LEASES, ERR_QUOTA. */
+enum error quota_admit(const struct kv *kv, const struct caller *caller, const struct command *command);
+/* Leader only. Proposes ALARM_NO_SPACE if the store exceeds the quota, unless some member has that alarm already or the
+   alarm list is full. */
+void quota_propose_alarm(struct kv *kv, struct replog_effects *effects);
+/* Checks whether the active alarms allow a command. Errors: ERR_QUOTA (NO_SPACE), ERR_DIVERGED (CORRUPT). */
+enum error alarms_check(const struct alarms *alarms, const struct command *command);
+
+#endif

@@ -17,7 +17,7 @@ enum error api_check_state(const struct api *api, enum api_needs needs)
 
     if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
     if (api->kv == NULL) return ERR_NOT_READY;
-    const struct replog_time *moment = replog_time(api->replog);
+    const struct replog_current *moment = replog_current(api->replog);
     if (moment->diverged) return ERR_DIVERGED;
     return moment->leader == 0 ? ERR_NO_LEADER : ERR_NOT_READY;
 }

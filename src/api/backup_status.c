@@ -117,7 +117,7 @@ void safe_points_note(struct safe_points *points, const struct backup_registry *
     if (slot != NULL) *slot = (struct safe_point){record->version, event->time_s - event->safe_s, now};
 }
 
-void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_report *out)
+void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_get_stats *out)
 {
     for (size_t i = 0; i < ARRAY_COUNT(points->items); i++) {
         const struct safe_point *point = &points->items[i];
@@ -137,7 +137,7 @@ static uint64_t age_of(uint64_t timestamp_s, uint64_t now_s)
     return timestamp_s - now_s <= CLOCK_SKEW_S ? 0 : BACKUP_AGE_UNKNOWN;
 }
 
-static uint64_t safe_age_of(const struct archive_record *record, const struct member_report *reports,
+static uint64_t safe_age_of(const struct archive_record *record, const struct member_get_stats *reports,
                             uint32_t report_count, uint64_t now_s)
 {
     uint64_t age_s = BACKUP_AGE_UNKNOWN;
@@ -150,7 +150,7 @@ static uint64_t safe_age_of(const struct archive_record *record, const struct me
     return age_s != BACKUP_AGE_UNKNOWN ? age_s : age_of(record->safe_s, now_s);
 }
 
-void backup_status_make(const struct backup_registry *registry, const struct member_report *reports,
+void backup_status_make(const struct backup_registry *registry, const struct member_get_stats *reports,
                         uint32_t report_count, time_ns wall_clock, struct backup_status *out)
 {
     uint64_t now_s = seconds_of(wall_clock);

@@ -51,7 +51,7 @@ bool backup_event_is_due(const struct backup_registry *registry, const struct ba
 /* Keeps the safe point of a writer's SAFE event, if the registry has the archive as safe. Ignores all other events. */
 void safe_points_note(struct safe_points *points, const struct backup_registry *registry,
                       const struct backup_event *event, struct backup_clock now);
-void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_report *out);
+void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_get_stats *out);
 
 /* ---- judging ---- */
 
@@ -71,7 +71,7 @@ struct backup_status {
 };
 
 /* `reports` are those of the members that can be reached, this one included. *out borrows the registry. */
-void backup_status_make(const struct backup_registry *registry, const struct member_report *reports,
+void backup_status_make(const struct backup_registry *registry, const struct member_get_stats *reports,
                         uint32_t report_count, time_ns wall_clock, struct backup_status *out);
 
 #endif

@@ -55,7 +55,7 @@ static void write_progress(struct buffer *out, const struct api_host *host, memb
 /* Only users may learn the addresses and figures of the members, and a witness can't tell who is a user. */
 static bool is_withheld(const struct api *api, bool self)
 {
-    return api->host->is_witness && !self && !replog_heard_open(api->replog);
+    return api->host->is_witness && !self && !replog_join_is_open(api->replog);
 }
 
 /* Writes the id of the key that the member proves, if it is known. This node's own key may not be pinned yet. */
@@ -96,7 +96,7 @@ static void write_member(struct buffer *out, const struct api *api, const struct
         if (progress.round_trip_us > 0) json_append_format(out, ",'round_trip_us':%" PRIu64, progress.round_trip_us);
         json_append_format(out, ",'entries_behind':%" PRIu64, progress.entries_behind);
     }
-    struct member_report report;
+    struct member_get_stats report;
     bool has_report = !withheld && api->kv != NULL && api_find_report(api, member->id, &report);
     if (status->raft.role == RAFT_LEADER && !self) {
         write_progress(out, api->host, member->id);

@@ -42,7 +42,7 @@ static uint64_t state_bytes_of(const struct api *api)
     if (!host->is_witness) return api->kv != NULL ? store_memory_bytes(kv_store(api->kv)) : 0;
     uint64_t largest = host->member.snapshot_bytes;
     for (uint32_t i = 0; i < host->member.peer_count; i++) {
-        struct member_report report;
+        struct member_get_stats report;
         if (member_report_decode(host->member.peers[i].report, &report) && report.data_bytes > largest)
             largest = report.data_bytes;
     }
@@ -91,10 +91,10 @@ static bool has_other_secret(const struct api_host *host)
 
 static struct backup_clock clock_of(const struct api *api)
 {
-    return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_time(api->replog)->now};
+    return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_current(api->replog)->now};
 }
 
-static struct member_report own_report(const struct api *api)
+static struct member_get_stats own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
     const struct store *store = kv_store(api->kv);
@@ -103,10 +103,10 @@ static struct member_report own_report(const struct api *api)
     struct disk_room room = api_disk_room(api);
     struct audit_status audit =
         api->audit != NULL ? audit_status(api->audit) : (struct audit_status){.level = AUDIT_OFF};
-    struct member_report report = {
+    struct member_get_stats report = {
         .clock_ms = (uint64_t)(api->host->wall_clock / TIME_NS_PER_MS),
         .machine = host->machine,
-        .log_sync_us = (uint64_t)host->member.log_sync_lately / 1000,
+        .log_sync_us = (uint64_t)host->member.log_sync_recent_mean / 1000,
         .data_bytes = host->is_witness ? 0 : store_memory_bytes(store),
         .quota_bytes = host->quota_bytes,
         .quota_used_bytes = store_memory_bytes(store) - store_history_bytes(store),
@@ -139,11 +139,11 @@ void api_report_member(struct api *api, struct buffer *out)
 {
     api->refresh_host(api->user);
     api->refresh_log(api->user);
-    struct member_report report = own_report(api);
+    struct member_get_stats report = own_report(api);
     member_report_encode(&report, out);
 }
 
-bool api_find_report(const struct api *api, member_id id, struct member_report *out)
+bool api_find_report(const struct api *api, member_id id, struct member_get_stats *out)
 {
     if (id == api->host->log.self) {
         *out = own_report(api);
@@ -155,7 +155,7 @@ bool api_find_report(const struct api *api, member_id id, struct member_report *
 
 bool api_find_progress(const struct api *api, member_id id, struct member_progress *out)
 {
-    struct member_report report;
+    struct member_get_stats report;
     if (!api_find_report(api, api->host->log.raft.leader, &report)) return false;
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         *out = report.progress[i];
@@ -170,7 +170,7 @@ void api_compare_audit_levels(struct api *api)
     const struct replog_status *log = api_log(api);
     for (uint32_t i = 0; i < log->members->count; i++) {
         const struct configured_member *member = &log->members->items[i];
-        struct member_report report;
+        struct member_get_stats report;
         if (member->witness || member->id == log->self || !api_find_report(api, member->id, &report)) continue;
         audit_note_member(api->audit, log->members, i, report.audit_level);
     }
@@ -199,7 +199,7 @@ uint64_t api_backup_time_s(const struct api *api)
 void api_backup_status(const struct api *api, struct backup_status *out)
 {
     const struct configuration *members = api_log(api)->members;
-    struct member_report reports[MEMBERS_MAX];
+    struct member_get_stats reports[MEMBERS_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < members->count; i++) count += api_find_report(api, members->items[i].id, &reports[count]);
     backup_status_make(kv_backups(api->kv), reports, count, api->host->wall_clock, out);
@@ -207,7 +207,7 @@ void api_backup_status(const struct api *api, struct backup_status *out)
 
 /* ---- GET /v1/findings ---- */
 
-static void describe(struct api *api, struct cluster_state *state, struct member_report *reports)
+static void describe(struct api *api, struct cluster_state *state, struct member_get_stats *reports)
 {
     const struct replog_status *log = api_log(api);
     const struct alarms *alarms = kv_alarms(api->kv);
@@ -263,7 +263,7 @@ enum api_wait api_findings(struct api_call *call, const struct http1_request *re
     if (error != ERR_OK) return api_fail(call, error, NULL);
     api->refresh_host(api->user);
     struct cluster_state state;
-    struct member_report reports[MEMBERS_MAX];
+    struct member_get_stats reports[MEMBERS_MAX];
     struct findings *findings = mem_alloc(sizeof *findings);
     struct buffer body = {0};
     describe(api, &state, reports);

@@ -27,7 +27,7 @@ struct disk_room api_disk_room(const struct api *api);
 
 /* Finds the last report of a member, also of this one. Returns false if it is unknown or too old. Call
    api.refresh_host and api.refresh_log before. */
-bool api_find_report(const struct api *api, member_id id, struct member_report *out);
+bool api_find_report(const struct api *api, member_id id, struct member_get_stats *out);
 
 /* Finds the leader's view of a member. A follower has it from the leader's last report. Returns false if there is no
    leader, or if it hasn't reported since it was elected. */

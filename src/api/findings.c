@@ -121,7 +121,7 @@ static void check_reach(const struct member_state *state, struct findings *out)
 
 static void check_disk(const struct member_state *state, struct findings *out)
 {
-    const struct member_report *report = state->report;
+    const struct member_get_stats *report = state->report;
     if (report->is_disk_full != 0) {
         struct finding *finding = add(out, FINDING_BAD, "The disk of %s is full", name_of(state));
         WHY(finding, "The member can't store writes until there is room. In its data directory you may only delete "
@@ -154,7 +154,7 @@ static void check_disk(const struct member_state *state, struct findings *out)
 
 static void check_audit(const struct cluster_state *cluster, const struct member_state *state, struct findings *out)
 {
-    const struct member_report *report = state->report;
+    const struct member_get_stats *report = state->report;
     if (report->audit_lines_missing > 0) {
         struct finding *finding =
             add(out, FINDING_WARNING, "The audit log of %s lacks %llu line%s", name_of(state),
@@ -188,7 +188,7 @@ static void check_audit(const struct cluster_state *cluster, const struct member
 
 static void check_limits(const struct member_state *state, struct findings *out)
 {
-    const struct member_report *report = state->report;
+    const struct member_get_stats *report = state->report;
     if (report->quota_bytes > 0 && report->quota_used_bytes > report->quota_bytes / 5 * 4) {
         struct finding *finding = add(out, FINDING_WARNING, "%s has used %llu %% of its quota", name_of(state),
                                       (unsigned long long)(percent_of(report->quota_used_bytes, report->quota_bytes)));
@@ -275,7 +275,7 @@ static void check_admission(const struct cluster_state *cluster, struct findings
     if (!cluster->trusts_addresses) return;
     bool is_exposed = false;
     for (uint32_t i = 0; i < cluster->member_count; i++) {
-        const struct member_report *report = cluster->members[i].report;
+        const struct member_get_stats *report = cluster->members[i].report;
         is_exposed |= report != NULL && (report->unguarded_ports & 2) != 0;
     }
     struct finding *finding =

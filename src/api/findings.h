@@ -39,10 +39,10 @@ struct findings {
 struct member_state {
     const struct configured_member *member;
     bool is_reachable;
-    bool is_empty;                      /* its node runs, but has no log yet */
-    uint64_t entries_behind;            /* UINT64_MAX if unknown */
-    const char *version;                /* "" if unknown */
-    const struct member_report *report; /* NULL if none came lately */
+    bool is_empty;                         /* its node runs, but has no log yet */
+    uint64_t entries_behind;               /* UINT64_MAX if unknown */
+    const char *version;                   /* "" if unknown */
+    const struct member_get_stats *report; /* NULL if none came lately */
 };
 
 struct cluster_state {

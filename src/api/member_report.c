@@ -31,7 +31,7 @@
     FIELD(audit_level)
 #define COPY(name) to->name = from->name;
 
-void member_report_encode(const struct member_report *from, struct buffer *out)
+void member_report_encode(const struct member_get_stats *from, struct buffer *out)
 {
     Coracle__MemberReport message = CORACLE__MEMBER_REPORT__INIT, *to = &message;
     NUMBERS(COPY)
@@ -55,7 +55,7 @@ void member_report_encode(const struct member_report *from, struct buffer *out)
     protobuf_pack(&message.base, out);
 }
 
-static void read_report(const Coracle__MemberReport *from, struct member_report *to)
+static void read_report(const Coracle__MemberReport *from, struct member_get_stats *to)
 {
     NUMBERS(COPY)
     for (size_t i = 0; i < from->n_lags && i < MEMBER_REPORT_LAGS_MAX; i++) {
@@ -67,11 +67,11 @@ static void read_report(const Coracle__MemberReport *from, struct member_report 
     }
 }
 
-bool member_report_decode(struct bytes data, struct member_report *out)
+bool member_report_decode(struct bytes data, struct member_get_stats *out)
 {
     struct arena arena = {0};
     ProtobufCMessage *message;
-    *out = (struct member_report){0};
+    *out = (struct member_get_stats){0};
     bool good = protobuf_unpack(&coracle__member_report__descriptor, data, PROTOBUF_MEMORY_BYTES_MAX, &arena, &message,
                                 NULL) == PROTOBUF_GOOD;
     if (good) read_report((const Coracle__MemberReport *)message, out);

@@ -24,7 +24,7 @@ struct archive_lag {
 };
 #define MEMBER_REPORT_LAGS_MAX 5u
 
-struct member_report {
+struct member_get_stats {
     uint64_t clock_ms;          /* the member's clock, since 1970 */
     uint64_t machine;           /* the same for members on one machine; 0 if unknown */
     uint64_t log_sync_us;       /* the mean of the log's writes in the last minutes; 0 if there was none */
@@ -53,8 +53,8 @@ struct member_report {
     struct member_progress progress[MEMBERS_MAX]; /* only a leader fills it in */
 };
 
-void member_report_encode(const struct member_report *from, struct buffer *out);
+void member_report_encode(const struct member_get_stats *from, struct buffer *out);
 /* Returns false if the report is malformed. */
-bool member_report_decode(struct bytes data, struct member_report *out);
+bool member_report_decode(struct bytes data, struct member_get_stats *out);
 
 #endif

@@ -31,25 +31,25 @@ _Static_assert(REPLOG_COMMAND_BYTES_MAX + ENTRY_IDENTITY_BYTES <= ENTRY_PAYLOAD_
 
 /* The limit of rounds in a turn. Without it, a program that makes a new request in every answer would block the network
    and the clock. */
-#define TURN_ROUNDS_MAX 64u
+#define FLUSH_ROUNDS_MAX 64u
 /* How long a stopping member waits for leadership to move. */
-#define STOP_PATIENCE (5 * TIME_NS_PER_S)
+#define STOP_TRANSFER_TIMEOUT (5 * TIME_NS_PER_S)
 /* The only type of chunk in this machine's snapshots, and the bytes in a full chunk. */
 #define CHUNK_TYPE 3u
 #define CHUNK_BYTES SNAPSHOT_CHUNK_PAYLOAD_BYTES_TARGET
 
 /* A command or a read. The log uses the address of this struct as the request's number. */
-struct call {
-    TAILQ_ENTRY(call) next;
+struct embed_call {
+    TAILQ_ENTRY(embed_call) next;
     void (*done)(void *request, enum replog_result result);
     void *request;
     struct entry *command; /* NULL for a read */
     time_ns deadline;
     enum replog_result result;
 };
-TAILQ_HEAD(calls, call);
+TAILQ_HEAD(embed_calls, embed_call);
 
-enum node_phase { NODE_RUNNING, NODE_STOPPING, NODE_CLOSING, NODE_ENDED };
+enum node_phase { NODE_RUNNING, NODE_STOPPING, NODE_CLOSING, NODE_STOPPED };
 
 struct replog_snapshot {
     struct buffer state;
@@ -60,7 +60,7 @@ struct replog_node {
     const struct replog_functions *functions;
     void *user;
     struct logger logger;
-    void (*log)(void *user, enum replog_level level, const char *event, const char *details);
+    void (*log_callback)(void *user, enum replog_level level, const char *event, const char *details);
     struct member_config config;
     char *paths[5]; /* strings of the config */
 
@@ -70,21 +70,21 @@ struct replog_node {
     struct os_net *net;
     struct os_tls *tls;
     uv_async_t wake;
-    volatile sig_atomic_t stop_asked;
+    volatile sig_atomic_t stop_requested;
 
     struct member *member;
     enum node_phase phase;
     time_ns stop_deadline;
-    struct calls asked;    /* not passed to the log yet */
-    struct calls given;    /* passed to the log */
-    struct calls answered; /* `done` not called yet */
+    struct embed_calls queued;    /* not passed to the log yet */
+    struct embed_calls submitted; /* passed to the log */
+    struct embed_calls completed; /* `done` not called yet */
 
-    struct replog_snapshot making;
+    struct replog_snapshot saving;
     struct buffer loading;
     uint64_t state_bytes; /* size of the last snapshot */
 };
 
-static struct loop *loop_of(const struct replog_node *node)
+static struct loop *embed_loop(const struct replog_node *node)
 {
     return os_loop_port(node->loop);
 }
@@ -114,7 +114,7 @@ const char *replog_result_text(enum replog_result result)
     return "unknown result";
 }
 
-static enum replog_result result_of(enum error error)
+static enum replog_result embed_result_of(enum error error)
 {
     switch (error) {
     case ERR_OK:
@@ -135,27 +135,28 @@ static enum replog_result result_of(enum error error)
 }
 
 /* Notes the result of a call. `from` is the list that contains the call. */
-static void response(struct replog_node *node, struct calls *from, struct call *call, enum replog_result result)
+static void embed_complete_call(struct replog_node *node, struct embed_calls *from, struct embed_call *call,
+                                enum replog_result result)
 {
     TAILQ_REMOVE(from, call, next);
     call->result = result;
-    TAILQ_INSERT_TAIL(&node->answered, call, next);
+    TAILQ_INSERT_TAIL(&node->completed, call, next);
 }
 
-static void call_free(struct call *call)
+static void embed_call_free(struct embed_call *call)
 {
     if (call->command != NULL) entry_unref(call->command);
     mem_free(call);
 }
 
 /* Calls `done` for all answered calls. The callback may make new requests. */
-static void tell(struct replog_node *node)
+static void embed_run_callbacks(struct replog_node *node)
 {
-    struct call *call;
-    while ((call = TAILQ_FIRST(&node->answered)) != NULL) {
-        TAILQ_REMOVE(&node->answered, call, next);
+    struct embed_call *call;
+    while ((call = TAILQ_FIRST(&node->completed)) != NULL) {
+        TAILQ_REMOVE(&node->completed, call, next);
         if (call->done != NULL) call->done(call->request, call->result);
-        call_free(call);
+        embed_call_free(call);
     }
 }
 
@@ -165,22 +166,22 @@ static uint64_t replog_node_on_apply(void *machine, struct replog_entry *entry)
 {
     struct replog_node *node = machine;
     if (entry->command != NULL) {
-        struct call *call = entry->awaited ? (struct call *)(uintptr_t)entry->request : NULL;
+        struct embed_call *call = entry->awaited ? (struct embed_call *)(uintptr_t)entry->request : NULL;
         struct bytes payload = entry_payload_bytes(entry->command);
         node->functions->apply(node->user, payload.data + ENTRY_IDENTITY_BYTES, payload.size - ENTRY_IDENTITY_BYTES,
                                call != NULL ? call->request : NULL);
-        if (call != NULL) response(node, &node->given, call, REPLOG_OK);
+        if (call != NULL) embed_complete_call(node, &node->submitted, call, REPLOG_OK);
     }
     return random_mix(entry->hash ^ entry->chain);
 }
 
-static void replog_node_on_answer(void *machine, const struct replog_answer *from)
+static void replog_node_on_response(void *machine, const struct replog_response *from)
 {
     struct replog_node *node = machine;
     /* The leader's state may be wrong while this member's state is right. */
-    bool is_others = from->error == ERR_DIVERGED && !replog_time(member_log(node->member))->diverged;
-    response(node, &node->given, (struct call *)(uintptr_t)from->request,
-             is_others ? REPLOG_UNKNOWN : result_of(from->error));
+    bool is_others = from->error == ERR_DIVERGED && !replog_current(member_replog(node->member))->diverged;
+    embed_complete_call(node, &node->submitted, (struct embed_call *)(uintptr_t)from->request,
+                        is_others ? REPLOG_UNKNOWN : embed_result_of(from->error));
 }
 
 static uint64_t replog_node_on_bytes(const void *machine)
@@ -198,25 +199,25 @@ static void replog_node_on_snapshot_begin(void *machine, struct snapshot_header 
 {
     struct replog_node *node = machine;
     (void)header;
-    node->making = (struct replog_snapshot){.written = 0};
-    node->functions->save(node->user, &node->making);
-    node->state_bytes = node->making.state.size;
+    node->saving = (struct replog_snapshot){.written = 0};
+    node->functions->save(node->user, &node->saving);
+    node->state_bytes = node->saving.state.size;
 }
 
 static void replog_node_on_snapshot_next(void *machine, struct snapshot_writer *writer, struct buffer *out, bool *done)
 {
     struct replog_node *node = machine;
-    struct replog_snapshot *making = &node->making;
-    size_t left = making->state.size - making->written, size = left < CHUNK_BYTES ? left : CHUNK_BYTES;
-    if (size > 0) snapshot_write_chunk(writer, CHUNK_TYPE, bytes_of(making->state.data + making->written, size), out);
-    making->written += size;
+    struct replog_snapshot *saving = &node->saving;
+    size_t left = saving->state.size - saving->written, size = left < CHUNK_BYTES ? left : CHUNK_BYTES;
+    if (size > 0) snapshot_write_chunk(writer, CHUNK_TYPE, bytes_of(saving->state.data + saving->written, size), out);
+    saving->written += size;
     *done = size == left;
 }
 
 static void replog_node_on_snapshot_end(void *machine)
 {
     struct replog_node *node = machine;
-    buffer_free(&node->making.state);
+    buffer_free(&node->saving.state);
 }
 
 static void replog_node_on_load_begin(void *machine, const struct snapshot_header *header)
@@ -240,13 +241,13 @@ static enum error replog_node_on_load_finish(void *machine)
     return ERR_OK;
 }
 
-static void replog_node_on_load_abandon(void *machine)
+static void replog_node_on_load_abort(void *machine)
 {
     struct replog_node *node = machine;
     buffer_free(&node->loading);
 }
 
-static void replog_node_on_load_take(void *machine)
+static void replog_node_on_load_commit(void *machine)
 {
     struct replog_node *node = machine;
     node->state_bytes = node->loading.size;
@@ -256,7 +257,7 @@ static void replog_node_on_load_take(void *machine)
 
 static const struct replog_machine machine_functions = {
     .apply = replog_node_on_apply,
-    .respond = replog_node_on_answer,
+    .respond = replog_node_on_response,
     .snapshot = {.state_bytes = replog_node_on_bytes,
                  .begin = replog_node_on_snapshot_begin,
                  .next = replog_node_on_snapshot_next,
@@ -264,56 +265,57 @@ static const struct replog_machine machine_functions = {
     .restore = {.begin = replog_node_on_load_begin,
                 .chunk = replog_node_on_load_chunk,
                 .finish = replog_node_on_load_finish,
-                .commit = replog_node_on_load_take,
-                .abort = replog_node_on_load_abandon},
+                .commit = replog_node_on_load_commit,
+                .abort = replog_node_on_load_abort},
 };
 
 /* ---- requests ---- */
 
-static void ask(struct replog_node *node, struct entry *command, void (*done)(void *request, enum replog_result result),
-                void *request)
+static void embed_queue_call(struct replog_node *node, struct entry *command,
+                             void (*done)(void *request, enum replog_result result), void *request)
 {
-    struct call *call = mem_alloc_zero(sizeof *call);
-    *call = (struct call){.done = done,
-                          .request = request,
-                          .command = command,
-                          .deadline = loop_now(loop_of(node)) + node->config.request_timeout};
-    TAILQ_INSERT_TAIL(&node->asked, call, next);
+    struct embed_call *call = mem_alloc_zero(sizeof *call);
+    *call = (struct embed_call){.done = done,
+                                .request = request,
+                                .command = command,
+                                .deadline = loop_now(embed_loop(node)) + node->config.request_timeout};
+    TAILQ_INSERT_TAIL(&node->queued, call, next);
 }
 
 void replog_propose(struct replog_node *node, const void *command, size_t size,
                     void (*done)(void *request, enum replog_result result), void *request)
 {
     if (size > REPLOG_COMMAND_BYTES_MAX) {
-        ask(node, NULL, done, request);
-        response(node, &node->asked, TAILQ_LAST(&node->asked, calls), REPLOG_TOO_LARGE);
+        embed_queue_call(node, NULL, done, request);
+        embed_complete_call(node, &node->queued, TAILQ_LAST(&node->queued, embed_calls), REPLOG_TOO_LARGE);
         return;
     }
     struct entry *entry = entry_new(ENTRY_COMMAND, ENTRY_IDENTITY_BYTES + size);
     memset(entry_payload(entry), 0, ENTRY_IDENTITY_BYTES);
     if (size > 0) memcpy(entry_payload(entry) + ENTRY_IDENTITY_BYTES, command, size);
-    ask(node, entry, done, request);
+    embed_queue_call(node, entry, done, request);
 }
 
 void replog_read(struct replog_node *node, void (*done)(void *request, enum replog_result result), void *request)
 {
-    ask(node, NULL, done, request);
+    embed_queue_call(node, NULL, done, request);
 }
 
 /* Passes the requests to the log. If there is no log yet, the requests wait until their deadline. */
-static void submit_asked(struct replog_node *node)
+static void embed_submit_queued(struct replog_node *node)
 {
-    time_ns now = loop_now(loop_of(node));
-    struct call *call;
-    while ((call = TAILQ_FIRST(&node->asked)) != NULL) {
-        bool serves = member_log(node->member) != NULL;
+    time_ns now = loop_now(embed_loop(node));
+    struct embed_call *call;
+    while ((call = TAILQ_FIRST(&node->queued)) != NULL) {
+        bool serves = member_replog(node->member) != NULL;
         if (!serves && call->deadline > now && node->phase == NODE_RUNNING) return;
         if (!serves || node->phase >= NODE_CLOSING) {
-            response(node, &node->asked, call, node->phase == NODE_RUNNING ? REPLOG_NO_LEADER : REPLOG_STOPPED);
+            embed_complete_call(node, &node->queued, call,
+                                node->phase == NODE_RUNNING ? REPLOG_NO_LEADER : REPLOG_STOPPED);
             continue;
         }
-        TAILQ_REMOVE(&node->asked, call, next);
-        TAILQ_INSERT_TAIL(&node->given, call, next);
+        TAILQ_REMOVE(&node->queued, call, next);
+        TAILQ_INSERT_TAIL(&node->submitted, call, next);
         struct replog_event event = {
             .type = call->command != NULL ? REPLOG_PROPOSE : REPLOG_READ,
             .request = {.id = (uintptr_t)call, .deadline = call->deadline, .proposal.entry = call->command}};
@@ -337,78 +339,79 @@ static void replog_node_on_worked(void *user, uint64_t work)
 
 static const struct member_handler member_handler = {.joined = replog_node_on_joined, .worked = replog_node_on_worked};
 
-static bool may_close(struct replog_node *node)
+static bool embed_may_close(struct replog_node *node)
 {
-    const struct replog *log = member_log(node->member);
-    if (log == NULL || !member_can_hand_over(node->member) || loop_now(loop_of(node)) >= node->stop_deadline)
+    const struct replog *replog = member_replog(node->member);
+    if (replog == NULL || !member_can_transfer_leadership(node->member) ||
+        loop_now(embed_loop(node)) >= node->stop_deadline)
         return true;
     struct raft_status status;
-    replog_consensus(log, &status);
+    replog_consensus(replog, &status);
     return status.role != RAFT_LEADER && status.leader != 0;
 }
 
-static void close_member(struct replog_node *node)
+static void embed_close_member(struct replog_node *node)
 {
     node->phase = NODE_CLOSING;
     struct replog_event stop = {.type = REPLOG_STOP};
-    if (member_log(node->member) != NULL) member_step(node->member, &stop);
-    submit_asked(node);
-    tell(node);
+    if (member_replog(node->member) != NULL) member_step(node->member, &stop);
+    embed_submit_queued(node);
+    embed_run_callbacks(node);
     member_close(node->member);
 }
 
-static time_ns next_deadline(const struct replog_node *node)
+static time_ns embed_next_deadline(const struct replog_node *node)
 {
     time_ns deadline = member_deadline(node->member);
-    const struct call *first = TAILQ_FIRST(&node->asked);
+    const struct embed_call *first = TAILQ_FIRST(&node->queued);
     if (first != NULL && first->deadline < deadline) deadline = first->deadline;
     if (node->phase == NODE_STOPPING && node->stop_deadline < deadline) deadline = node->stop_deadline;
     return deadline;
 }
 
-static void replog_node_on_turn_end(void *user)
+static void replog_node_on_iteration_end(void *user)
 {
     struct replog_node *node = user;
-    if (node->phase == NODE_ENDED) return;
-    if (node->stop_asked && node->phase == NODE_RUNNING) {
+    if (node->phase == NODE_STOPPED) return;
+    if (node->stop_requested && node->phase == NODE_RUNNING) {
         node->phase = NODE_STOPPING;
-        node->stop_deadline = loop_now(loop_of(node)) + STOP_PATIENCE;
-        if (member_log(node->member) != NULL) member_hand_over(node->member);
+        node->stop_deadline = loop_now(embed_loop(node)) + STOP_TRANSFER_TIMEOUT;
+        if (member_replog(node->member) != NULL) member_transfer_leadership(node->member);
     }
     if (node->phase == NODE_RUNNING) member_prepare(node->member);
     uint32_t rounds = 0;
     do {
-        submit_asked(node);
-        tell(node);
-    } while (member_carry_out(node->member) && ++rounds < TURN_ROUNDS_MAX);
-    if (node->phase == NODE_STOPPING && may_close(node)) close_member(node);
-    member_end_turn(node->member);
+        embed_submit_queued(node);
+        embed_run_callbacks(node);
+    } while (member_flush(node->member) && ++rounds < FLUSH_ROUNDS_MAX);
+    if (node->phase == NODE_STOPPING && embed_may_close(node)) embed_close_member(node);
+    member_end_iteration(node->member);
     bool closed = node->phase == NODE_CLOSING && member_is_closed(node->member);
     if (closed || member_failure(node->member) != NULL) {
-        node->phase = NODE_ENDED;
-        loop_set_timer(loop_of(node), TIME_NS_NEVER);
-        loop_stop(loop_of(node));
+        node->phase = NODE_STOPPED;
+        loop_set_timer(embed_loop(node), TIME_NS_NEVER);
+        loop_stop(embed_loop(node));
         return;
     }
-    bool asks = !TAILQ_EMPTY(&node->asked) && member_log(node->member) != NULL;
-    bool at_once = member_was_stepped(node->member) || !TAILQ_EMPTY(&node->answered) || asks;
-    loop_set_timer(loop_of(node), at_once ? loop_now(loop_of(node)) : next_deadline(node));
+    bool has_queued = !TAILQ_EMPTY(&node->queued) && member_replog(node->member) != NULL;
+    bool at_once = member_was_stepped(node->member) || !TAILQ_EMPTY(&node->completed) || has_queued;
+    loop_set_timer(embed_loop(node), at_once ? loop_now(embed_loop(node)) : embed_next_deadline(node));
 }
 
 static void replog_node_on_timer(void *user)
 {
     struct replog_node *node = user;
-    if (node->phase != NODE_ENDED) member_tick(node->member);
+    if (node->phase != NODE_STOPPED) member_tick(node->member);
 }
 
 static const struct loop_handler loop_handler = {.timer = replog_node_on_timer,
-                                                 .iteration_end = replog_node_on_turn_end};
+                                                 .iteration_end = replog_node_on_iteration_end};
 
 static void replog_node_on_wake(uv_async_t *wake)
 {
     struct replog_node *node = wake->data;
     os_loop_note_event(node->loop);
-    if (!node->stop_asked && node->functions->woken != NULL) node->functions->woken(node->user);
+    if (!node->stop_requested && node->functions->woken != NULL) node->functions->woken(node->user);
 }
 
 void replog_wake(struct replog_node *node)
@@ -418,17 +421,17 @@ void replog_wake(struct replog_node *node)
 
 void replog_stop(struct replog_node *node)
 {
-    node->stop_asked = 1;
+    node->stop_requested = 1;
     uv_async_send(&node->wake);
 }
 
 /* ---- life ---- */
 
-static void write_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
+static void embed_write_log(struct logger *logger, enum logger_level level, const char *event, const char *fields)
 {
     struct replog_node *node = CONTAINER_OF(logger, struct replog_node, logger);
-    if (node->log != NULL) {
-        node->log(node->user, (enum replog_level)((int)level - LOGGER_LEVEL_INFO), event, fields);
+    if (node->log_callback != NULL) {
+        node->log_callback(node->user, (enum replog_level)((int)level - LOGGER_LEVEL_INFO), event, fields);
     } else {
         fprintf(stderr, "replog: %s: %s%s%s\n", logger_level_name(level), event, fields[0] != '\0' ? ": " : "", fields);
     }
@@ -438,23 +441,24 @@ _Static_assert((int)REPLOG_DEBUG + LOGGER_LEVEL_INFO == LOGGER_LEVEL_DEBUG &&
                "the same levels, of which the public ones begin at INFO");
 
 /* Returns true if the text has 1 to `bytes_max` bytes. */
-static bool is_text(const char *text, size_t bytes_max)
+static bool embed_is_text(const char *text, size_t bytes_max)
 {
     return text != NULL && text[0] != '\0' && strlen(text) <= bytes_max;
 }
 
 /* Returns an error text if the program didn't set a required option, or NULL. */
-static const char *what_is_missing(const struct replog_options *options, const struct replog_functions *functions)
+static const char *embed_find_missing_option(const struct replog_options *options,
+                                             const struct replog_functions *functions)
 {
     if (functions->apply == NULL || functions->save == NULL || functions->load == NULL)
         return "give the functions apply, save and load";
     if (options->members == NULL) return "give the members";
     if (options->name == NULL) return "give the name of this member";
-    if (!is_text(options->directory, SIZE_MAX)) return "give a directory for this member";
+    if (!embed_is_text(options->directory, SIZE_MAX)) return "give a directory for this member";
     return NULL;
 }
 
-static bool configure(struct replog_node *node, const struct replog_options *options, char *text)
+static bool embed_configure(struct replog_node *node, const struct replog_options *options, char *text)
 {
     struct member_config *config = &node->config;
     member_config_defaults(config);
@@ -469,7 +473,8 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
     for (size_t i = 0; i < options->member_count; i++) {
         const struct replog_member *from = &options->members[i];
         struct configured_member *to = &config->members.items[i];
-        if (!is_text(from->name, NODE_ID_BYTES_MAX) || !is_text(from->host, ADDRESS_BYTES_MAX) || from->port == 0) {
+        if (!embed_is_text(from->name, NODE_ID_BYTES_MAX) || !embed_is_text(from->host, ADDRESS_BYTES_MAX) ||
+            from->port == 0) {
             snprintf(text, REPLOG_TEXT_BYTES, "member %zu: its name or its host is empty or too long, or its port is 0",
                      i + 1);
             return false;
@@ -517,7 +522,7 @@ static bool configure(struct replog_node *node, const struct replog_options *opt
 }
 
 /* Returns false if the system refuses a thread. */
-static bool open_ports(struct replog_node *node)
+static bool embed_open_ports(struct replog_node *node)
 {
     node->loop = os_loop_new(NULL, NULL);
     os_disk_init(&node->disk);
@@ -535,20 +540,20 @@ struct replog_node *replog_open(const struct replog_options *options, const stru
     struct replog_node *node = mem_alloc_zero(sizeof *node);
     node->functions = functions;
     node->user = user;
-    node->log = options->log;
-    node->logger =
-        (struct logger){.level = (enum logger_level)((int)options->level + LOGGER_LEVEL_INFO), .write = write_log};
-    TAILQ_INIT(&node->asked);
-    TAILQ_INIT(&node->given);
-    TAILQ_INIT(&node->answered);
+    node->log_callback = options->log;
+    node->logger = (struct logger){.level = (enum logger_level)((int)options->level + LOGGER_LEVEL_INFO),
+                                   .write = embed_write_log};
+    TAILQ_INIT(&node->queued);
+    TAILQ_INIT(&node->submitted);
+    TAILQ_INIT(&node->completed);
     text[0] = '\0';
-    const char *missing = what_is_missing(options, functions);
+    const char *missing = embed_find_missing_option(options, functions);
     if (missing != NULL) snprintf(text, REPLOG_TEXT_BYTES, "%s", missing);
-    if (missing != NULL || !configure(node, options, text)) {
+    if (missing != NULL || !embed_configure(node, options, text)) {
         replog_close(node);
         return NULL;
     }
-    if (!open_ports(node)) {
+    if (!embed_open_ports(node)) {
         snprintf(text, REPLOG_TEXT_BYTES, "%s", OS_THREADS_REJECTED);
         replog_close(node);
         return NULL;
@@ -561,7 +566,7 @@ struct replog_node *replog_open(const struct replog_options *options, const stru
     struct member_ports ports = {.disk = &node->disk.port,
                                  .disk_queue = os_disk_queue_port(node->disk_queue),
                                  .net = os_net_secured_port(node->net, os_tls_security(node->tls)),
-                                 .loop = loop_of(node),
+                                 .loop = embed_loop(node),
                                  .keys = &os_keys,
                                  .logger = &node->logger};
     node->member = member_new(&node->config, &ports, &machine_functions, node, &member_handler, node);
@@ -574,14 +579,14 @@ struct replog_node *replog_open(const struct replog_options *options, const stru
         replog_close(node);
         return NULL;
     }
-    loop_attach(loop_of(node), &loop_handler, node);
+    loop_attach(embed_loop(node), &loop_handler, node);
     return node;
 }
 
 int replog_run(struct replog_node *node, char *text)
 {
     text[0] = '\0';
-    if (node->phase != NODE_ENDED) os_loop_run(node->loop);
+    if (node->phase != NODE_STOPPED) os_loop_run(node->loop);
     const char *failure = member_failure(node->member);
     if (failure == NULL) return 0;
     snprintf(text, REPLOG_TEXT_BYTES, "%s", failure);
@@ -591,10 +596,10 @@ int replog_run(struct replog_node *node, char *text)
 void replog_look(const struct replog_node *node, struct replog_report *out)
 {
     *out = (struct replog_report){.leader = NULL};
-    const struct replog *log = member_log(node->member);
-    if (log == NULL) return;
+    const struct replog *replog = member_replog(node->member);
+    if (replog == NULL) return;
     struct replog_status status;
-    replog_status(log, &status);
+    replog_status(replog, &status);
     out->term = status.raft.term;
     out->applied = status.raft.applied;
     out->leads = status.raft.role == RAFT_LEADER;
@@ -604,26 +609,27 @@ void replog_look(const struct replog_node *node, struct replog_report *out)
 }
 
 /* Answers all requests that are left. Requests that are made in these answers get no answer. */
-static void end_all(struct replog_node *node)
+static void embed_fail_all_calls(struct replog_node *node)
 {
-    struct call *call;
-    while ((call = TAILQ_FIRST(&node->asked)) != NULL) response(node, &node->asked, call, REPLOG_STOPPED);
-    while ((call = TAILQ_FIRST(&node->given)) != NULL) response(node, &node->given, call, REPLOG_UNKNOWN);
-    tell(node);
-    while ((call = TAILQ_FIRST(&node->asked)) != NULL) {
-        TAILQ_REMOVE(&node->asked, call, next);
-        call_free(call);
+    struct embed_call *call;
+    while ((call = TAILQ_FIRST(&node->queued)) != NULL) embed_complete_call(node, &node->queued, call, REPLOG_STOPPED);
+    while ((call = TAILQ_FIRST(&node->submitted)) != NULL)
+        embed_complete_call(node, &node->submitted, call, REPLOG_UNKNOWN);
+    embed_run_callbacks(node);
+    while ((call = TAILQ_FIRST(&node->queued)) != NULL) {
+        TAILQ_REMOVE(&node->queued, call, next);
+        embed_call_free(call);
     }
 }
 
 void replog_close(struct replog_node *node)
 {
     if (node == NULL) return;
-    node->phase = NODE_ENDED;
+    node->phase = NODE_STOPPED;
     if (node->loop != NULL) {
         /* Jobs under way point into the member, and may still answer calls, so end the writer first. */
         if (node->disk_queue != NULL) os_disk_queue_free(node->disk_queue);
-        end_all(node);
+        embed_fail_all_calls(node);
         member_free(node->member);
         os_net_free(node->net);
         uv_close((uv_handle_t *)&node->wake, NULL);
@@ -632,7 +638,7 @@ void replog_close(struct replog_node *node)
         os_disk_destroy(&node->writer_disk);
         os_disk_destroy(&node->disk);
     }
-    buffer_free(&node->making.state);
+    buffer_free(&node->saving.state);
     buffer_free(&node->loading);
     for (size_t i = 0; i < ARRAY_COUNT(node->paths); i++) mem_free(node->paths[i]);
     mem_free(node);

@@ -88,12 +88,12 @@ struct users *kv_users(const struct kv *kv)
 
 uint64_t kv_requester(const struct caller *caller)
 {
-    return caller->user != 0 ? caller->user : REPLOG_NOBODY;
+    return caller->user != 0 ? caller->user : REPLOG_ANONYMOUS;
 }
 
 struct caller kv_caller_of(uint64_t requester)
 {
-    return (struct caller){.user = requester == REPLOG_NOBODY ? 0 : requester, .quiet = true};
+    return (struct caller){.user = requester == REPLOG_ANONYMOUS ? 0 : requester, .quiet = true};
 }
 
 bool kv_is_compacting(const struct kv *kv)

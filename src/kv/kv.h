@@ -106,7 +106,7 @@ struct kv_observer {
     /* An entry that this member has proposed was applied, whether somebody waits for it or not. */
     void (*applied)(void *user, const struct kv_applied *applied);
     /* The log answers a request with an error. */
-    void (*failed)(void *user, const struct replog_answer *response);
+    void (*failed)(void *user, const struct replog_response *response);
     void *user;
 };
 /* The observer is copied. */
@@ -150,7 +150,7 @@ struct users *kv_users(const struct kv *kv);
    *work for replog_event. Returns errors like users_check, and ERR_TOO_MANY_LEASES or ERR_QUOTA if the caller has used
    up its share. These shares aren't checked again when the entry is applied. */
 enum error kv_admit(const struct kv *kv, const struct caller *caller, struct entry **entry, uint64_t *work);
-/* The requester of an event (replog/replog.h) is the caller's user, or REPLOG_NOBODY, which is no user's number. */
+/* The requester of an event (replog/replog.h) is the caller's user, or REPLOG_ANONYMOUS, which is no user's number. */
 uint64_t kv_requester(const struct caller *caller);
 /* Returns a caller whose denials aren't logged. */
 struct caller kv_caller_of(uint64_t requester);

@@ -130,7 +130,7 @@ struct kv {
     struct kv_config config;
     struct logger *logger;
     struct replog *replog;
-    const struct replog_time *time;            /* owned by the log */
+    const struct replog_current *time;         /* owned by the log */
     const struct replog_config *replog_config; /* owned by the log */
     struct kv_results results;
     struct kv_observer observer; /* all zero if there is none */

@@ -22,7 +22,7 @@ static void kv_attach(void *machine, struct replog *replog)
 {
     struct kv *kv = machine;
     kv->replog = replog;
-    kv->time = replog_time(replog);
+    kv->time = replog_current(replog);
     kv->replog_config = replog_settings(replog);
     kv->store = store_new_seeded(kv_hash_seed(kv));
     kv->watch_registry = watch_registry_new(kv->store, kv_hash_seed(kv));
@@ -62,7 +62,7 @@ static bool kv_before_append(void *machine, const struct entry *entry, struct re
     return true;
 }
 
-static void kv_on_response(void *machine, const struct replog_answer *response)
+static void kv_on_response(void *machine, const struct replog_response *response)
 {
     struct kv *kv = machine;
     struct kv_result result = {.request = response->request,

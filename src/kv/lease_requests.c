@@ -228,7 +228,7 @@ static void lease_request_dispatch(struct kv *kv, struct lease_request *request,
     if (status.role == RAFT_LEADER) {
         lease_request_extend_early(kv, request);
         lease_request_set_state(&kv->lease_requests, request, LEASE_CONFIRMING);
-        replog_confirm(kv->replog, lease_request_sequence(&kv->lease_requests, request), request->deadline);
+        replog_check_leadership(kv->replog, lease_request_sequence(&kv->lease_requests, request), request->deadline);
     } else if (request->from != 0) {
         lease_request_reject(kv, request, ERR_NO_LEADER, effects);
     } else if (status.leader != 0) {

@@ -110,7 +110,7 @@ static void retention_propose_compaction(struct kv *kv, struct replog_effects *e
 
 static void retention_propose_budget(struct kv *kv, struct replog_effects *effects)
 {
-    uint64_t smallest = replog_smallest_offer(kv->replog); /* 0 if not all members have sent an offer */
+    uint64_t smallest = replog_min_memory_budget(kv->replog); /* 0 if not all members have sent an offer */
     if (smallest == 0 || smallest == replog_machine_number(kv->replog)) return;
     if (kv->retention.budget_index > kv->time->applied) return;
     enum error error = kv_propose(kv, &(struct command){COMMAND_HISTORY_BUDGET, .history_budget = smallest}, effects);

@@ -5,9 +5,9 @@
 /* The number of entries that the machine is told of at once, before they are applied. */
 #define PREFETCHED_MAX 16u
 
-void apply_turn_begin(struct replog *log)
+void apply_reset_budget(struct replog *replog)
 {
-    log->apply_left = log->config.apply_work_max;
+    replog->apply_left = replog->config.apply_work_max;
 }
 
 /*
@@ -15,14 +15,14 @@ void apply_turn_begin(struct replog *log)
  * of its own, but only after the other members were told that it is committed. Then all members are busy with the entry
  * at the same time, and no member mistakes a busy one for a lost one.
  */
-static bool has_its_turn(struct replog *log, raft_index index, uint64_t work)
+static bool apply_charge_budget(struct replog *replog, raft_index index, uint64_t work)
 {
-    if (work <= log->apply_left) {
-        log->apply_left -= work;
+    if (work <= replog->apply_left) {
+        replog->apply_left -= work;
         return true;
     }
-    if (log->apply_left < log->config.apply_work_max || index > log->announced) return false;
-    log->apply_left = 0;
+    if (replog->apply_left < replog->config.apply_work_max || index > replog->announced) return false;
+    replog->apply_left = 0;
     return true;
 }
 
@@ -32,108 +32,111 @@ static bool has_its_turn(struct replog *log, raft_index index, uint64_t work)
  * member would end, at every start. The error is part of the apply hash, so a member that can read the entry will be
  * noticed.
  */
-static void skip(struct replog *log, const struct entry *entry)
+static void apply_skip_invalid(struct replog *replog, const struct entry *entry)
 {
-    log->entries_skipped++;
-    logger_error(log->logger, "an entry of the log can't be read: it changes nothing, on any member",
+    replog->entries_skipped++;
+    logger_error(replog->logger, "an entry of the log can't be read: it changes nothing, on any member",
                  "index=%llu term=%llu advice=\"see 'An entry can't be read' in docs/OPERATIONS.md\"",
                  (unsigned long long)entry_index(entry), (unsigned long long)entry_term(entry));
 }
 
 /* Applies a change of the members. The log handles these changes itself, and the machine sees an entry that changes
    nothing. Only members send commands, so the sessions of removed members are forgotten (command_sessions.h). */
-static void apply_members(struct replog *log, const struct entry *entry)
+static void apply_members(struct replog *replog, const struct entry *entry)
 {
     struct entry_identity identity = entry_identity(entry);
-    configuration_of_entry(entry, &log->members);
-    sessions_make_room(&log->sessions, &log->members);
-    sessions_admit(&log->sessions, identity.origin, identity.incarnation, identity.sequence);
-    sessions_retain(&log->sessions, &log->members);
+    configuration_of_entry(entry, &replog->members);
+    sessions_reserve_slot(&replog->sessions, &replog->members);
+    sessions_admit(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
+    sessions_retain(&replog->sessions, &replog->members);
 }
 
 /* Validates and decodes a committed entry. Returns false if it is invalid. *command is NULL unless the entry is a valid
    command. */
-static bool decode_committed(struct replog *log, const struct entry *entry, const void **command)
+static bool decode_committed(struct replog *replog, const struct entry *entry, const void **command)
 {
     *command = NULL;
-    if (!requests_entry_is_valid(entry)) return false;
+    if (!proposals_entry_is_valid(entry)) return false;
     if (entry_type_of(entry) != ENTRY_COMMAND) return true;
 
-    const struct replog_command_callbacks *commands = &log->functions->commands;
-    if (commands->decode != NULL && !commands->decode(log->machine, entry, log->decode_buffer)) return false;
-    *command = commands->decode != NULL ? log->decode_buffer : (const void *)entry;
+    const struct replog_command_callbacks *commands = &replog->functions->commands;
+    if (commands->decode != NULL && !commands->decode(replog->machine, entry, replog->decode_buffer)) return false;
+    *command = commands->decode != NULL ? replog->decode_buffer : (const void *)entry;
     return true;
 }
 
-static void apply(struct replog *log, const struct entry *entry, bool readable, const void *command)
+static void apply_one_entry(struct replog *replog, const struct entry *entry, bool readable, const void *command)
 {
-    struct replog_entry applying = {.index = entry_index(entry), .chain = entry_chain(entry), .hash = log->apply_hash};
+    struct replog_entry applying = {
+        .index = entry_index(entry), .chain = entry_chain(entry), .hash = replog->apply_hash};
     struct entry_identity identity = entry_identity(entry);
     bool is_change = entry_type_of(entry) == ENTRY_MEMBERSHIP && readable;
-    bool is_awaited_change = is_change && requests_awaited(log, &identity, &applying.request);
+    bool is_awaited_change = is_change && proposals_find_request(replog, &identity, &applying.request);
     applying.identity = identity;
-    applying.members = is_change ? &log->members : NULL;
+    applying.members = is_change ? &replog->members : NULL;
     if (entry_type_of(entry) == ENTRY_EMPTY) {
-        requests_new_term(log, entry_term(entry));
+        proposals_new_term(replog, entry_term(entry));
     } else if (!readable) {
-        skip(log, entry);
+        apply_skip_invalid(replog, entry);
         applying.unreadable = true;
     } else if (is_change) {
-        apply_members(log, entry);
+        apply_members(replog, entry);
     } else {
         /* This version writes no commands from nodes that aren't members. */
-        sessions_make_room(&log->sessions, &log->members);
-        bool first = sessions_admit(&log->sessions, identity.origin, identity.incarnation, identity.sequence);
+        sessions_reserve_slot(&replog->sessions, &replog->members);
+        bool first = sessions_admit(&replog->sessions, identity.origin, identity.incarnation, identity.sequence);
         if (!first) PROBE(REPEAT_DROPPED);
         applying.command = first ? command : NULL;
-        applying.awaited = applying.command != NULL && requests_awaited(log, &identity, &applying.request);
-        log->proposals_applied++;
+        applying.awaited = applying.command != NULL && proposals_find_request(replog, &identity, &applying.request);
+        replog->proposals_applied++;
     }
-    log->apply_hash = log->functions->apply(log->machine, &applying);
-    if (is_awaited_change) replog_answer(log, applying.request, ERR_OK);
-    if (is_change || applying.command != NULL) requests_applied(log, &identity, applying.waits_for);
-    log->moment.applied = applying.index;
-    log->moment.applied_term = entry_term(entry);
-    log->applied_chain = applying.chain;
-    replog_note_applied(log);
+    replog->apply_hash = replog->functions->apply(replog->machine, &applying);
+    if (is_awaited_change) replog_respond(replog, applying.request, ERR_OK);
+    if (is_change || applying.command != NULL) proposals_on_applied(replog, &identity, applying.waits_for);
+    replog->current.applied = applying.index;
+    replog->current.applied_term = entry_term(entry);
+    replog->applied_chain = applying.chain;
+    replog_record_apply_hash(replog);
 }
 
 /* Tells the machine of the next entries, from `index` to `last`, at most PREFETCHED_MAX. */
-static void prefetch(struct replog *log, raft_index index, raft_index last)
+static void apply_prefetch_batch(struct replog *replog, raft_index index, raft_index last)
 {
     const struct entry *entries[PREFETCHED_MAX];
     unsigned count = 0;
-    for (; count < PREFETCHED_MAX && index <= last; index++) entries[count++] = raft_committed_entry(log->raft, index);
-    log->functions->commands.prefetch(log->machine, entries, count);
+    for (; count < PREFETCHED_MAX && index <= last; index++)
+        entries[count++] = raft_committed_entry(replog->raft, index);
+    replog->functions->commands.prefetch(replog->machine, entries, count);
 }
 
-void apply_committed(struct replog *log, struct replog_effects *effects)
+void apply_committed(struct replog *replog, struct replog_effects *effects)
 {
-    struct raft_status status = raft_status(log->raft);
-    log->apply_waits = false;
+    struct raft_status status = raft_status(replog->raft);
+    replog->apply_waits = false;
     raft_index last = status.commit;
     /* If the other disks are faster, something is always applied that isn't durable here, and no snapshot could ever
        begin. So applying waits for the disk once. */
-    bool waits = log->snapshot_waits && !replog_disk_hangs(log);
+    bool waits = replog->snapshot_waits && !replog_disk_hangs(replog);
     if (waits && status.durable_index < last) last = status.durable_index;
-    if (last <= log->moment.applied) return;
+    if (last <= replog->current.applied) return;
     /* Entries leave raft's memory only after RAFT_APPLIED. */
-    raft_index first = log->moment.applied + 1;
+    raft_index first = replog->current.applied + 1;
     for (raft_index index = first; index <= last; index++) {
-        if ((index - first) % PREFETCHED_MAX == 0 && log->functions->commands.prefetch) prefetch(log, index, last);
-        const struct entry *entry = raft_committed_entry(log->raft, index);
+        if ((index - first) % PREFETCHED_MAX == 0 && replog->functions->commands.prefetch)
+            apply_prefetch_batch(replog, index, last);
+        const struct entry *entry = raft_committed_entry(replog->raft, index);
         const void *command;
-        bool readable = decode_committed(log, entry, &command);
-        bool has_cost = command != NULL && log->functions->commands.cost != NULL;
-        log->apply_waits =
-            !has_its_turn(log, index, has_cost ? log->functions->commands.cost(log->machine, command) : 1);
-        if (log->apply_waits) {
+        bool readable = decode_committed(replog, entry, &command);
+        bool has_cost = command != NULL && replog->functions->commands.cost != NULL;
+        replog->apply_waits = !apply_charge_budget(
+            replog, index, has_cost ? replog->functions->commands.cost(replog->machine, command) : 1);
+        if (replog->apply_waits) {
             PROBE(APPLIED_IN_TURNS);
             break;
         }
-        apply(log, entry, readable, command);
+        apply_one_entry(replog, entry, readable, command);
     }
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_APPLIED, .index = log->moment.applied}, effects);
-    requests_settle(log);
-    reads_applied(log, effects);
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_APPLIED, .index = replog->current.applied}, effects);
+    proposals_complete_deferred(replog);
+    reads_applied(replog, effects);
 }

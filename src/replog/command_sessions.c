@@ -19,7 +19,7 @@ void sessions_free(struct sessions *sessions)
     *sessions = (struct sessions){0};
 }
 
-static struct session *find(const struct sessions *sessions, member_id member)
+static struct session *sessions_find(const struct sessions *sessions, member_id member)
 {
     for (uint32_t i = 0; i < sessions->count; i++) {
         if (sessions->slots[i].member == member) return &sessions->slots[i];
@@ -27,32 +27,32 @@ static struct session *find(const struct sessions *sessions, member_id member)
     return NULL;
 }
 
-static bool bit_is_set(const struct session *session, uint64_t sequence)
+static bool session_has_bit(const struct session *session, uint64_t sequence)
 {
     uint64_t bit = sequence % SESSION_WINDOW;
     return (session->window[bit / 64] >> (bit % 64)) & 1;
 }
 
-static bool was_admitted(const struct session *session, uint64_t incarnation, uint64_t sequence)
+static bool session_was_admitted(const struct session *session, uint64_t incarnation, uint64_t sequence)
 {
     if (incarnation != session->incarnation) return incarnation < session->incarnation;
     if (sequence > session->highest) return false;
-    return session->highest - sequence >= SESSION_WINDOW || bit_is_set(session, sequence);
+    return session->highest - sequence >= SESSION_WINDOW || session_has_bit(session, sequence);
 }
 
 uint64_t sessions_incarnation(const struct sessions *sessions, member_id member)
 {
-    const struct session *session = find(sessions, member);
+    const struct session *session = sessions_find(sessions, member);
     return session == NULL ? 0 : session->incarnation;
 }
 
 bool sessions_contains(const struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence)
 {
-    const struct session *session = find(sessions, member);
-    return session != NULL && was_admitted(session, incarnation, sequence);
+    const struct session *session = sessions_find(sessions, member);
+    return session != NULL && session_was_admitted(session, incarnation, sequence);
 }
 
-static void begin_incarnation(struct session *session, uint64_t incarnation)
+static void session_reset(struct session *session, uint64_t incarnation)
 {
     session->incarnation = incarnation;
     session->highest = 0;
@@ -70,22 +70,22 @@ void sessions_retain(struct sessions *sessions, const struct configuration *memb
     sessions->count = kept;
 }
 
-void sessions_make_room(struct sessions *sessions, const struct configuration *members)
+void sessions_reserve_slot(struct sessions *sessions, const struct configuration *members)
 {
     if (sessions->count == SESSIONS_MAX) sessions_retain(sessions, members);
 }
 
 bool sessions_admit(struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence)
 {
-    struct session *session = find(sessions, member);
+    struct session *session = sessions_find(sessions, member);
     if (session == NULL) {
         CHECK(sessions->count < SESSIONS_MAX);
         session = &sessions->slots[sessions->count++];
         session->member = member;
-        begin_incarnation(session, incarnation);
+        session_reset(session, incarnation);
     }
-    if (was_admitted(session, incarnation, sequence)) return false;
-    if (incarnation > session->incarnation) begin_incarnation(session, incarnation);
+    if (session_was_admitted(session, incarnation, sequence)) return false;
+    if (incarnation > session->incarnation) session_reset(session, incarnation);
     /* Clear the bits of the sequences that the window moves over: they belong to old sequences. */
     while (session->highest < sequence) {
         session->highest++;

@@ -42,8 +42,8 @@ void sessions_free(struct sessions *sessions);
 /* Forgets the nodes that aren't members any more. */
 void sessions_retain(struct sessions *sessions, const struct configuration *members);
 /* Makes room for one more member. Forgets the nodes that aren't members any more if there is no room. */
-void sessions_make_room(struct sessions *sessions, const struct configuration *members);
-/* Returns true, and remembers the identity, if the command wasn't admitted before. Call it after sessions_make_room. */
+void sessions_reserve_slot(struct sessions *sessions, const struct configuration *members);
+/* Returns true, and remembers the identity, if the command wasn't admitted before. Call it after sessions_reserve_slot. */
 bool sessions_admit(struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence);
 /* Returns true if the command was admitted, or if it is too old to tell. */
 bool sessions_contains(const struct sessions *sessions, member_id member, uint64_t incarnation, uint64_t sequence);

@@ -17,59 +17,60 @@
 #include "replog/replog_internal.h"
 
 /* Members that are up apply and report the same indexes many times within two election timeouts. */
-#define PATIENCE(log) (2 * (log)->config.raft.election_timeout)
+#define VERDICT_TIMEOUT(replog) (2 * (replog)->config.raft.election_timeout)
 
-void divergence_stamp(struct replog *log, struct replog_effects *effects)
+void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects)
 {
-    if (log->moment.applied == 0 || log->config.raft.witness) return;
+    if (replog->current.applied == 0 || replog->config.raft.witness) return;
     for (uint32_t i = 0; i < effects->raft.message_count; i++) {
         struct peer_message *message = &effects->raft.messages[i];
         bool carries =
             (message->type == PEER_APPEND && message->entry_count == 0) || message->type == PEER_APPEND_REPLY;
         if (!carries) continue;
-        message->hash_index = log->moment.applied;
-        message->apply_hash = log->apply_hash;
+        message->hash_index = replog->current.applied;
+        message->apply_hash = replog->apply_hash;
     }
 }
 
-static void stop_serving(struct replog *log, raft_index index, struct replog_effects *effects)
+static void divergence_stop_serving(struct replog *replog, raft_index index, struct replog_effects *effects)
 {
-    if (log->moment.diverged) return;
+    if (replog->current.diverged) return;
     logger_error(
-        log->logger, "this member's state differs from the others'; it no longer serves",
+        replog->logger, "this member's state differs from the others'; it no longer serves",
         "index=%llu advice=\"back its data up, set them aside, and start it again: it catches up from the others\"",
         (unsigned long long)index);
-    log->moment.diverged = true;
-    requests_disown(log, ERR_DIVERGED);
-    requests_reject_waiting(log, ERR_DIVERGED);
-    replog_call_hook(log, log->functions->hooks.proposals_abandoned, effects);
-    replog_fail_machine_requests(log, ERR_DIVERGED, effects);
-    reads_stop(log, ERR_DIVERGED, effects);
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_STEP_DOWN}, effects);
+    replog->current.diverged = true;
+    proposals_abandon_all(replog, ERR_DIVERGED);
+    proposals_reject_waiting(replog, ERR_DIVERGED);
+    replog_call_hook(replog, replog->functions->hooks.proposals_abandoned, effects);
+    replog_fail_machine_requests(replog, ERR_DIVERGED, effects);
+    reads_stop(replog, ERR_DIVERGED, effects);
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_STEP_DOWN}, effects);
 }
 
-static void tell(struct replog *log, struct peer_view *peer_view, raft_index index, struct replog_effects *effects)
+static void divergence_notify(struct replog *replog, struct peer_view *peer_view, raft_index index,
+                              struct replog_effects *effects)
 {
     struct peer_message message = {
-        .type = PEER_DIVERGED, .from = log->config.raft.self, .to = peer_view->id, .index = index};
+        .type = PEER_DIVERGED, .from = replog->config.raft.self, .to = peer_view->id, .index = index};
     raft_effects_add_message(&effects->raft, &message);
-    peer_view->state.told = true;
+    peer_view->state.notified = true;
 }
 
 /* Returns true if a quorum that includes the leader is known to have had the same state at `index`. */
-static bool quorum_agrees(const struct replog *log, raft_index index)
+static bool quorum_agrees(const struct replog *replog, raft_index index)
 {
-    const struct configuration *members = raft_members(log->raft);
-    member_set agreeing = configuration_set_of(members, log->config.raft.self);
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        const struct peer_hash *peer = &log->peer_views[i].state;
+    const struct configuration *members = raft_members(replog->raft);
+    member_set agreeing = configuration_set_of(members, replog->config.raft.self);
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_hash *peer = &replog->peer_views[i].state;
         bool agrees = peer->agreed >= index && (peer->differs_since == 0 || peer->differs_since > peer->agreed);
-        if (agrees) agreeing |= configuration_set_of(members, log->peer_views[i].id);
+        if (agrees) agreeing |= configuration_set_of(members, replog->peer_views[i].id);
     }
     return configuration_is_quorum(members, agreeing);
 }
 
-static bool reported(const struct peer_hash *peer, const struct hash_point *point)
+static bool peer_reported_hash(const struct peer_hash *peer, const struct hash_point *point)
 {
     for (uint32_t i = 0; i < PEER_REPORTS_KEPT; i++) {
         if (peer->reports[i].index == point->index && peer->reports[i].hash == point->hash) return true;
@@ -78,82 +79,83 @@ static bool reported(const struct peer_hash *peer, const struct hash_point *poin
 }
 
 /* Returns true if a quorum without the leader reported the same hash as `peer` at some index. */
-static bool quorum_is_like(const struct replog *log, const struct peer_hash *peer)
+static bool quorum_matches_peer(const struct replog *replog, const struct peer_hash *peer)
 {
-    const struct configuration *members = raft_members(log->raft);
+    const struct configuration *members = raft_members(replog->raft);
     for (uint32_t i = 0; i < PEER_REPORTS_KEPT; i++) {
         if (peer->reports[i].index == 0) continue;
         member_set alike = 0;
-        for (uint32_t j = 0; j < log->peer_view_count; j++) {
-            const struct peer_view *other = &log->peer_views[j];
-            if (reported(&other->state, &peer->reports[i])) alike |= configuration_set_of(members, other->id);
+        for (uint32_t j = 0; j < replog->peer_view_count; j++) {
+            const struct peer_view *other = &replog->peer_views[j];
+            if (peer_reported_hash(&other->state, &peer->reports[i])) alike |= configuration_set_of(members, other->id);
         }
         if (configuration_is_quorum(members, alike)) return true;
     }
     return false;
 }
 
-static void tell_minority(struct replog *log, struct replog_effects *effects)
+static void divergence_notify_minority(struct replog *replog, struct replog_effects *effects)
 {
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        struct peer_view *peer_view = &log->peer_views[i];
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        struct peer_view *peer_view = &replog->peer_views[i];
         raft_index since = peer_view->state.differs_since;
-        if (since == 0 || peer_view->state.told || !quorum_agrees(log, since)) continue;
-        logger_error(log->logger, "a member's state differs from the majority's", "member=%016llx index=%llu",
+        if (since == 0 || peer_view->state.notified || !quorum_agrees(replog, since)) continue;
+        logger_error(replog->logger, "a member's state differs from the majority's", "member=%016llx index=%llu",
                      (unsigned long long)peer_view->id, (unsigned long long)since);
-        tell(log, peer_view, since, effects);
+        divergence_notify(replog, peer_view, since, effects);
     }
 }
 
 /* Returns the oldest index at which a member differs that wasn't told yet, or 0 if there is none. */
-static raft_index first_untold_difference(const struct replog *log)
+static raft_index first_unnotified_difference(const struct replog *replog)
 {
     raft_index oldest = 0;
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        const struct peer_hash *peer = &log->peer_views[i].state;
-        if (peer->differs_since == 0 || peer->told) continue;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_hash *peer = &replog->peer_views[i].state;
+        if (peer->differs_since == 0 || peer->notified) continue;
         if (oldest == 0 || peer->differs_since < oldest) oldest = peer->differs_since;
     }
     return oldest;
 }
 
-static void tell_all(struct replog *log, raft_index index, struct replog_effects *effects)
+static void divergence_notify_all(struct replog *replog, raft_index index, struct replog_effects *effects)
 {
-    logger_error(log->logger,
+    logger_error(replog->logger,
                  "the members' states differ, and no majority has the same state: no member serves requests",
                  "index=%llu", (unsigned long long)index);
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        if (!configuration_is_witness(raft_members(log->raft), log->peer_views[i].id))
-            tell(log, &log->peer_views[i], index, effects);
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        if (!configuration_is_witness(raft_members(replog->raft), replog->peer_views[i].id))
+            divergence_notify(replog, &replog->peer_views[i], index, effects);
     }
-    stop_serving(log, index, effects);
+    divergence_stop_serving(replog, index, effects);
 }
 
-static void judge(struct replog *log, struct replog_effects *effects)
+static void divergence_decide(struct replog *replog, struct replog_effects *effects)
 {
-    tell_minority(log, effects);
-    raft_index index = first_untold_difference(log);
+    divergence_notify_minority(replog, effects);
+    raft_index index = first_unnotified_difference(replog);
     if (index == 0) {
-        log->undecided_since = 0;
+        replog->undecided_since = 0;
         return;
     }
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        const struct peer_hash *peer = &log->peer_views[i].state;
-        if (peer->differs_since == 0 || !quorum_is_like(log, peer)) continue;
-        stop_serving(log, index, effects);
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_hash *peer = &replog->peer_views[i].state;
+        if (peer->differs_since == 0 || !quorum_matches_peer(replog, peer)) continue;
+        divergence_stop_serving(replog, index, effects);
         return;
     }
-    if (log->undecided_since == 0) log->undecided_since = log->moment.now;
-    if (log->moment.now >= log->undecided_since + PATIENCE(log)) tell_all(log, index, effects);
+    if (replog->undecided_since == 0) replog->undecided_since = replog->current.now;
+    if (replog->current.now >= replog->undecided_since + VERDICT_TIMEOUT(replog))
+        divergence_notify_all(replog, index, effects);
 }
 
-void divergence_compare(struct replog *log, const struct peer_message *message, struct replog_effects *effects)
+void divergence_compare(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
-    struct raft_status status = raft_status(log->raft);
-    struct peer_view *peer_view = replog_peer_view(log, message->from);
+    struct raft_status status = raft_status(replog->raft);
+    struct peer_view *peer_view = replog_peer_view(replog, message->from);
     if (status.role != RAFT_LEADER || message->hash_index == 0 || peer_view == NULL) return;
-    if (log->config.raft.witness) return;
-    const struct hash_point *own = &log->hashes[message->hash_index % HASH_RING];
+    if (replog->config.raft.witness) return;
+    const struct hash_point *own = &replog->hashes[message->hash_index % HASH_RING];
     if (own->index != message->hash_index) return; /* too old, or not applied on this member yet */
     struct peer_hash *peer = &peer_view->state;
     if (own->hash == message->apply_hash) {
@@ -165,28 +167,28 @@ void divergence_compare(struct replog *log, const struct peer_message *message, 
         peer->reports[message->hash_index % PEER_REPORTS_KEPT] =
             (struct hash_point){.index = message->hash_index, .hash = message->apply_hash};
     }
-    judge(log, effects);
+    divergence_decide(replog, effects);
 }
 
-void divergence_forget(struct replog *log, member_id peer)
+void divergence_forget(struct replog *replog, member_id peer)
 {
-    struct peer_view *peer_view = replog_peer_view(log, peer);
+    struct peer_view *peer_view = replog_peer_view(replog, peer);
     if (peer_view != NULL) peer_view->state = (struct peer_hash){0};
 }
 
-void divergence_forget_all(struct replog *log)
+void divergence_forget_all(struct replog *replog)
 {
-    for (uint32_t i = 0; i < log->peer_view_count; i++) log->peer_views[i].state = (struct peer_hash){0};
-    log->undecided_since = 0;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) replog->peer_views[i].state = (struct peer_hash){0};
+    replog->undecided_since = 0;
 }
 
-void divergence_contradicted(struct replog *log, raft_index index, struct replog_effects *effects)
+void divergence_contradicted(struct replog *replog, raft_index index, struct replog_effects *effects)
 {
-    stop_serving(log, index, effects);
+    divergence_stop_serving(replog, index, effects);
 }
 
-void divergence_on_diverged(struct replog *log, const struct peer_message *message, struct replog_effects *effects)
+void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
-    struct raft_status status = raft_status(log->raft);
-    if (message->from == status.leader) stop_serving(log, message->index, effects);
+    struct raft_status status = raft_status(replog->raft);
+    if (message->from == status.leader) divergence_stop_serving(replog, message->index, effects);
 }

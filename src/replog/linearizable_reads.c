@@ -9,138 +9,139 @@
 
 #include "base/probe.h"
 
-static void push(struct reader_list *list, struct pending_reader reader)
+static void reader_list_push(struct reader_list *list, struct pending_reader reader)
 {
     MEM_GROW(list->items, list->count, list->capacity);
     list->items[list->count++] = reader;
 }
 
 /* Answers a client's request. */
-static void response(struct replog *log, const struct pending_reader *reader, enum error error)
+static void reader_respond(struct replog *replog, const struct pending_reader *reader, enum error error)
 {
-    shares_give_back(&log->read_shares, reader->owner, 1);
-    replog_answer(log, reader->request, error);
+    shares_give_back(&replog->read_shares, reader->owner, 1);
+    replog_respond(replog, reader->request, error);
 }
 
-static void fail(struct replog *log, const struct pending_reader *reader, enum error error,
-                 struct replog_effects *effects)
+static void reader_fail(struct replog *replog, const struct pending_reader *reader, enum error error,
+                        struct replog_effects *effects)
 {
     if (reader->kind == READER_LEADER) {
-        log->functions->requests.leadership_checked(log->machine, reader->request, false, effects);
+        replog->functions->requests.leadership_checked(replog->machine, reader->request, false, effects);
     } else {
-        response(log, reader, error);
+        reader_respond(replog, reader, error);
     }
 }
 
-static void fail_all(struct replog *log, struct reader_list *list, enum error error, struct replog_effects *effects)
+static void reader_list_fail(struct replog *replog, struct reader_list *list, enum error error,
+                             struct replog_effects *effects)
 {
-    for (uint32_t i = 0; i < list->count; i++) fail(log, &list->items[i], error, effects);
+    for (uint32_t i = 0; i < list->count; i++) reader_fail(replog, &list->items[i], error, effects);
     list->count = 0;
 }
 
-static void gather(struct replog *log, struct pending_reader reader)
+static void reader_enqueue(struct replog *replog, struct pending_reader reader)
 {
-    if (reader.deadline < log->readers_deadline) log->readers_deadline = reader.deadline;
-    push(&log->gathered, reader);
+    if (reader.deadline < replog->readers_deadline) replog->readers_deadline = reader.deadline;
+    reader_list_push(&replog->queued, reader);
 }
 
-void reads_add(struct replog *log, const struct replog_request *request, enum reader_kind kind)
+void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind)
 {
-    uint32_t under_way = log->gathered.count + log->in_round.count + log->waiting.count;
+    uint32_t in_flight = replog->queued.count + replog->in_round.count + replog->waiting.count;
     /* Requests for a snapshot may wait for a long time, even after their clients gave up. So they count against the
        limit for other such requests, but not against the limit for reads. */
-    if (kind == READER_SNAPSHOT) under_way += log->want_count;
+    if (kind == READER_SNAPSHOT) in_flight += replog->snapshot_waiter_count;
     enum error rejected = ERR_OK;
-    if (under_way >= log->config.requests_max) rejected = ERR_OVERLOADED;
-    if (!shares_allow(&log->read_shares, request->owner, 1, log->config.requests_max)) rejected = ERR_OVERLOADED;
-    if (log->moment.diverged) rejected = ERR_DIVERGED;
-    if (log->stopped) rejected = ERR_SHUTTING_DOWN;
+    if (in_flight >= replog->config.requests_max) rejected = ERR_OVERLOADED;
+    if (!shares_allow(&replog->read_shares, request->owner, 1, replog->config.requests_max)) rejected = ERR_OVERLOADED;
+    if (replog->current.diverged) rejected = ERR_DIVERGED;
+    if (replog->stopped) rejected = ERR_SHUTTING_DOWN;
     if (rejected != ERR_OK) {
-        replog_answer(log, request->id, rejected);
+        replog_respond(replog, request->id, rejected);
         return;
     }
-    log->reads++;
-    shares_take(&log->read_shares, request->owner, 1);
-    gather(log, (struct pending_reader){.request = request->id,
-                                        .owner = request->owner,
-                                        .deadline = replog_request_deadline(log, request),
-                                        .kind = kind});
+    replog->reads++;
+    shares_take(&replog->read_shares, request->owner, 1);
+    reader_enqueue(replog, (struct pending_reader){.request = request->id,
+                                                   .owner = request->owner,
+                                                   .deadline = replog_request_deadline(replog, request),
+                                                   .kind = kind});
 }
 
-void replog_confirm(struct replog *log, uint64_t request, time_ns deadline)
+void replog_check_leadership(struct replog *replog, uint64_t request, time_ns deadline)
 {
-    gather(log, (struct pending_reader){.request = request, .deadline = deadline, .kind = READER_LEADER});
+    reader_enqueue(replog, (struct pending_reader){.request = request, .deadline = deadline, .kind = READER_LEADER});
 }
 
 /* Without a leader, tells the machine that its requests to the leader can't be confirmed. */
-static void release_machine_requests(struct replog *log, struct replog_effects *effects)
+static void fail_leadership_checks(struct replog *replog, struct replog_effects *effects)
 {
-    struct reader_list *gathered = &log->gathered;
+    struct reader_list *queued = &replog->queued;
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < gathered->count; i++) {
-        if (gathered->items[i].kind == READER_LEADER) {
-            fail(log, &gathered->items[i], ERR_NO_LEADER, effects);
+    for (uint32_t i = 0; i < queued->count; i++) {
+        if (queued->items[i].kind == READER_LEADER) {
+            reader_fail(replog, &queued->items[i], ERR_NO_LEADER, effects);
         } else {
-            gathered->items[kept++] = gathered->items[i];
+            queued->items[kept++] = queued->items[i];
         }
     }
-    gathered->count = kept;
+    queued->count = kept;
 }
 
-void reads_flush(struct replog *log, struct replog_effects *effects)
+void reads_flush(struct replog *replog, struct replog_effects *effects)
 {
-    if (log->round_active || log->gathered.count == 0) return;
-    struct raft_status status = raft_status(log->raft);
+    if (replog->round_active || replog->queued.count == 0) return;
+    struct raft_status status = raft_status(replog->raft);
     if (status.leader == 0) {
-        release_machine_requests(log, effects);
+        fail_leadership_checks(replog, effects);
         return;
     }
-    struct reader_list empty = log->in_round;
-    log->in_round = log->gathered;
-    log->gathered = empty;
-    if (log->in_round.count > 1) PROBE(READ_SHARED);
-    log->round_active = true;
-    log->read_rounds++;
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_READ, .context = ++log->read_context}, effects);
+    struct reader_list empty = replog->in_round;
+    replog->in_round = replog->queued;
+    replog->queued = empty;
+    if (replog->in_round.count > 1) PROBE(READ_SHARED);
+    replog->round_active = true;
+    replog->read_rounds++;
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_READ, .context = ++replog->read_context}, effects);
 }
 
-void reads_take_answers(struct replog *log, struct replog_effects *effects)
+void reads_collect_results(struct replog *replog, struct replog_effects *effects)
 {
     for (uint32_t i = 0; i < effects->raft.read_count; i++) {
         const struct raft_read_result *response = &effects->raft.reads[i];
-        if (!log->round_active || response->context != log->read_context) continue;
-        log->round_active = false;
-        for (uint32_t j = 0; j < log->in_round.count; j++) {
-            struct pending_reader reader = log->in_round.items[j];
+        if (!replog->round_active || response->context != replog->read_context) continue;
+        replog->round_active = false;
+        for (uint32_t j = 0; j < replog->in_round.count; j++) {
+            struct pending_reader reader = replog->in_round.items[j];
             reader.index = response->index;
             if (response->error != ERR_OK && reader.kind == READER_LEADER) {
-                fail(log, &reader, response->error, effects); /* the present leader has to confirm it */
+                reader_fail(replog, &reader, response->error, effects); /* the present leader has to confirm it */
             } else {
-                push(response->error == ERR_OK ? &log->waiting : &log->gathered, reader);
+                reader_list_push(response->error == ERR_OK ? &replog->waiting : &replog->queued, reader);
             }
         }
-        log->in_round.count = 0;
+        replog->in_round.count = 0;
     }
     effects->raft.read_count = 0;
-    reads_applied(log, effects);
+    reads_applied(replog, effects);
 }
 
-void reads_applied(struct replog *log, struct replog_effects *effects)
+void reads_applied(struct replog *replog, struct replog_effects *effects)
 {
     uint32_t done = 0;
-    struct reader_list *waiting = &log->waiting;
-    while (done < waiting->count && waiting->items[done].index <= log->moment.applied) {
+    struct reader_list *waiting = &replog->waiting;
+    while (done < waiting->count && waiting->items[done].index <= replog->current.applied) {
         const struct pending_reader reader = waiting->items[done];
         switch (reader.kind) {
         case READER_READ:
-            response(log, &reader, ERR_OK);
+            reader_respond(replog, &reader, ERR_OK);
             break;
         case READER_SNAPSHOT:
-            shares_give_back(&log->read_shares, reader.owner, 1);
-            snapshot_want(log, reader.request);
+            shares_give_back(&replog->read_shares, reader.owner, 1);
+            snapshot_waiter_add(replog, reader.request);
             break;
         case READER_LEADER:
-            log->functions->requests.leadership_checked(log->machine, reader.request, true, effects);
+            replog->functions->requests.leadership_checked(replog->machine, reader.request, true, effects);
             break;
         }
         done++;
@@ -149,58 +150,59 @@ void reads_applied(struct replog *log, struct replog_effects *effects)
         waiting->count -= done;
         memmove(waiting->items, waiting->items + done, waiting->count * sizeof waiting->items[0]);
     }
-    if (waiting->count > 0 && requests_blocked_by_disk(log)) fail_all(log, waiting, ERR_NO_SPACE, effects);
+    if (waiting->count > 0 && proposals_blocked_by_disk(replog))
+        reader_list_fail(replog, waiting, ERR_NO_SPACE, effects);
 }
 
 /* Answers the reads that are past their deadline with `error`. */
-static void expire(struct replog *log, struct reader_list *list, enum error error)
+static void reader_list_expire(struct replog *replog, struct reader_list *list, enum error error)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < list->count; i++) {
         const struct pending_reader *reader = &list->items[i];
-        if (reader->deadline > log->moment.now) {
-            if (reader->deadline < log->readers_deadline) log->readers_deadline = reader->deadline;
+        if (reader->deadline > replog->current.now) {
+            if (reader->deadline < replog->readers_deadline) replog->readers_deadline = reader->deadline;
             list->items[kept++] = *reader;
         } else if (reader->kind != READER_LEADER) { /* the machine knows the deadline itself */
-            response(log, reader, error);
+            reader_respond(replog, reader, error);
         }
     }
     list->count = kept;
 }
 
-void reads_expire(struct replog *log)
+void reads_expire(struct replog *replog)
 {
-    if (log->readers_deadline > log->moment.now) return;
-    log->readers_deadline = TIME_NS_NEVER;
-    struct raft_status status = raft_status(log->raft);
-    expire(log, &log->gathered, status.leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
-    expire(log, &log->in_round, ERR_TIMEOUT);
+    if (replog->readers_deadline > replog->current.now) return;
+    replog->readers_deadline = TIME_NS_NEVER;
+    struct raft_status status = raft_status(replog->raft);
+    reader_list_expire(replog, &replog->queued, status.leader == 0 ? ERR_NO_LEADER : ERR_TIMEOUT);
+    reader_list_expire(replog, &replog->in_round, ERR_TIMEOUT);
     /* No read waits for the barrier's answer any more. If that answer is lost, it must not delay the next barrier. */
-    if (log->in_round.count == 0) log->round_active = false;
-    expire(log, &log->waiting, ERR_TIMEOUT);
+    if (replog->in_round.count == 0) replog->round_active = false;
+    reader_list_expire(replog, &replog->waiting, ERR_TIMEOUT);
 }
 
-void reads_stop(struct replog *log, enum error error, struct replog_effects *effects)
+void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects)
 {
     /* Both callers have called functions->refuse before. Otherwise a machine that still has requests would ask them
        again here. */
-    fail_all(log, &log->gathered, error, effects);
-    fail_all(log, &log->in_round, error, effects);
-    fail_all(log, &log->waiting, error, effects);
-    snapshot_wants_fail(log, error);
-    log->round_active = false;
+    reader_list_fail(replog, &replog->queued, error, effects);
+    reader_list_fail(replog, &replog->in_round, error, effects);
+    reader_list_fail(replog, &replog->waiting, error, effects);
+    snapshot_waiters_fail(replog, error);
+    replog->round_active = false;
 }
 
-time_ns reads_deadline(const struct replog *log)
+time_ns reads_deadline(const struct replog *replog)
 {
-    bool any = log->gathered.count + log->in_round.count + log->waiting.count > 0;
-    return any ? log->readers_deadline : TIME_NS_NEVER;
+    bool any = replog->queued.count + replog->in_round.count + replog->waiting.count > 0;
+    return any ? replog->readers_deadline : TIME_NS_NEVER;
 }
 
-void reads_free(struct replog *log)
+void reads_free(struct replog *replog)
 {
-    mem_free(log->gathered.items);
-    mem_free(log->in_round.items);
-    mem_free(log->waiting.items);
-    shares_free(&log->read_shares);
+    mem_free(replog->queued.items);
+    mem_free(replog->in_round.items);
+    mem_free(replog->waiting.items);
+    shares_free(&replog->read_shares);
 }

@@ -23,8 +23,8 @@ uint32_t member_config_oldest_release(const struct member_config *config)
     return oldest < own ? oldest : own;
 }
 
-bool member_config_fits(const struct member_config *config, const struct configuration *members, member_id self,
-                        char text[static ERROR_TEXT_BYTES])
+bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
+                                 member_id self, char text[static ERROR_TEXT_BYTES])
 {
     char release[RELEASE_TEXT_BYTES], oldest[RELEASE_TEXT_BYTES];
     const struct configured_member *listed = configuration_find(members, self);

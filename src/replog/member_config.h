@@ -75,8 +75,8 @@ uint32_t member_config_release(const struct member_config *config);
 uint32_t member_config_oldest_release(const struct member_config *config);
 /* Returns false, with a sentence in `text`, if this program is too old or too new for a cluster of these members, or
    if they and the settings disagree on whether `self` is a witness. */
-bool member_config_fits(const struct member_config *config, const struct configuration *members, member_id self,
-                        char text[static ERROR_TEXT_BYTES]);
+bool member_config_is_compatible(const struct member_config *config, const struct configuration *members,
+                                 member_id self, char text[static ERROR_TEXT_BYTES]);
 
 /* Fills in all defaults that depend neither on the node nor on the machine. */
 void member_config_defaults(struct member_config *config);

@@ -4,16 +4,16 @@
 #include "replog/running_member_internal.h"
 
 /* Saves the state synchronously. No other save may be in flight, so the log must not have been stepped yet. */
-static void save_state_now(struct member *member)
+static void forced_start_save_now(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
     if (state_file_save_now(member->startup.state_file, &member->state, text) != ERR_OK) member_fail(member, text);
 }
 
 /* Saves the state with the log's next effects. The log's metadata get it too, in case the raft state is lost. */
-static void save_state(struct member *member)
+static void forced_start_save(struct member *member)
 {
-    log_manager_save_identity(member->log_files);
+    log_manager_save_identity(member->wal);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
@@ -22,14 +22,14 @@ static void save_state(struct member *member)
 static void remove_other_members(struct member *member)
 {
     struct replog_status status;
-    replog_status(member->log, &status);
-    const struct configured_member *self = configuration_find(replog_members(member->log), member->state.member);
+    replog_status(member->replog, &status);
+    const struct configured_member *self = configuration_find(replog_members(member->replog), member->state.member);
     struct configured_member own = self != NULL ? *self : *member_config_self(member->config);
     own.id = member->state.member;
     own.role = MEMBER_VOTER;
     own.replaces = 0;
 
-    struct configuration alone = *replog_members(member->log);
+    struct configuration alone = *replog_members(member->replog);
     for (uint32_t i = alone.count; i-- > 0;) {
         if (alone.items[i].id != own.id) configuration_remove(&alone, alone.items[i].id);
     }
@@ -44,13 +44,13 @@ static void remove_other_members(struct member *member)
     member->state.spent_settings |= SPENT_FORCE_NEW_CLUSTER;
     member->state.members = alone;
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = &alone}});
-    save_state(member);
+    forced_start_save(member);
 }
 
 /* Returns true if other voters exist, and would look for this member where it runs now. */
-static bool needs_probe(const struct member *member)
+static bool forced_start_needs_probe(const struct member *member)
 {
-    const struct configuration *members = replog_members(member->log);
+    const struct configuration *members = replog_members(member->replog);
     const struct configured_member *listed = configuration_find(members, member->state.member);
     if (listed == NULL) return true;
     if (configuration_is_sole_voter(members, listed->id)) return false;
@@ -65,24 +65,24 @@ void member_forced_start_begin(struct member *member)
 {
     if (member->config->force_start) {
         member->state.spent_settings |= SPENT_FORCE_START;
-        save_state_now(member);
+        forced_start_save_now(member);
         if (member->failed) return;
-        log_manager_save_identity(member->log_files);
+        log_manager_save_identity(member->wal);
     }
 
     if (!member->config->force_new_cluster) return;
-    if (!needs_probe(member)) {
+    if (!forced_start_needs_probe(member)) {
         remove_other_members(member);
         return;
     }
     time_ns duration = FORCED_START_PROBE_TIMEOUTS * member->config->rpc_timeout;
     member->forced_probe_until = member_now(member) + duration;
-    member->forced_members_index = replog_members(member->log)->index;
+    member->forced_members_index = replog_members(member->replog)->index;
     logger_warn(member->ports.logger, "force_new_cluster: removing all other members unless a leader appears",
                 "wait_ms=%lld", (long long)(duration / TIME_NS_PER_MS));
 }
 
-void member_forced_start_hear(struct member *member, uint64_t known_incarnation)
+void member_forced_start_check_peer(struct member *member, uint64_t known_incarnation)
 {
     unsigned settings = forced_start_settings(member->config);
     if (settings == 0 || !incarnation_is_forced(known_incarnation) ||
@@ -92,13 +92,13 @@ void member_forced_start_hear(struct member *member, uint64_t known_incarnation)
     forced_start_ignore(
         member->config, &member->state, member->ports.logger, settings,
         "an earlier start has already used it, as another member reports; this disk was wiped or rolled back since");
-    if (member->log != NULL) {
-        save_state(member);
+    if (member->replog != NULL) {
+        forced_start_save(member);
         return;
     }
     /* This member will catch up like any wiped one. The same report must not void the operator's next attempt. */
     lives_account_for(&member->state, known_incarnation);
-    save_state_now(member);
+    forced_start_save_now(member);
 }
 
 void member_forced_start_step(struct member *member)
@@ -106,12 +106,12 @@ void member_forced_start_step(struct member *member)
     if (!member_is_forcing(member)) return;
 
     struct replog_status status;
-    replog_status(member->log, &status);
+    replog_status(member->replog, &status);
     bool is_stale = status.raft.recovering || status.members->index > member->forced_members_index;
     if (status.raft.leader != 0 || is_stale) {
         forced_start_ignore(member->config, &member->state, member->ports.logger, SPENT_FORCE_NEW_CLUSTER,
                             is_stale ? "another member has newer data" : "the cluster has a leader");
-        save_state(member);
+        forced_start_save(member);
     } else if (member_now(member) >= member->forced_probe_until) {
         remove_other_members(member);
     }

@@ -11,11 +11,11 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
                                                    const struct admission_claim *claim)
 {
     struct member *member = user;
-    struct admission_rules rules = membership_rules(&member->membership, member->log);
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
     struct admission_decision decision = admission_decide(&rules, evidence, claim);
     if (decision.error == ERR_UNPROVEN && evidence->found_at.count > 0)
         member->membership.distrusted_at = member_now(member);
-    if (decision.error != ERR_OK || member->log == NULL || member->verification.phase == VERIFICATION_DONE)
+    if (decision.error != ERR_OK || member->replog == NULL || member->verification.phase == VERIFICATION_DONE)
         return decision;
 
     startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
@@ -26,19 +26,19 @@ static struct admission_decision member_admit_peer(void *user, const struct admi
 static void member_get_hello(void *user, struct peer_hello *out)
 {
     struct member *member = user;
-    *out = membership_hello(&member->membership, member->log);
+    *out = membership_hello(&member->membership, member->replog);
 }
 
 static const struct configuration *member_get_members(void *user)
 {
     struct member *member = user;
-    return membership_committed(&member->membership, member->log);
+    return membership_committed(&member->membership, member->replog);
 }
 
 static void member_get_history(void *user, member_id receiver, struct peer_history *out)
 {
     struct member *member = user;
-    *out = membership_history(&member->membership, receiver, member->log);
+    *out = membership_history(&member->membership, receiver, member->replog);
 }
 
 static void member_get_status(void *user, struct peer_status *out)
@@ -52,43 +52,43 @@ static void member_get_status(void *user, struct peer_status *out)
 }
 
 /* Proposes a change of the members. Nobody waits for the answer: a change that is still needed is proposed again. */
-static void propose_change(struct member *member, const struct member_change *change, uint64_t requester)
+static void member_propose_change(struct member *member, const struct member_change *change, uint64_t requester)
 {
     struct replog_event event = {REPLOG_PROPOSE,
                                  .request = {.proposal.entry = member_change_entry(change), .requester = requester}};
     member_step(member, &event);
 }
 
-static void add_newcomer(struct member *member, const struct peer_identity *peer)
+static void member_add_joining_node(struct member *member, const struct peer_identity *peer)
 {
     struct member_change change;
     uint64_t requester;
     time_ns now = member_now(member);
     /* Without a leader, the request would wait in a queue while the joiner's credential may turn out to be revoked. */
-    if (replog_time(member->log)->leader == 0) return;
+    if (replog_current(member->replog)->leader == 0) return;
     if (now < member->added_at + member->config->rpc_timeout && member->added_at != 0) return;
-    if (!membership_build_join_request(peer, member->log, &change, &requester)) return;
+    if (!membership_build_join_request(peer, member->replog, &change, &requester)) return;
     member->added_at = now;
-    if (peer->hello.member != member->newcomer) {
+    if (peer->hello.member != member->joining_member) {
         logger_info(member->ports.logger, "a new node asks to join the cluster", "node=%s member=%016llx",
                     peer->hello.node_id, (unsigned long long)peer->hello.member);
     }
-    member->newcomer = peer->hello.member;
-    propose_change(member, &change, requester);
+    member->joining_member = peer->hello.member;
+    member_propose_change(member, &change, requester);
 }
 
 /* Returns true if the peer's configuration is newer than this node's. */
-static bool learn_members(struct member *member, const struct peer_identity *peer)
+static bool member_learn_members(struct member *member, const struct peer_identity *peer)
 {
-    if (peer->members == NULL || !membership_receive_configuration(&member->membership, peer->members, member->log))
+    if (peer->members == NULL || !membership_receive_configuration(&member->membership, peer->members, member->replog))
         return false;
-    if (member->log == NULL) return true;
+    if (member->replog == NULL) return true;
     PROBE(MEMBERS_LEARNED);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {RAFT_MEMBERS_LEARNED, .members = peer->members}});
     return true;
 }
 
-static void be_removed(struct member *member)
+static void member_mark_removed(struct member *member)
 {
     if (member->removed) return;
     PROBE(MEMBER_REMOVED);
@@ -106,21 +106,21 @@ static void member_on_rejected(void *user, const struct peer_identity *peer, con
 {
     struct member *member = user;
     if (member->failed) return;
-    if (membership_receive_rejection(&member->membership, peer, rejection, member->log)) {
+    if (membership_receive_rejection(&member->membership, peer, rejection, member->replog)) {
         member->removal_notice.is_pending = true;
         member->removal_notice.sender = *peer->evidence;
     }
-    if (member->log == NULL && member->membership.joins) member_try_to_found(member); /* which may give up */
+    if (member->replog == NULL && member->membership.joins) member_try_bootstrap(member); /* which may give up */
 }
 
 /* How long a peer is held beyond the time for collecting before that is logged, in multiples of rpc_timeout. */
 #define DISPUTE_TIMEOUTS 3
 
 /* Returns true if nothing that the peer says may be used yet. */
-static bool is_being_vetted(struct member *member, const struct peer_identity *peer)
+static bool member_peer_is_unverified(struct member *member, const struct peer_identity *peer)
 {
-    if (!startup_verification_applies(&member->verification, peer, member->log != NULL)) return false;
-    struct admission_rules rules = membership_rules(&member->membership, member->log);
+    if (!startup_verification_applies(&member->verification, peer, member->replog != NULL)) return false;
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
     struct peer_survey survey;
     peers_survey(member->peers, &survey);
     startup_verification_begin(&member->verification, member_now(member) + member->config->rpc_timeout);
@@ -137,7 +137,7 @@ static bool is_being_vetted(struct member *member, const struct peer_identity *p
     return true;
 }
 
-static void follow_vetting(struct member *member)
+static void member_advance_verification(struct member *member)
 {
     struct membership *membership = &member->membership;
     struct startup_verification *verification = &member->verification;
@@ -145,22 +145,22 @@ static void follow_vetting(struct member *member)
         membership->stale) {
         struct peer_survey survey;
         for (;;) {
-            struct admission_rules rules = membership_rules(membership, member->log);
+            struct admission_rules rules = membership_rules(membership, member->replog);
             peers_survey(member->peers, &survey);
             if (!startup_verification_advance(verification, &survey, &rules, member_now(member))) break;
             peers_refresh(member->peers);
         }
-        if (membership->stale && member->log != NULL) {
-            membership->stale = replog_time(member->log)->leader == 0 &&
+        if (membership->stale && member->replog != NULL) {
+            membership->stale = replog_current(member->replog)->leader == 0 &&
                                 !startup_verification_has_queried_all(
-                                    verification, &survey, replog_members(member->log), member->state.member);
+                                    verification, &survey, replog_members(member->replog), member->state.member);
         }
     }
 
     if (!member->removal_notice.is_pending || verification->phase != VERIFICATION_DONE) return;
     member->removal_notice.is_pending = false;
     struct admission_decision sender = member_admit_peer(member, &member->removal_notice.sender, NULL);
-    if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) be_removed(member);
+    if (sender.error == ERR_OK && membership_may_announce_removal(sender.credential)) member_mark_removed(member);
 }
 
 /* Returns true, and the change in `out`, if a member was admitted with a key that isn't pinned. The member asks for this
@@ -172,7 +172,7 @@ static bool find_unpinned_key(const struct member *member, struct member_change 
     for (uint32_t i = 0; i < survey.count; i++) {
         const struct peer_identity *peer = survey.items[i].identity;
         if (peer == NULL || !peer->has_history || peer->admitted.credential == ADMITTED_BY_KEY) continue;
-        const struct configured_member *entry = configuration_find(replog_members(member->log), peer->hello.member);
+        const struct configured_member *entry = configuration_find(replog_members(member->replog), peer->hello.member);
         if (entry == NULL || public_key_is(&entry->key, &peer->key)) continue;
         *out = (struct member_change){.kind = MEMBER_UPDATE, .member = {.id = entry->id, .key = peer->key}};
         memcpy(out->member.node_id, peer->hello.node_id, sizeof out->member.node_id);
@@ -183,14 +183,14 @@ static bool find_unpinned_key(const struct member *member, struct member_change 
 
 void member_update_admission(struct member *member)
 {
-    const struct replog_time *moment = replog_time(member->log);
+    const struct replog_current *current = replog_current(member->replog);
     time_ns now = member_now(member);
-    if (moment->leader != member->state.member || member->is_witness || now < member->policy_after) return;
+    if (current->leader != member->state.member || member->is_witness || now < member->policy_after) return;
     struct raft_status status;
-    replog_consensus(member->log, &status);
-    if (moment->applied_term != status.term) return; /* it may not know yet that there are users */
+    replog_consensus(member->replog, &status);
+    if (current->applied_term != status.term) return; /* it may not know yet that there are users */
 
-    struct admission_rules rules = membership_rules(&member->membership, member->log);
+    struct admission_rules rules = membership_rules(&member->membership, member->replog);
     const struct configuration *members = rules.latest;
     struct public_key secret_keys[MEMBERS_MAX];
     for (uint32_t i = 0; i < members->count; i++) {
@@ -201,11 +201,11 @@ void member_update_admission(struct member *member)
     struct member_change change;
     if (!admission_next_policy(&rules, secret_keys, known, &change) && !find_unpinned_key(member, &change)) return;
     member->policy_after = now + member->config->rpc_timeout;
-    propose_change(member, &change, 0);
+    member_propose_change(member, &change, 0);
 }
 
 /* Applies a change of the machine's authentication to the open connections, and to the policy. */
-static void follow_users(struct member *member)
+static void member_sync_auth_state(struct member *member)
 {
     const struct member_handler *handler = member->handler;
     bool has_users = !member->is_witness && handler->has_users != NULL && handler->has_users(member->user);
@@ -230,16 +230,16 @@ static void log_policy_change(const struct member *member, const struct configur
 
 /* Tells the connections about a new configuration, or about one that is now known to be committed. Saves a committed
    one. */
-void member_follow_members(struct member *member)
+void member_sync_membership(struct member *member)
 {
     struct membership *membership = &member->membership;
     struct replog_status status;
     char text[ERROR_TEXT_BYTES];
-    follow_vetting(member);
-    if (member->log == NULL) {
+    member_advance_verification(member);
+    if (member->replog == NULL) {
         if (!membership->has_changed) return;
         membership->has_changed = false;
-        if (!member_config_fits(member->config, &membership->members, member->state.member, text))
+        if (!member_config_is_compatible(member->config, &membership->members, member->state.member, text))
             member_fail(member, text);
         struct configuration contacts;
         membership_contacts(membership, &contacts);
@@ -247,17 +247,17 @@ void member_follow_members(struct member *member)
         peers_refresh(member->peers);
         return;
     }
-    follow_users(member);
-    replog_status(member->log, &status);
+    member_sync_auth_state(member);
+    replog_status(member->replog, &status);
     if (status.raft.members_version == member->members_version) return;
     member->members_version = status.raft.members_version;
-    if (!member_config_fits(member->config, replog_members(member->log), member->state.member, text))
+    if (!member_config_is_compatible(member->config, replog_members(member->replog), member->state.member, text))
         member_fail(member, text);
-    peers_set_members(member->peers, member->state.member, replog_members(member->log), false);
-    if (configuration_find(status.members, member->state.member) == NULL) be_removed(member);
+    peers_set_members(member->peers, member->state.member, replog_members(member->replog), false);
+    if (configuration_find(status.members, member->state.member) == NULL) member_mark_removed(member);
 
     /* The entry that pinned this member's key may have been rolled back. */
-    const struct configured_member *own = configuration_find(replog_members(member->log), member->state.member);
+    const struct configured_member *own = configuration_find(replog_members(member->replog), member->state.member);
     if (own != NULL && !public_key_is(&own->key, &membership->key)) member->corrected = false;
 
     if (status.members->index != member->state.members.index) {
@@ -271,7 +271,7 @@ void member_follow_members(struct member *member)
                 "release=%s", release);
         }
         member->state.members = *status.members;
-        log_manager_save_identity(member->log_files);
+        log_manager_save_identity(member->wal);
         member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
     }
     peers_refresh(member->peers);
@@ -281,64 +281,64 @@ void member_follow_members(struct member *member)
 void member_correct_own_entry(struct member *member)
 {
     time_ns now = member_now(member);
-    const struct replog_time *moment = replog_time(member->log);
+    const struct replog_current *current = replog_current(member->replog);
     struct member_change change;
-    if (member->corrected || moment->leader == 0 || now < member->correct_after) return;
-    member->corrected = !membership_build_self_update(&member->membership, member->log, &change);
+    if (member->corrected || current->leader == 0 || now < member->correct_after) return;
+    member->corrected = !membership_build_self_update(&member->membership, member->replog, &change);
     if (member->corrected) return;
     member->correct_after = now + member->config->request_timeout;
-    propose_change(member, &change, 0);
+    member_propose_change(member, &change, 0);
 }
 
 /* Begins a later life, since other members know of a life that isn't in this member's files. */
-static void begin_later_life(struct member *member, const struct membership_comparison *meeting)
+static void member_begin_incarnation(struct member *member, const struct membership_comparison *comparison)
 {
-    if (meeting->forgotten != NULL) {
+    if (comparison->forgotten != NULL) {
         logger_error(member->ports.logger,
                      "this member's files are older than what it has told others: it catches up before it votes again",
-                     "missing=\"%s\"", meeting->forgotten);
+                     "missing=\"%s\"", comparison->forgotten);
     }
-    uint64_t known = meeting->known_incarnation, now = member->state.incarnation, random;
+    uint64_t known = comparison->known_incarnation, now = member->state.incarnation, random;
     loop_entropy(member->ports.loop, &random, sizeof random);
-    struct replog_event event = {REPLOG_LATER_LIFE,
+    struct replog_event event = {REPLOG_NEW_INCARNATION,
                                  .restart = {.incarnation = incarnation_next(known > now ? known : now, 0, random),
-                                             .stale_disk = meeting->forgotten != NULL}};
+                                             .stale_disk = comparison->forgotten != NULL}};
     member_step(member, &event);
 }
 
-static enum handshake_state member_judge_peer(void *user, const struct peer_identity *peer,
-                                              struct peer_reject *rejection)
+static enum handshake_state member_evaluate_peer(void *user, const struct peer_identity *peer,
+                                                 struct peer_reject *rejection)
 {
     struct member *member = user;
-    enum handshake_state state = membership_evaluate_peer(&member->membership, peer, member->log, rejection);
+    enum handshake_state state = membership_evaluate_peer(&member->membership, peer, member->replog, rejection);
     if (state == HANDSHAKE_CLOSED || member->failed) return state;
-    if (is_being_vetted(member, peer)) return HANDSHAKE_WAITING;
-    if (learn_members(member, peer))
-        state = membership_evaluate_peer(&member->membership, peer, member->log, rejection);
+    if (member_peer_is_unverified(member, peer)) return HANDSHAKE_WAITING;
+    if (member_learn_members(member, peer))
+        state = membership_evaluate_peer(&member->membership, peer, member->replog, rejection);
     if (state == HANDSHAKE_CLOSED) return state;
 
-    if (peer->has_history) member_forced_start_hear(member, peer->history.known.incarnation);
-    if (member->log == NULL) return state;
-    if (state == HANDSHAKE_WAITING) add_newcomer(member, peer);
+    if (peer->has_history) member_forced_start_check_peer(member, peer->history.known.incarnation);
+    if (member->replog == NULL) return state;
+    if (state == HANDSHAKE_WAITING) member_add_joining_node(member, peer);
     if (state != HANDSHAKE_COMPARING) return state;
 
-    struct membership_comparison meeting = membership_compare_history(&member->membership, peer, member->log);
-    if (meeting.needs_new_incarnation) begin_later_life(member, &meeting);
+    struct membership_comparison comparison = membership_compare_history(&member->membership, peer, member->replog);
+    if (comparison.needs_new_incarnation) member_begin_incarnation(member, &comparison);
     struct replog_event save = {REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}};
-    if (meeting.save) member_step(member, &save);
-    return meeting.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
+    if (comparison.save) member_step(member, &save);
+    return comparison.is_complete ? HANDSHAKE_ESTABLISHED : HANDSHAKE_COMPARING;
 }
 
 /* Starts the log, so that this member takes part in the cluster. */
-void member_start_log(struct member *member)
+void member_start_replog(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
-    if (!member_config_fits(member->config, &member->state.members, member->state.member, text) ||
-        startup_recover_log(&member->startup, &member->state, &member->log, text) != ERR_OK) {
+    if (!member_config_is_compatible(member->config, &member->state.members, member->state.member, text) ||
+        startup_recover_log(&member->startup, &member->state, &member->replog, text) != ERR_OK) {
         member_fail(member, text);
         return;
     }
-    member->membership.files = replog_own_life(member->log);
+    member->membership.files = replog_own_incarnation_record(member->replog);
     member->membership.files.incarnation = member->state.incarnation;
     member->state.file_identity = disk_identity(member->ports.disk, member->config->raft_state_file);
     scrub_start(member->scrub, member_now(member));
@@ -349,7 +349,7 @@ void member_start_log(struct member *member)
 }
 
 /* Founds the cluster, or finds out that this member's disk was wiped, if enough members are known for that. */
-void member_try_to_found(struct member *member)
+void member_try_bootstrap(struct member *member)
 {
     char text[ERROR_TEXT_BYTES] = "";
     if (membership_bootstrap_or_join(&member->membership, text) != ERR_OK) {
@@ -357,7 +357,7 @@ void member_try_to_found(struct member *member)
         return;
     }
     if (member->state.cluster_id == 0) return;
-    member_start_log(member);
+    member_start_replog(member);
     if (member->failed) return;
     member->verification.phase = VERIFICATION_DONE; /* its configuration is new */
     peers_refresh(member->peers);
@@ -369,8 +369,8 @@ static void member_on_peer_connected(void *user, const struct peer_identity *pee
     struct member *member = user;
     if (member->failed) return;
     membership_connected(&member->membership, peer);
-    if (member->log == NULL) {
-        member_try_to_found(member);
+    if (member->replog == NULL) {
+        member_try_bootstrap(member);
     } else if (state == HANDSHAKE_ESTABLISHED) {
         snapshot_handler_peer_lost(member->snapshots, peer->hello.member);
         struct replog_event event = {REPLOG_RAFT,
@@ -389,7 +389,7 @@ static void member_on_peer_lost(void *user, member_id peer, bool crashed)
 {
     struct member *member = user;
     membership_lost(&member->membership, peer);
-    if (member->log == NULL || member->failed) return;
+    if (member->replog == NULL || member->failed) return;
     snapshot_handler_peer_lost(member->snapshots, peer);
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_PEER_LOST, .lost = {.peer = peer, .crashed = crashed}}};
     member_step(member, &event);
@@ -398,12 +398,12 @@ static void member_on_peer_lost(void *user, member_id peer, bool crashed)
 static void member_on_peer_message(void *user, const struct peer_message *message)
 {
     struct member *member = user;
-    if (member->log == NULL || member->failed) return;
+    if (member->replog == NULL || member->failed) return;
     struct replog_event event = {.type = REPLOG_MESSAGE, .message = message};
     member->effects.snapshot_chunk = false;
     member_step(member, &event);
     if (message->type == PEER_SNAPSHOT && member->effects.snapshot_chunk) {
-        snapshot_handler_chunk(member->snapshots, member->log, message);
+        snapshot_handler_chunk(member->snapshots, member->replog, message);
     } else if (message->type == PEER_SNAPSHOT_REPLY) {
         snapshot_handler_peer_replied(member->snapshots, message);
     }
@@ -414,7 +414,7 @@ const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
                                                    .members = member_get_members,
                                                    .history = member_get_history,
                                                    .status = member_get_status,
-                                                   .evaluate = member_judge_peer,
+                                                   .evaluate = member_evaluate_peer,
                                                    .rejected = member_on_rejected,
                                                    .connected = member_on_peer_connected,
                                                    .lost = member_on_peer_lost,
@@ -422,14 +422,14 @@ const struct peers_handler member_peers_handler = {.admit = member_admit_peer,
 
 bool member_reaches_quorum(const struct member *member)
 {
-    const struct configuration *members = replog_members(member->log);
+    const struct configuration *members = replog_members(member->replog);
     member_set self = configuration_set_of(members, member->state.member);
     return configuration_is_quorum(members, peers_connected(member->peers, members) | self);
 }
 
-bool member_can_hand_over(const struct member *member)
+bool member_can_transfer_leadership(const struct member *member)
 {
-    const struct configuration *members = replog_members(member->log);
+    const struct configuration *members = replog_members(member->replog);
     member_set connected = peers_connected(member->peers, members);
     for (uint32_t i = 0; i < members->count; i++) {
         if ((connected >> i & 1) && configuration_may_lead(members, members->items[i].id))

@@ -38,26 +38,26 @@ void member_warn_if_slow(struct member *member, const char *event, const char *w
     logger_warn(member->ports.logger, event, "what=\"%s\" ms=%lld", what, (long long)(duration / TIME_NS_PER_MS));
 }
 
-void member_step_log(struct member *member, struct replog_event *event)
+void member_step_replog(struct member *member, struct replog_event *event)
 {
     event->now = member_now(member);
     if (event->type == REPLOG_READ || event->type == REPLOG_PROPOSE) { /* too little work to measure */
-        replog_step(member->log, event, &member->effects);
+        replog_step(member->replog, event, &member->effects);
         return;
     }
     time_ns began = loop_precise_now(member->ports.loop); /* loop_now is constant within a loop iteration */
     uint64_t work = work_done();
-    replog_step(member->log, event, &member->effects);
+    replog_step(member->replog, event, &member->effects);
     member->handler->worked(member->user, work_done() - work);
     time_ns duration = loop_precise_now(member->ports.loop) - began;
     member_warn_if_slow(member, "the CPU is slow or busy", "applying entries", duration);
     if (duration >= SLOW_APPLY) member->stats.slow_applies++;
     bool is_late = duration >= member->config->heartbeat_interval;
-    if (is_late && replog_time(member->log)->leader == member->state.member) member->stats.late_heartbeats++;
+    if (is_late && replog_current(member->replog)->leader == member->state.member) member->stats.late_heartbeats++;
 }
 
 void member_step(struct member *member, struct replog_event *event)
 {
-    member_step_log(member, event);
+    member_step_replog(member, event);
     member->stepped = true;
 }

@@ -1,7 +1,7 @@
 /*
  * member_turns.c - steps the log with events from the ports, and carries out the log's effects at the end of a turn.
  *
- * The way of a command: member_step -> replog_step -> member_carry_out: log_manager_write and peers_send ->
+ * The way of a command: member_step -> replog_step -> member_flush: log_manager_write and peers_send ->
  * member_on_log_written, member_on_peer_message -> replog_step -> the machine applies the command and has the answer.
  */
 #include "replog/running_member.h"
@@ -26,7 +26,7 @@ static void member_on_failed(void *user, const char *text)
     member_fail(user, text);
 }
 
-static void continue_install(struct member *member);
+static void member_continue_install(struct member *member);
 
 static void member_on_log_written(void *user, uint64_t number, uint64_t file_bytes)
 {
@@ -36,11 +36,11 @@ static void member_on_log_written(void *user, uint64_t number, uint64_t file_byt
     recent_durations_add(&member->stats.recent_log_syncs, member_now(member), duration);
     member_warn_if_slow(member, "the disk is slow", "writing and syncing the log", duration);
     member->write_number = 0;
-    if (member->failed || member->log == NULL) return;
+    if (member->failed || member->replog == NULL) return;
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_WRITTEN, .number = number},
                                  .written_bytes = file_bytes};
     member_step(member, &event);
-    if (member->install_waits) continue_install(member);
+    if (member->install_waits) member_continue_install(member);
 }
 
 static void member_on_log_full(void *user, bool full)
@@ -48,14 +48,14 @@ static void member_on_log_full(void *user, bool full)
     struct member *member = user;
     if (full) PROBE(DISK_FULL);
     if (!full) PROBE(ROOM_AGAIN);
-    member->lacks_room = full;
+    member->needs_space = full;
     if (full) {
         logger_error(member->ports.logger, "the disk is full: this member can't lead writes until there is room",
                      "path=%s", member->config->log_directory);
     } else {
         logger_info(member->ports.logger, "there is room on the disk again", "path=%s", member->config->log_directory);
     }
-    if (member->log == NULL) return;
+    if (member->replog == NULL) return;
     member_step(member, &(struct replog_event){.type = REPLOG_DISK_FULL, .full = full});
 }
 
@@ -76,7 +76,7 @@ static void member_on_state_saved(void *user, uint64_t number)
     time_ns duration = member_now(member) - member->save_began;
     duration_histogram_add(&member->stats.state_sync, duration);
     member_warn_if_slow(member, "the disk is slow", "saving term and vote", duration);
-    if (member->failed || member->log == NULL || number == SAVE_OF_STOP) return;
+    if (member->failed || member->replog == NULL || number == SAVE_OF_STOP) return;
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_STATE_SAVED, .number = number},
                                  .saved_incarnation = member->state.incarnation};
     member_step(member, &event);
@@ -92,12 +92,12 @@ static void member_on_state_repaired(void *user)
 static const struct state_file_handler state_handler = {
     .saved = member_on_state_saved, .failed = member_on_failed, .repaired = member_on_state_repaired};
 
-static void member_on_log_read(void *user, uint64_t token, struct entry *const *entries, uint32_t count)
+static void member_on_log_read(void *user, uint64_t peer, struct entry *const *entries, uint32_t count)
 {
     struct member *member = user;
-    if (member->failed || member->log == NULL) return;
+    if (member->failed || member->replog == NULL) return;
     struct replog_event event = {
-        REPLOG_RAFT, .raft = {RAFT_LOG_READ, .log_read = {.peer = token, .entries = entries, .entry_count = count}}};
+        REPLOG_RAFT, .raft = {RAFT_LOG_READ, .log_read = {.peer = peer, .entries = entries, .entry_count = count}}};
     member_step(member, &event);
 }
 
@@ -106,13 +106,13 @@ static void member_on_log_read(void *user, uint64_t token, struct entry *const *
 /* Returns how many bytes of the log before the snapshot at `index` are kept for members that lag a little. A member
    that lags more gets the snapshot. Until that member has loaded it, the log must keep everything that is written in
    the meantime. Otherwise the member would need the next snapshot, and so on. */
-static uint64_t log_tail(const struct member *member, raft_index index)
+static uint64_t member_log_tail_bytes(const struct member *member, raft_index index)
 {
     if (member->is_witness) return 0;
     uint64_t tail = member->config->log_tail_bytes;
-    if (replog_time(member->log)->disk_full) return tail;
+    if (replog_current(member->replog)->disk_full) return tail;
     struct raft_peer_status peers[MEMBERS_MAX];
-    uint32_t count = replog_peers(member->log, peers);
+    uint32_t count = replog_peers(member->replog, peers);
     for (uint32_t i = 0; i < count; i++) {
         if (!peers[i].recently_active || peers[i].match >= index) continue;
         return tail + LOG_FOR_LOADING * snapshot_handler_current(member->snapshots)->size_bytes;
@@ -122,13 +122,13 @@ static uint64_t log_tail(const struct member *member, raft_index index)
 
 /* GarbageCollector: removes the log that the current snapshot covers, except for a tail. Returns the first index that
    is left. */
-static raft_index remove_log(struct member *member)
+static raft_index member_compact_log(struct member *member)
 {
     raft_index index = witness_files_covered(&member->witness);
     struct raft_status status;
-    replog_consensus(member->log, &status);
+    replog_consensus(member->replog, &status);
     if (index > status.applied) index = status.applied; /* a leader's snapshot that wasn't needed */
-    raft_index first = log_manager_remove_before(member->log_files, index, log_tail(member, index));
+    raft_index first = log_manager_remove_before(member->wal, index, member_log_tail_bytes(member, index));
     struct replog_event event = {REPLOG_RAFT, .raft = {RAFT_LOG_REMOVED, .index = first}};
     if (first > status.first_index) member_step(member, &event);
     return first;
@@ -137,22 +137,22 @@ static raft_index remove_log(struct member *member)
 static void member_on_snapshot_made(void *user, raft_index index, uint64_t size_bytes)
 {
     struct member *member = user;
-    if (member->failed || member->log == NULL) return;
+    if (member->failed || member->replog == NULL) return;
     member->stats.snapshots_made++;
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_SAVED, .snapshot_index = index});
-    raft_index first = remove_log(member);
+    raft_index first = member_compact_log(member);
     logger_info(member->ports.logger, "made a snapshot", "index=%llu bytes=%llu log_begins_at=%llu",
                 (unsigned long long)index, (unsigned long long)size_bytes, (unsigned long long)first);
 }
 
-static void member_on_snapshot_not_made(void *user, const char *text)
+static void member_on_snapshot_aborted(void *user, const char *text)
 {
     struct member *member = user;
     PROBE(SNAPSHOT_GIVEN_UP);
-    log_manager_give_room(member->log_files); /* a full disk may be the reason */
+    log_manager_give_room(member->wal); /* a full disk may be the reason */
     logger_warn(member->ports.logger, "a snapshot was given up", "cause=\"%s\"", text);
     repair_snapshot_failed(&member->repair, member_now(member));
-    if (member->failed || member->log == NULL) return;
+    if (member->failed || member->replog == NULL) return;
     member_step(member, &(struct replog_event){.type = REPLOG_SNAPSHOT_FAILED});
 }
 
@@ -165,46 +165,46 @@ static void member_on_snapshot_send(void *user, const struct peer_message *messa
 static void member_on_snapshot_sent(void *user, member_id peer, raft_index index, bool rejected)
 {
     struct member *member = user;
-    if (member->failed || member->log == NULL) return;
+    if (member->failed || member->replog == NULL) return;
     struct replog_event event = {
         REPLOG_RAFT,
         .raft = {RAFT_SNAPSHOT_SENT, .snapshot_sent = {.peer = peer, .index = index, .rejected = rejected}}};
     member_step(member, &event);
 }
 
-static raft_term current_term(const struct member *member)
+static raft_term member_current_term(const struct member *member)
 {
     struct raft_status status;
-    replog_consensus(member->log, &status);
+    replog_consensus(member->replog, &status);
     return status.term;
 }
 
 static void member_on_log_reset(void *user)
 {
     struct member *member = user;
-    if (member->failed || member->log == NULL) return;
+    if (member->failed || member->replog == NULL) return;
     member->install_waits = false;
-    if (replog_install_finish(member->log, member_now(member), &member->effects) != ERR_OK) {
+    if (replog_install_finish(member->replog, member_now(member), &member->effects) != ERR_OK) {
         member_fail(member, "a snapshot that had been checked could not be loaded");
         return;
     }
     member->stepped = true;
     member->stats.snapshots_installed++;
     PROBE(SNAPSHOT_INSTALLED);
-    snapshot_handler_installed(member->snapshots, current_term(member));
+    snapshot_handler_installed(member->snapshots, member_current_term(member));
     struct replog_status status;
-    replog_status(member->log, &status);
+    replog_status(member->replog, &status);
     logger_info(member->ports.logger, "installed a leader's snapshot", "index=%llu",
                 (unsigned long long)status.snapshot_index);
 }
 
 /* Resets the log if no write is under way. The log issues no writes while a snapshot is being installed. */
-static void continue_install(struct member *member)
+static void member_continue_install(struct member *member)
 {
     if (member->write_number != 0) return;
     member->install_waits = false;
     const struct snapshot_metadata *snapshot = snapshot_handler_current(member->snapshots);
-    log_manager_reset(member->log_files, snapshot->index, snapshot->term, replog_loaded_chain(member->log),
+    log_manager_reset(member->wal, snapshot->index, snapshot->term, replog_loaded_chain(member->replog),
                       member_on_log_reset, member);
 }
 
@@ -214,15 +214,15 @@ static void member_on_snapshot_received(void *user, raft_index index, raft_term 
     (void)index;
     (void)term;
     (void)chain;
-    if (member->failed || member->log == NULL) return;
-    if (!replog_install_prepare(member->log)) {
+    if (member->failed || member->replog == NULL) return;
+    if (!replog_install_prepare(member->replog)) {
         if (member->is_witness) PROBE(WITNESS_FETCHED_SNAPSHOT);
-        replog_load_abandon(member->log);
-        snapshot_handler_installed(member->snapshots, current_term(member));
+        replog_load_abort(member->replog);
+        snapshot_handler_installed(member->snapshots, member_current_term(member));
         return;
     }
     member->install_waits = true;
-    continue_install(member);
+    member_continue_install(member);
 }
 
 static uint64_t member_on_snapshot_entropy(void *user)
@@ -240,7 +240,7 @@ static void member_on_snapshot_suspect(void *user)
 }
 
 static const struct snapshot_handler_callbacks snapshot_handler_callbacks = {.made = member_on_snapshot_made,
-                                                                             .not_made = member_on_snapshot_not_made,
+                                                                             .not_made = member_on_snapshot_aborted,
                                                                              .send = member_on_snapshot_send,
                                                                              .sent = member_on_snapshot_sent,
                                                                              .received = member_on_snapshot_received,
@@ -258,50 +258,50 @@ struct snapshot_handler *member_snapshots(const struct member *member)
 static void member_on_bad_slot(void *user, enum corrupt_file file, unsigned slot, const char *text)
 {
     struct member *member = user;
-    if (!member->failed) repair_bad_slot(&member->repair, member->log, file, slot, text);
+    if (!member->failed) repair_bad_slot(&member->repair, member->replog, file, slot, text);
 }
 
 static void member_on_bad_segment(void *user, uint64_t number, uint64_t offset, const char *text)
 {
     struct member *member = user;
-    log_manager_mark_corrupt(member->log_files, number, offset, text);
+    log_manager_mark_corrupt(member->wal, number, offset, text);
 }
 
 static void member_on_bad_snapshot(void *user, uint64_t epoch, const char *text)
 {
     struct member *member = user;
-    if (!member->failed) repair_bad_snapshot(&member->repair, member->log, epoch, text);
+    if (!member->failed) repair_bad_snapshot(&member->repair, member->replog, epoch, text);
 }
 
 static const struct scrub_handler scrub_handler = {
     .bad_slot = member_on_bad_slot, .bad_segment = member_on_bad_segment, .bad_snapshot = member_on_bad_snapshot};
 
 /* A witness repairs its files by dropping them, or with a leader's snapshot. */
-static void tidy_witness(struct member *member)
+static void member_compact_witness(struct member *member)
 {
-    repair_next(&member->repair, member->log, member_now(member)); /* counts what is repaired */
-    switch (witness_files_next(&member->witness, member->log)) {
+    repair_next(&member->repair, member->replog, member_now(member)); /* counts what is repaired */
+    switch (witness_files_next(&member->witness, member->replog)) {
     case WITNESS_NOTHING:
         break;
     case WITNESS_SAVE_STATE:
         member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
         break;
     case WITNESS_REMOVE_LOG:
-        remove_log(member);
+        member_compact_log(member);
         break;
     }
 }
 
-static void repair(struct member *member)
+static void member_repair(struct member *member)
 {
-    switch (repair_next(&member->repair, member->log, member_now(member))) {
+    switch (repair_next(&member->repair, member->replog, member_now(member))) {
     case REPAIR_NOTHING:
         break;
     case REPAIR_MAKE_SNAPSHOT:
-        snapshot_handler_make(member->snapshots, member->log);
+        snapshot_handler_make(member->snapshots, member->replog);
         break;
     case REPAIR_REMOVE_LOG:
-        remove_log(member);
+        member_compact_log(member);
         break;
     }
 }
@@ -310,16 +310,16 @@ static void repair(struct member *member)
 
 void member_prepare(struct member *member)
 {
-    if (member->log == NULL || member->failed) return;
-    if (member->lacks_room) remove_log(member); /* on a full disk, no log is kept for members that lag */
-    member->lacks_room = false;
-    (member->is_witness ? tidy_witness : repair)(member);
+    if (member->replog == NULL || member->failed) return;
+    if (member->needs_space) member_compact_log(member); /* on a full disk, no log is kept for members that lag */
+    member->needs_space = false;
+    (member->is_witness ? member_compact_witness : member_repair)(member);
 }
 
 /* Saves the addresses that the other members gave for themselves, since the configuration may be old or missing at the
    next start. This member's own entry is changed only through the log. The known
    scheme is kept: after a start, clients are shown these URLs, and use them to find members. */
-static void note_addresses(struct member *member)
+static void member_record_addresses(struct member *member)
 {
     for (uint32_t i = 0; i < member->state.members.count; i++) {
         struct configured_member *other = &member->state.members.items[i];
@@ -332,7 +332,7 @@ static void note_addresses(struct member *member)
     }
 }
 
-static void save_state(struct member *member, const struct raft_save *save)
+static void member_save_state(struct member *member, const struct raft_save *save)
 {
     struct raft_state *state = &member->state;
     state->term = save->term;
@@ -340,69 +340,69 @@ static void save_state(struct member *member, const struct raft_save *save)
     state->no_vote_before_term = save->no_vote_before_term;
     if (state->recovering && !save->recovering) repair_member_recovered(&member->repair);
     state->recovering = save->recovering;
-    uint64_t incarnation = replog_incarnation(member->log);
+    uint64_t incarnation = replog_incarnation(member->replog);
     if (incarnation > state->incarnation) lives_continue(state, incarnation);
-    if (!save->recovering) log_manager_note_recovered(member->log_files);
-    membership_record_incarnations(&member->membership, member->log);
-    note_addresses(member);
+    if (!save->recovering) log_manager_note_recovered(member->wal);
+    membership_record_incarnations(&member->membership, member->replog);
+    member_record_addresses(member);
     member->save_began = member_now(member);
     state_file_save(member->startup.state_file, state, save->number);
 }
 
 /* Returns true if somebody may wait for the answer to this message. Nobody waits for the answer to an append that has
    no entries and confirms no read. */
-static bool is_awaited(const struct peer_message *message)
+static bool message_is_urgent(const struct peer_message *message)
 {
     return message->type != PEER_APPEND || message->entry_count > 0 || message->context != 0;
 }
 
-static void carry_out(struct member *member)
+static void member_execute_effects(struct member *member)
 {
-    struct raft_effects *effects = &member->carrying.raft;
+    struct raft_effects *effects = &member->executing.raft;
     if (effects->role_changed) {
         struct raft_status status;
-        replog_consensus(member->log, &status);
+        replog_consensus(member->replog, &status);
         if (status.role != RAFT_LEADER) snapshot_handler_stop_sending(member->snapshots);
     }
-    if (effects->save.number != 0 && !member->closing) save_state(member, &effects->save);
+    if (effects->save.number != 0 && !member->closing) member_save_state(member, &effects->save);
     bool awaited = false;
     for (uint32_t i = 0; i < effects->message_count; i++) {
         peers_send(member->peers, &effects->messages[i]);
-        awaited |= is_awaited(&effects->messages[i]);
+        awaited |= message_is_urgent(&effects->messages[i]);
     }
     /* Send these messages before this member writes and answers its clients, so that all members work at the same time.
-       member_end_turn sends the other messages. */
+       member_end_iteration sends the other messages. */
     if (awaited) peers_flush(member->peers);
     if (effects->write.entry_count != 0) {
         member->write_number = effects->write.number;
         member->write_began = member_now(member);
-        log_manager_write(member->log_files, &effects->write);
+        log_manager_write(member->wal, &effects->write);
     }
     for (uint32_t i = 0; i < effects->log_read_count; i++) {
         const struct raft_read_log *read = &effects->log_reads[i];
-        log_manager_read(member->log_files, read->first_index, read->last_index, read->bytes_max, member_on_log_read,
-                         member, read->peer);
+        log_manager_read(member->wal, read->first_index, read->last_index, read->bytes_max, member_on_log_read, member,
+                         read->peer);
     }
     for (uint32_t i = 0; i < effects->snapshot_peer_count; i++) {
         /* Without the log after it, the snapshot wouldn't help. The peer gets one from the next leader. */
-        if (member->is_witness && !witness_files_are_whole(&member->witness, member->log)) break;
+        if (member->is_witness && !witness_files_are_complete(&member->witness, member->replog)) break;
         if (member->is_witness) PROBE(WITNESS_SENT_SNAPSHOT);
-        snapshot_handler_send(member->snapshots, effects->snapshot_peers[i], current_term(member));
+        snapshot_handler_send(member->snapshots, effects->snapshot_peers[i], member_current_term(member));
     }
-    if (member->carrying.snapshot_due && !member->failed) snapshot_handler_make(member->snapshots, member->log);
+    if (member->executing.snapshot_due && !member->failed) snapshot_handler_make(member->snapshots, member->replog);
 }
 
-bool member_carry_out(struct member *member)
+bool member_flush(struct member *member)
 {
-    if (!member->stepped || member->failed || member->log == NULL) return false;
+    if (!member->stepped || member->failed || member->replog == NULL) return false;
     member_forced_start_step(member);
     member->stepped = false;
-    member_step_log(member, &(struct replog_event){.type = REPLOG_FLUSH});
-    struct replog_effects swap = member->carrying;
-    member->carrying = member->effects;
+    member_step_replog(member, &(struct replog_event){.type = REPLOG_FLUSH});
+    struct replog_effects swap = member->executing;
+    member->executing = member->effects;
     member->effects = swap;
-    carry_out(member);
-    replog_effects_clear(&member->carrying);
+    member_execute_effects(member);
+    replog_effects_clear(&member->executing);
     return true;
 }
 
@@ -411,9 +411,9 @@ bool member_was_stepped(const struct member *member)
     return member->stepped;
 }
 
-void member_end_turn(struct member *member)
+void member_end_iteration(struct member *member)
 {
-    if (!member->failed && !member->closing) member_follow_members(member);
+    if (!member->failed && !member->closing) member_sync_membership(member);
     peers_flush(member->peers);
 }
 
@@ -424,15 +424,15 @@ void member_end_turn(struct member *member)
 
 static uint32_t upgrade_waited_s(const struct member *member)
 {
-    time_ns seconds = replog_upgrade_waited(member->log) / TIME_NS_PER_S;
+    time_ns seconds = replog_upgrade_waited(member->replog) / TIME_NS_PER_S;
     return seconds < RAFT_STATE_UPGRADE_SECONDS ? (uint32_t)seconds : RAFT_STATE_UPGRADE_SECONDS - 1;
 }
 
-static void note_upgrade_wait(struct member *member)
+static void member_record_upgrade_wait(struct member *member)
 {
     uint32_t waited_s = member->state.upgrade_waited_s = upgrade_waited_s(member);
     member->state.upgrade_release =
-        waited_s > 0 ? replog_settings(member->log)->release % RAFT_STATE_UPGRADE_RELEASES : 0;
+        waited_s > 0 ? replog_settings(member->replog)->release % RAFT_STATE_UPGRADE_RELEASES : 0;
 }
 
 static void save_upgrade_wait_if_due(struct member *member)
@@ -441,7 +441,7 @@ static void save_upgrade_wait_if_due(struct member *member)
     bool is_due = unsaved_s < 0 || unsaved_s >= UPGRADE_SAVE_INTERVAL_S ||
                   unsaved_s * TIME_NS_PER_S > member->config->upgrade_wait / 32;
     if (!is_due) return;
-    note_upgrade_wait(member);
+    member_record_upgrade_wait(member);
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_SAVE_STATE}});
 }
 
@@ -450,18 +450,18 @@ void member_tick(struct member *member)
     time_ns now = member_now(member);
     peers_tick(member->peers, now);
     if (member->failed) return;
-    if (member->log == NULL) {
+    if (member->replog == NULL) {
         membership_log_bootstrap_status(&member->membership, now);
-        member_try_to_found(member);
+        member_try_bootstrap(member);
         return;
     }
-    log_manager_tick(member->log_files);
+    log_manager_tick(member->wal);
     snapshot_handler_tick(member->snapshots);
-    membership_log_recovery_status(&member->membership, member->log, now);
+    membership_log_recovery_status(&member->membership, member->replog, now);
     scrub_tick(member->scrub, now);
     member_correct_own_entry(member);
     member_update_admission(member);
-    membership_log_leader_status(&member->membership, member->log, member->peers, now);
+    membership_log_leader_status(&member->membership, member->replog, member->peers, now);
     member_step(member, &(struct replog_event){.type = REPLOG_TICK});
     save_upgrade_wait_if_due(member);
 }
@@ -472,15 +472,16 @@ time_ns member_deadline(const struct member *member)
     size_t count = 1;
     bool is_collecting = member->verification.phase == VERIFICATION_COLLECTING && !member->closing && !member->failed;
     if (is_collecting) deadlines[count++] = member->verification.deadline;
-    if (member->log == NULL) {
+    if (member->replog == NULL) {
         deadlines[count++] = member->membership.report_at;
     } else {
-        deadlines[count++] = replog_deadline(member->log);
+        deadlines[count++] = replog_deadline(member->replog);
         deadlines[count++] = scrub_deadline(member->scrub);
         deadlines[count++] = repair_deadline(&member->repair, member_now(member));
-        if (replog_time(member->log)->disk_full) deadlines[count++] = member_now(member) + LOG_SPACE_RETRY;
+        if (replog_current(member->replog)->disk_full) deadlines[count++] = member_now(member) + LOG_SPACE_RETRY;
         if (member_is_forcing(member)) deadlines[count++] = member->forced_probe_until;
-        if (!member->corrected && replog_time(member->log)->leader != 0) deadlines[count++] = member->correct_after;
+        if (!member->corrected && replog_current(member->replog)->leader != 0)
+            deadlines[count++] = member->correct_after;
     }
     time_ns earliest = deadlines[0];
     for (size_t i = 1; i < count; i++) {
@@ -504,7 +505,7 @@ struct member *member_new(struct member_config *config, const struct member_port
         state_file_new(config->raft_state_file, ports->disk, ports->disk_queue, ports->logger, &state_handler, member);
     member->membership = (struct membership){
         .config = config, .ports = &member->ports, .state = &member->state, .state_file = state_file};
-    struct log_manager_config log = {.directory = config->log_directory,
+    struct log_manager_config wal = {.directory = config->log_directory,
                                      .fill_bytes = config->log_fill_bytes,
                                      .metadata_file = config->log_metadata_file,
                                      .identity = &member->state,
@@ -512,7 +513,7 @@ struct member *member_new(struct member_config *config, const struct member_port
                                      .disk = ports->disk,
                                      .queue = ports->disk_queue,
                                      .logger = ports->logger};
-    member->log_files = log_manager_new(&log, &log_handler, member);
+    member->wal = log_manager_new(&wal, &log_handler, member);
     struct snapshot_handler_config snapshots = {.directory = config->snapshot_directory,
                                                 .disk = ports->disk,
                                                 .queue = ports->disk_queue,
@@ -524,16 +525,16 @@ struct member *member_new(struct member_config *config, const struct member_port
                                  .queue = ports->disk_queue,
                                  .logger = ports->logger,
                                  .state_file = state_file,
-                                 .log = member->log_files,
+                                 .log = member->wal,
                                  .snapshots = member->snapshots};
     member->scrub = scrub_new(&scrub, &scrub_handler, member);
     member->repair = (struct repair){.logger = ports->logger,
-                                     .log = member->log_files,
+                                     .log = member->wal,
                                      .snapshots = member->snapshots,
                                      .state_file = state_file,
                                      .counts = &member->stats.corruption};
     member->is_witness = member_config_self(config)->witness;
-    member->witness = (struct witness_files){.log = member->log_files,
+    member->witness = (struct witness_files){.wal = member->wal,
                                              .snapshots = member->snapshots,
                                              .state_file = state_file,
                                              .state = &member->state,
@@ -542,7 +543,7 @@ struct member *member_new(struct member_config *config, const struct member_port
                                        .members = &member->membership.members,
                                        .ports = &member->ports,
                                        .state_file = state_file,
-                                       .log = member->log_files,
+                                       .log = member->wal,
                                        .snapshots = member->snapshots,
                                        .corruption = &member->stats.corruption,
                                        .functions = functions,
@@ -558,15 +559,15 @@ void member_free(struct member *member)
     scrub_free(member->scrub);
     snapshot_handler_free(member->snapshots);
     replog_effects_free(&member->effects);
-    replog_effects_free(&member->carrying);
-    replog_free(member->log);
-    log_manager_free(member->log_files);
+    replog_effects_free(&member->executing);
+    replog_free(member->replog);
+    log_manager_free(member->wal);
     state_file_free(member->startup.state_file);
     if (member->lock != NULL) disk_unlock(member->ports.disk, member->lock);
     mem_free(member);
 }
 
-static enum error lock_data(struct member *member, char text[static ERROR_TEXT_BYTES])
+static enum error member_lock_directory(struct member *member, char text[static ERROR_TEXT_BYTES])
 {
     struct disk *disk = member->ports.disk;
     enum error error = disk_make_directories(disk, member->config->log_directory);
@@ -579,7 +580,7 @@ static enum error lock_data(struct member *member, char text[static ERROR_TEXT_B
 enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES])
 {
     text[0] = 0;
-    enum error error = lock_data(member, text);
+    enum error error = member_lock_directory(member, text);
     if (error == ERR_OK) error = startup_recover_state(&member->startup, &member->state, text);
     if (error != ERR_OK) return error;
     membership_init(&member->membership);
@@ -593,7 +594,7 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
     if (member->state.cluster_id == 0) {
         member->membership.report_at = member_now(member) + MEMBERSHIP_BOOTSTRAP_REPORT_INTERVAL;
     } else {
-        member_start_log(member);
+        member_start_replog(member);
     }
     if (member->failed) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", member->failed_text);
@@ -608,12 +609,12 @@ enum error member_listen(struct member *member)
     return peers_start(member->peers);
 }
 
-struct replog *member_log(const struct member *member)
+struct replog *member_replog(const struct member *member)
 {
-    return member->log;
+    return member->replog;
 }
 
-void member_hand_over(struct member *member)
+void member_transfer_leadership(struct member *member)
 {
     member_step(member, &(struct replog_event){REPLOG_RAFT, .raft = {.type = RAFT_TRANSFER}});
 }
@@ -628,26 +629,26 @@ void member_close(struct member *member)
 
 bool member_is_closed(struct member *member)
 {
-    bool is_idle = log_manager_idle(member->log_files) && state_file_idle(member->startup.state_file) &&
+    bool is_idle = log_manager_idle(member->wal) && state_file_idle(member->startup.state_file) &&
                    snapshot_handler_idle(member->snapshots) && scrub_idle(member->scrub);
     if (!is_idle) return false;
-    if (member->state.stopped || member->log == NULL) return true;
+    if (member->state.stopped || member->replog == NULL) return true;
     member->state.stopped = true;
     member->state.removed = member->removed;
-    note_upgrade_wait(member);
+    member_record_upgrade_wait(member);
     member->save_began = member_now(member);
     state_file_save(member->startup.state_file, &member->state, SAVE_OF_STOP);
     return false;
 }
 
-void member_report(const struct member *member, struct member_stats *out)
+void member_get_stats(const struct member *member, struct member_stats *out)
 {
     *out = member->stats;
-    out->log_sync_lately = recent_durations_mean(&out->recent_log_syncs, member_now(member));
+    out->log_sync_recent_mean = recent_durations_mean(&out->recent_log_syncs, member_now(member));
     out->peer_count = peers_get_stats(member->peers, out->peers);
     out->key = member->membership.key;
     out->secret_key = member->membership.secret_key;
-    out->log_bytes = log_manager_bytes(member->log_files);
+    out->log_bytes = log_manager_bytes(member->wal);
     out->snapshot_bytes = snapshot_handler_current(member->snapshots)->size_bytes;
     struct scrub_status scrub;
     scrub_status(member->scrub, &scrub);

@@ -15,66 +15,66 @@
 #include "base/probe.h"
 #include "replog/replog_internal.h"
 
-static struct pending_write *slot_of(struct replog *log, uint64_t sequence)
+static struct pending_proposal *proposal_slot(struct replog *replog, uint64_t sequence)
 {
-    return &log->writes[sequence % REQUEST_SLOTS];
+    return &replog->writes[sequence % REQUEST_SLOTS];
 }
 
-static struct pending_write *find(struct replog *log, uint64_t sequence)
+static struct pending_proposal *proposal_find(struct replog *replog, uint64_t sequence)
 {
-    struct pending_write *write = slot_of(log, sequence);
+    struct pending_proposal *write = proposal_slot(replog, sequence);
     return sequence != 0 && write->sequence == sequence ? write : NULL;
 }
 
 /* Returns what the command counts for: as many requests as have the same part of a limit. */
-static uint64_t share_of(const struct replog_config *config, const struct replog_request *request)
+static uint64_t proposal_weight(const struct replog_config *config, const struct replog_request *request)
 {
-    uint64_t work_each = config->apply_work_max / config->requests_max * REPLOG_QUEUE_TURNS + 1;
+    uint64_t work_each = config->apply_work_max / config->requests_max * REPLOG_QUEUE_ITERATIONS + 1;
     uint64_t bytes_each = config->raft.unapplied_bytes_max / config->requests_max + 1;
     return 1 + request->proposal.work / work_each + request->proposal.entry->record_bytes / bytes_each;
 }
 
-static void forget(struct replog *log, struct pending_write *write)
+static void proposal_release(struct replog *replog, struct pending_proposal *write)
 {
-    shares_give_back(&log->write_shares, write->what.owner, write->what.share);
-    log->write_bytes -= write->what.entry->record_bytes;
-    entry_unref(write->what.entry);
-    if (write->waits_for != 0) log->held_count--;
-    *write = (struct pending_write){0};
-    log->write_count--;
-    while (log->oldest_sequence < log->next_sequence &&
-           slot_of(log, log->oldest_sequence)->sequence != log->oldest_sequence) {
-        log->oldest_sequence++;
+    shares_give_back(&replog->write_shares, write->proposal.owner, write->proposal.weight);
+    replog->write_bytes -= write->proposal.entry->record_bytes;
+    entry_unref(write->proposal.entry);
+    if (write->waits_for != 0) replog->deferred_count--;
+    *write = (struct pending_proposal){0};
+    replog->write_count--;
+    while (replog->oldest_sequence < replog->next_sequence &&
+           proposal_slot(replog, replog->oldest_sequence)->sequence != replog->oldest_sequence) {
+        replog->oldest_sequence++;
     }
 }
 
-static void fail(struct replog *log, struct pending_write *write, enum error error)
+static void proposal_fail(struct replog *replog, struct pending_proposal *write, enum error error)
 {
-    log->proposals_failed++;
-    replog_answer(log, write->what.request, error);
-    forget(log, write);
+    replog->proposals_failed++;
+    replog_respond(replog, write->proposal.request, error);
+    proposal_release(replog, write);
 }
 
 /* Fails a write that may be in a log. */
-static void give_up(struct replog *log, struct pending_write *write, enum error error)
+static void proposal_abandon(struct replog *replog, struct pending_proposal *write, enum error error)
 {
-    struct replog_answer response = {.request = write->what.request,
-                                     .error = error,
-                                     .given_up = entry_identity(write->what.entry),
-                                     .term = write->term};
-    log->proposals_failed++;
-    if (response.request != 0) log->functions->respond(log->machine, &response);
-    forget(log, write);
+    struct replog_response response = {.request = write->proposal.request,
+                                       .error = error,
+                                       .given_up = entry_identity(write->proposal.entry),
+                                       .term = write->term};
+    replog->proposals_failed++;
+    if (response.request != 0) replog->functions->respond(replog->machine, &response);
+    proposal_release(replog, write);
 }
 
-static uint64_t take_sequence(struct replog *log)
+static uint64_t proposal_next_sequence(struct replog *replog)
 {
     /* A slot that is still in use belongs to a write that has been under way longer than REQUEST_SLOTS others. */
-    while (slot_of(log, log->next_sequence)->sequence != 0) log->next_sequence++;
-    return log->next_sequence++;
+    while (proposal_slot(replog, replog->next_sequence)->sequence != 0) replog->next_sequence++;
+    return replog->next_sequence++;
 }
 
-bool requests_entry_is_valid(const struct entry *entry)
+bool proposals_entry_is_valid(const struct entry *entry)
 {
     struct entry_identity identity = entry_identity(entry);
     /* A command without an identity belongs to nobody. A snapshot can't be loaded if its window of repeats has a
@@ -91,111 +91,113 @@ bool requests_entry_is_valid(const struct entry *entry)
  * ERR_BAD_REQUEST if the entry can't be read. Other errors are those of RAFT_PROPOSE, and those of
  * member_change_prepare for a change of the members. `entry` is moved.
  */
-static enum error propose_here(struct replog *log, struct entry *entry, uint64_t requester,
-                               struct replog_effects *effects)
+static enum error proposal_append(struct replog *replog, struct entry *entry, uint64_t requester,
+                                  struct replog_effects *effects)
 {
-    if (log->config.raft.witness) { /* it can't judge the entry, and is about to hand over */
+    if (replog->config.raft.witness) { /* it can't judge the entry, and is about to hand over */
         entry_unref(entry);
         return ERR_NO_LEADER;
     }
     if (entry_type_of(entry) == ENTRY_MEMBERSHIP) {
         struct entry *request = entry;
-        enum error error = member_change_prepare(log, request, requester, &entry);
+        enum error error = member_change_prepare(replog, request, requester, &entry);
         entry_unref(request);
         if (error != ERR_OK) return error;
     }
-    bool is_valid = requests_entry_is_valid(entry);
-    if (is_valid && entry_type_of(entry) == ENTRY_COMMAND && log->functions->commands.before_append != NULL) {
-        is_valid = log->functions->commands.before_append(log->machine, entry, effects);
+    bool is_valid = proposals_entry_is_valid(entry);
+    if (is_valid && entry_type_of(entry) == ENTRY_COMMAND && replog->functions->commands.before_append != NULL) {
+        is_valid = replog->functions->commands.before_append(replog->machine, entry, effects);
     }
     if (!is_valid) {
-        logger_error(log->logger, "refused a command that can't be read", "bytes=%zu", entry_payload_bytes(entry).size);
+        logger_error(replog->logger, "refused a command that can't be read", "bytes=%zu",
+                     entry_payload_bytes(entry).size);
         entry_unref(entry);
         return ERR_BAD_REQUEST;
     }
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_PROPOSE, .entry = entry}, effects);
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_PROPOSE, .entry = entry}, effects);
     return effects->raft.propose_error;
 }
 
-static void expire_by(struct replog *log, time_ns deadline)
+static void proposals_lower_deadline(struct replog *replog, time_ns deadline)
 {
-    if (deadline < log->writes_deadline) log->writes_deadline = deadline;
+    if (deadline < replog->writes_deadline) replog->writes_deadline = deadline;
 }
 
 /* ---- waiting for a leader ---- */
 
 /* `what` is moved. */
-static void wait_for_leader(struct replog *log, const struct write *what, time_ns retry_at)
+static void proposal_wait_for_leader(struct replog *replog, const struct proposal *proposal, time_ns retry_at)
 {
-    struct waiting_writes *waiting = &log->waiting_writes;
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
     MEM_GROW(waiting->items, waiting->count, waiting->capacity);
-    waiting->items[waiting->count++] = *what;
-    waiting->bytes += what->entry->record_bytes;
+    waiting->items[waiting->count++] = *proposal;
+    waiting->bytes += proposal->entry->record_bytes;
     if (retry_at < waiting->retry_at) waiting->retry_at = retry_at;
-    expire_by(log, what->deadline);
+    proposals_lower_deadline(replog, proposal->deadline);
 }
 
 /* Makes the command wait for a leader. Use this only if the command is in no log, since it will be proposed as a new
    command. */
-static void postpone(struct replog *log, struct pending_write *write, time_ns retry_at)
+static void proposal_requeue(struct replog *replog, struct pending_proposal *write, time_ns retry_at)
 {
-    entry_ref(write->what.entry);
-    shares_take(&log->write_shares, write->what.owner, write->what.share);
-    wait_for_leader(log, &write->what, retry_at);
-    forget(log, write);
+    entry_ref(write->proposal.entry);
+    shares_take(&replog->write_shares, write->proposal.owner, write->proposal.weight);
+    proposal_wait_for_leader(replog, &write->proposal, retry_at);
+    proposal_release(replog, write);
 }
 
 /* Returns the time of the next try after a leader has refused. The old leader is about to hand over, or knows of a
    later term. A new leader is noticed at once, so this time matters only if the old leader stays. */
-static time_ns next_try(const struct replog *log)
+static time_ns proposal_retry_time(const struct replog *replog)
 {
-    return log->moment.now + log->config.raft.election_timeout / 4;
+    return replog->current.now + replog->config.raft.election_timeout / 4;
 }
 
-static void fail_waiting(struct replog *log, const struct write *what, enum error error)
+static void proposal_fail_waiting(struct replog *replog, const struct proposal *proposal, enum error error)
 {
-    log->proposals_failed++;
-    replog_answer(log, what->request, error);
-    log->waiting_writes.bytes -= what->entry->record_bytes;
-    shares_give_back(&log->write_shares, what->owner, what->share);
-    entry_unref(what->entry);
+    replog->proposals_failed++;
+    replog_respond(replog, proposal->request, error);
+    replog->waiting_proposals.bytes -= proposal->entry->record_bytes;
+    shares_give_back(&replog->write_shares, proposal->owner, proposal->weight);
+    entry_unref(proposal->entry);
 }
 
 /* ---- under way ---- */
 
-bool requests_blocked_by_disk(const struct replog *log)
+bool proposals_blocked_by_disk(const struct replog *replog)
 {
-    return log->moment.disk_full && replog_disk_hangs(log);
+    return replog->current.disk_full && replog_disk_hangs(replog);
 }
 
-static bool leads_with_full_disk(const struct replog *log)
+static bool leads_with_full_disk(const struct replog *replog)
 {
-    if (!log->moment.disk_full) return false;
-    struct raft_status status = raft_status(log->raft);
+    if (!replog->current.disk_full) return false;
+    struct raft_status status = raft_status(replog->raft);
     return status.role == RAFT_LEADER;
 }
 
-static void forward(struct replog *log, struct pending_write *write, member_id leader, struct replog_effects *effects)
+static void proposal_forward(struct replog *replog, struct pending_proposal *write, member_id leader,
+                             struct replog_effects *effects)
 {
     write->forwarded = true;
-    if (log->config.forward_timeout != 0 && write->expires > log->moment.now + log->config.forward_timeout) {
-        write->expires = log->moment.now + log->config.forward_timeout;
+    if (replog->config.forward_timeout != 0 && write->expires > replog->current.now + replog->config.forward_timeout) {
+        write->expires = replog->current.now + replog->config.forward_timeout;
     }
     struct peer_message message = {.type = PEER_FORWARD,
-                                   .from = log->config.raft.self,
+                                   .from = replog->config.raft.self,
                                    .to = leader,
                                    .term = write->term,
                                    .context = write->sequence,
-                                   .incarnation = log->config.incarnation,
-                                   .requester = write->what.requester};
+                                   .incarnation = replog->config.incarnation,
+                                   .requester = write->proposal.requester};
     message.entries = mem_alloc(sizeof message.entries[0]);
-    message.entries[0] = entry_ref(write->what.entry);
+    message.entries[0] = entry_ref(write->proposal.entry);
     message.entry_count = 1;
     raft_effects_add_message(&effects->raft, &message);
 }
 
 /* Returns an entry with a single reference, so that it can be given an identity. `entry` is moved. */
-static struct entry *own_entry(struct entry *entry)
+static struct entry *proposal_unshare_entry(struct entry *entry)
 {
     if (entry->refs == 1) return entry;
     struct bytes payload = entry_payload_bytes(entry);
@@ -205,95 +207,96 @@ static struct entry *own_entry(struct entry *entry)
     return copy;
 }
 
-static void set_identity(const struct replog *log, struct entry *entry, uint64_t sequence)
+static void proposal_set_identity(const struct replog *replog, struct entry *entry, uint64_t sequence)
 {
     struct entry_identity identity = {
-        .origin = log->config.raft.self, .incarnation = log->config.incarnation, .sequence = sequence};
+        .origin = replog->config.raft.self, .incarnation = replog->config.incarnation, .sequence = sequence};
     entry_set_identity(entry, &identity);
 }
 
 /* Sends the write to the leader as a new command. If there is no leader, the write waits for one. `what` is moved. */
-static void dispatch(struct replog *log, const struct write *what, struct replog_effects *effects)
+static void proposal_dispatch(struct replog *replog, const struct proposal *proposal, struct replog_effects *effects)
 {
-    struct raft_status status = raft_status(log->raft);
+    struct raft_status status = raft_status(replog->raft);
     if (status.leader == 0) {
         PROBE(WRITE_WAITS_FOR_LEADER);
-        wait_for_leader(log, what, next_try(log));
+        proposal_wait_for_leader(replog, proposal, proposal_retry_time(replog));
         return;
     }
-    uint64_t sequence = take_sequence(log);
-    struct pending_write *write = slot_of(log, sequence);
-    *write =
-        (struct pending_write){.what = *what, .sequence = sequence, .expires = what->deadline, .term = status.term};
-    if (log->write_count++ == 0) log->oldest_sequence = sequence;
-    struct entry *entry = write->what.entry = own_entry(what->entry);
-    log->write_bytes += entry->record_bytes;
-    set_identity(log, entry, sequence);
+    uint64_t sequence = proposal_next_sequence(replog);
+    struct pending_proposal *write = proposal_slot(replog, sequence);
+    *write = (struct pending_proposal){
+        .proposal = *proposal, .sequence = sequence, .expires = proposal->deadline, .term = status.term};
+    if (replog->write_count++ == 0) replog->oldest_sequence = sequence;
+    struct entry *entry = write->proposal.entry = proposal_unshare_entry(proposal->entry);
+    replog->write_bytes += entry->record_bytes;
+    proposal_set_identity(replog, entry, sequence);
     if (status.role == RAFT_LEADER) {
-        enum error error = propose_here(log, entry_ref(entry), what->requester, effects);
+        enum error error = proposal_append(replog, entry_ref(entry), proposal->requester, effects);
         if (error == ERR_NO_LEADER) {
-            postpone(log, write, next_try(log));
+            proposal_requeue(replog, write, proposal_retry_time(replog));
             return;
         }
         if (error != ERR_OK) {
-            fail(log, write, error);
+            proposal_fail(replog, write, error);
             return;
         }
     } else {
-        forward(log, write, status.leader, effects);
+        proposal_forward(replog, write, status.leader, effects);
     }
-    expire_by(log, write->expires);
+    proposals_lower_deadline(replog, write->expires);
 }
 
-void requests_propose(struct replog *log, const struct replog_request *request, struct replog_effects *effects)
+void proposals_submit(struct replog *replog, const struct replog_request *request, struct replog_effects *effects)
 {
-    struct waiting_writes *waiting = &log->waiting_writes;
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
     enum error rejected = ERR_OK;
-    struct write what = {.request = request->id,
-                         .entry = request->proposal.entry,
-                         .requester = request->requester,
-                         .deadline = replog_request_deadline(log, request),
-                         .owner = request->owner,
-                         .share = share_of(&log->config, request)};
-    if (log->moment.diverged) rejected = ERR_DIVERGED;
-    if (leads_with_full_disk(log) || requests_blocked_by_disk(log)) rejected = ERR_NO_SPACE;
-    if (log->write_count + waiting->count >= log->config.requests_max) rejected = ERR_OVERLOADED;
-    if (log->write_bytes > log->config.raft.unapplied_bytes_max) rejected = ERR_OVERLOADED;
+    struct proposal proposal = {.request = request->id,
+                                .entry = request->proposal.entry,
+                                .requester = request->requester,
+                                .deadline = replog_request_deadline(replog, request),
+                                .owner = request->owner,
+                                .weight = proposal_weight(&replog->config, request)};
+    if (replog->current.diverged) rejected = ERR_DIVERGED;
+    if (leads_with_full_disk(replog) || proposals_blocked_by_disk(replog)) rejected = ERR_NO_SPACE;
+    if (replog->write_count + waiting->count >= replog->config.requests_max) rejected = ERR_OVERLOADED;
+    if (replog->write_bytes > replog->config.raft.unapplied_bytes_max) rejected = ERR_OVERLOADED;
     if (waiting->count > 0 && waiting->bytes + request->proposal.entry->record_bytes > REPLOG_WAITING_BYTES_MAX) {
         rejected = ERR_OVERLOADED;
     }
-    if (what.owner != 0 && !shares_allow(&log->write_shares, what.owner, what.share, log->config.requests_max)) {
+    if (proposal.owner != 0 &&
+        !shares_allow(&replog->write_shares, proposal.owner, proposal.weight, replog->config.requests_max)) {
         rejected = ERR_OVERLOADED;
     }
-    if (log->stopped) rejected = ERR_SHUTTING_DOWN;
+    if (replog->stopped) rejected = ERR_SHUTTING_DOWN;
     if (rejected != ERR_OK) {
         entry_unref(request->proposal.entry);
-        log->proposals_failed++;
-        replog_answer(log, request->id, rejected);
+        replog->proposals_failed++;
+        replog_respond(replog, request->id, rejected);
         return;
     }
-    shares_take(&log->write_shares, what.owner, what.share);
-    dispatch(log, &what, effects);
+    shares_take(&replog->write_shares, proposal.owner, proposal.weight);
+    proposal_dispatch(replog, &proposal, effects);
 }
 
-void requests_propose_waiting(struct replog *log, struct replog_effects *effects)
+void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects)
 {
-    struct waiting_writes waiting = log->waiting_writes;
-    if (waiting.count == 0 || waiting.retry_at > log->moment.now) return;
-    log->waiting_writes = (struct waiting_writes){.retry_at = TIME_NS_NEVER};
-    for (uint32_t i = 0; i < waiting.count; i++) dispatch(log, &waiting.items[i], effects);
+    struct waiting_proposals waiting = replog->waiting_proposals;
+    if (waiting.count == 0 || waiting.retry_at > replog->current.now) return;
+    replog->waiting_proposals = (struct waiting_proposals){.retry_at = TIME_NS_NEVER};
+    for (uint32_t i = 0; i < waiting.count; i++) proposal_dispatch(replog, &waiting.items[i], effects);
     mem_free(waiting.items);
 }
 
-void requests_leader_changed(struct replog *log)
+void proposals_leader_changed(struct replog *replog)
 {
-    log->waiting_writes.retry_at = log->moment.now;
+    replog->waiting_proposals.retry_at = replog->current.now;
 }
 
-enum error replog_propose_own(struct replog *log, struct entry *entry, struct replog_effects *effects)
+enum error replog_propose_own(struct replog *replog, struct entry *entry, struct replog_effects *effects)
 {
-    set_identity(log, entry, take_sequence(log));
-    return propose_here(log, entry, 0, effects);
+    proposal_set_identity(replog, entry, proposal_next_sequence(replog));
+    return proposal_append(replog, entry, 0, effects);
 }
 
 /* ---- forwarded ---- */
@@ -301,17 +304,17 @@ enum error replog_propose_own(struct replog *log, struct entry *entry, struct re
 /* Tells a member that its forwarded command wasn't proposed here. This must be true for each copy of the message. So if
    this member has proposed the first copy, it doesn't answer the second one. If this member has refused the first copy,
    it doesn't propose the second one. */
-static void reject_forward(struct replog *log, const struct peer_message *message, enum error reason,
-                           struct replog_effects *effects)
+static void proposal_reject_forward(struct replog *replog, const struct peer_message *message, enum error reason,
+                                    struct replog_effects *effects)
 {
-    if (sessions_contains(&log->forwards_taken, message->from, message->incarnation, message->context)) return;
+    if (sessions_contains(&replog->forwards_accepted, message->from, message->incarnation, message->context)) return;
     PROBE(FORWARD_REJECTED);
     if (reason != ERR_BAD_REQUEST) {
-        sessions_make_room(&log->forwards_rejected, raft_members(log->raft));
-        sessions_admit(&log->forwards_rejected, message->from, message->incarnation, message->context);
+        sessions_reserve_slot(&replog->forwards_rejected, raft_members(replog->raft));
+        sessions_admit(&replog->forwards_rejected, message->from, message->incarnation, message->context);
     }
     struct peer_message reply = {.type = PEER_FORWARD_REPLY,
-                                 .from = log->config.raft.self,
+                                 .from = replog->config.raft.self,
                                  .to = message->from,
                                  .context = message->context,
                                  .incarnation = message->incarnation,
@@ -320,114 +323,115 @@ static void reject_forward(struct replog *log, const struct peer_message *messag
     raft_effects_add_message(&effects->raft, &reply);
 }
 
-void requests_on_forward(struct replog *log, const struct peer_message *message, struct replog_effects *effects)
+void proposals_on_forward(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
     struct entry_identity identity = {.origin = 0};
     if (message->entry_count == 1) identity = entry_identity(message->entries[0]);
     /* Sessions of removed members are forgotten (apply_committed.c), so no more of their commands may get into the
        log. */
-    if (configuration_find(raft_members(log->raft), message->from) == NULL) {
-        reject_forward(log, message, ERR_NO_LEADER, effects);
+    if (configuration_find(raft_members(replog->raft), message->from) == NULL) {
+        proposal_reject_forward(replog, message, ERR_NO_LEADER, effects);
         return;
     }
     if (identity.origin == 0 || identity.origin != message->from || identity.sequence != message->context ||
         identity.incarnation != message->incarnation) {
-        logger_error(log->logger, "refused an invalid forwarded command", "from=%016llx",
+        logger_error(replog->logger, "refused an invalid forwarded command", "from=%016llx",
                      (unsigned long long)message->from);
-        reject_forward(log, message, ERR_BAD_REQUEST, effects);
+        proposal_reject_forward(replog, message, ERR_BAD_REQUEST, effects);
         return;
     }
-    bool full = leads_with_full_disk(log);
-    if (full || log->moment.diverged) {
-        reject_forward(log, message, full ? ERR_NO_SPACE : ERR_DIVERGED, effects);
+    bool full = leads_with_full_disk(replog);
+    if (full || replog->current.diverged) {
+        proposal_reject_forward(replog, message, full ? ERR_NO_SPACE : ERR_DIVERGED, effects);
         return;
     }
     /* The message came twice, or the command was applied long ago. */
-    if (sessions_contains(&log->sessions, identity.origin, identity.incarnation, identity.sequence)) return;
+    if (sessions_contains(&replog->sessions, identity.origin, identity.incarnation, identity.sequence)) return;
     enum error error = ERR_NO_LEADER;
     bool rejected =
-        sessions_contains(&log->forwards_rejected, identity.origin, identity.incarnation, identity.sequence);
-    if (!rejected && message->term == raft_current_term(log->raft)) {
-        error = propose_here(log, entry_ref(message->entries[0]), message->requester, effects);
+        sessions_contains(&replog->forwards_rejected, identity.origin, identity.incarnation, identity.sequence);
+    if (!rejected && message->term == raft_current_term(replog->raft)) {
+        error = proposal_append(replog, entry_ref(message->entries[0]), message->requester, effects);
     }
     if (error != ERR_OK) {
-        reject_forward(log, message, error, effects);
+        proposal_reject_forward(replog, message, error, effects);
     } else {
-        sessions_make_room(&log->forwards_taken, raft_members(log->raft));
-        sessions_admit(&log->forwards_taken, identity.origin, identity.incarnation, identity.sequence);
+        sessions_reserve_slot(&replog->forwards_accepted, raft_members(replog->raft));
+        sessions_admit(&replog->forwards_accepted, identity.origin, identity.incarnation, identity.sequence);
     }
 }
 
-void requests_on_forward_reply(struct replog *log, const struct peer_message *message)
+void proposals_on_forward_reply(struct replog *replog, const struct peer_message *message)
 {
-    if (!message->rejected || message->incarnation != log->config.incarnation) return;
-    struct pending_write *write = find(log, message->context);
+    if (!message->rejected || message->incarnation != replog->config.incarnation) return;
+    struct pending_proposal *write = proposal_find(replog, message->context);
     if (write == NULL || !write->forwarded) return;
     enum error reason =
         message->reason > ERR_OK && message->reason < ERROR_COUNT ? (enum error)message->reason : ERR_INTERNAL;
     if (reason != ERR_NO_LEADER) {
-        fail(log, write, reason);
+        proposal_fail(replog, write, reason);
         return;
     }
     /* The command wasn't proposed, so it goes to the next leader, which may be known by now. */
     PROBE(FORWARDED_AGAIN);
-    struct raft_status status = raft_status(log->raft);
-    postpone(log, write, status.leader == message->from ? next_try(log) : log->moment.now);
+    struct raft_status status = raft_status(replog->raft);
+    proposal_requeue(replog, write, status.leader == message->from ? proposal_retry_time(replog) : replog->current.now);
 }
 
-bool requests_awaited(const struct replog *log, const struct entry_identity *identity, uint64_t *request)
+bool proposals_find_request(const struct replog *replog, const struct entry_identity *identity, uint64_t *request)
 {
-    if (identity->origin != log->config.raft.self || identity->incarnation != log->config.incarnation) return false;
-    const struct pending_write *write = &log->writes[identity->sequence % REQUEST_SLOTS];
+    if (identity->origin != replog->config.raft.self || identity->incarnation != replog->config.incarnation)
+        return false;
+    const struct pending_proposal *write = &replog->writes[identity->sequence % REQUEST_SLOTS];
     if (write->sequence != identity->sequence) return false;
-    *request = write->what.request;
+    *request = write->proposal.request;
     return true;
 }
 
-bool replog_may_have_applied(const struct replog *log, const struct entry_identity *identity)
+bool replog_may_have_applied(const struct replog *replog, const struct entry_identity *identity)
 {
-    return sessions_contains(&log->sessions, identity->origin, identity->incarnation, identity->sequence);
+    return sessions_contains(&replog->sessions, identity->origin, identity->incarnation, identity->sequence);
 }
 
-void requests_applied(struct replog *log, const struct entry_identity *identity, uint64_t waits_for)
+void proposals_on_applied(struct replog *replog, const struct entry_identity *identity, uint64_t waits_for)
 {
-    if (identity->origin != log->config.raft.self) {
-        struct peer_view *peer_view = replog_peer_view(log, identity->origin);
+    if (identity->origin != replog->config.raft.self) {
+        struct peer_view *peer_view = replog_peer_view(replog, identity->origin);
         if (peer_view != NULL) peer_view->replied = identity->sequence;
         return;
     }
     uint64_t request;
-    if (!requests_awaited(log, identity, &request)) return;
-    struct pending_write *write = slot_of(log, identity->sequence);
+    if (!proposals_find_request(replog, identity, &request)) return;
+    struct pending_proposal *write = proposal_slot(replog, identity->sequence);
     if (waits_for == 0) {
-        forget(log, write);
+        proposal_release(replog, write);
         return;
     }
     write->waits_for = waits_for;
-    log->held_count++;
+    replog->deferred_count++;
 }
 
-void requests_settle(struct replog *log)
+void proposals_complete_deferred(struct replog *replog)
 {
-    if (log->held_count == 0) return;
-    for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
-        struct pending_write *write = find(log, sequence);
+    if (replog->deferred_count == 0) return;
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
         if (write == NULL || write->waits_for == 0) continue;
-        if (!log->functions->commands.is_complete(log->machine, write->waits_for)) continue;
-        replog_answer(log, write->what.request, ERR_OK);
-        forget(log, write);
+        if (!replog->functions->commands.is_complete(replog->machine, write->waits_for)) continue;
+        replog_respond(replog, write->proposal.request, ERR_OK);
+        proposal_release(replog, write);
     }
 }
 
 /* Tells the members whose commands were committed the new commit index, so that they needn't wait for a heartbeat. */
-void requests_flush(struct replog *log, struct replog_effects *effects)
+void proposals_flush(struct replog *replog, struct replog_effects *effects)
 {
-    struct raft_status status = raft_status(log->raft);
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        struct peer_view *peer_view = &log->peer_views[i];
+    struct raft_status status = raft_status(replog->raft);
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        struct peer_view *peer_view = &replog->peer_views[i];
         if (peer_view->replied != 0 && status.role == RAFT_LEADER) {
             struct peer_message reply = {.type = PEER_FORWARD_REPLY,
-                                         .from = log->config.raft.self,
+                                         .from = replog->config.raft.self,
                                          .to = peer_view->id,
                                          .term = status.term,
                                          .context = peer_view->replied,
@@ -439,90 +443,90 @@ void requests_flush(struct replog *log, struct replog_effects *effects)
 }
 
 /* Refuses the expired commands that were never proposed. Their clients may ask again. */
-static void expire_waiting(struct replog *log)
+static void proposals_expire_waiting(struct replog *replog)
 {
-    struct waiting_writes *waiting = &log->waiting_writes;
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < waiting->count; i++) {
-        if (waiting->items[i].deadline > log->moment.now) {
-            expire_by(log, waiting->items[i].deadline);
+        if (waiting->items[i].deadline > replog->current.now) {
+            proposals_lower_deadline(replog, waiting->items[i].deadline);
             waiting->items[kept++] = waiting->items[i];
         } else {
-            fail_waiting(log, &waiting->items[i], ERR_NO_LEADER);
+            proposal_fail_waiting(replog, &waiting->items[i], ERR_NO_LEADER);
         }
     }
     waiting->count = kept;
 }
 
-void requests_expire(struct replog *log)
+void proposals_expire(struct replog *replog)
 {
-    if (log->writes_deadline > log->moment.now) return;
-    log->writes_deadline = TIME_NS_NEVER;
-    for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
-        struct pending_write *write = find(log, sequence);
+    if (replog->writes_deadline > replog->current.now) return;
+    replog->writes_deadline = TIME_NS_NEVER;
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
         if (write == NULL) continue;
-        if (write->expires <= log->moment.now) {
-            give_up(log, write, ERR_TIMEOUT);
+        if (write->expires <= replog->current.now) {
+            proposal_abandon(replog, write, ERR_TIMEOUT);
         } else {
-            expire_by(log, write->expires);
+            proposals_lower_deadline(replog, write->expires);
         }
     }
-    expire_waiting(log);
+    proposals_expire_waiting(replog);
 }
 
-void requests_new_term(struct replog *log, raft_term term)
+void proposals_new_term(struct replog *replog, raft_term term)
 {
-    if (log->write_count == 0) return;
-    for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
-        struct pending_write *write = find(log, sequence);
+    if (replog->write_count == 0) return;
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
         if (write == NULL || write->term >= term || write->waits_for != 0) continue;
         PROBE(WRITE_LOST_WITH_LEADER);
-        postpone(log, write, log->moment.now);
+        proposal_requeue(replog, write, replog->current.now);
     }
 }
 
-void requests_after_install(struct replog *log)
+void proposals_after_install(struct replog *replog)
 {
-    for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
-        struct pending_write *write = find(log, sequence);
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
         if (write != NULL &&
-            sessions_contains(&log->sessions, log->config.raft.self, log->config.incarnation, sequence)) {
-            give_up(log, write, ERR_TIMEOUT);
+            sessions_contains(&replog->sessions, replog->config.raft.self, replog->config.incarnation, sequence)) {
+            proposal_abandon(replog, write, ERR_TIMEOUT);
         }
     }
 }
 
-void requests_disown(struct replog *log, enum error error)
+void proposals_abandon_all(struct replog *replog, enum error error)
 {
-    for (uint64_t sequence = log->oldest_sequence; sequence < log->next_sequence; sequence++) {
-        struct pending_write *write = find(log, sequence);
-        if (write != NULL) give_up(log, write, error);
+    for (uint64_t sequence = replog->oldest_sequence; sequence < replog->next_sequence; sequence++) {
+        struct pending_proposal *write = proposal_find(replog, sequence);
+        if (write != NULL) proposal_abandon(replog, write, error);
     }
 }
 
-void requests_reject_waiting(struct replog *log, enum error error)
+void proposals_reject_waiting(struct replog *replog, enum error error)
 {
-    struct waiting_writes *waiting = &log->waiting_writes;
-    for (uint32_t i = 0; i < waiting->count; i++) fail_waiting(log, &waiting->items[i], error);
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
+    for (uint32_t i = 0; i < waiting->count; i++) proposal_fail_waiting(replog, &waiting->items[i], error);
     waiting->count = 0;
 }
 
-time_ns requests_deadline(const struct replog *log)
+time_ns proposals_deadline(const struct replog *replog)
 {
-    const struct waiting_writes *waiting = &log->waiting_writes;
-    if (log->write_count + waiting->count == 0) return TIME_NS_NEVER;
-    bool retries = waiting->count > 0 && waiting->retry_at < log->writes_deadline;
-    return retries ? waiting->retry_at : log->writes_deadline;
+    const struct waiting_proposals *waiting = &replog->waiting_proposals;
+    if (replog->write_count + waiting->count == 0) return TIME_NS_NEVER;
+    bool retries = waiting->count > 0 && waiting->retry_at < replog->writes_deadline;
+    return retries ? waiting->retry_at : replog->writes_deadline;
 }
 
-void requests_free(struct replog *log)
+void proposals_free(struct replog *replog)
 {
     for (uint32_t i = 0; i < REQUEST_SLOTS; i++) {
-        if (log->writes[i].what.entry != NULL) entry_unref(log->writes[i].what.entry);
+        if (replog->writes[i].proposal.entry != NULL) entry_unref(replog->writes[i].proposal.entry);
     }
-    mem_free(log->writes);
-    struct waiting_writes *waiting = &log->waiting_writes;
+    mem_free(replog->writes);
+    struct waiting_proposals *waiting = &replog->waiting_proposals;
     for (uint32_t i = 0; i < waiting->count; i++) entry_unref(waiting->items[i].entry);
     mem_free(waiting->items);
-    shares_free(&log->write_shares);
+    shares_free(&replog->write_shares);
 }

@@ -33,7 +33,7 @@
 #define REPLOG_REQUESTS_LIMIT 8192u
 /* Commands that would take longer to apply than this number of turns aren't accepted. So nobody waits for long behind
    the expensive commands of others. */
-#define REPLOG_QUEUE_TURNS 5u
+#define REPLOG_QUEUE_ITERATIONS 5u
 
 /* The size limit of all commands that wait for a leader; a single command may be larger. A new leader can take the
    waiting commands of all members at once (unapplied_bytes_max). */
@@ -45,7 +45,7 @@ struct replog_effects;
 /* ---- the state machine ---- */
 
 /* Values that a machine may read whenever it is called. */
-struct replog_time {
+struct replog_current {
     time_ns now;        /* the newest time that an event brought */
     raft_index applied; /* index of the last entry that was applied */
     raft_term applied_term;
@@ -73,7 +73,7 @@ struct replog_entry {
     uint64_t waits_for;
 };
 
-struct replog_answer {
+struct replog_response {
     uint64_t request;
     enum error error;
     raft_index index; /* of the wanted snapshot */
@@ -85,7 +85,7 @@ struct replog_answer {
 };
 
 /* The requester of an unauthenticated client. */
-#define REPLOG_NOBODY 1u
+#define REPLOG_ANONYMOUS 1u
 
 /* A client's request. It gets exactly one response, no later than its deadline. */
 struct replog_request {
@@ -152,7 +152,7 @@ struct replog_request_callbacks {
     void (*submit)(void *machine, const struct replog_request *request, struct replog_effects *effects);
     /* Receives a PEER_MACHINE_REQUEST or PEER_MACHINE_REPLY. */
     void (*receive)(void *machine, const struct peer_message *message, struct replog_effects *effects);
-    /* Completes replog_confirm, and is required if that is used. `leads` is true if this member was the leader at some
+    /* Completes replog_check_leadership, and is required if that is used. `leads` is true if this member was the leader at some
        time after the call, and has applied everything that was committed by then. */
     void (*leadership_checked)(void *machine, uint64_t request, bool leads, struct replog_effects *effects);
     /* Fails all pending requests, because this member is stopping or has diverged. */
@@ -164,7 +164,7 @@ typedef void replog_hook(void *machine, struct replog_effects *effects);
 /* Optional: notifications, for a state machine that has timers or proposes commands of its own. */
 struct replog_hooks {
     /* Called once, by replog_new. */
-    void (*attach)(void *machine, struct replog *log);
+    void (*attach)(void *machine, struct replog *replog);
     /* Called at startup after each batch of the log is replayed, so that unused memory can be released. */
     void (*after_replay)(void *machine);
     replog_hook *tick;           /* on REPLOG_TICK */
@@ -187,7 +187,7 @@ struct replog_machine {
        result. If entry->awaited is set, this callback either responds to the request or sets entry->waits_for. */
     uint64_t (*apply)(void *machine, struct replog_entry *entry);
     /* Delivers every response that `apply` doesn't: a read that can now be served, a deferred response, or an error. */
-    void (*respond)(void *machine, const struct replog_answer *response);
+    void (*respond)(void *machine, const struct replog_response *response);
     struct replog_snapshot_callbacks snapshot;
     struct replog_restore_callbacks restore;
 
@@ -210,14 +210,14 @@ struct replog_config {
     uint32_t snapshot_state_percent; /* and longer than this percentage of the state's size */
     /* The approximate work that is applied between two ticks, in the units of commands.cost; at least 1. */
     uint64_t apply_work_max;
-    uint64_t offer; /* see replog_smallest_offer */
+    uint64_t offer; /* see replog_min_memory_budget */
     /* Leadership moves to the voter with the highest priority that has been healthy and up to date for steady_time. It
        does so at most once in priority_pause. */
     uint32_t priority;
     time_ns priority_pause;
     /* The limit for commands under way, and also for reads. At most REPLOG_REQUESTS_LIMIT. Both are divided among the
        owners of the requests (base/shares.h). A command whose bytes or work take up a larger part of their limits
-       counts as more than one. The limits are unapplied_bytes_max, and apply_work_max times REPLOG_QUEUE_TURNS.
+       counts as more than one. The limits are unapplied_bytes_max, and apply_work_max times REPLOG_QUEUE_ITERATIONS.
        Requests above their share get ERR_OVERLOADED. */
     uint32_t requests_max;
     time_ns request_timeout; /* for a request without a deadline */
@@ -255,7 +255,7 @@ enum replog_event_type {
     REPLOG_MOVE_LEADER,
     REPLOG_SNAPSHOT_SAVED,  /* snapshot_index: this member's own snapshot is durable and verified (contract rule 5) */
     REPLOG_SNAPSHOT_FAILED, /* the snapshot in progress was aborted */
-    REPLOG_LATER_LIFE,      /* restart: peers know an incarnation of this member that its files don't record */
+    REPLOG_NEW_INCARNATION, /* restart: peers know an incarnation of this member that its files don't record */
     REPLOG_DISK_FULL,       /* full: commands are rejected while this is true */
     /* The host is stopping. Pending and future requests fail immediately with ERR_SHUTTING_DOWN, or with ERR_TIMEOUT if
        a command's outcome is unknown. */
@@ -300,115 +300,115 @@ void replog_effects_free(struct replog_effects *effects);
    rest of the config is copied. */
 struct replog *replog_new(const struct replog_config *config, const struct replog_machine *functions, void *machine,
                           struct logger *logger);
-void replog_free(struct replog *log);
+void replog_free(struct replog *replog);
 
 /*
  * Loads a snapshot, at recovery or, from a leader, while serving. The caller passes the chunks in order, without END.
  * The old state serves until the load is finished. `header` is borrowed. Errors: ERR_CORRUPT_FILE, ERR_BAD_VERSION,
- * ERR_WRONG_CLUSTER; after an error, call replog_load_abandon.
+ * ERR_WRONG_CLUSTER; after an error, call replog_load_abort.
  */
-enum error replog_load_begin(struct replog *log, const struct snapshot_header *header);
-enum error replog_load_chunk(struct replog *log, uint8_t type, struct bytes payload);
-void replog_load_abandon(struct replog *log);
+enum error replog_load_begin(struct replog *replog, const struct snapshot_header *header);
+enum error replog_load_chunk(struct replog *replog, uint8_t type, struct bytes payload);
+void replog_load_abort(struct replog *replog);
 /* Ends the load at recovery. Call it before replog_boot. */
-enum error replog_load_finish(struct replog *log);
+enum error replog_load_finish(struct replog *replog);
 /* Returns the chain value of the last entry that the snapshot being loaded covers. */
-uint32_t replog_loaded_chain(const struct replog *log);
+uint32_t replog_loaded_chain(const struct replog *replog);
 /* Begins to install the loaded snapshot while serving, before the log is reset. Returns false if the snapshot isn't
    needed any more because the log has caught up; then nothing has changed. Otherwise the log takes no append and issues
    no write until replog_install_finish. */
-bool replog_install_prepare(struct replog *log);
+bool replog_install_prepare(struct replog *replog);
 /* Ends the installation while serving: the loaded state replaces the old one, and the log begins anew after it. Waiting
    requests whose outcome the snapshot hides fail with ERR_TIMEOUT. After an error the host has to end. */
-enum error replog_install_finish(struct replog *log, time_ns now, struct replog_effects *effects);
+enum error replog_install_finish(struct replog *replog, time_ns now, struct replog_effects *effects);
 
 /* Starts consensus from `boot`, after the snapshot was loaded, if there is one. This function fills in the snapshot
    fields of `boot`. */
-void replog_boot(struct replog *log, const struct raft_boot *boot);
+void replog_boot(struct replog *replog, const struct raft_boot *boot);
 /* Pass on the recovered log. The entries are moved. Committed entries are applied at once, so that memory use stays
    bounded. `file_bytes` is the size on the disk of the entries since the last call. */
-void replog_recover_entry(struct replog *log, struct entry *entry);
-void replog_recover_commit(struct replog *log, raft_index commit, uint64_t file_bytes);
-void replog_set_recovering(struct replog *log, const struct raft_uncertainty *uncertainty);
+void replog_recover_entry(struct replog *replog, struct entry *entry);
+void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t file_bytes);
+void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty);
 
-void replog_step(struct replog *log, const struct replog_event *event, struct replog_effects *effects);
-time_ns replog_deadline(const struct replog *log);
+void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects);
+time_ns replog_deadline(const struct replog *replog);
 
 /* ---- making a snapshot, in slices, while serving ---- */
 
 /* Pins the state at the last applied index, which must be locally durable (contract rule 5), and fills in the header.
    Returns ERR_NOT_READY if the applied index isn't durable on this member, if a snapshot is under way, or if nothing is
    new. */
-enum error replog_snapshot_begin(struct replog *log, uint64_t snapshot_id, struct snapshot_header *header);
+enum error replog_snapshot_begin(struct replog *replog, uint64_t snapshot_id, struct snapshot_header *header);
 /* Tells the log that its current snapshot is lost or damaged, so that the next one may have the same index. */
-void replog_snapshot_lost(struct replog *log);
+void replog_snapshot_lost(struct replog *replog);
 /* Appends chunks. Sets *done with the last one before END. */
-void replog_snapshot_next(struct replog *log, struct snapshot_writer *writer, struct buffer *out, bool *done);
+void replog_snapshot_next(struct replog *replog, struct snapshot_writer *writer, struct buffer *out, bool *done);
 /* Releases the pin. Call it also to give up early. */
-void replog_snapshot_end(struct replog *log);
+void replog_snapshot_end(struct replog *replog);
 
 /* ---- for the host of a witness (witness.c) ---- */
 
 /* Lets the log begin after this committed entry, unless the snapshot reaches further. Call it before replog_boot. */
-void replog_skip_to(struct replog *log, struct log_base base);
+void replog_skip_to(struct replog *replog, struct log_base base);
 /* These return what a leader said last: up to which index all data members have the committed log on their disks, and if
    nodes may join that no operator has added. */
-raft_index replog_held_by_data_members(const struct replog *log);
-bool replog_heard_open(const struct replog *log);
+raft_index replog_held_by_data_members(const struct replog *replog);
+bool replog_join_is_open(const struct replog *replog);
 
-struct snapshot_wish {
+struct snapshot_demand {
     raft_index index; /* the snapshot must reach at least this far; 0 if none is wanted */
     bool urgent;      /* the leader makes one if it has none */
 };
 /* Asks leaders for a snapshot, until the next call. */
-void replog_fetch_snapshot(struct replog *log, struct snapshot_wish wish);
+void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand);
 
 /* ---- for the machine ---- */
 
 /* Both pointers are valid for the lifetime of the log. */
-const struct replog_time *replog_time(const struct replog *log);
-const struct replog_config *replog_settings(const struct replog *log);
+const struct replog_current *replog_current(const struct replog *replog);
+const struct replog_config *replog_settings(const struct replog *replog);
 /* Proposes a command of the machine itself, for which no request waits. The entry is moved. Returns ERR_NO_LEADER or
    ERR_OVERLOADED on failure. On success, effects->raft.proposed_index has the command's index. The command takes effect
    there if this member still leads by then. */
-enum error replog_propose_own(struct replog *log, struct entry *entry, struct replog_effects *effects);
+enum error replog_propose_own(struct replog *replog, struct entry *entry, struct replog_effects *effects);
 /* Asks whether this member leads. The machine's `confirmed` gets the answer. There is no answer after the deadline. */
-void replog_confirm(struct replog *log, uint64_t request, time_ns deadline);
+void replog_check_leadership(struct replog *replog, uint64_t request, time_ns deadline);
 /* Members send a number to the leader with their acknowledgements: replog_config.offer. Returns the smallest of these
    numbers, or 0 if the leader hasn't heard from every member since it began to lead. */
-uint64_t replog_smallest_offer(const struct replog *log);
+uint64_t replog_min_memory_budget(const struct replog *replog);
 /* Works like raft_status. */
-void replog_consensus(const struct replog *log, struct raft_status *out);
+void replog_consensus(const struct replog *replog, struct raft_status *out);
 /* A replicated number that belongs to the machine and is stored with the window of repeats. The number is 0 in a new
    cluster. Only `apply` may change it. */
-uint64_t replog_machine_number(const struct replog *log);
-void replog_set_machine_number(struct replog *log, uint64_t number);
+uint64_t replog_machine_number(const struct replog *replog);
+void replog_set_machine_number(struct replog *replog, uint64_t number);
 /* Returns the digest of the window of repeats and of that number, for comparison between members
    (command_sessions.h). */
-uint64_t replog_window_digest(const struct replog *log);
+uint64_t replog_sessions_digest(const struct replog *replog);
 
 /* ---- status ---- */
 
-void replog_identity(const struct replog *log, uint64_t *cluster_id, member_id *self, raft_term *term);
+void replog_identity(const struct replog *replog, uint64_t *cluster_id, member_id *self, raft_term *term);
 /*
  * Returns the incarnation that this member's commands have, or will have once it is saved. The host saves the
  * incarnation with each save, and reports it with RAFT_STATE_SAVED. The incarnation grows if the member learns, from
  * an applied entry or from other members, that it once had a later one. In that case its disk was wiped or is an old
  * copy, and its commands would count as repeats.
  */
-uint64_t replog_incarnation(const struct replog *log);
+uint64_t replog_incarnation(const struct replog *replog);
 /* Returns how much of upgrade_wait has passed. The host saves it now and then, for the config of the next start. */
-time_ns replog_upgrade_waited(const struct replog *log);
-/* These work like raft_own_life and raft_peer_life. */
-struct incarnation_record replog_own_life(const struct replog *log);
-struct incarnation_record replog_peer_life(const struct replog *log, member_id peer);
+time_ns replog_upgrade_waited(const struct replog *replog);
+/* These work like raft_own_incarnation_record and raft_peer_incarnation_record. */
+struct incarnation_record replog_own_incarnation_record(const struct replog *replog);
+struct incarnation_record replog_peer_incarnation_record(const struct replog *replog, member_id peer);
 /* Returns the chain value of the last applied entry. */
-uint32_t replog_applied_chain(const struct replog *log);
+uint32_t replog_applied_chain(const struct replog *replog);
 /* For checkers. Works like raft_entry_at. */
-bool replog_entry_at(const struct replog *log, raft_index index, raft_term *term, uint32_t *chain);
+bool replog_entry_at(const struct replog *replog, raft_index index, raft_term *term, uint32_t *chain);
 /* Returns true if the command was applied, also within a snapshot, or if it is too old to tell. Such a command won't be
    applied from now on. */
-bool replog_may_have_applied(const struct replog *log, const struct entry_identity *identity);
+bool replog_may_have_applied(const struct replog *replog, const struct entry_identity *identity);
 
 struct replog_status {
     struct raft_status raft;
@@ -425,10 +425,10 @@ struct replog_status {
     uint64_t leader_changes;
     uint64_t reads, read_rounds;
 };
-void replog_status(const struct replog *log, struct replog_status *out);
+void replog_status(const struct replog *replog, struct replog_status *out);
 /* Returns the members that are in effect, committed or not. Valid until the next event. */
-const struct configuration *replog_members(const struct replog *log);
+const struct configuration *replog_members(const struct replog *replog);
 /* Works like raft_peers. */
-uint32_t replog_peers(const struct replog *log, struct raft_peer_status *out);
+uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out);
 
 #endif

@@ -32,18 +32,18 @@
 _Static_assert(REQUEST_SLOTS <= SESSION_WINDOW, "a command under way is inside the window of repeats");
 
 /* A client's command. */
-struct write {
+struct proposal {
     uint64_t request;
     struct entry *entry; /* kept until it is applied, since it may have to be proposed again */
     uint64_t requester;
     time_ns deadline;
     uint64_t owner;
-    uint64_t share; /* what the command counts for in write_shares */
+    uint64_t weight; /* what the command counts for in write_shares */
 };
 
 /* A command under way. */
-struct pending_write {
-    struct write what;
+struct pending_proposal {
+    struct proposal proposal;
     uint64_t sequence; /* 0 if the slot is free */
     time_ns expires;   /* the deadline, or earlier: the end of the time that the leader has for a forwarded command */
     raft_term term;    /* the term in which it was proposed or forwarded */
@@ -52,8 +52,8 @@ struct pending_write {
 };
 
 /* Commands that certainly are in no log. */
-struct waiting_writes {
-    struct write *items;
+struct waiting_proposals {
+    struct proposal *items;
     uint32_t count, capacity;
     uint64_t bytes;
     time_ns retry_at;
@@ -74,7 +74,7 @@ struct pending_reader {
 };
 
 /* A request that waits for a snapshot at or after an index. */
-struct snapshot_want {
+struct snapshot_waiter {
     uint64_t request;
     raft_index index;
 };
@@ -100,7 +100,7 @@ struct peer_hash {
     raft_index agreed;        /* the newest index at which the states agreed; 0 if there is none */
     raft_index differs_since; /* the oldest index at which the states are known to differ; 0 if there is none */
     struct hash_point reports[PEER_REPORTS_KEPT];
-    bool told; /* the member was told that it differs from the majority */
+    bool notified; /* the member was told that it differs from the majority */
 };
 
 /* Another member. */
@@ -110,16 +110,16 @@ struct peer_view {
     /* The sequence of the member's newest forwarded command that was applied since the last flush. 0 if there is
        none. */
     uint64_t replied;
-    /* has_room and offer are what the member said since the leader changed. */
-    bool has_room;             /* on the member's disk */
-    uint64_t offer;            /* 0 if not heard yet */
-    struct snapshot_wish wish; /* of a witness */
-    uint32_t release;          /* of the member's program, as of its last connection; 0 if unknown */
+    /* has_space and offer are what the member said since the leader changed. */
+    bool has_space;                /* on the member's disk */
+    uint64_t offer;                /* 0 if not heard yet */
+    struct snapshot_demand demand; /* of a witness */
+    uint32_t release;              /* of the member's program, as of its last connection; 0 if unknown */
     /* For priorities. The first two are forgotten when the leader changes. */
     uint32_t priority;
-    time_ns fit_since;       /* since when the member could have taken over; 0 if it can't */
-    uint32_t handover_count; /* tries to hand over to the member, since it last kept leadership */
-    time_ns handover_after;  /* no further try before this time */
+    time_ns eligible_since;  /* since when the member could have taken over; 0 if it can't */
+    uint32_t transfer_count; /* tries to hand over to the member, since it last kept leadership */
+    time_ns transfer_after;  /* no further try before this time */
 };
 
 struct replog {
@@ -129,10 +129,10 @@ struct replog {
     void *decode_buffer; /* for commands.decode; holds a command only while that command is being applied */
     struct logger *logger;
     struct raft *raft; /* NULL before replog_boot */
-    struct replog_time moment;
+    struct replog_current current;
     struct sessions sessions;
 
-    time_ns awake_at;           /* time of the last event */
+    time_ns last_event_at;      /* time of the last event */
     uint64_t apply_left;        /* work that may still be applied until the next tick (apply_committed.c) */
     bool apply_waits;           /* committed entries wait for the next tick */
     bool snapshot_waits;        /* a snapshot is due, and begins once everything that is applied is durable */
@@ -150,22 +150,23 @@ struct replog {
     time_ns log_write_began; /* start of the log write under way; 0 if there is none */
 
     /* Writes. */
-    struct pending_write *writes; /* REQUEST_SLOTS */
+    struct pending_proposal *writes; /* REQUEST_SLOTS */
     uint32_t write_count;
     uint64_t write_bytes;       /* total size of the entries in `writes` */
     struct shares write_shares; /* the clients' commands that aren't answered yet, by owner */
-    uint32_t held_count;        /* number of commands in `writes` whose answer has to wait */
-    struct waiting_writes waiting_writes;
-    time_ns writes_deadline; /* no later than the first deadline of `writes` and `waiting_writes`, or TIME_NS_NEVER */
+    uint32_t deferred_count;    /* number of commands in `writes` whose answer has to wait */
+    struct waiting_proposals waiting_proposals;
+    time_ns
+        writes_deadline; /* no later than the first deadline of `writes` and `waiting_proposals`, or TIME_NS_NEVER */
     uint64_t next_sequence;
     uint64_t oldest_sequence; /* no command under way is older */
     /* Commands that this member proposed for others in this life; not replicated. */
-    struct sessions forwards_taken;
+    struct sessions forwards_accepted;
     /* Commands that this member refused to propose for others. */
     struct sessions forwards_rejected;
 
     /* Reads. */
-    struct reader_list gathered; /* reads that wait for the next barrier */
+    struct reader_list queued;   /* reads that wait for the next barrier */
     struct reader_list in_round; /* reads that the barrier under way is for */
     struct reader_list waiting;  /* reads that wait until their index is applied, in order */
     time_ns readers_deadline;    /* no later than the first deadline of all three lists, or TIME_NS_NEVER */
@@ -177,22 +178,22 @@ struct replog {
     uint64_t move_request; /* 0 if there is none */
     member_id move_target;
     time_ns move_deadline;
-    time_ns handover_after; /* no handover away from a full disk before this time */
+    time_ns transfer_after; /* no handover away from a full disk before this time */
 
     /* Priorities. */
-    time_ns leader_since;         /* when moment.leader changed */
-    time_ns priority_move_after;  /* no handover to a higher priority before this time */
-    time_ns stands_back_until;    /* this member reports no priority before this time */
-    uint32_t disk_handover_count; /* how often this member has handed over because of its disk */
+    time_ns leader_since;             /* when moment.leader changed */
+    time_ns priority_move_after;      /* no handover to a higher priority before this time */
+    time_ns priority_suspended_until; /* this member reports no priority before this time */
+    uint32_t disk_transfer_count;     /* how often this member has handed over because of its disk */
 
     /* Snapshots. */
     uint64_t log_bytes_since_snapshot;
     uint64_t log_bytes_at_begin;
     raft_index snapshot_index; /* of the last snapshot that counts */
     int64_t snapshot_position;
-    int64_t making_position;
-    struct snapshot_want *wants;
-    uint32_t want_count, want_capacity;
+    int64_t pending_snapshot_position;
+    struct snapshot_waiter *snapshot_waiters;
+    uint32_t snapshot_waiter_count, snapshot_waiter_capacity;
     bool snapshot_active;
     struct buffer snapshot_sessions; /* the encoded sessions as of the snapshot's index */
     bool snapshot_sessions_written;
@@ -200,10 +201,10 @@ struct replog {
     /* As a witness. */
     struct replog_machine empty_machine;
     raft_index held_by_data_members;
-    bool heard_open;
-    struct snapshot_wish own_wish;
+    bool join_is_open;
+    struct snapshot_demand own_demand;
     /* As its leader. */
-    time_ns supply_after;
+    time_ns witness_snapshot_after;
     bool witness_waits; /* for a snapshot that doesn't exist yet */
 
     /* A snapshot that is being loaded, beside the state that serves. */
@@ -218,151 +219,151 @@ struct replog {
 };
 
 /* Returns the deadline for a request of this member's clients. */
-static inline time_ns replog_request_deadline(const struct replog *log, const struct replog_request *request)
+static inline time_ns replog_request_deadline(const struct replog *replog, const struct replog_request *request)
 {
-    return request->deadline != 0 ? request->deadline : log->moment.now + log->config.request_timeout;
+    return request->deadline != 0 ? request->deadline : replog->current.now + replog->config.request_timeout;
 }
 
 /* ---- replog_state.c ---- */
 /* Returns NULL if the id isn't that of another member. */
-struct peer_view *replog_peer_view(struct replog *log, member_id id);
+struct peer_view *replog_peer_view(struct replog *replog, member_id id);
 /* Returns false if the member was silent for an election timeout, or has lost its connection. */
-bool replog_runs(const struct replog *log, member_id id);
+bool replog_member_is_active(const struct replog *replog, member_id id);
 /* Returns true if the log write under way takes longer than an election timeout. */
-bool replog_disk_hangs(const struct replog *log);
+bool replog_disk_hangs(const struct replog *replog);
 /* Has the machine answer a request. */
-void replog_answer(struct replog *log, uint64_t request, enum error error);
+void replog_respond(struct replog *replog, uint64_t request, enum error error);
 /* Calls a hook of the state machine, unless it is NULL. */
-void replog_call_hook(struct replog *log, replog_hook *hook, struct replog_effects *effects);
-void replog_fail_machine_requests(struct replog *log, enum error error, struct replog_effects *effects);
+void replog_call_hook(struct replog *replog, replog_hook *hook, struct replog_effects *effects);
+void replog_fail_machine_requests(struct replog *replog, enum error error, struct replog_effects *effects);
 /* Steps Raft at the time of the current event. */
-void replog_step_raft(struct replog *log, const struct raft_event *event, struct replog_effects *effects);
+void replog_step_raft(struct replog *replog, const struct raft_event *event, struct replog_effects *effects);
 /* Called when another configuration is in effect. */
-void replog_follow_members(struct replog *log);
+void replog_sync_peer_views(struct replog *replog);
 /* Notes the apply hash, for comparison with the other members. */
-void replog_note_applied(struct replog *log);
+void replog_record_apply_hash(struct replog *replog);
 
 /* ---- cluster/membership_change.c ---- */
 /* Makes the next configuration from a request for a change, as a new entry. Returns ERR_NO_LEADER if the change
    can't be made now. Other errors are those of the machine's `admit` and of member_change_apply, and ERR_NAME_TAKEN,
    ERR_LEARNER_BEHIND, ERR_LAST_VOTER, ERR_OLD_MEMBERS and ERR_UNHEALTHY. */
-enum error member_change_prepare(struct replog *log, const struct entry *request, uint64_t requester,
+enum error member_change_prepare(struct replog *replog, const struct entry *request, uint64_t requester,
                                  struct entry **out);
 /* Returns true if all members can read what this release writes, according to their last connections. */
-bool release_is_read_by_all(struct replog *log, uint32_t release);
+bool release_is_read_by_all(struct replog *replog, uint32_t release);
 /* Returns true if all members can read it, and run. */
-bool release_may_rise(struct replog *log, uint32_t release);
+bool release_may_rise(struct replog *replog, uint32_t release);
 
 /* ---- proposals.c ---- */
 /* Returns true if the disk is full and this member's log has stopped. In that case the member applies nothing, so it
    can't answer writes or reads. */
-bool requests_blocked_by_disk(const struct replog *log);
-void requests_propose(struct replog *log, const struct replog_request *request, struct replog_effects *effects);
+bool proposals_blocked_by_disk(const struct replog *replog);
+void proposals_submit(struct replog *replog, const struct replog_request *request, struct replog_effects *effects);
 /* Validates the identity of an entry, and its configuration if it has one. The state machine validates commands. */
-bool requests_entry_is_valid(const struct entry *entry);
+bool proposals_entry_is_valid(const struct entry *entry);
 /* Proposes the commands that wait for a leader, if there is one. Called at the end of a turn. */
-void requests_propose_waiting(struct replog *log, struct replog_effects *effects);
-/* Makes requests_propose_waiting try again at the end of this turn. */
-void requests_leader_changed(struct replog *log);
-void requests_on_forward(struct replog *log, const struct peer_message *message, struct replog_effects *effects);
-void requests_on_forward_reply(struct replog *log, const struct peer_message *message);
+void proposals_retry_waiting(struct replog *replog, struct replog_effects *effects);
+/* Makes proposals_retry_waiting try again at the end of this turn. */
+void proposals_leader_changed(struct replog *replog);
+void proposals_on_forward(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
+void proposals_on_forward_reply(struct replog *replog, const struct peer_message *message);
 /* Finds the request of a client of this member that waits for the command. Returns false if there is none. */
-bool requests_awaited(const struct replog *log, const struct entry_identity *identity, uint64_t *request);
+bool proposals_find_request(const struct replog *replog, const struct entry_identity *identity, uint64_t *request);
 /* Notes that a command (of any member) was applied, and that its answer was given, or has to wait. */
-void requests_applied(struct replog *log, const struct entry_identity *identity, uint64_t waits_for);
+void proposals_on_applied(struct replog *replog, const struct entry_identity *identity, uint64_t waits_for);
 /* Gives the answers that had to wait, as far as they can be given now. */
-void requests_settle(struct replog *log);
+void proposals_complete_deferred(struct replog *replog);
 /* Called when a leader's first entry of `term` was applied. Commands that were proposed in earlier terms, and that
    aren't in the log by now, never will be, so they are proposed again. */
-void requests_new_term(struct replog *log, raft_term term);
-void requests_flush(struct replog *log, struct replog_effects *effects);
-void requests_expire(struct replog *log);
+void proposals_new_term(struct replog *replog, raft_term term);
+void proposals_flush(struct replog *replog, struct replog_effects *effects);
+void proposals_expire(struct replog *replog);
 /* Called after a snapshot was installed. Fails the commands that the snapshot covers, since their outcome isn't
    known. */
-void requests_after_install(struct replog *log);
+void proposals_after_install(struct replog *replog);
 /* Fails all commands under way. Commands that wait for a leader aren't under way. */
-void requests_disown(struct replog *log, enum error error);
+void proposals_abandon_all(struct replog *replog, enum error error);
 /* Fails the commands that wait for a leader. */
-void requests_reject_waiting(struct replog *log, enum error error);
-time_ns requests_deadline(const struct replog *log);
-void requests_free(struct replog *log);
+void proposals_reject_waiting(struct replog *replog, enum error error);
+time_ns proposals_deadline(const struct replog *replog);
+void proposals_free(struct replog *replog);
 
 /* ---- snapshot_requests.c ---- */
 /* Sets effects->snapshot_due if a snapshot is due. Called at the end of a turn. */
-void snapshot_note_due(struct replog *log, struct replog_effects *effects);
+void snapshot_check_due(struct replog *replog, struct replog_effects *effects);
 /* Answers the request once a snapshot counts that has everything that is applied now. */
-void snapshot_want(struct replog *log, uint64_t request);
+void snapshot_waiter_add(struct replog *replog, uint64_t request);
 /* Called when a snapshot counts. Answers the requests that waited for it. */
-void snapshot_wants_saved(struct replog *log);
+void snapshot_waiters_notify(struct replog *replog);
 /* Fails all requests that wait for a snapshot. */
-void snapshot_wants_fail(struct replog *log, enum error error);
+void snapshot_waiters_fail(struct replog *replog, enum error error);
 
 /* ---- linearizable_reads.c ---- */
 /* `kind` is READER_READ or READER_SNAPSHOT. */
-void reads_add(struct replog *log, const struct replog_request *request, enum reader_kind kind);
-void reads_flush(struct replog *log, struct replog_effects *effects);
+void reads_add(struct replog *replog, const struct replog_request *request, enum reader_kind kind);
+void reads_flush(struct replog *replog, struct replog_effects *effects);
 /* Takes raft's answers from effects->raft.reads. */
-void reads_take_answers(struct replog *log, struct replog_effects *effects);
+void reads_collect_results(struct replog *replog, struct replog_effects *effects);
 /* Called when the applied index has moved. */
-void reads_applied(struct replog *log, struct replog_effects *effects);
-void reads_expire(struct replog *log);
-void reads_stop(struct replog *log, enum error error, struct replog_effects *effects);
-time_ns reads_deadline(const struct replog *log);
-void reads_free(struct replog *log);
+void reads_applied(struct replog *replog, struct replog_effects *effects);
+void reads_expire(struct replog *replog);
+void reads_stop(struct replog *replog, enum error error, struct replog_effects *effects);
+time_ns reads_deadline(const struct replog *replog);
+void reads_free(struct replog *replog);
 
 /* ---- divergence.c ---- */
 /* Adds this member's newest apply hash to outgoing messages. */
-void divergence_stamp(struct replog *log, struct replog_effects *effects);
+void divergence_annotate_messages(struct replog *replog, struct replog_effects *effects);
 /* Compares the apply hash in another member's append reply with this member's. */
-void divergence_compare(struct replog *log, const struct peer_message *message, struct replog_effects *effects);
+void divergence_compare(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
 /* Forgets the hashes of a member, which may have started anew with another state. */
-void divergence_forget(struct replog *log, member_id peer);
+void divergence_forget(struct replog *replog, member_id peer);
 /* Forgets the hashes of all members, since leadership changed. */
-void divergence_forget_all(struct replog *log);
+void divergence_forget_all(struct replog *replog);
 /* Called when the leader's log has another entry at `index` than this member's log, and this member can't remove its
    entry. */
-void divergence_contradicted(struct replog *log, raft_index index, struct replog_effects *effects);
-void divergence_on_diverged(struct replog *log, const struct peer_message *message, struct replog_effects *effects);
+void divergence_contradicted(struct replog *replog, raft_index index, struct replog_effects *effects);
+void divergence_on_diverged(struct replog *replog, const struct peer_message *message, struct replog_effects *effects);
 
 /* ---- apply_committed.c ---- */
 /* Applies the committed entries. If that takes too long, applies only a part of them and sets apply_waits. */
-void apply_committed(struct replog *log, struct replog_effects *effects);
+void apply_committed(struct replog *replog, struct replog_effects *effects);
 /* Allows more entries to be applied, at the start of a tick. */
-void apply_turn_begin(struct replog *log);
+void apply_reset_budget(struct replog *replog);
 
 /* ---- cluster/learner_promotion.c ---- */
 /* Gives learners that have earned it their vote, and removes members that were replaced. */
-void promotion_continue(struct replog *log, struct replog_effects *effects);
+void promotion_continue(struct replog *replog, struct replog_effects *effects);
 
 /* ---- cluster/finish_upgrade.c ---- */
-void finish_upgrade(struct replog *log, struct replog_effects *effects);
+void finish_upgrade(struct replog *replog, struct replog_effects *effects);
 
 /* ---- witness.c ---- */
 /* Puts the empty machine in the place of the host's. */
-void witness_begin(struct replog *log);
+void witness_init(struct replog *replog);
 /* Takes a message for the machine. */
-void witness_reject_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects);
-/* witness_tell adds to outgoing messages what a witness and its leader say to each other. witness_hear takes that from a
+void witness_reject_request(struct replog *replog, const struct peer_message *request, struct replog_effects *effects);
+/* witness_annotate_messages adds to outgoing messages what a witness and its leader say to each other. witness_receive takes that from a
    message that raft has stepped. */
-void witness_tell(const struct replog *log, struct replog_effects *effects);
-void witness_hear(struct replog *log, const struct peer_message *message);
+void witness_annotate_messages(const struct replog *replog, struct replog_effects *effects);
+void witness_receive(struct replog *replog, const struct peer_message *message);
 /* Sends this leader's snapshot to a witness that wants it. Called with each tick. */
-void witness_supply(struct replog *log, struct replog_effects *effects);
+void witness_send_snapshots(struct replog *replog, struct replog_effects *effects);
 
 /* ---- leadership_transfer.c ---- */
-void leadership_move(struct replog *log, const struct replog_request *request, struct replog_effects *effects);
+void leadership_move(struct replog *replog, const struct replog_request *request, struct replog_effects *effects);
 /* Answers the request for a move of leadership if leadership has moved, or if that takes too long. Called after each
    step. */
-void leadership_settle(struct replog *log);
-/* leadership_tell adds to each outgoing acknowledgement whether this member's disk is full, its offer and its priority.
-   leadership_hear takes these from an incoming one. */
-void leadership_tell(const struct replog *log, struct replog_effects *effects);
-void leadership_hear(struct replog *log, const struct peer_message *message);
+void leadership_complete_move(struct replog *replog);
+/* leadership_annotate_messages adds to each outgoing acknowledgement whether this member's disk is full, its offer and its priority.
+   leadership_receive takes these from an incoming one. */
+void leadership_annotate_messages(const struct replog *replog, struct replog_effects *effects);
+void leadership_receive(struct replog *replog, const struct peer_message *message);
 /* Forgets what the members said, since leadership changed. */
-void leadership_forget(struct replog *log);
+void leadership_reset(struct replog *replog);
 /* Hands leadership over if this member leads and its disk is full or slow, and the disks of a quorum aren't. */
-void leadership_leave_disk(struct replog *log, struct replog_effects *effects);
+void leadership_check_disk(struct replog *replog, struct replog_effects *effects);
 /* Hands leadership over if this member leads, and a healthy voter has a higher priority. Called at each tick. */
-void leadership_follow_priority(struct replog *log, struct replog_effects *effects);
+void leadership_check_priorities(struct replog *replog, struct replog_effects *effects);
 
 #endif

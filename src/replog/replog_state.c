@@ -14,162 +14,164 @@ void replog_effects_free(struct replog_effects *effects)
     *effects = (struct replog_effects){0};
 }
 
-void replog_step_raft(struct replog *log, const struct raft_event *event, struct replog_effects *effects)
+void replog_step_raft(struct replog *replog, const struct raft_event *event, struct replog_effects *effects)
 {
-    raft_step(log->raft, log->moment.now, event, &effects->raft);
+    raft_step(replog->raft, replog->current.now, event, &effects->raft);
 }
 
-void replog_call_hook(struct replog *log, replog_hook *hook, struct replog_effects *effects)
+void replog_call_hook(struct replog *replog, replog_hook *hook, struct replog_effects *effects)
 {
-    if (hook != NULL) hook(log->machine, effects);
+    if (hook != NULL) hook(replog->machine, effects);
 }
 
-void replog_fail_machine_requests(struct replog *log, enum error error, struct replog_effects *effects)
+void replog_fail_machine_requests(struct replog *replog, enum error error, struct replog_effects *effects)
 {
-    if (log->functions->requests.fail_all != NULL) log->functions->requests.fail_all(log->machine, error, effects);
+    if (replog->functions->requests.fail_all != NULL)
+        replog->functions->requests.fail_all(replog->machine, error, effects);
 }
 
-void replog_answer(struct replog *log, uint64_t request, enum error error)
+void replog_respond(struct replog *replog, uint64_t request, enum error error)
 {
     if (request == 0) return;
-    log->functions->respond(log->machine, &(struct replog_answer){.request = request, .error = error});
+    replog->functions->respond(replog->machine, &(struct replog_response){.request = request, .error = error});
 }
 
-struct peer_view *replog_peer_view(struct replog *log, member_id id)
+struct peer_view *replog_peer_view(struct replog *replog, member_id id)
 {
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        if (log->peer_views[i].id == id) return &log->peer_views[i];
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        if (replog->peer_views[i].id == id) return &replog->peer_views[i];
     }
     return NULL;
 }
 
-bool replog_runs(const struct replog *log, member_id id)
+bool replog_member_is_active(const struct replog *replog, member_id id)
 {
-    if (id == log->config.raft.self) return true;
-    struct raft_peer_status peer = raft_peer_status(log->raft, id);
+    if (id == replog->config.raft.self) return true;
+    struct raft_peer_status peer = raft_peer_status(replog->raft, id);
     return peer.recently_active && peer.connected_since != TIME_NS_NEVER;
 }
 
-bool replog_disk_hangs(const struct replog *log)
+bool replog_disk_hangs(const struct replog *replog)
 {
-    return log->log_write_began != 0 && log->moment.now >= log->log_write_began + log->config.raft.election_timeout;
+    return replog->log_write_began != 0 &&
+           replog->current.now >= replog->log_write_began + replog->config.raft.election_timeout;
 }
 
-void replog_follow_members(struct replog *log)
+void replog_sync_peer_views(struct replog *replog)
 {
-    const struct configuration *members = raft_members(log->raft);
-    log->members_version = raft_status(log->raft).members_version;
+    const struct configuration *members = raft_members(replog->raft);
+    replog->members_version = raft_status(replog->raft).members_version;
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        if (configuration_find(members, log->peer_views[i].id) == NULL) continue;
-        log->peer_views[kept++] = log->peer_views[i];
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        if (configuration_find(members, replog->peer_views[i].id) == NULL) continue;
+        replog->peer_views[kept++] = replog->peer_views[i];
     }
-    log->peer_view_count = kept;
+    replog->peer_view_count = kept;
     for (uint32_t i = 0; i < members->count; i++) {
         member_id id = members->items[i].id;
-        if (id == log->config.raft.self || replog_peer_view(log, id) != NULL) continue;
-        log->peer_views[log->peer_view_count++] = (struct peer_view){.id = id};
+        if (id == replog->config.raft.self || replog_peer_view(replog, id) != NULL) continue;
+        replog->peer_views[replog->peer_view_count++] = (struct peer_view){.id = id};
     }
 }
 
-void replog_note_applied(struct replog *log)
+void replog_record_apply_hash(struct replog *replog)
 {
-    log->hashes[log->moment.applied % HASH_RING] =
-        (struct hash_point){.index = log->moment.applied, .hash = log->apply_hash};
+    replog->hashes[replog->current.applied % HASH_RING] =
+        (struct hash_point){.index = replog->current.applied, .hash = replog->apply_hash};
 }
 
 /* ---- status ---- */
 
-const struct replog_time *replog_time(const struct replog *log)
+const struct replog_current *replog_current(const struct replog *replog)
 {
-    return &log->moment;
+    return &replog->current;
 }
 
-const struct replog_config *replog_settings(const struct replog *log)
+const struct replog_config *replog_settings(const struct replog *replog)
 {
-    return &log->config;
+    return &replog->config;
 }
 
-void replog_consensus(const struct replog *log, struct raft_status *out)
+void replog_consensus(const struct replog *replog, struct raft_status *out)
 {
-    *out = raft_status(log->raft);
+    *out = raft_status(replog->raft);
 }
 
-uint64_t replog_machine_number(const struct replog *log)
+uint64_t replog_machine_number(const struct replog *replog)
 {
-    return log->sessions.machine_number;
+    return replog->sessions.machine_number;
 }
 
-void replog_set_machine_number(struct replog *log, uint64_t number)
+void replog_set_machine_number(struct replog *replog, uint64_t number)
 {
-    log->sessions.machine_number = number;
+    replog->sessions.machine_number = number;
 }
 
-uint64_t replog_window_digest(const struct replog *log)
+uint64_t replog_sessions_digest(const struct replog *replog)
 {
-    return sessions_digest(&log->sessions);
+    return sessions_digest(&replog->sessions);
 }
 
-void replog_identity(const struct replog *log, uint64_t *cluster_id, member_id *self, raft_term *term)
+void replog_identity(const struct replog *replog, uint64_t *cluster_id, member_id *self, raft_term *term)
 {
-    *cluster_id = log->config.cluster_id;
-    *self = log->config.raft.self;
-    *term = raft_current_term(log->raft);
+    *cluster_id = replog->config.cluster_id;
+    *self = replog->config.raft.self;
+    *term = raft_current_term(replog->raft);
 }
 
-uint32_t replog_applied_chain(const struct replog *log)
+uint32_t replog_applied_chain(const struct replog *replog)
 {
-    return log->applied_chain;
+    return replog->applied_chain;
 }
 
-bool replog_entry_at(const struct replog *log, raft_index index, raft_term *term, uint32_t *chain)
+bool replog_entry_at(const struct replog *replog, raft_index index, raft_term *term, uint32_t *chain)
 {
-    return raft_entry_at(log->raft, index, term, chain);
+    return raft_entry_at(replog->raft, index, term, chain);
 }
 
-void replog_status(const struct replog *log, struct replog_status *out)
+void replog_status(const struct replog *replog, struct replog_status *out)
 {
     *out = (struct replog_status){
-        .cluster_id = log->config.cluster_id,
-        .self = log->config.raft.self,
-        .members = raft_committed_members(log->raft),
-        .apply_hash = log->apply_hash,
-        .snapshot_index = log->snapshot_index,
-        .diverged = log->moment.diverged,
-        .disk_full = log->moment.disk_full,
-        .proposals_applied = log->proposals_applied,
-        .proposals_failed = log->proposals_failed,
-        .entries_skipped = log->entries_skipped,
-        .proposals_pending = log->write_count + log->waiting_writes.count,
-        .leader_changes = log->leader_changes,
-        .reads = log->reads,
-        .read_rounds = log->read_rounds,
-        .raft = raft_status(log->raft),
+        .cluster_id = replog->config.cluster_id,
+        .self = replog->config.raft.self,
+        .members = raft_committed_members(replog->raft),
+        .apply_hash = replog->apply_hash,
+        .snapshot_index = replog->snapshot_index,
+        .diverged = replog->current.diverged,
+        .disk_full = replog->current.disk_full,
+        .proposals_applied = replog->proposals_applied,
+        .proposals_failed = replog->proposals_failed,
+        .entries_skipped = replog->entries_skipped,
+        .proposals_pending = replog->write_count + replog->waiting_proposals.count,
+        .leader_changes = replog->leader_changes,
+        .reads = replog->reads,
+        .read_rounds = replog->read_rounds,
+        .raft = raft_status(replog->raft),
     };
 }
 
-const struct configuration *replog_members(const struct replog *log)
+const struct configuration *replog_members(const struct replog *replog)
 {
-    return raft_members(log->raft);
+    return raft_members(replog->raft);
 }
 
-uint32_t replog_peers(const struct replog *log, struct raft_peer_status *out)
+uint32_t replog_peers(const struct replog *replog, struct raft_peer_status *out)
 {
-    return raft_peers(log->raft, out);
+    return raft_peers(replog->raft, out);
 }
 
-struct incarnation_record replog_own_life(const struct replog *log)
+struct incarnation_record replog_own_incarnation_record(const struct replog *replog)
 {
-    return raft_own_life(log->raft);
+    return raft_own_incarnation_record(replog->raft);
 }
 
-struct incarnation_record replog_peer_life(const struct replog *log, member_id peer)
+struct incarnation_record replog_peer_incarnation_record(const struct replog *replog, member_id peer)
 {
-    return raft_peer_life(log->raft, peer);
+    return raft_peer_incarnation_record(replog->raft, peer);
 }
 
-uint64_t replog_incarnation(const struct replog *log)
+uint64_t replog_incarnation(const struct replog *replog)
 {
-    uint64_t wanted = log->wanted_incarnation;
-    return wanted > log->config.incarnation ? wanted : log->config.incarnation;
+    uint64_t wanted = replog->wanted_incarnation;
+    return wanted > replog->config.incarnation ? wanted : replog->config.incarnation;
 }

@@ -9,115 +9,115 @@ struct replog *replog_new(const struct replog_config *config, const struct replo
                           struct logger *logger)
 {
     CHECK(config->requests_max >= 1 && config->requests_max <= REPLOG_REQUESTS_LIMIT && config->apply_work_max >= 1);
-    struct replog *log = mem_alloc_zero(sizeof *log);
-    log->config = *config;
-    log->functions = functions;
-    log->machine = machine;
-    log->logger = logger;
-    log->members = *config->raft.members;
-    sessions_init(&log->sessions, 0);
-    sessions_init(&log->forwards_taken, 0);
-    sessions_init(&log->forwards_rejected, 0);
-    log->writes = mem_alloc_zero(REQUEST_SLOTS * sizeof log->writes[0]);
-    log->apply_left = UINT64_MAX; /* no time limit during recovery */
-    log->next_sequence = 1;
-    log->oldest_sequence = 1;
-    log->waiting_writes.retry_at = TIME_NS_NEVER;
-    log->writes_deadline = TIME_NS_NEVER;
-    log->readers_deadline = TIME_NS_NEVER;
-    if (functions->commands.decode != NULL) log->decode_buffer = mem_alloc_zero(functions->commands.decoded_bytes);
-    if (functions->hooks.attach != NULL) functions->hooks.attach(machine, log);
-    if (config->raft.witness) witness_begin(log);
-    return log;
+    struct replog *replog = mem_alloc_zero(sizeof *replog);
+    replog->config = *config;
+    replog->functions = functions;
+    replog->machine = machine;
+    replog->logger = logger;
+    replog->members = *config->raft.members;
+    sessions_init(&replog->sessions, 0);
+    sessions_init(&replog->forwards_accepted, 0);
+    sessions_init(&replog->forwards_rejected, 0);
+    replog->writes = mem_alloc_zero(REQUEST_SLOTS * sizeof replog->writes[0]);
+    replog->apply_left = UINT64_MAX; /* no time limit during recovery */
+    replog->next_sequence = 1;
+    replog->oldest_sequence = 1;
+    replog->waiting_proposals.retry_at = TIME_NS_NEVER;
+    replog->writes_deadline = TIME_NS_NEVER;
+    replog->readers_deadline = TIME_NS_NEVER;
+    if (functions->commands.decode != NULL) replog->decode_buffer = mem_alloc_zero(functions->commands.decoded_bytes);
+    if (functions->hooks.attach != NULL) functions->hooks.attach(machine, replog);
+    if (config->raft.witness) witness_init(replog);
+    return replog;
 }
 
-void replog_free(struct replog *log)
+void replog_free(struct replog *replog)
 {
-    if (log == NULL) return;
-    replog_snapshot_end(log);
-    replog_load_abandon(log);
-    requests_free(log);
-    reads_free(log);
-    mem_free(log->wants);
-    mem_free(log->decode_buffer);
-    raft_free(log->raft);
-    sessions_free(&log->sessions);
-    sessions_free(&log->forwards_taken);
-    sessions_free(&log->forwards_rejected);
-    mem_free(log);
+    if (replog == NULL) return;
+    replog_snapshot_end(replog);
+    replog_load_abort(replog);
+    proposals_free(replog);
+    reads_free(replog);
+    mem_free(replog->snapshot_waiters);
+    mem_free(replog->decode_buffer);
+    raft_free(replog->raft);
+    sessions_free(&replog->sessions);
+    sessions_free(&replog->forwards_accepted);
+    sessions_free(&replog->forwards_rejected);
+    mem_free(replog);
 }
 
-void replog_boot(struct replog *log, const struct raft_boot *boot)
+void replog_boot(struct replog *replog, const struct raft_boot *boot)
 {
     struct raft_boot raft_boot = *boot;
-    raft_boot.snapshot_index = log->moment.applied;
-    raft_boot.snapshot_term = log->moment.applied_term;
-    raft_boot.snapshot_chain = log->applied_chain;
+    raft_boot.snapshot_index = replog->current.applied;
+    raft_boot.snapshot_term = replog->current.applied_term;
+    raft_boot.snapshot_chain = replog->applied_chain;
     /* The members in a snapshot may be newer or older than the ones that are known otherwise. As long as the founders
        are the members, the config knows them best. */
-    if (log->members.index > 0 && log->members.index >= log->config.raft.members->index)
-        log->config.raft.members = &log->members;
-    log->raft = raft_new(&log->config.raft, &raft_boot, log->logger);
-    log->config.raft.members = NULL;
-    replog_follow_members(log);
+    if (replog->members.index > 0 && replog->members.index >= replog->config.raft.members->index)
+        replog->config.raft.members = &replog->members;
+    replog->raft = raft_new(&replog->config.raft, &raft_boot, replog->logger);
+    replog->config.raft.members = NULL;
+    replog_sync_peer_views(replog);
 }
 
-void replog_recover_entry(struct replog *log, struct entry *entry)
+void replog_recover_entry(struct replog *replog, struct entry *entry)
 {
-    raft_recover_entry(log->raft, entry);
+    raft_recover_entry(replog->raft, entry);
 }
 
-void replog_recover_commit(struct replog *log, raft_index commit, uint64_t file_bytes)
+void replog_recover_commit(struct replog *replog, raft_index commit, uint64_t file_bytes)
 {
-    struct raft_status status = raft_status(log->raft);
-    if (status.last_index > log->snapshot_index) log->log_bytes_since_snapshot += file_bytes;
-    raft_recover_commit(log->raft, commit);
+    struct raft_status status = raft_status(replog->raft);
+    if (status.last_index > replog->snapshot_index) replog->log_bytes_since_snapshot += file_bytes;
+    raft_recover_commit(replog->raft, commit);
     struct replog_effects effects = {0};
-    apply_committed(log, &effects);
-    if (log->functions->hooks.after_replay != NULL) log->functions->hooks.after_replay(log->machine);
+    apply_committed(replog, &effects);
+    if (replog->functions->hooks.after_replay != NULL) replog->functions->hooks.after_replay(replog->machine);
     replog_effects_free(&effects);
 }
 
-void replog_set_recovering(struct replog *log, const struct raft_uncertainty *uncertainty)
+void replog_set_recovering(struct replog *replog, const struct raft_uncertainty *uncertainty)
 {
-    raft_set_recovering(log->raft, uncertainty);
+    raft_set_recovering(replog->raft, uncertainty);
 }
 
 /* ---- events ---- */
 
-static void on_message(struct replog *log, const struct peer_message *message, struct replog_effects *effects)
+static void replog_on_message(struct replog *replog, const struct peer_message *message, struct replog_effects *effects)
 {
-    const struct replog_machine *functions = log->functions;
+    const struct replog_machine *functions = replog->functions;
     if (message->type == PEER_FORWARD) {
-        requests_on_forward(log, message, effects);
+        proposals_on_forward(replog, message, effects);
         return;
     }
     if (message->type == PEER_DIVERGED) {
-        divergence_on_diverged(log, message, effects);
+        divergence_on_diverged(replog, message, effects);
         return;
     }
     if (message->type == PEER_FORWARD_REPLY && message->rejected) {
-        requests_on_forward_reply(log, message);
+        proposals_on_forward_reply(replog, message);
         return;
     }
-    if (log->config.raft.witness && (message->type == PEER_MACHINE_REQUEST || message->type == PEER_MACHINE_REPLY)) {
-        witness_reject_request(log, message, effects);
+    if (replog->config.raft.witness && (message->type == PEER_MACHINE_REQUEST || message->type == PEER_MACHINE_REPLY)) {
+        witness_reject_request(replog, message, effects);
         return;
     }
     if (message->type == PEER_MACHINE_REQUEST || (message->type == PEER_MACHINE_REPLY && message->rejected)) {
-        if (functions->requests.receive != NULL) functions->requests.receive(log->machine, message, effects);
+        if (functions->requests.receive != NULL) functions->requests.receive(replog->machine, message, effects);
         return;
     }
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_MESSAGE, .message = message}, effects);
-    witness_hear(log, message);
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_MESSAGE, .message = message}, effects);
+    witness_receive(replog, message);
     if (message->type == PEER_APPEND_REPLY) {
-        leadership_hear(log, message);
-        divergence_compare(log, message, effects);
+        leadership_receive(replog, message);
+        divergence_compare(replog, message, effects);
     }
     if (message->type == PEER_MACHINE_REPLY && functions->requests.receive != NULL)
-        functions->requests.receive(log->machine, message, effects);
+        functions->requests.receive(replog->machine, message, effects);
     if (message->type == PEER_SNAPSHOT) {
-        struct raft_status status = raft_status(log->raft);
+        struct raft_status status = raft_status(replog->raft);
         effects->snapshot_chunk = status.leader == message->from && status.term == message->term;
     }
 }
@@ -126,246 +126,251 @@ static void on_message(struct replog *log, const struct peer_message *message, s
  * This member is stepped at least this often while it hears nothing from the leader, or from its followers. If the next
  * event comes much later, the others weren't silent: this member wasn't running.
  */
-static time_ns next_sign_of_life(const struct replog *log)
+static time_ns replog_next_expected_event(const struct replog *replog)
 {
-    return log->awake_at + 2 * log->config.raft.heartbeat_interval;
+    return replog->last_event_at + 2 * replog->config.raft.heartbeat_interval;
 }
 
-static void notice_standstill(struct replog *log, struct replog_effects *effects)
+static void replog_detect_pause(struct replog *replog, struct replog_effects *effects)
 {
-    time_ns expected = next_sign_of_life(log), now = log->moment.now;
-    bool stood_still = log->awake_at != 0 && now > expected + log->config.raft.heartbeat_interval;
-    log->awake_at = now;
-    if (!stood_still) return;
+    time_ns expected = replog_next_expected_event(replog), now = replog->current.now;
+    bool was_paused = replog->last_event_at != 0 && now > expected + replog->config.raft.heartbeat_interval;
+    replog->last_event_at = now;
+    if (!was_paused) return;
     PROBE(STOOD_STILL);
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_STOOD_STILL}, effects);
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_RESUMED}, effects);
 }
 
-static void flush(struct replog *log, struct replog_effects *effects)
+static void replog_flush(struct replog *replog, struct replog_effects *effects)
 {
-    requests_propose_waiting(log, effects);
-    replog_call_hook(log, log->functions->hooks.before_flush, effects);
-    snapshot_note_due(log, effects);
-    reads_flush(log, effects);
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_FLUSH}, effects);
-    if (effects->raft.write.entry_count > 0) log->log_write_began = log->moment.now;
-    apply_committed(log, effects);
-    reads_take_answers(log, effects);
-    replog_call_hook(log, log->functions->hooks.after_step, effects);
-    requests_flush(log, effects);
-    divergence_stamp(log, effects);
-    leadership_tell(log, effects);
-    witness_tell(log, effects);
-    struct raft_status status = raft_status(log->raft);
-    log->announced = status.commit;
+    proposals_retry_waiting(replog, effects);
+    replog_call_hook(replog, replog->functions->hooks.before_flush, effects);
+    snapshot_check_due(replog, effects);
+    reads_flush(replog, effects);
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_FLUSH}, effects);
+    if (effects->raft.write.entry_count > 0) replog->log_write_began = replog->current.now;
+    apply_committed(replog, effects);
+    reads_collect_results(replog, effects);
+    replog_call_hook(replog, replog->functions->hooks.after_step, effects);
+    proposals_flush(replog, effects);
+    divergence_annotate_messages(replog, effects);
+    leadership_annotate_messages(replog, effects);
+    witness_annotate_messages(replog, effects);
+    struct raft_status status = raft_status(replog->raft);
+    replog->announced = status.commit;
 }
 
-static void on_snapshot_saved(struct replog *log, raft_index index)
+static void replog_on_snapshot_saved(struct replog *replog, raft_index index)
 {
-    log->snapshot_index = index;
-    log->snapshot_position = log->making_position;
-    log->witness_waits = false;
-    snapshot_wants_saved(log);
-    log->log_bytes_since_snapshot -= log->log_bytes_at_begin;
-    log->log_bytes_at_begin = 0;
+    replog->snapshot_index = index;
+    replog->snapshot_position = replog->pending_snapshot_position;
+    replog->witness_waits = false;
+    snapshot_waiters_notify(replog);
+    replog->log_bytes_since_snapshot -= replog->log_bytes_at_begin;
+    replog->log_bytes_at_begin = 0;
 }
 
-static void tick(struct replog *log, struct replog_effects *effects)
+static void replog_tick(struct replog *replog, struct replog_effects *effects)
 {
-    apply_turn_begin(log);
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_TICK}, effects);
-    requests_expire(log);
-    reads_expire(log);
-    replog_call_hook(log, log->functions->hooks.tick, effects);
-    promotion_continue(log, effects);
-    leadership_leave_disk(log, effects);
-    witness_supply(log, effects);
-    leadership_follow_priority(log, effects);
+    apply_reset_budget(replog);
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_TICK}, effects);
+    proposals_expire(replog);
+    reads_expire(replog);
+    replog_call_hook(replog, replog->functions->hooks.tick, effects);
+    promotion_continue(replog, effects);
+    leadership_check_disk(replog, effects);
+    witness_send_snapshots(replog, effects);
+    leadership_check_priorities(replog, effects);
 }
 
-static void begin_later_life(struct replog *log, uint64_t incarnation, struct replog_effects *effects)
+static void replog_begin_incarnation(struct replog *replog, uint64_t incarnation, struct replog_effects *effects)
 {
-    incarnation = incarnation_set_forced(incarnation, incarnation_is_forced(replog_incarnation(log)));
-    logger_info(log->logger, "this member's files lack its latest start; it continues with a new incarnation",
-                "incarnation=%016llx next=%016llx", (unsigned long long)replog_incarnation(log),
+    incarnation = incarnation_set_forced(incarnation, incarnation_is_forced(replog_incarnation(replog)));
+    logger_info(replog->logger, "this member's files lack its latest start; it continues with a new incarnation",
+                "incarnation=%016llx next=%016llx", (unsigned long long)replog_incarnation(replog),
                 (unsigned long long)incarnation);
-    log->wanted_incarnation = incarnation;
-    replog_step_raft(log, &(struct raft_event){.type = RAFT_SAVE_STATE}, effects);
+    replog->wanted_incarnation = incarnation;
+    replog_step_raft(replog, &(struct raft_event){.type = RAFT_SAVE_STATE}, effects);
 }
 
 /* Begins a later life if the log knows a newer incarnation of this member than its own. Commands of the older
    incarnation would count as repeats (command_sessions.h). */
-static void raise_incarnation(struct replog *log, const struct raft_status *status, struct replog_effects *effects)
+static void replog_check_incarnation(struct replog *replog, const struct raft_status *status,
+                                     struct replog_effects *effects)
 {
     if (status->recovering) return; /* this member may not have seen the newest incarnation yet */
-    uint64_t known = sessions_incarnation(&log->sessions, log->config.raft.self);
-    if (known <= replog_incarnation(log)) return;
-    begin_later_life(log, incarnation_next(known, 0, random_mix(log->config.raft.seed ^ known)), effects);
+    uint64_t known = sessions_incarnation(&replog->sessions, replog->config.raft.self);
+    if (known <= replog_incarnation(replog)) return;
+    replog_begin_incarnation(replog, incarnation_next(known, 0, random_mix(replog->config.raft.seed ^ known)), effects);
 }
 
-static void on_incarnation_saved(struct replog *log, uint64_t incarnation, struct replog_effects *effects)
+static void replog_on_incarnation_saved(struct replog *replog, uint64_t incarnation, struct replog_effects *effects)
 {
-    if (incarnation <= log->config.incarnation) return;
-    log->config.incarnation = incarnation;
-    if (incarnation >= log->wanted_incarnation) log->wanted_incarnation = 0;
-    requests_disown(log, ERR_TIMEOUT); /* these proposals carry the old incarnation */
-    replog_call_hook(log, log->functions->hooks.proposals_abandoned, effects);
+    if (incarnation <= replog->config.incarnation) return;
+    replog->config.incarnation = incarnation;
+    if (incarnation >= replog->wanted_incarnation) replog->wanted_incarnation = 0;
+    proposals_abandon_all(replog, ERR_TIMEOUT); /* these proposals carry the old incarnation */
+    replog_call_hook(replog, replog->functions->hooks.proposals_abandoned, effects);
 }
 
 /* Updates the log's own state for a REPLOG_RAFT event, and then passes the event to Raft. */
-static void on_raft_event(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+static void replog_on_raft_event(struct replog *replog, const struct replog_event *event,
+                                 struct replog_effects *effects)
 {
     const struct raft_event *raft = &event->raft;
     if (raft->type == RAFT_STATE_SAVED) {
-        on_incarnation_saved(log, event->saved_incarnation, effects);
+        replog_on_incarnation_saved(replog, event->saved_incarnation, effects);
     } else if (raft->type == RAFT_LOG_WRITTEN) {
-        log->log_bytes_since_snapshot += event->written_bytes;
-        log->log_write_began = 0;
+        replog->log_bytes_since_snapshot += event->written_bytes;
+        replog->log_write_began = 0;
     } else if (raft->type == RAFT_PEER_CONNECTED) {
-        divergence_forget(log, raft->connected.peer);
-        struct peer_view *peer_view = replog_peer_view(log, raft->connected.peer);
+        divergence_forget(replog, raft->connected.peer);
+        struct peer_view *peer_view = replog_peer_view(replog, raft->connected.peer);
         if (peer_view != NULL) peer_view->release = event->peer_release;
     } else if (raft->type == RAFT_LOG_READ && raft->log_read.entry_count == 0) {
         /* If the log was never compacted, the failure is transient, such as too many open files. A witness can't create
            a snapshot to send instead, so it always retries. */
-        bool retry = log->snapshot_index == 0 || log->config.raft.witness;
+        bool retry = replog->snapshot_index == 0 || replog->config.raft.witness;
         struct raft_event failure = {RAFT_LOG_READ, .log_read = {.peer = raft->log_read.peer, .retry = retry}};
-        replog_step_raft(log, &failure, effects);
+        replog_step_raft(replog, &failure, effects);
         return;
     }
-    replog_step_raft(log, raft, effects);
+    replog_step_raft(replog, raft, effects);
 }
 
-static void on_stop(struct replog *log, struct replog_effects *effects)
+static void replog_on_stop(struct replog *replog, struct replog_effects *effects)
 {
-    log->stopped = true;
-    requests_disown(log, ERR_TIMEOUT);
-    requests_reject_waiting(log, ERR_SHUTTING_DOWN);
-    replog_fail_machine_requests(log, ERR_SHUTTING_DOWN, effects);
-    reads_stop(log, ERR_SHUTTING_DOWN, effects);
+    replog->stopped = true;
+    proposals_abandon_all(replog, ERR_TIMEOUT);
+    proposals_reject_waiting(replog, ERR_SHUTTING_DOWN);
+    replog_fail_machine_requests(replog, ERR_SHUTTING_DOWN, effects);
+    reads_stop(replog, ERR_SHUTTING_DOWN, effects);
 }
 
-static void pass_to_machine(struct replog *log, struct replog_request request, struct replog_effects *effects)
+static void replog_submit_to_machine(struct replog *replog, struct replog_request request,
+                                     struct replog_effects *effects)
 {
-    if (log->stopped || log->moment.diverged) {
-        replog_answer(log, request.id, log->stopped ? ERR_SHUTTING_DOWN : ERR_DIVERGED);
+    if (replog->stopped || replog->current.diverged) {
+        replog_respond(replog, request.id, replog->stopped ? ERR_SHUTTING_DOWN : ERR_DIVERGED);
         return;
     }
-    CHECK(!log->config.raft.witness);
-    request.deadline = replog_request_deadline(log, &request);
-    log->functions->requests.submit(log->machine, &request, effects);
+    CHECK(!replog->config.raft.witness);
+    request.deadline = replog_request_deadline(replog, &request);
+    replog->functions->requests.submit(replog->machine, &request, effects);
 }
 
-static void take(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+static void replog_dispatch_event(struct replog *replog, const struct replog_event *event,
+                                  struct replog_effects *effects)
 {
     switch (event->type) {
     case REPLOG_TICK:
-        tick(log, effects);
+        replog_tick(replog, effects);
         break;
     case REPLOG_FLUSH:
         CHECK(false); /* handled by replog_step */
         break;
     case REPLOG_MESSAGE:
-        on_message(log, event->message, effects);
+        replog_on_message(replog, event->message, effects);
         break;
     case REPLOG_PROPOSE:
-        requests_propose(log, &event->request, effects);
+        proposals_submit(replog, &event->request, effects);
         break;
     case REPLOG_RAFT:
-        on_raft_event(log, event, effects);
+        replog_on_raft_event(replog, event, effects);
         break;
     case REPLOG_READ:
-        reads_add(log, &event->request, READER_READ);
+        reads_add(replog, &event->request, READER_READ);
         break;
     case REPLOG_MACHINE_REQUEST:
-        pass_to_machine(log, event->request, effects);
+        replog_submit_to_machine(replog, event->request, effects);
         break;
     case REPLOG_WANT_SNAPSHOT:
-        reads_add(log, &event->request, READER_SNAPSHOT);
+        reads_add(replog, &event->request, READER_SNAPSHOT);
         break;
     case REPLOG_SNAPSHOT_SAVED:
-        on_snapshot_saved(log, event->snapshot_index);
+        replog_on_snapshot_saved(replog, event->snapshot_index);
         break;
     case REPLOG_SNAPSHOT_FAILED:
         /* Don't try again at once: the log has to grow by a quarter of its size since the last snapshot first. */
-        log->log_bytes_since_snapshot -= log->log_bytes_since_snapshot / 4;
-        log->log_bytes_at_begin = 0;
-        snapshot_wants_fail(log, ERR_NOT_READY);
+        replog->log_bytes_since_snapshot -= replog->log_bytes_since_snapshot / 4;
+        replog->log_bytes_at_begin = 0;
+        snapshot_waiters_fail(replog, ERR_NOT_READY);
         break;
-    case REPLOG_LATER_LIFE:
-        if (event->restart.stale_disk) replog_step_raft(log, &(struct raft_event){.type = RAFT_FORGOT}, effects);
-        begin_later_life(log, event->restart.incarnation, effects);
+    case REPLOG_NEW_INCARNATION:
+        if (event->restart.stale_disk) replog_step_raft(replog, &(struct raft_event){.type = RAFT_STALE_DISK}, effects);
+        replog_begin_incarnation(replog, event->restart.incarnation, effects);
         break;
     case REPLOG_MOVE_LEADER:
-        leadership_move(log, &event->request, effects);
+        leadership_move(replog, &event->request, effects);
         break;
     case REPLOG_DISK_FULL:
-        log->moment.disk_full = event->full;
+        replog->current.disk_full = event->full;
         break;
     case REPLOG_STOP:
-        on_stop(log, effects);
+        replog_on_stop(replog, effects);
         break;
     }
 }
 
 /* `connected` is the peer that just connected to this member, or 0. */
-static void follow_leader(struct replog *log, member_id leader, member_id connected, struct replog_effects *effects)
+static void replog_track_leader(struct replog *replog, member_id leader, member_id connected,
+                                struct replog_effects *effects)
 {
-    bool changed = leader != log->moment.leader;
+    bool changed = leader != replog->current.leader;
     if (changed || (connected != 0 && connected == leader))
-        replog_call_hook(log, log->functions->hooks.leader_changed, effects);
+        replog_call_hook(replog, replog->functions->hooks.leader_changed, effects);
     if (!changed) return;
-    requests_leader_changed(log);
-    if (leader != 0) log->leader_changes++;
-    log->moment.leader = leader;
-    divergence_forget_all(log);
-    leadership_forget(log);
+    proposals_leader_changed(replog);
+    if (leader != 0) replog->leader_changes++;
+    replog->current.leader = leader;
+    divergence_forget_all(replog);
+    leadership_reset(replog);
 }
 
 /* Returns true for requests that are only gathered until the flush. These commit nothing, and change neither the leader
    nor the members. */
-static bool only_gathers(const struct replog_event *event)
+static bool replog_event_only_queues(const struct replog_event *event)
 {
     return event->type == REPLOG_READ ||
            (event->type == REPLOG_PROPOSE && entry_type_of(event->request.proposal.entry) == ENTRY_COMMAND);
 }
 
-void replog_step(struct replog *log, const struct replog_event *event, struct replog_effects *effects)
+void replog_step(struct replog *replog, const struct replog_event *event, struct replog_effects *effects)
 {
-    if (event->now > log->moment.now) log->moment.now = event->now;
-    notice_standstill(log, effects);
+    if (event->now > replog->current.now) replog->current.now = event->now;
+    replog_detect_pause(replog, effects);
     if (event->type == REPLOG_FLUSH) {
-        flush(log, effects);
+        replog_flush(replog, effects);
         return;
     }
-    bool gathers = only_gathers(event); /* before the entry is moved by `take` */
-    take(log, event, effects);
-    if (gathers) return;
-    apply_committed(log, effects);
-    reads_take_answers(log, effects);
-    replog_call_hook(log, log->functions->hooks.after_step, effects);
-    struct raft_status status = raft_status(log->raft);
-    raise_incarnation(log, &status, effects);
-    if (status.contradicted_index != 0) divergence_contradicted(log, status.contradicted_index, effects);
-    if (status.members_version != log->members_version) {
-        replog_follow_members(log);
-        promotion_continue(log, effects);
+    bool only_queues = replog_event_only_queues(event); /* before the entry is moved by `take` */
+    replog_dispatch_event(replog, event, effects);
+    if (only_queues) return;
+    apply_committed(replog, effects);
+    reads_collect_results(replog, effects);
+    replog_call_hook(replog, replog->functions->hooks.after_step, effects);
+    struct raft_status status = raft_status(replog->raft);
+    replog_check_incarnation(replog, &status, effects);
+    if (status.contradicted_index != 0) divergence_contradicted(replog, status.contradicted_index, effects);
+    if (status.members_version != replog->members_version) {
+        replog_sync_peer_views(replog);
+        promotion_continue(replog, effects);
     }
-    finish_upgrade(log, effects); /* not only in ticks, which a follower doesn't need */
+    finish_upgrade(replog, effects); /* not only in ticks, which a follower doesn't need */
     bool is_connect = event->type == REPLOG_RAFT && event->raft.type == RAFT_PEER_CONNECTED;
-    follow_leader(log, status.leader, is_connect ? event->raft.connected.peer : 0, effects);
-    leadership_settle(log);
+    replog_track_leader(replog, status.leader, is_connect ? event->raft.connected.peer : 0, effects);
+    leadership_complete_move(replog);
 }
 
-time_ns replog_deadline(const struct replog *log)
+time_ns replog_deadline(const struct replog *replog)
 {
     /* Entries still have to be applied, and no event will come for them, so the next turn is due now. */
-    if (log->apply_waits) return log->moment.now;
-    const struct replog_hooks *hooks = &log->functions->hooks;
-    const time_ns deadlines[] = {next_sign_of_life(log), requests_deadline(log), reads_deadline(log),
-                                 hooks->deadline != NULL ? hooks->deadline(log->machine) : TIME_NS_NEVER,
-                                 log->move_request != 0 ? log->move_deadline : TIME_NS_NEVER};
-    time_ns earliest = raft_deadline(log->raft);
+    if (replog->apply_waits) return replog->current.now;
+    const struct replog_hooks *hooks = &replog->functions->hooks;
+    const time_ns deadlines[] = {replog_next_expected_event(replog), proposals_deadline(replog), reads_deadline(replog),
+                                 hooks->deadline != NULL ? hooks->deadline(replog->machine) : TIME_NS_NEVER,
+                                 replog->move_request != 0 ? replog->move_deadline : TIME_NS_NEVER};
+    time_ns earliest = raft_deadline(replog->raft);
     for (size_t i = 0; i < ARRAY_COUNT(deadlines); i++) {
         if (deadlines[i] < earliest) earliest = deadlines[i];
     }

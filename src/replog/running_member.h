@@ -12,8 +12,8 @@
  *     recovery/file_scrub.h,        damage_repair.h    finds damage while serving, and repairs it
  *
  * Everything runs on the core thread, except the `run` functions of disk jobs. During a turn of the loop, callbacks and
- * the owner step the log. At the end of the turn the owner calls member_prepare once, member_carry_out until that
- * returns false, and then member_end_turn. The owner has the loop's timer, and calls member_tick at member_deadline.
+ * the owner step the log. At the end of the turn the owner calls member_prepare once, member_flush until that
+ * returns false, and then member_end_iteration. The owner has the loop's timer, and calls member_tick at member_deadline.
  */
 #ifndef CORACLE_REPLOG_RUNNING_MEMBER_H
 #define CORACLE_REPLOG_RUNNING_MEMBER_H
@@ -35,7 +35,7 @@ struct member_handler {
     /* Appends what this member tells the others about itself, at most PEER_REPORT_BYTES_MAX bytes. They find it in
        peer_stats. Called for each Status message, about twice a second. May be NULL. */
     void (*report)(void *user, struct buffer *out);
-    /* Called when the member takes part in its cluster. From then on member_log doesn't return NULL. Not called if the
+    /* Called when the member takes part in its cluster. From then on member_replog doesn't return NULL. Not called if the
        member already takes part when member_start returns. */
     void (*joined)(void *user);
     /* Called after the log was stepped. `work` is the work that this took (base/work.h). */
@@ -58,19 +58,19 @@ enum error member_start(struct member *member, char text[static ERROR_TEXT_BYTES
 enum error member_listen(struct member *member);
 
 /* Returns NULL while a new or wiped member waits for the others. */
-struct replog *member_log(const struct member *member);
+struct replog *member_replog(const struct member *member);
 void member_step(struct member *member, struct replog_event *event);
 
 /* Repairs damage, and makes room on a full disk. Called at the end of a turn. */
 void member_prepare(struct member *member);
 /* Flushes the log, and carries out its effects. Returns false if the log wasn't stepped since the last call, or if the
    member has failed. */
-bool member_carry_out(struct member *member);
+bool member_flush(struct member *member);
 /* Returns true if the next turn must come at once. */
 bool member_was_stepped(const struct member *member);
 /* Follows changes of the members, and sends the messages that still wait for the peers. Call it in each turn, after
-   member_carry_out. */
-void member_end_turn(struct member *member);
+   member_flush. */
+void member_end_iteration(struct member *member);
 
 void member_tick(struct member *member);
 time_ns member_deadline(const struct member *member);
@@ -85,10 +85,10 @@ bool member_was_removed(const struct member *member);
 bool member_is_forcing(const struct member *member);
 
 /* Hands leadership to the member with the longest log. Does nothing if this member doesn't lead. */
-void member_hand_over(struct member *member);
-/* Returns true if the connected members can elect another leader, with this member's vote. Call it only if member_log
+void member_transfer_leadership(struct member *member);
+/* Returns true if the connected members can elect another leader, with this member's vote. Call it only if member_replog
    isn't NULL. */
-bool member_can_hand_over(const struct member *member);
+bool member_can_transfer_leadership(const struct member *member);
 /* Returns true if this member and those that it is connected to are a quorum. The member must have its replog. */
 bool member_reaches_quorum(const struct member *member);
 /* Says goodbye to the other members, and begins no more work. */
@@ -110,10 +110,10 @@ struct member_stats {
     struct corruption_counts corruption;
     struct duration_histogram log_sync, state_sync;
     struct recent_durations recent_log_syncs;
-    time_ns log_sync_lately;  /* their mean */
-    uint64_t slow_applies;    /* steps that took 100 ms or more, as etcd counts them */
-    uint64_t late_heartbeats; /* steps of a leader that took longer than the heartbeat interval */
+    time_ns log_sync_recent_mean; /* their mean */
+    uint64_t slow_applies;        /* steps that took 100 ms or more, as etcd counts them */
+    uint64_t late_heartbeats;     /* steps of a leader that took longer than the heartbeat interval */
 };
-void member_report(const struct member *member, struct member_stats *out);
+void member_get_stats(const struct member *member, struct member_stats *out);
 
 #endif

@@ -33,18 +33,18 @@ struct member {
         struct admission_evidence sender;
     } removal_notice;
     struct buffer report; /* for the Status message that is being sent */
-    struct log_manager *log_files;
+    struct log_manager *wal;
     struct snapshot_handler *snapshots;
     struct scrub *scrub;
     struct repair repair;
     bool is_witness;
     struct witness_files witness;
-    struct replog *log;
+    struct replog *replog;
     struct peers *peers;
     struct member_stats stats; /* only the figures that these files count */
 
-    struct replog_effects effects;  /* of the steps in this turn */
-    struct replog_effects carrying; /* the effects being carried out; both structs are swapped each time */
+    struct replog_effects effects;   /* of the steps in this turn */
+    struct replog_effects executing; /* the effects being carried out; both structs are swapped each time */
     bool started;
     bool closing;
     bool stepped;
@@ -56,14 +56,14 @@ struct member {
     time_ns save_began;
     time_ns slow_warned;
     bool install_waits; /* a received snapshot waits until the log write under way is done */
-    bool lacks_room;    /* the log's disk is full, and entries that only lagging members need are still there */
+    bool needs_space;   /* the log's disk is full, and entries that only lagging members need are still there */
 
     time_ns forced_probe_until;      /* when a pending force_new_cluster takes effect */
     raft_index forced_members_index; /* of the configuration that it overrides */
 
     uint64_t members_version; /* the log's number when `peers` was last told the members */
     time_ns added_at;         /* when this member last asked to add a newcomer */
-    member_id newcomer;       /* the last node that asked to be added */
+    member_id joining_member; /* the last node that asked to be added */
     time_ns correct_after;    /* when this member may ask again to correct its own entry */
     time_ns policy_after;     /* when this member may ask again to change the admission policy, or to pin a key */
     bool corrected;           /* this member's entry agrees with its settings, or did so once in this life */
@@ -79,24 +79,24 @@ static inline time_ns member_now(const struct member *member)
 void member_fail(struct member *member, const char *text);
 void member_warn_if_slow(struct member *member, const char *event, const char *what, time_ns duration);
 /* Works like member_step, but doesn't ask for another flush. */
-void member_step_log(struct member *member, struct replog_event *event);
+void member_step_replog(struct member *member, struct replog_event *event);
 
 /* ---- member_forced_start.c ---- */
 /* Call it once the log is recovered, before the log's first step. Fails the member if the state can't be saved. */
 void member_forced_start_begin(struct member *member);
 /* Call it with the newest incarnation of this member that an authenticated peer knows (0 if none), before anything else
    is concluded from that peer. Fails the member if the state can't be saved. */
-void member_forced_start_hear(struct member *member, uint64_t known_incarnation);
+void member_forced_start_check_peer(struct member *member, uint64_t known_incarnation);
 /* Ends the probe of force_new_cluster if its result is known. Call it before the log's effects are carried out. */
 void member_forced_start_step(struct member *member);
 
 /* ---- member_peers.c ---- */
 extern const struct peers_handler member_peers_handler;
-void member_follow_members(struct member *member);
+void member_sync_membership(struct member *member);
 void member_correct_own_entry(struct member *member);
 /* On a leader, proposes the change that admission_next_policy asks for, or pins the key of an admitted member. */
 void member_update_admission(struct member *member);
-void member_start_log(struct member *member);
-void member_try_to_found(struct member *member);
+void member_start_replog(struct member *member);
+void member_try_bootstrap(struct member *member);
 
 #endif

@@ -1,56 +1,59 @@
 /* snapshot_requests.c - when a snapshot is due, and who waits for one. */
 #include "replog/replog_internal.h"
 
-void snapshot_note_due(struct replog *log, struct replog_effects *effects)
+void snapshot_check_due(struct replog *replog, struct replog_effects *effects)
 {
-    if (log->config.raft.witness) return;
-    uint64_t due = log->functions->snapshot.state_bytes(log->machine) / 100 * log->config.snapshot_state_percent;
-    if (due < log->config.snapshot_log_bytes_min) due = log->config.snapshot_log_bytes_min;
-    bool wanted = log->log_bytes_since_snapshot >= due || log->want_count > 0 || log->witness_waits;
-    bool is_making = log->snapshot_active || log->log_bytes_at_begin > 0; /* being written, or being saved */
-    log->snapshot_waits = wanted && !is_making && !log->loading;
-    if (!log->snapshot_waits) return;
-    struct raft_status status = raft_status(log->raft);
-    effects->snapshot_due = log->moment.applied <= status.durable_index;
+    if (replog->config.raft.witness) return;
+    uint64_t due =
+        replog->functions->snapshot.state_bytes(replog->machine) / 100 * replog->config.snapshot_state_percent;
+    if (due < replog->config.snapshot_log_bytes_min) due = replog->config.snapshot_log_bytes_min;
+    bool wanted = replog->log_bytes_since_snapshot >= due || replog->snapshot_waiter_count > 0 || replog->witness_waits;
+    bool is_making = replog->snapshot_active || replog->log_bytes_at_begin > 0; /* being written, or being saved */
+    replog->snapshot_waits = wanted && !is_making && !replog->loading;
+    if (!replog->snapshot_waits) return;
+    struct raft_status status = raft_status(replog->raft);
+    effects->snapshot_due = replog->current.applied <= status.durable_index;
 }
 
-static void answer_want(struct replog *log, uint64_t request)
+static void snapshot_waiter_respond(struct replog *replog, uint64_t request)
 {
-    struct replog_answer response = {
-        .request = request, .index = log->snapshot_index, .position = log->snapshot_position};
-    log->functions->respond(log->machine, &response);
+    struct replog_response response = {
+        .request = request, .index = replog->snapshot_index, .position = replog->snapshot_position};
+    replog->functions->respond(replog->machine, &response);
 }
 
-void snapshot_want(struct replog *log, uint64_t request)
+void snapshot_waiter_add(struct replog *replog, uint64_t request)
 {
-    if (log->moment.applied <= log->snapshot_index) {
-        answer_want(log, request);
+    if (replog->current.applied <= replog->snapshot_index) {
+        snapshot_waiter_respond(replog, request);
         return;
     }
-    struct raft_status status = raft_status(log->raft);
+    struct raft_status status = raft_status(replog->raft);
     if (status.recovering) { /* a recovering member makes no snapshots */
-        replog_answer(log, request, ERR_NOT_READY);
+        replog_respond(replog, request, ERR_NOT_READY);
         return;
     }
-    MEM_GROW(log->wants, log->want_count, log->want_capacity);
-    log->wants[log->want_count++] = (struct snapshot_want){.request = request, .index = log->moment.applied};
+    MEM_GROW(replog->snapshot_waiters, replog->snapshot_waiter_count, replog->snapshot_waiter_capacity);
+    replog->snapshot_waiters[replog->snapshot_waiter_count++] =
+        (struct snapshot_waiter){.request = request, .index = replog->current.applied};
 }
 
-void snapshot_wants_saved(struct replog *log)
+void snapshot_waiters_notify(struct replog *replog)
 {
     uint32_t kept = 0;
-    for (uint32_t i = 0; i < log->want_count; i++) {
-        if (log->wants[i].index <= log->snapshot_index) {
-            answer_want(log, log->wants[i].request);
+    for (uint32_t i = 0; i < replog->snapshot_waiter_count; i++) {
+        if (replog->snapshot_waiters[i].index <= replog->snapshot_index) {
+            snapshot_waiter_respond(replog, replog->snapshot_waiters[i].request);
         } else {
-            log->wants[kept++] = log->wants[i];
+            replog->snapshot_waiters[kept++] = replog->snapshot_waiters[i];
         }
     }
-    log->want_count = kept;
+    replog->snapshot_waiter_count = kept;
 }
 
-void snapshot_wants_fail(struct replog *log, enum error error)
+void snapshot_waiters_fail(struct replog *replog, enum error error)
 {
-    for (uint32_t i = 0; i < log->want_count; i++) replog_answer(log, log->wants[i].request, error);
-    log->want_count = 0;
+    for (uint32_t i = 0; i < replog->snapshot_waiter_count; i++)
+        replog_respond(replog, replog->snapshot_waiters[i].request, error);
+    replog->snapshot_waiter_count = 0;
 }

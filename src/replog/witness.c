@@ -23,7 +23,7 @@ static uint64_t empty_apply(void *machine, struct replog_entry *entry)
     return 0;
 }
 
-static void empty_notice(void *machine)
+static void empty_no_op(void *machine)
 {
     (void)machine;
 }
@@ -46,25 +46,25 @@ static enum error empty_load_finish(void *machine)
 }
 
 /* A witness never creates a snapshot, so it needs no snapshot callbacks. It keeps `respond` for health checks. */
-void witness_begin(struct replog *log)
+void witness_init(struct replog *replog)
 {
-    log->empty_machine = (struct replog_machine){
+    replog->empty_machine = (struct replog_machine){
         .apply = empty_apply,
-        .respond = log->functions->respond,
+        .respond = replog->functions->respond,
         .restore = {.begin = empty_load_begin,
                     .chunk = empty_load_chunk,
                     .finish = empty_load_finish,
-                    .commit = empty_notice,
-                    .abort = empty_notice},
+                    .commit = empty_no_op,
+                    .abort = empty_no_op},
     };
-    log->functions = &log->empty_machine;
+    replog->functions = &replog->empty_machine;
 }
 
-void witness_reject_request(struct replog *log, const struct peer_message *request, struct replog_effects *effects)
+void witness_reject_request(struct replog *replog, const struct peer_message *request, struct replog_effects *effects)
 {
     if (request->type != PEER_MACHINE_REQUEST) return;
     struct peer_message reply = {.type = PEER_MACHINE_REPLY,
-                                 .from = log->config.raft.self,
+                                 .from = replog->config.raft.self,
                                  .to = request->from,
                                  .context = request->context,
                                  .incarnation = request->incarnation,
@@ -75,38 +75,38 @@ void witness_reject_request(struct replog *log, const struct peer_message *reque
 
 /* ---- for the witness's host ---- */
 
-void replog_skip_to(struct replog *log, struct log_base base)
+void replog_skip_to(struct replog *replog, struct log_base base)
 {
-    CHECK(log->config.raft.witness && log->raft == NULL);
-    if (base.index <= log->moment.applied) return;
-    log->moment.applied = base.index;
-    log->moment.applied_term = base.term;
-    log->applied_chain = base.chain;
+    CHECK(replog->config.raft.witness && replog->raft == NULL);
+    if (base.index <= replog->current.applied) return;
+    replog->current.applied = base.index;
+    replog->current.applied_term = base.term;
+    replog->applied_chain = base.chain;
 }
 
-raft_index replog_held_by_data_members(const struct replog *log)
+raft_index replog_held_by_data_members(const struct replog *replog)
 {
-    return log->held_by_data_members;
+    return replog->held_by_data_members;
 }
 
-bool replog_heard_open(const struct replog *log)
+bool replog_join_is_open(const struct replog *replog)
 {
-    return log->heard_open;
+    return replog->join_is_open;
 }
 
-void replog_fetch_snapshot(struct replog *log, struct snapshot_wish wish)
+void replog_fetch_snapshot(struct replog *replog, struct snapshot_demand demand)
 {
-    log->own_wish = wish;
+    replog->own_demand = demand;
 }
 
 /* ---- between the leader and the witness ---- */
 
 /* Returns the index up to which these members have this leader's log, or `held` if that is lower. Witnesses don't count. */
-static raft_index held_among(const struct replog *log, const struct configuration *members, raft_index held)
+static raft_index held_among(const struct replog *replog, const struct configuration *members, raft_index held)
 {
     for (uint32_t i = 0; i < members->count; i++) {
-        if (members->items[i].witness || members->items[i].id == log->config.raft.self) continue;
-        raft_index match = raft_peer_status(log->raft, members->items[i].id).match;
+        if (members->items[i].witness || members->items[i].id == replog->config.raft.self) continue;
+        raft_index match = raft_peer_status(replog->raft, members->items[i].id).match;
         if (match < held) held = match;
     }
     return held;
@@ -115,54 +115,56 @@ static raft_index held_among(const struct replog *log, const struct configuratio
 /* Returns the index up to which this leader and all other data members have the committed log on their disks. Learners and
    joining members count, too, since they may vote later. A member counts until its removal is committed: if the removal is
    lost with this leader, the member may be the only one with data that is left. */
-static raft_index held_by_data_members(const struct replog *log)
+static raft_index held_by_data_members(const struct replog *replog)
 {
-    struct raft_status status = raft_status(log->raft);
+    struct raft_status status = raft_status(replog->raft);
     raft_index held = status.commit < status.durable_index ? status.commit : status.durable_index;
-    return held_among(log, raft_members(log->raft), held_among(log, raft_committed_members(log->raft), held));
+    return held_among(replog, raft_members(replog->raft),
+                      held_among(replog, raft_committed_members(replog->raft), held));
 }
 
-void witness_tell(const struct replog *log, struct replog_effects *effects)
+void witness_annotate_messages(const struct replog *replog, struct replog_effects *effects)
 {
     for (uint32_t i = 0; i < effects->raft.message_count; i++) {
         struct peer_message *message = &effects->raft.messages[i];
         if (message->type == PEER_APPEND_REPLY) {
-            message->wanted_index = log->own_wish.index;
-            message->urgent = log->own_wish.urgent;
-        } else if (message->type == PEER_APPEND && !log->config.raft.witness &&
-                   configuration_is_witness(raft_members(log->raft), message->to)) {
-            message->held_index = held_by_data_members(log);
-            message->open = log->functions->authorize_change == NULL ||
-                            log->functions->authorize_change(log->machine, REPLOG_NOBODY) == ERR_OK;
+            message->wanted_index = replog->own_demand.index;
+            message->urgent = replog->own_demand.urgent;
+        } else if (message->type == PEER_APPEND && !replog->config.raft.witness &&
+                   configuration_is_witness(raft_members(replog->raft), message->to)) {
+            message->held_index = held_by_data_members(replog);
+            message->open = replog->functions->authorize_change == NULL ||
+                            replog->functions->authorize_change(replog->machine, REPLOG_ANONYMOUS) == ERR_OK;
         }
     }
 }
 
-void witness_hear(struct replog *log, const struct peer_message *message)
+void witness_receive(struct replog *replog, const struct peer_message *message)
 {
-    if (message->term != raft_current_term(log->raft)) return;
+    if (message->term != raft_current_term(replog->raft)) return;
     if (message->type == PEER_APPEND) {
-        log->held_by_data_members = message->held_index;
-        log->heard_open = message->open;
+        replog->held_by_data_members = message->held_index;
+        replog->join_is_open = message->open;
     }
-    struct peer_view *peer_view = message->type == PEER_APPEND_REPLY ? replog_peer_view(log, message->from) : NULL;
-    if (peer_view != NULL) peer_view->wish = (struct snapshot_wish){message->wanted_index, message->urgent};
+    struct peer_view *peer_view = message->type == PEER_APPEND_REPLY ? replog_peer_view(replog, message->from) : NULL;
+    if (peer_view != NULL) peer_view->demand = (struct snapshot_demand){message->wanted_index, message->urgent};
 }
 
-void witness_supply(struct replog *log, struct replog_effects *effects)
+void witness_send_snapshots(struct replog *replog, struct replog_effects *effects)
 {
-    if (log->moment.now < log->supply_after) return;
-    log->supply_after = log->moment.now + log->config.raft.heartbeat_interval; /* as often as raft asks for snapshots */
-    log->witness_waits = false;
-    if (log->moment.leader != log->config.raft.self || log->config.raft.witness) return;
-    for (uint32_t i = 0; i < log->peer_view_count; i++) {
-        const struct peer_view *peer_view = &log->peer_views[i];
-        if (peer_view->wish.index == 0 || !replog_runs(log, peer_view->id)) continue;
-        if (log->snapshot_index >= peer_view->wish.index) {
+    if (replog->current.now < replog->witness_snapshot_after) return;
+    replog->witness_snapshot_after =
+        replog->current.now + replog->config.raft.heartbeat_interval; /* as often as raft asks for snapshots */
+    replog->witness_waits = false;
+    if (replog->current.leader != replog->config.raft.self || replog->config.raft.witness) return;
+    for (uint32_t i = 0; i < replog->peer_view_count; i++) {
+        const struct peer_view *peer_view = &replog->peer_views[i];
+        if (peer_view->demand.index == 0 || !replog_member_is_active(replog, peer_view->id)) continue;
+        if (replog->snapshot_index >= peer_view->demand.index) {
             raft_effects_add_snapshot_peer(&effects->raft, peer_view->id);
-        } else if (peer_view->wish.urgent && log->moment.applied >= peer_view->wish.index) {
+        } else if (peer_view->demand.urgent && replog->current.applied >= peer_view->demand.index) {
             PROBE(SNAPSHOT_FOR_WITNESS);
-            log->witness_waits = true;
+            replog->witness_waits = true;
         }
     }
 }

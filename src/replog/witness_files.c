@@ -9,7 +9,7 @@ raft_index witness_files_covered(const struct witness_files *files)
     return base > snapshot ? base : snapshot;
 }
 
-bool witness_files_are_whole(const struct witness_files *files, const struct replog *replog)
+bool witness_files_are_complete(const struct witness_files *files, const struct replog *replog)
 {
     struct raft_status status;
     replog_consensus(replog, &status);
@@ -18,35 +18,36 @@ bool witness_files_are_whole(const struct witness_files *files, const struct rep
 }
 
 /* `oldest_end` is the last entry of the oldest segment, or 0 if that segment can't be dropped yet. */
-static struct snapshot_wish wish_of(const struct witness_files *files, const struct replog *replog,
-                                    raft_index oldest_end)
+static struct snapshot_demand witness_snapshot_demand(const struct witness_files *files, const struct replog *replog,
+                                                      raft_index oldest_end)
 {
     const struct snapshot_metadata *kept = snapshot_handler_current(files->snapshots);
     raft_index covered = witness_files_covered(files), corrupt_until;
     bool is_lost = kept->index == 0 && snapshot_handler_lost(files->snapshots)->any;
     if (is_lost || snapshot_handler_renewing(files->snapshots)) {
-        return (struct snapshot_wish){covered > 0 ? covered : 1, .urgent = true};
+        return (struct snapshot_demand){covered > 0 ? covered : 1, .urgent = true};
     }
-    if (log_manager_corruption(files->log, &corrupt_until) > 0 && corrupt_until > covered) {
-        return (struct snapshot_wish){corrupt_until, .urgent = true};
+    if (log_manager_corruption(files->wal, &corrupt_until) > 0 && corrupt_until > covered) {
+        return (struct snapshot_demand){corrupt_until, .urgent = true};
     }
     /* If the data members have these entries, the base is about to pass them. */
-    if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_wish){0};
-    uint64_t bytes = log_manager_bytes(files->log);
-    bool is_full = replog_time(replog)->disk_full, is_long = bytes > files->log_bytes_max && bytes > kept->size_bytes;
-    return (struct snapshot_wish){is_full || is_long ? oldest_end : 0, .urgent = is_full};
+    if (oldest_end <= covered || oldest_end <= replog_held_by_data_members(replog)) return (struct snapshot_demand){0};
+    uint64_t bytes = log_manager_bytes(files->wal);
+    bool is_full = replog_current(replog)->disk_full,
+         is_long = bytes > files->log_bytes_max && bytes > kept->size_bytes;
+    return (struct snapshot_demand){is_full || is_long ? oldest_end : 0, .urgent = is_full};
 }
 
 /* Returns true if the base has moved. Term and chain are known only of the entry that was applied last. So this entry is
    noted, and becomes the base later. */
-static bool move_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
+static bool witness_advance_base(struct witness_files *files, const struct replog *replog, raft_index oldest_end)
 {
     struct replog_status status;
     replog_status(replog, &status);
-    const struct replog_time *moment = replog_time(replog);
-    if (oldest_end <= files->state->base.index || oldest_end > moment->applied) return false;
+    const struct replog_current *current = replog_current(replog);
+    if (oldest_end <= files->state->base.index || oldest_end > current->applied) return false;
     if (files->next.index < oldest_end) {
-        files->next = (struct log_base){moment->applied, moment->applied_term, replog_applied_chain(replog)};
+        files->next = (struct log_base){current->applied, current->applied_term, replog_applied_chain(replog)};
     }
     if (files->next.index > replog_held_by_data_members(replog) || files->next.index > status.raft.durable_index)
         return false;
@@ -59,9 +60,9 @@ static bool move_base(struct witness_files *files, const struct replog *replog, 
 
 enum witness_action witness_files_next(struct witness_files *files, struct replog *replog)
 {
-    raft_index oldest_end = log_manager_oldest_end(files->log);
-    replog_fetch_snapshot(replog, wish_of(files, replog, oldest_end));
-    bool is_covered = oldest_end <= witness_files_covered(files) && oldest_end <= replog_time(replog)->applied;
+    raft_index oldest_end = log_manager_oldest_end(files->wal);
+    replog_fetch_snapshot(replog, witness_snapshot_demand(files, replog, oldest_end));
+    bool is_covered = oldest_end <= witness_files_covered(files) && oldest_end <= replog_current(replog)->applied;
     if (oldest_end > 0 && is_covered) return WITNESS_REMOVE_LOG;
-    return move_base(files, replog, oldest_end) ? WITNESS_SAVE_STATE : WITNESS_NOTHING;
+    return witness_advance_base(files, replog, oldest_end) ? WITNESS_SAVE_STATE : WITNESS_NOTHING;
 }

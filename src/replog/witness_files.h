@@ -20,7 +20,7 @@
 
 /* The caller sets the first group of fields, whose pointers are borrowed, and zeroes the rest. */
 struct witness_files {
-    struct log_manager *log;
+    struct log_manager *wal;
     struct snapshot_handler *snapshots;
     struct state_file *state_file;
     struct raft_state *state; /* its base is changed here */
@@ -36,6 +36,6 @@ enum witness_action witness_files_next(struct witness_files *files, struct replo
 /* Returns the last entry that may be dropped. For other members than witnesses, this is the snapshot's last one. */
 raft_index witness_files_covered(const struct witness_files *files);
 /* Returns true if the snapshot and the log together have everything. Only then may the snapshot be sent. */
-bool witness_files_are_whole(const struct witness_files *files, const struct replog *replog);
+bool witness_files_are_complete(const struct witness_files *files, const struct replog *replog);
 
 #endif

@@ -441,7 +441,7 @@ static bool lacks_a_leader(const struct clients *clients)
 {
     const struct api *api = clients->api;
     if (api->replog == NULL) return true;
-    if (replog_time(api->replog)->leader != 0) return false;
+    if (replog_current(api->replog)->leader != 0) return false;
     return clients->leader_is_away || (api->reaches_quorum != NULL && !api->reaches_quorum(api->user));
 }
 

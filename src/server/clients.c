@@ -446,7 +446,7 @@ void clients_free(struct clients *clients)
 static void look_for_leader(struct clients *clients, time_ns now)
 {
     const struct replog *replog = clients->api->replog;
-    if (replog == NULL || replog_time(replog)->leader != 0) clients->leader_seen = now;
+    if (replog == NULL || replog_current(replog)->leader != 0) clients->leader_seen = now;
     time_ns without = now - clients->leader_seen;
     clients->leader_is_away = without >= clients->config->member.election_timeout;
     clients->leader_is_lost = without >= 3 * clients->config->member.election_timeout;

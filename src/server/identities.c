@@ -376,7 +376,7 @@ bool identities_find(struct identities *identities, const struct credentials *cr
 static bool is_status_without_quorum(const struct api *api, const struct http1_request *request)
 {
     if (api->kv == NULL || !kv_users(api->kv)->enabled) return false;
-    return replog_time(api->replog)->leader == 0 && api_is_status(request);
+    return replog_current(api->replog)->leader == 0 && api_is_status(request);
 }
 
 bool identities_find_by_http(struct identities *identities, const struct http1_request *request,

@@ -3,7 +3,7 @@
  * the store's clients.
  *
  * The way of a write, from the client to the store and back: clients.c (bytes -> request -> api) -> awaited_requests.c
- * -> server_on_submit -> member_step -> server_on_turn_end -> member_carry_out -> ... -> the store applies it ->
+ * -> server_on_submit -> member_step -> server_on_turn_end -> member_flush -> ... -> the store applies it ->
  * clients_answer -> clients_flush.
  */
 #include "server/server.h"
@@ -224,7 +224,7 @@ static void catch_up(struct server *server)
 
 static void connect_api(struct server *server)
 {
-    server->api.replog = member_log(server->member);
+    server->api.replog = member_replog(server->member);
     server->api.kv = server->kv;
     server->api.caught_up = server->host.is_witness;
 }
@@ -263,7 +263,7 @@ static const struct member_handler member_handler = {
 static void hand_over(struct server *server)
 {
     server->hand_over_at = now_of(server) + 2 * server->config.member.election_timeout;
-    member_hand_over(server->member);
+    member_transfer_leadership(server->member);
 }
 
 static bool may_close(struct server *server)
@@ -278,7 +278,7 @@ static bool may_close(struct server *server)
     }
     if (!clients_idle(server->clients)) return false;
     /* If no other member can take over, there is nothing to wait for. */
-    if (server->api.replog == NULL || !member_can_hand_over(server->member)) return true;
+    if (server->api.replog == NULL || !member_can_transfer_leadership(server->member)) return true;
     struct replog_status status;
     replog_status(server->api.replog, &status);
     /* Clients that gave up may have left commands, such as the delete of a place in a queue that others wait for. */
@@ -315,7 +315,7 @@ static void announce_waiting(struct server *server)
     const struct replog *replog = server->api.replog;
     if (server->announced || server->told_waiting || server->phase != SERVER_RUNNING) return;
     time_ns now = now_of(server);
-    const struct replog_time *moment = replog != NULL ? replog_time(replog) : NULL;
+    const struct replog_current *moment = replog != NULL ? replog_current(replog) : NULL;
     bool can_catch_up = moment != NULL && moment->leader != 0 && !moment->disk_full && !moment->diverged;
     if (server->stuck_since == 0 || can_catch_up || member_is_forcing(server->member)) server->stuck_since = now;
     if (now < server->stuck_since + LEADER_PATIENCE * server->config.member.election_timeout) return;
@@ -392,7 +392,7 @@ static void carry_out(struct server *server)
 {
     bool more = true;
     for (uint32_t round = 0; more && round <= TURN_ROUNDS_MAX; round++) {
-        more = round < TURN_ROUNDS_MAX && member_carry_out(server->member);
+        more = round < TURN_ROUNDS_MAX && member_flush(server->member);
         if (more) answer_clients(server);
         flush_clients(server);
     }
@@ -429,7 +429,7 @@ static void server_on_turn_end(void *user)
         return;
     }
     /* Then what follows from it: the members, and the node's own state. */
-    member_end_turn(server->member);
+    member_end_iteration(server->member);
     if (member_was_removed(server->member)) server_stop(server);
     announce_ready(server);
     announce_waiting(server);
@@ -473,7 +473,7 @@ static void server_refresh_member(void *user)
 {
     struct server *server = user;
     server->host.wall_clock = loop_wall_clock(server->ports.loop);
-    member_report(server->member, &server->host.member);
+    member_get_stats(server->member, &server->host.member);
 }
 
 static void server_refresh_host(void *user)
@@ -571,7 +571,7 @@ enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES
 {
     enum error error = member_start(server->member, text);
     if (error != ERR_OK) return error;
-    if (member_log(server->member) != NULL) connect_api(server);
+    if (member_replog(server->member) != NULL) connect_api(server);
     const struct net *net = server->ports.net;
     error = member_listen(server->member);
     if (error == ERR_OK) {

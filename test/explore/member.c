@@ -285,7 +285,7 @@ static struct entry *change_of(const struct member *member, member_id id)
 static struct raft_event greeting_of(const struct member *member, uint32_t argument)
 {
     member_id peer = GREETING_PEER(argument);
-    uint64_t incarnation = raft_peer_life(member->raft, peer).incarnation + (argument >> 3 & 1);
+    uint64_t incarnation = raft_peer_incarnation_record(member->raft, peer).incarnation + (argument >> 3 & 1);
     return (struct raft_event){RAFT_PEER_CONNECTED,
                                .connected = {.peer = peer, .incarnation = incarnation, .term = argument >> 4}};
 }

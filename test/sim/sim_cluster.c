@@ -282,7 +282,7 @@ static void turn_ended(void *user, unsigned number)
     /* Also checks a turn in which the node ended, because it may have acknowledged something before. */
     if (cluster->nodes[number].state != SIM_NODE_DOWN) sim_checker_look(&cluster->checker, number);
     const struct replog *replog = replog_of(cluster, number);
-    if (replog != NULL && replog_time(replog)->leader != 0) {
+    if (replog != NULL && replog_current(replog)->leader != 0) {
         cluster->nodes[number].has_had_leader = true;
         cluster->nodes[number].locked_out = false;
     }

@@ -439,7 +439,7 @@ void audit_not_proposed(struct audit *audit, uint64_t request, enum error error)
     if (proposal != NULL) end_rejected(audit, proposal, error);
 }
 
-static void audit_on_failed(void *user, const struct replog_answer *response)
+static void audit_on_failed(void *user, const struct replog_response *response)
 {
     struct audit *audit = user;
     struct proposal *proposal = find_awaited(audit, response->request);
@@ -470,7 +470,7 @@ static void sweep_late(struct audit *audit, const struct replog *log)
         next = TAILQ_NEXT(proposal, in_late);
         if (replog_may_have_applied(log, &proposal->identity)) {
             end_unknown(audit, proposal, "not_seen");
-        } else if (replog_time(log)->applied_term > proposal->term) { /* see replog/proposals.c */
+        } else if (replog_current(log)->applied_term > proposal->term) { /* see replog/proposals.c */
             end_rejected(audit, proposal, ERR_LEADER_CHANGED);
         }
     }

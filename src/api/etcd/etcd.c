@@ -36,7 +36,7 @@ void etcd_append_header_at(struct etcd_call *call, store_revision revision)
 
 bool etcd_may_read_locally(const struct api *api, store_revision revision)
 {
-    return revision <= store_current_revision(kv_store(api->kv)) && !replog_time(api->replog)->diverged;
+    return revision <= store_current_revision(kv_store(api->kv)) && !replog_current(api->replog)->diverged;
 }
 
 bool etcd_is_learner(const struct api *api)

@@ -77,7 +77,7 @@ enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
     if (!rest_read_flag(query, "serializable", &serializable, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
     /* The client may have a later revision from another member. A diverged member refuses the barrier. */
     bool is_local = serializable && call->past.revision <= store_current_revision(kv_store(api->kv)) &&
-                    !replog_time(api->replog)->diverged;
+                    !replog_current(api->replog)->diverged;
     return is_local ? call->finish(call, &(struct kv_result){.error = ERR_OK}) : API_READ;
 }
 

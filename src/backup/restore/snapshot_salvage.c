@@ -377,6 +377,6 @@ enum error found_snapshot_load(struct disk *disk, const struct found_snapshot *s
     }
     chunks_close(&chunks);
     if (error == ERR_OK) error = replog_load_finish(replog);
-    if (error != ERR_OK) replog_load_abandon(replog);
+    if (error != ERR_OK) replog_load_abort(replog);
     return error;
 }

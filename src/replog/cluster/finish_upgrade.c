@@ -28,7 +28,7 @@ time_ns replog_upgrade_waited(const struct replog *log)
 
 void finish_upgrade(struct replog *log, struct replog_effects *effects)
 {
-    time_ns step = log->upgrade_counted_at != 0 ? log->moment.now - log->upgrade_counted_at : 0;
+    time_ns step = log->upgrade_counted_at != 0 ? log->current.now - log->upgrade_counted_at : 0;
     log->upgrade_counted_at = 0;
     bool is_finished = raft_members(log->raft)->release >= log->config.release;
     if (is_finished || log->config.upgrade_wait == 0 || has_older_member(log)) {
@@ -37,7 +37,7 @@ void finish_upgrade(struct replog *log, struct replog_effects *effects)
     }
     if (!release_is_read_by_all(log, log->config.release)) return; /* some members haven't connected since the start */
 
-    log->upgrade_counted_at = log->moment.now;
+    log->upgrade_counted_at = log->current.now;
     if (log->config.upgrade_waited < log->config.upgrade_wait) {
         log->config.upgrade_waited += step < EVENT_GAP_MAX ? step : EVENT_GAP_MAX;
     }

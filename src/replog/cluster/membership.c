@@ -116,7 +116,7 @@ static struct incarnation_record merge_peer_progress(struct incarnation_record r
                                                      const struct replog *replog)
 {
     if (replog == NULL || recorded.incarnation == 0) return recorded;
-    struct incarnation_record latest = replog_peer_life(replog, member);
+    struct incarnation_record latest = replog_peer_incarnation_record(replog, member);
     if (latest.incarnation != recorded.incarnation || latest.term < recorded.term) return recorded;
     bool further =
         incarnation_log_is_newer(latest.last_term, latest.last_index, recorded.last_term, recorded.last_index);
@@ -382,7 +382,7 @@ bool membership_build_join_request(const struct peer_identity *peer, const struc
         return false;
 
     *out = (struct member_change){.kind = MEMBER_ADD, .member = joining_member_of(peer)};
-    *requester = credential == ADMITTED_BY_ADDRESS ? REPLOG_NOBODY : 0;
+    *requester = credential == ADMITTED_BY_ADDRESS ? REPLOG_ANONYMOUS : 0;
     return true;
 }
 
@@ -854,7 +854,7 @@ void membership_log_leader_status(struct membership *membership, const struct re
                                   time_ns now)
 {
     struct logger *logger = membership->ports->logger;
-    bool has_leader = replog_time(replog)->leader != 0;
+    bool has_leader = replog_current(replog)->leader != 0;
     if (has_leader && membership->leaderless_logged) logger_info(logger, "there is a leader again", "");
     if (has_leader || membership->leader_seen == 0) {
         membership->leaderless_logged = false;

@@ -227,7 +227,7 @@ static enum error check_quorum_after_change(const struct replog *log, const stru
     const struct configured_member *successor = configuration_successor(now, change->member.id);
     bool is_settled = change->kind == MEMBER_PROMOTE || (successor != NULL && successor->role == MEMBER_VOTER);
     time_ns steady_time = is_settled ? 0 : log->config.steady_time;
-    member_set healthy = healthy_members(log, next, log->moment.now - steady_time);
+    member_set healthy = healthy_members(log, next, log->current.now - steady_time);
     uint32_t votes = configuration_count_voters(next, healthy), voters = configuration_count_voters(next, UINT32_MAX);
     bool grows = adds && change->member.replaces == 0 && voters > 1;
     bool can_grow = !grows || votes > (voters + 1) / 2;
@@ -244,9 +244,10 @@ static enum error resolve_name_conflict(const struct replog *log, struct configu
     const struct configured_member *namesake =
         candidate->node_id[0] == 0 ? NULL : configuration_find_name(members, candidate->node_id);
     if (namesake == NULL || candidate->replaces != 0) return ERR_OK;
-    if (replog_runs(log, namesake->id)) return ERR_NAME_TAKEN;
+    if (replog_member_is_active(log, namesake->id)) return ERR_NAME_TAKEN;
     const struct configured_member *successor = configuration_successor(members, namesake->id);
-    candidate->replaces = successor != NULL && !replog_runs(log, successor->id) ? successor->id : namesake->id;
+    candidate->replaces =
+        successor != NULL && !replog_member_is_active(log, successor->id) ? successor->id : namesake->id;
     return ERR_OK;
 }
 
@@ -266,7 +267,7 @@ bool release_may_rise(struct replog *log, uint32_t release)
 {
     const struct configuration *members = raft_members(log->raft);
     for (uint32_t i = 0; i < members->count; i++) {
-        if (!replog_runs(log, members->items[i].id)) return false;
+        if (!replog_member_is_active(log, members->items[i].id)) return false;
     }
     return release_is_read_by_all(log, release);
 }
@@ -276,8 +277,8 @@ static enum error authorize_member_change(const struct replog *log, uint64_t req
 {
     struct raft_status status = raft_status(log->raft);
     if (requester == 0 || log->functions->authorize_change == NULL) return ERR_OK;
-    return log->moment.applied < status.commit ? CHANGE_RETRY_LATER
-                                               : log->functions->authorize_change(log->machine, requester);
+    return log->current.applied < status.commit ? CHANGE_RETRY_LATER
+                                                : log->functions->authorize_change(log->machine, requester);
 }
 
 static bool member_urls_are_valid(const struct member_urls *urls)
@@ -288,7 +289,7 @@ static bool member_urls_are_valid(const struct member_urls *urls)
     return true;
 }
 
-/* Checks what a node says about itself. A member that admitted a joiner by its address proposes it as REPLOG_NOBODY, and
+/* Checks what a node says about itself. A member that admitted a joiner by its address proposes it as REPLOG_ANONYMOUS, and
    may have missed a change of the policy. */
 static enum error validate_member_change(const struct configuration *members, const struct member_change *change,
                                          uint64_t requester)
@@ -301,7 +302,7 @@ static enum error validate_member_change(const struct configuration *members, co
     bool keeps_name = entry != NULL && strcmp(entry->node_id, name) == 0;
     if (!keeps_name && !node_id_is_valid(bytes_of_string(name))) return ERR_BAD_REQUEST;
 
-    bool by_address = change->kind == MEMBER_ADD && requester == REPLOG_NOBODY;
+    bool by_address = change->kind == MEMBER_ADD && requester == REPLOG_ANONYMOUS;
     return by_address && members->policy != ADMISSION_ADDRESSES ? ERR_UNPROVEN : ERR_OK;
 }
 

@@ -153,7 +153,7 @@ bool raft_state_decode_payload(struct bytes payload, struct raft_state *out)
     out->recovering = recovering == 1;
     out->stopped = stopped == 1;
     out->removed = removed == 1;
-    /* Releases before 0.4 ended here. Such a file isn't corrupt, and must not be repaired: member_config_fits rejects it
+    /* Releases before 0.4 ended here. Such a file isn't corrupt, and must not be repaired: member_config_is_compatible rejects it
        by its release, and says how to upgrade. */
     if (reader_left(&reader) == 0) return true;
     struct bytes key = reader_bytes(&reader, KEY_BYTES);

@@ -65,13 +65,13 @@ struct peer_message {
     uint64_t machine[3]; /* numbers whose meaning only the state machines know */
     uint64_t requester;  /* see replog_event */
     bool disk_full;      /* APPEND_REPLY: the sender would refuse writes if it were the leader */
-    uint64_t budget;     /* APPEND_REPLY: the sender's offer (replog_smallest_offer); 0 if there is none */
+    uint64_t budget;     /* APPEND_REPLY: the sender's offer (replog_min_memory_budget); 0 if there is none */
     uint32_t priority;   /* APPEND_REPLY: the sender's priority (replog_config); 0 if it shouldn't lead now */
     /* APPEND to a witness: all data members have the committed log up to this index on their disks; nodes may join that no
        operator has added. */
     raft_index held_index;
     bool open;
-    /* APPEND_REPLY of a witness: see struct snapshot_wish. */
+    /* APPEND_REPLY of a witness: see struct snapshot_demand. */
     raft_index wanted_index;
     bool urgent;
     /* A snapshot chunk. `data` is a view into memory that the carrier of the message owns. */

@@ -32,7 +32,7 @@ bool raft_may_change_members(const struct raft *raft)
 
 /* ---- the records of the other members ---- */
 
-static struct progress *add_peer(struct raft *raft, member_id id, uint32_t number)
+static struct progress *raft_add_peer(struct raft *raft, member_id id, uint32_t number)
 {
     struct progress *peer = NULL;
     if (raft->peer_count < RAFT_PEERS_MAX) {
@@ -50,10 +50,10 @@ static struct progress *add_peer(struct raft *raft, member_id id, uint32_t numbe
 
 struct progress *raft_add_guest(struct raft *raft, member_id id)
 {
-    return add_peer(raft, id, MEMBERS_MAX);
+    return raft_add_peer(raft, id, MEMBERS_MAX);
 }
 
-static void take_effect(struct raft *raft)
+static void raft_activate_configuration(struct raft *raft)
 {
     const struct configuration *members = raft_members(raft);
     raft->members_version++;
@@ -73,13 +73,13 @@ static void take_effect(struct raft *raft)
     for (uint32_t i = 0; i < members->count; i++) {
         member_id id = members->items[i].id;
         if (id == raft->config.self || raft_peer(raft, id) != NULL) continue;
-        CHECK(add_peer(raft, id, i) != NULL);
+        CHECK(raft_add_peer(raft, id, i) != NULL);
     }
 }
 
 /* ---- adding and removing configurations ---- */
 
-static void push(struct raft *raft, const struct configuration *members)
+static void configurations_push(struct raft *raft, const struct configuration *members)
 {
     MEM_GROW(raft->configurations, raft->configuration_count, raft->configuration_capacity);
     struct configuration *copy = mem_alloc(sizeof *copy);
@@ -88,7 +88,7 @@ static void push(struct raft *raft, const struct configuration *members)
 }
 
 /* Removes the first `count` configurations. */
-static void shift(struct raft *raft, uint32_t count)
+static void configurations_shift(struct raft *raft, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) mem_free(raft->configurations[i]);
     raft->configuration_count -= count;
@@ -98,24 +98,24 @@ static void shift(struct raft *raft, uint32_t count)
 
 void raft_members_init(struct raft *raft, const struct configuration *members)
 {
-    push(raft, members);
-    take_effect(raft);
+    configurations_push(raft, members);
+    raft_activate_configuration(raft);
 }
 
 void raft_members_free(struct raft *raft)
 {
-    shift(raft, raft->configuration_count);
+    configurations_shift(raft, raft->configuration_count);
     mem_free(raft->configurations);
 }
 
-static void take_configuration(struct raft *raft, const struct entry *entry)
+static void raft_adopt_configuration(struct raft *raft, const struct entry *entry)
 {
     /* The committed members may be the copy in the raft state, which lacks most URLs. Their entry has all of them. */
     if (entry_type_of(entry) != ENTRY_MEMBERSHIP || entry_index(entry) < raft_committed_members(raft)->index) return;
     struct configuration *members = mem_alloc(sizeof *members);
     if (configuration_of_entry(entry, members)) {
-        push(raft, members);
-        take_effect(raft);
+        configurations_push(raft, members);
+        raft_activate_configuration(raft);
     } else {
         logger_error(raft->logger, "a configuration in the log can't be read: it changes nothing, on any member",
                      "index=%llu", (unsigned long long)entry_index(entry));
@@ -123,30 +123,30 @@ static void take_configuration(struct raft *raft, const struct entry *entry)
     mem_free(members);
 }
 
-void raft_members_cut(struct raft *raft, raft_index index)
+void raft_members_truncate(struct raft *raft, raft_index index)
 {
     uint32_t count = raft->configuration_count;
     while (count > 1 && raft->configurations[count - 1]->index >= index) mem_free(raft->configurations[--count]);
     if (count == raft->configuration_count) return;
     PROBE(CONFIGURATION_ROLLED_BACK);
     raft->configuration_count = count;
-    take_effect(raft);
+    raft_activate_configuration(raft);
 }
 
 void raft_append(struct raft *raft, struct entry *entry)
 {
     raft->unapplied_bytes += entry->record_bytes;
     raft_log_append(&raft->log, entry);
-    take_configuration(raft, entry);
+    raft_adopt_configuration(raft, entry);
 }
 
 void raft_truncate(struct raft *raft, raft_index index)
 {
-    for (raft_index cut = index; cut <= raft->log.last_index; cut++) {
-        raft->unapplied_bytes -= raft_log_entry(&raft->log, cut)->record_bytes;
+    for (raft_index removed = index; removed <= raft->log.last_index; removed++) {
+        raft->unapplied_bytes -= raft_log_entry(&raft->log, removed)->record_bytes;
     }
     raft_log_truncate(&raft->log, index);
-    raft_members_cut(raft, index);
+    raft_members_truncate(raft, index);
 }
 
 void raft_commit_up_to(struct raft *raft, raft_index index)
@@ -155,7 +155,7 @@ void raft_commit_up_to(struct raft *raft, raft_index index)
     uint32_t newest = 0;
     while (newest + 1 < raft->configuration_count && raft->configurations[newest + 1]->index <= index) newest++;
     if (newest == 0) return;
-    shift(raft, newest);
+    configurations_shift(raft, newest);
     raft->members_version++;
 }
 
@@ -164,7 +164,7 @@ void raft_learn_members(struct raft *raft, const struct configuration *members)
     if (members->index < raft_committed_members(raft)->index) return;
     uint32_t older = 0;
     while (older < raft->configuration_count && raft->configurations[older]->index <= members->index) older++;
-    push(raft, members);
+    configurations_push(raft, members);
     struct configuration *learned = raft->configurations[raft->configuration_count - 1];
     memmove(raft->configurations + 1, raft->configurations,
             (raft->configuration_count - 1) * sizeof raft->configurations[0]);
@@ -174,10 +174,10 @@ void raft_learn_members(struct raft *raft, const struct configuration *members)
     raft->configuration_count -= older;
     memmove(raft->configurations + 1, raft->configurations + 1 + older,
             (raft->configuration_count - 1) * sizeof raft->configurations[0]);
-    take_effect(raft);
+    raft_activate_configuration(raft);
 }
 
-void raft_take_commit(struct raft *raft, raft_index commit)
+void raft_update_commit(struct raft *raft, raft_index commit)
 {
     raft_index known = commit < raft->verified ? commit : raft->verified;
     if (known > raft->commit) raft_commit_up_to(raft, known);

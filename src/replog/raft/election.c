@@ -11,7 +11,7 @@
 #define QUICK_TRIES_MAX 10u
 
 /* Returns true if this member has just started and only listens. */
-static bool election_listens(const struct raft *raft)
+static bool election_in_startup_wait(const struct raft *raft)
 {
     if (raft->now >= raft->listen_until) return false;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
@@ -61,7 +61,7 @@ static bool log_is_up_to_date(const struct raft *raft, raft_index index, raft_te
 /* The conditions that votes and pre-votes have in common. */
 static enum vote_decision check_candidate(const struct raft *raft, const struct peer_message *request)
 {
-    if (election_listens(raft)) return VOTE_DENIED_JUST_STARTED;
+    if (election_in_startup_wait(raft)) return VOTE_DENIED_JUST_STARTED;
     if (raft->recovering && !raft->extent_known) return VOTE_DENIED_RECOVERING;
     if (request->term < raft->no_vote_before_term) return VOTE_DENIED_MAY_HAVE_VOTED;
     return log_is_up_to_date(raft, request->index, request->log_term) ? VOTE_GRANTED : VOTE_DENIED_LOG_BEHIND;
@@ -74,7 +74,7 @@ static enum vote_decision decide_prevote(const struct raft *raft, const struct p
     return check_candidate(raft, request);
 }
 
-/* raft_take_term has already rejected an older term, or adopted a newer one. */
+/* raft_handle_term has already rejected an older term, or adopted a newer one. */
 static enum vote_decision decide_vote(const struct raft *raft, const struct peer_message *request)
 {
     if (request->term != raft->term) return VOTE_DENIED_STALE_TERM;
@@ -91,7 +91,8 @@ static void clear_campaign(struct raft *raft)
     }
 }
 
-static void ask_all(struct raft *raft, enum peer_message_type type, raft_term term, struct raft_effects *effects)
+static void election_request_votes(struct raft *raft, enum peer_message_type type, raft_term term,
+                                   struct raft_effects *effects)
 {
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         if (!progress_is_member(&raft->peers[i])) continue;
@@ -105,7 +106,7 @@ static void ask_all(struct raft *raft, enum peer_message_type type, raft_term te
 }
 
 /* Returns true if a quorum, including this member, has voted for it. */
-static bool is_elected(const struct raft *raft)
+static bool election_is_won(const struct raft *raft)
 {
     member_set granted = 1u << raft->number;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
@@ -114,7 +115,7 @@ static bool is_elected(const struct raft *raft)
     return configuration_is_quorum(raft_members(raft), granted);
 }
 
-static bool is_rejected(const struct raft *raft)
+static bool election_is_lost(const struct raft *raft)
 {
     member_set rejected = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
@@ -125,7 +126,7 @@ static bool is_rejected(const struct raft *raft)
 
 void election_tally_votes(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->role == RAFT_CANDIDATE && raft_state_durable(raft) && is_elected(raft)) {
+    if (raft->role == RAFT_CANDIDATE && raft_state_durable(raft) && election_is_won(raft)) {
         leader_begin(raft, effects);
     }
 }
@@ -133,7 +134,7 @@ void election_tally_votes(struct raft *raft, struct raft_effects *effects)
 /* Returns true if this member's vote is needed. A member that the newest configuration removes still votes until that
    configuration is committed, because it may be the only one that has the configuration's entry (dissertation
    §4.2.2). */
-static bool is_needed(const struct raft *raft)
+static bool election_is_voter(const struct raft *raft)
 {
     const struct configuration *newest = raft_members(raft);
     if (configuration_find(newest, raft->config.self) == NULL) newest = raft_committed_members(raft);
@@ -143,14 +144,14 @@ static bool is_needed(const struct raft *raft)
 /* Returns true if there may be no leader without this learner. A voter that has an entry that gives this member a vote
    may depend on it, although a later leader has replaced that entry here. If this member's log is longer, the voter
    can't win its vote. But this member can win the votes of the others, which are a quorum by its own log. */
-static bool must_help_out(const struct raft *raft)
+static bool learner_must_campaign(const struct raft *raft)
 {
-    return raft->number < MEMBERS_MAX && raft->idle_timeouts >= LEARNER_PATIENCE;
+    return raft->number < MEMBERS_MAX && raft->idle_timeouts >= LEARNER_CAMPAIGN_TIMEOUTS;
 }
 
 static bool may_campaign(const struct raft *raft)
 {
-    if (!is_needed(raft) && !must_help_out(raft)) return false;
+    if (!election_is_voter(raft) && !learner_must_campaign(raft)) return false;
     if (raft->config.witness && !raft->is_ahead) return false;
     return !raft->recovering && !raft->must_not_lead && raft->term + 1 >= raft->no_vote_before_term;
 }
@@ -169,7 +170,7 @@ void election_campaign(struct raft *raft, bool transfer, struct raft_effects *ef
     effects->role_changed = true;
     logger_debug(raft->logger, "campaigning", "term=%llu last_index=%llu", (unsigned long long)raft->term,
                  (unsigned long long)raft->log.last_index);
-    ask_all(raft, PEER_VOTE, raft->term, effects);
+    election_request_votes(raft, PEER_VOTE, raft->term, effects);
 }
 
 static void begin_prevote(struct raft *raft, struct raft_effects *effects)
@@ -185,7 +186,7 @@ static void begin_prevote(struct raft *raft, struct raft_effects *effects)
     raft->transfer_campaign = false;
     clear_campaign(raft);
     reset_retry_timer(raft);
-    ask_all(raft, PEER_PREVOTE, raft->term + 1, effects);
+    election_request_votes(raft, PEER_PREVOTE, raft->term + 1, effects);
 }
 
 void election_tick(struct raft *raft, struct raft_effects *effects)
@@ -199,15 +200,15 @@ void election_tick(struct raft *raft, struct raft_effects *effects)
         election_reset_timer(raft);
         return;
     }
-    if (election_listens(raft)) {
+    if (election_in_startup_wait(raft)) {
         raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 3 * QUICK_RETRY);
         return;
     }
     begin_prevote(raft, effects);
 }
 
-static void reply(struct raft *raft, const struct peer_message *request, enum peer_message_type type, raft_term term,
-                  bool rejected, struct raft_effects *effects)
+static void election_reply(struct raft *raft, const struct peer_message *request, enum peer_message_type type,
+                           raft_term term, bool rejected, struct raft_effects *effects)
 {
     struct peer_message message = raft_message_to(raft, type, request->from);
     message.term = term;
@@ -217,7 +218,7 @@ static void reply(struct raft *raft, const struct peer_message *request, enum pe
 
 /* A candidate whose log is behind can't get the vote of a witness. If no other data member is left, only the witness can
    give it the entries that it lacks. */
-static void note_candidate(struct raft *raft, const struct peer_message *message)
+static void witness_check_candidate(struct raft *raft, const struct peer_message *message)
 {
     if (!raft->config.witness || raft->is_ahead || election_is_sticky(raft)) return;
     if (configuration_is_witness(raft_members(raft), message->from)) return;
@@ -229,7 +230,7 @@ static void note_candidate(struct raft *raft, const struct peer_message *message
 
 void election_on_prevote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
-    note_candidate(raft, message);
+    witness_check_candidate(raft, message);
     enum vote_decision decision = decide_prevote(raft, message);
     bool granted = decision == VOTE_GRANTED;
     if (!granted) raft_trace_vote_denial(raft, message, decision);
@@ -239,7 +240,7 @@ void election_on_prevote(struct raft *raft, const struct peer_message *message, 
            continue. */
         raft->election_deadline = raft->now + raft_random_time(raft, QUICK_RETRY, 2 * QUICK_RETRY);
     }
-    reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, !granted, effects);
+    election_reply(raft, message, PEER_PREVOTE_REPLY, granted ? message->term : raft->term, !granted, effects);
 }
 
 void election_on_prevote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
@@ -248,17 +249,17 @@ void election_on_prevote_reply(struct raft *raft, const struct peer_message *mes
     if (raft->role != RAFT_PRE_CANDIDATE || peer == NULL) return;
     if (message->rejected) {
         peer->rejected = true;
-        if (is_rejected(raft)) raft_become_follower(raft, raft->term, 0, effects);
+        if (election_is_lost(raft)) raft_become_follower(raft, raft->term, 0, effects);
         return;
     }
     if (message->term != raft->term + 1) return;
     peer->granted = true;
-    if (is_elected(raft)) election_campaign(raft, false, effects);
+    if (election_is_won(raft)) election_campaign(raft, false, effects);
 }
 
 void election_on_vote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
-    note_candidate(raft, message);
+    witness_check_candidate(raft, message);
     enum vote_decision decision = decide_vote(raft, message);
     bool granted = decision == VOTE_GRANTED;
     if (!granted) raft_trace_vote_denial(raft, message, decision);
@@ -269,7 +270,7 @@ void election_on_vote(struct raft *raft, const struct peer_message *message, str
         if (raft->leader_crashed)
             raft->election_deadline = raft->now + raft_random_time(raft, 3 * QUICK_RETRY, 5 * QUICK_RETRY);
     }
-    reply(raft, message, PEER_VOTE_REPLY, raft->term, !granted, effects);
+    election_reply(raft, message, PEER_VOTE_REPLY, raft->term, !granted, effects);
 }
 
 void election_on_vote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
@@ -278,7 +279,7 @@ void election_on_vote_reply(struct raft *raft, const struct peer_message *messag
     if (raft->role != RAFT_CANDIDATE || peer == NULL || message->term != raft->term) return;
     if (message->rejected) {
         peer->rejected = true;
-        if (is_rejected(raft)) {
+        if (election_is_lost(raft)) {
             member_id vote = raft->vote;
             PROBE(VOTE_SPLIT);
             raft_become_follower(raft, raft->term, 0, effects);
@@ -300,7 +301,7 @@ void election_peer_lost(struct raft *raft, member_id peer, bool crashed)
     if (soon < raft->election_deadline) raft->election_deadline = soon;
 }
 
-void election_stood_still(struct raft *raft)
+void election_on_resume(struct raft *raft)
 {
     /* If nothing has come from the leader since the last pause, the timer isn't extended again. Then this member asks
        the others, which know if there is a leader. */

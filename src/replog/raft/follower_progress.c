@@ -11,7 +11,7 @@ struct progress *raft_peer(struct raft *raft, member_id id)
     return NULL;
 }
 
-void progress_forget_inflight(struct progress *peer)
+void progress_clear_inflight(struct progress *peer)
 {
     peer->inflight_head = 0;
     peer->inflight_count = 0;
@@ -21,9 +21,9 @@ void progress_forget_inflight(struct progress *peer)
 void progress_probe(struct progress *peer)
 {
     peer->state = PROGRESS_PROBE;
-    peer->probe_sent = peer->probe_loaded = false;
+    peer->probe_sent = peer->probe_has_entries = false;
     peer->sent_commit = 0;
-    progress_forget_inflight(peer);
+    progress_clear_inflight(peer);
 }
 
 void progress_begin(const struct raft *raft, struct progress *peer)
@@ -38,11 +38,11 @@ void progress_begin(const struct raft *raft, struct progress *peer)
     peer->read_round = 0;
 }
 
-void progress_note_acknowledged(const struct raft *raft, struct progress *peer)
+void progress_record_acknowledged(const struct raft *raft, struct progress *peer)
 {
-    if (peer->life.term != raft->term) return; /* the peer has moved on to a later term */
-    peer->life.last_term = raft_log_term(&raft->log, peer->match);
-    peer->life.last_index = peer->match;
+    if (peer->incarnation_record.term != raft->term) return; /* the peer has moved on to a later term */
+    peer->incarnation_record.last_term = raft_log_term(&raft->log, peer->match);
+    peer->incarnation_record.last_index = peer->match;
 }
 
 void progress_add_inflight(struct progress *peer, raft_index last_index, uint64_t bytes, time_ns now)
@@ -83,7 +83,7 @@ bool progress_is_served(const struct progress *peer)
     return progress_is_member(peer) || peer->removal_index > peer->sent_commit;
 }
 
-void progress_note_sent_commit(const struct raft *raft, struct progress *peer, raft_index last_index)
+void progress_record_sent_commit(const struct raft *raft, struct progress *peer, raft_index last_index)
 {
     peer->sent_commit = raft->commit < last_index ? raft->commit : last_index;
 }

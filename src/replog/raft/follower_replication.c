@@ -11,7 +11,7 @@
 
 /* Notes that the leader has another entry at `index`, and that this member can't replace its own: it is committed here,
    or has the same term. */
-static void contradict(struct raft *raft, raft_index index)
+static void follower_record_contradiction(struct raft *raft, raft_index index)
 {
     if (raft->contradicted_index != 0) return;
     raft->contradicted_index = index;
@@ -21,7 +21,7 @@ static void contradict(struct raft *raft, raft_index index)
                  (unsigned long long)raft->term);
 }
 
-static void reject(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
+static void follower_reject_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     bool is_missing = message->index > raft->log.last_index;
     raft_trace_append_rejection(raft, message,
@@ -40,7 +40,7 @@ static void reject(struct raft *raft, const struct peer_message *message, struct
 }
 
 /* Appends the entries after `previous`. Returns false if they can't be right. */
-static bool take_entries(struct raft *raft, raft_index previous, const struct peer_message *message)
+static bool follower_append_entries(struct raft *raft, raft_index previous, const struct peer_message *message)
 {
     struct raft_log *log = &raft->log;
     for (uint32_t i = 0; i < message->entry_count; i++) {
@@ -51,7 +51,7 @@ static bool take_entries(struct raft *raft, raft_index previous, const struct pe
         if (index <= log->last_index) {
             if (raft_log_term(log, index) == entry_term(entry)) continue;
             if (index <= raft->commit) {
-                contradict(raft, index);
+                follower_record_contradiction(raft, index);
                 return false;
             }
             logger_info(raft->logger, "cut a conflicting end of the log", "from_index=%llu last_index=%llu",
@@ -61,7 +61,7 @@ static bool take_entries(struct raft *raft, raft_index previous, const struct pe
         }
         if (entry_term(entry) < raft_log_last_term(log)) return false;
         if (!entry_follows(entry, raft_log_chain(log, log->last_index))) {
-            contradict(raft, log->last_index);
+            follower_record_contradiction(raft, log->last_index);
             return false;
         }
         raft_append(raft, entry_ref(entry));
@@ -71,14 +71,14 @@ static bool take_entries(struct raft *raft, raft_index previous, const struct pe
 
 /* Returns true if too many committed entries wait to be applied. Then new entries aren't acknowledged, so the leader
    stops sending. If the entries weren't committed, commits could stop. */
-static bool has_enough_to_apply(const struct raft *raft)
+static bool follower_apply_is_backlogged(const struct raft *raft)
 {
     return raft->applied < raft->commit && raft->unapplied_bytes > raft->config.unapplied_bytes_max;
 }
 
 /* Returns true if an acknowledgement is needed. An idle follower needn't answer every heartbeat, only often enough for
    CheckQuorum. */
-static bool ack_says_something(const struct raft *raft)
+static bool follower_ack_is_needed(const struct raft *raft)
 {
     time_ns interval = raft->config.election_timeout / 3;
     return raft_acknowledged(raft) != raft->last_acked || raft->ack_context > raft->last_acked_context ||
@@ -98,11 +98,11 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
     }
     bool compared = previous + 1 >= log->first_index; /* earlier entries are committed and equal */
     if (previous > log->last_index || (compared && raft_log_term(log, previous) != message->log_term)) {
-        if (previous <= raft->commit) contradict(raft, previous);
-        reject(raft, message, effects);
+        if (previous <= raft->commit) follower_record_contradiction(raft, previous);
+        follower_reject_append(raft, message, effects);
         return;
     }
-    if (!take_entries(raft, previous, message)) {
+    if (!follower_append_entries(raft, previous, message)) {
         if (raft->contradicted_index != 0) return;
         logger_error(raft->logger, "an append doesn't continue this log, ignored",
                      "from=%016llx term=%llu index=%llu entries=%u", (unsigned long long)message->from,
@@ -111,17 +111,17 @@ void follower_on_append(struct raft *raft, const struct peer_message *message, s
     }
     raft_index verified = previous + message->entry_count;
     if (verified > raft->verified) raft->verified = verified;
-    raft_take_commit(raft, message->commit);
+    raft_update_commit(raft, message->commit);
     if (message->context > raft->ack_context) raft->ack_context = message->context;
     /* New entries are acknowledged once their write is durable. */
     if (message->entry_count > 0 && raft->verified <= log->durable_index) raft->ack_due = true;
-    if (message->entry_count == 0 && ack_says_something(raft)) raft->ack_due = true;
+    if (message->entry_count == 0 && follower_ack_is_needed(raft)) raft->ack_due = true;
     recovering_continue(raft, effects);
 }
 
 void follower_acknowledge(struct raft *raft, struct raft_effects *effects)
 {
-    bool waits = has_enough_to_apply(raft);
+    bool waits = follower_apply_is_backlogged(raft);
     raft->ack_due = waits; /* a later turn acknowledges the rest */
     if (raft->role != RAFT_FOLLOWER || raft->leader == 0) return;
     struct peer_message reply = raft_message_to(raft, PEER_APPEND_REPLY, raft->leader);

@@ -6,7 +6,7 @@
 #include "replog/raft/raft_internal.h"
 
 /* Appends the entry (moved) to the leader's log. */
-static void append_entry(struct raft *raft, struct entry *entry)
+static void leader_append_entry(struct raft *raft, struct entry *entry)
 {
     entry_seal(entry, raft->log.last_index + 1, raft->term, raft_log_chain(&raft->log, raft->log.last_index));
     raft_append(raft, entry);
@@ -30,7 +30,7 @@ void leader_begin(struct raft *raft, struct raft_effects *effects)
     raft->is_ahead = false;
     if (raft->config.witness) PROBE(WITNESS_LED);
     for (uint32_t i = 0; i < raft->peer_count; i++) progress_begin(raft, &raft->peers[i]);
-    append_entry(raft, entry_new(ENTRY_EMPTY, 0));
+    leader_append_entry(raft, entry_new(ENTRY_EMPTY, 0));
     effects->role_changed = true;
     logger_info(raft->logger, "became leader", "term=%llu index=%llu", (unsigned long long)raft->term,
                 (unsigned long long)raft->term_first_index);
@@ -46,7 +46,7 @@ void leader_propose(struct raft *raft, struct entry *entry, struct raft_effects 
         effects->propose_error = ERR_OVERLOADED;
     } else {
         effects->propose_error = ERR_OK;
-        append_entry(raft, entry);
+        leader_append_entry(raft, entry);
         effects->proposed_index = raft->log.last_index;
         return;
     }
@@ -68,10 +68,10 @@ static void send_append(struct raft *raft, struct progress *peer, struct entry *
         for (uint32_t i = 0; i < count; i++) message.entries[i] = entry_ref(entries[i]);
     }
     raft_send(raft, &message, effects);
-    progress_note_sent_commit(raft, peer, peer->next - 1 + count);
+    progress_record_sent_commit(raft, peer, peer->next - 1 + count);
     if (peer->state == PROGRESS_PROBE) {
         peer->probe_sent = true;
-        peer->probe_loaded = count > 0;
+        peer->probe_has_entries = count > 0;
     } else if (count > 0) {
         peer->next += count;
         progress_add_inflight(peer, peer->next - 1, bytes, raft->now);
@@ -169,7 +169,7 @@ void leader_flush(struct raft *raft, struct raft_effects *effects)
 
 /* ---- handing leadership over ---- */
 
-static void finish_transfer(struct raft *raft, struct raft_effects *effects)
+static void leader_finish_transfer(struct raft *raft, struct raft_effects *effects)
 {
     if (raft->transfer_target == 0 || raft->transfer_sent) return;
     struct progress *peer = raft_peer(raft, raft->transfer_target);
@@ -180,7 +180,7 @@ static void finish_transfer(struct raft *raft, struct raft_effects *effects)
     raft_send(raft, &message, effects);
 }
 
-static bool may_lead(const struct raft *raft, member_id member)
+static bool raft_member_may_lead(const struct raft *raft, member_id member)
 {
     return configuration_may_lead(raft_members(raft), member);
 }
@@ -192,18 +192,18 @@ void leader_transfer(struct raft *raft, member_id target, struct raft_effects *e
         const struct progress *best = NULL;
         for (uint32_t i = 0; i < raft->peer_count; i++) {
             const struct progress *peer = &raft->peers[i];
-            if (!peer->connected || peer->recovering || !may_lead(raft, peer->id)) continue;
+            if (!peer->connected || peer->recovering || !raft_member_may_lead(raft, peer->id)) continue;
             if (best != NULL && peer->id == raft->transfer_failed) continue;
             if (best == NULL || peer->match > best->match || best->id == raft->transfer_failed) best = peer;
         }
         if (best == NULL) return;
         target = best->id;
     }
-    if (raft_peer(raft, target) == NULL || !may_lead(raft, target)) return;
+    if (raft_peer(raft, target) == NULL || !raft_member_may_lead(raft, target)) return;
     raft->transfer_target = target;
     raft->transfer_sent = false;
     raft->transfer_deadline = raft->now + raft->config.election_timeout;
-    finish_transfer(raft, effects);
+    leader_finish_transfer(raft, effects);
 }
 
 /* ---- time ---- */
@@ -219,7 +219,7 @@ static member_set heard_after(const struct raft *raft, time_ns time)
     return heard;
 }
 
-static void check_quorum(struct raft *raft, struct raft_effects *effects)
+static void leader_check_quorum(struct raft *raft, struct raft_effects *effects)
 {
     const struct configuration *members = raft_members(raft);
     member_set active = heard_after(raft, raft->now - raft->config.election_timeout);
@@ -232,7 +232,7 @@ static void check_quorum(struct raft *raft, struct raft_effects *effects)
     raft_become_follower(raft, raft->term, 0, effects);
 }
 
-void leader_stood_still(struct raft *raft)
+void leader_on_resume(struct raft *raft)
 {
     if (raft->role != RAFT_LEADER) return;
     if (!configuration_is_quorum(raft_members(raft), heard_after(raft, raft->quorum_postponed_at))) return;
@@ -242,9 +242,10 @@ void leader_stood_still(struct raft *raft)
 
 /* Hands leadership over if this leader is a witness, a learner that helped out, or a member that was removed. The last one
    leads until its removal is committed (dissertation §4.2.2). */
-static void leave_if_unfit(struct raft *raft, struct raft_effects *effects)
+static void leader_transfer_if_ineligible(struct raft *raft, struct raft_effects *effects)
 {
-    if (configuration_may_lead(raft_committed_members(raft), raft->config.self) || may_lead(raft, raft->config.self))
+    if (configuration_may_lead(raft_committed_members(raft), raft->config.self) ||
+        raft_member_may_lead(raft, raft->config.self))
         return;
     if (raft->transfer_target != 0 || raft->commit < raft->term_first_index) return;
     if (raft->number == MEMBERS_MAX) PROBE(LEADER_REMOVED_ITSELF);
@@ -253,7 +254,7 @@ static void leave_if_unfit(struct raft *raft, struct raft_effects *effects)
 
 void leader_tick(struct raft *raft, struct raft_effects *effects)
 {
-    if (raft->role == RAFT_LEADER && raft->now >= raft->quorum_deadline) check_quorum(raft, effects);
+    if (raft->role == RAFT_LEADER && raft->now >= raft->quorum_deadline) leader_check_quorum(raft, effects);
     if (raft->role != RAFT_LEADER) return;
     if (raft->transfer_target != 0 && raft->now >= raft->transfer_deadline) {
         if (raft->transfer_sent) raft->transfer_failed = raft->transfer_target;
@@ -278,7 +279,7 @@ void leader_tick(struct raft *raft, struct raft_effects *effects)
         raft->round_ends = raft->now + raft->config.election_timeout;
     }
     heartbeat_send_all(raft, MEMBERS_ALL, effects);
-    leave_if_unfit(raft, effects);
+    leader_transfer_if_ineligible(raft, effects);
 }
 
 /* ---- acknowledgements ---- */
@@ -305,7 +306,7 @@ raft_index leader_held_by_all(const struct raft *raft)
     return index;
 }
 
-static void on_rejection(struct raft *raft, struct progress *peer, const struct peer_message *message)
+static void leader_on_rejection(struct raft *raft, struct progress *peer, const struct peer_message *message)
 {
     if (message->index <= peer->match) return; /* a late reply */
     if (peer->state == PROGRESS_SNAPSHOT) return;
@@ -338,7 +339,7 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
     if (message->recovering && !message->rejected) PROBE(ACK_OF_RECOVERING);
     peer->recovering = message->recovering;
     if (message->rejected) {
-        on_rejection(raft, peer, message);
+        leader_on_rejection(raft, peer, message);
         return;
     }
     if (message->index > raft->log.last_index) {
@@ -352,7 +353,7 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
         peer->read_round = message->context;
         read_index_acked(raft, effects);
     }
-    bool answered = peer->state == PROGRESS_PROBE && message->index + 1 >= peer->next + peer->probe_loaded;
+    bool probe_succeeded = peer->state == PROGRESS_PROBE && message->index + 1 >= peer->next + peer->probe_has_entries;
     bool advanced = message->index > peer->match;
     if (advanced) {
         peer->match = message->index;
@@ -361,16 +362,16 @@ void leader_on_append_reply(struct raft *raft, const struct peer_message *messag
         if (peer->next <= message->index) peer->next = message->index + 1;
     }
     bool installed = peer->state == PROGRESS_SNAPSHOT && advanced && message->index + 1 >= raft->log.first_index;
-    if (installed || answered) {
+    if (installed || probe_succeeded) {
         peer->state = PROGRESS_REPLICATE;
         peer->next = message->index + 1;
-        progress_forget_inflight(peer);
+        progress_clear_inflight(peer);
     }
     peer->caught_up |= progress_has_caught_up(raft, peer);
     if (advanced || was_recovering != peer->recovering) {
         leader_advance_commit(raft);
-        finish_transfer(raft, effects);
-        if (raft->config.witness) leave_if_unfit(raft, effects); /* writes wait for this */
+        leader_finish_transfer(raft, effects);
+        if (raft->config.witness) leader_transfer_if_ineligible(raft, effects); /* writes wait for this */
     }
 }
 
@@ -391,8 +392,8 @@ void leader_peer_connected(struct raft *raft, const struct raft_event *event)
     if (!peer->connected) peer->connected_since = raft->now;
     peer->connected = true;
     peer->log_read_pending = false;
-    bool restarted = peer->life.incarnation != event->connected.incarnation;
-    if (restarted) peer->life = (struct incarnation_record){.incarnation = event->connected.incarnation};
+    bool restarted = peer->incarnation_record.incarnation != event->connected.incarnation;
+    if (restarted) peer->incarnation_record = (struct incarnation_record){.incarnation = event->connected.incarnation};
     if (event->connected.peer == raft->leader)
         raft->last_ack_at = ACK_AT_ONCE; /* the leader probes, and needs an answer */
     if (raft->role != RAFT_LEADER) return;

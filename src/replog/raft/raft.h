@@ -50,7 +50,7 @@
  * or followed has been in the term of that vote, or in a later one, ever since. When a wiped member stops recovering,
  * it votes only in later terms.
  *
- * A member whose disk is older than what the member has said is in the same position (RAFT_FORGOT). Only another member
+ * A member whose disk is older than what the member has said is in the same position (RAFT_STALE_DISK). Only another member
  * can tell it so. Therefore, after a start, a member votes and campaigns only once it has heard from every other member
  * or has listened for a while (raft_config.listen_time).
  *
@@ -61,7 +61,7 @@
  * configuration and an entry of the leader's own term are committed (dissertation §4.1, with the correction of 2015).
  * The host ensures that the new configuration differs from the previous one by at most one voter. A leader that the new
  * configuration removes leads until that configuration is committed, and then hands over (§4.2.2). A learner campaigns
- * only after a long time without a leader (election.c, must_help_out), and hands over at once.
+ * only after a long time without a leader (election.c, learner_must_campaign), and hands over at once.
  *
  * ---- A witness ----
  *
@@ -155,10 +155,10 @@ enum raft_event_type {
     /* The state machine has diverged, so this member must not lead again until it restarts. Its votes and
        acknowledgments still count, because its log is intact. */
     RAFT_STEP_DOWN,
-    RAFT_FORGOT, /* the disk is stale: it lacks state that peers have seen, so the member is treated as wiped */
+    RAFT_STALE_DISK, /* the disk is stale: it lacks state that peers have seen, so the member is treated as wiped */
     /* This process was paused or busy, so the silence of its peers proves nothing. The election and CheckQuorum timers
        are extended, but only once until the next message from them. Must precede all events that have queued up. */
-    RAFT_STOOD_STILL,
+    RAFT_RESUMED,
     RAFT_SAVE_STATE, /* forces a save, because the host has other state to persist along with term and vote */
 };
 
@@ -334,10 +334,10 @@ struct raft_peer_status raft_peer_status(const struct raft *raft, member_id id);
 
 /* Returns this member's term and last entry. The incarnation isn't set. Includes what a recovering member may have had
    and lost. */
-struct incarnation_record raft_own_life(const struct raft *raft);
+struct incarnation_record raft_own_incarnation_record(const struct raft *raft);
 /* Returns what this member knows about another member's present life: the highest durable term that it heard, and the
    last entry that was acknowledged to it in that term. */
-struct incarnation_record raft_peer_life(const struct raft *raft, member_id id);
+struct incarnation_record raft_peer_incarnation_record(const struct raft *raft, member_id id);
 
 /* Returns the term of the entry at `index`, or 0 if the log doesn't reach there. */
 raft_term raft_term_at(const struct raft *raft, raft_index index);

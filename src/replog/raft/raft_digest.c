@@ -71,7 +71,7 @@ static uint64_t digest_progress(const struct raft *raft, const struct progress *
     time_ns timeout = raft->config.election_timeout;
     bool probes = peer->state != PROGRESS_REPLICATE;
     uint64_t digest = DIGEST(peer->state, peer->match, peer->next, peer->sent_commit, peer->removal_index,
-                             probes && peer->probe_sent, probes && peer->probe_loaded, peer->log_read_pending,
+                             probes && peer->probe_sent, probes && peer->probe_has_entries, peer->log_read_pending,
                              peer->read_round, peer->last_heard + timeout > raft->now);
     for (uint32_t i = 0; i < peer->inflight_count; i++) {
         raft_index last_index = peer->inflight[(peer->inflight_head + i) % PROGRESS_INFLIGHT_MAX].last_index;
@@ -112,7 +112,7 @@ static uint64_t digest_follower(const struct raft *raft)
 static uint64_t digest_recovering(const struct raft *raft)
 {
     bool awaits_response =
-        raft->recovery_read_asked && raft->now < raft->recovery_read_asked_at + raft->config.election_timeout;
+        raft->recovery_read_requested && raft->now < raft->recovery_read_requested_at + raft->config.election_timeout;
     return DIGEST(raft->extent_known, raft->known_last_index, raft->known_last_term, awaits_response,
                   raft->recovery_read_index);
 }
@@ -120,7 +120,8 @@ static uint64_t digest_recovering(const struct raft *raft)
 uint64_t raft_digest(const struct raft *raft, const member_id *names)
 {
     bool learns = raft->number < MEMBERS_MAX && !configuration_is_voter(raft_members(raft), raft->config.self);
-    uint32_t idle_timeouts = raft->idle_timeouts < LEARNER_PATIENCE ? raft->idle_timeouts : LEARNER_PATIENCE;
+    uint32_t idle_timeouts =
+        raft->idle_timeouts < LEARNER_CAMPAIGN_TIMEOUTS ? raft->idle_timeouts : LEARNER_CAMPAIGN_TIMEOUTS;
     uint64_t digest =
         DIGEST(names[raft->config.self], raft->config.witness, raft->role, raft->term, names[raft->vote],
                names[raft->leader], raft->commit, raft->applied, raft->begun, raft->state_dirty, raft->save_pending,

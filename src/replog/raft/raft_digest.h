@@ -13,9 +13,9 @@
  *   - The clock begins after more than an election timeout, so that the time 0 ("never") is long ago.
  *   - The host applies all committed entries in each turn, so that no acknowledgement is held back.
  *   - There is no RAFT_MEMBERS_LEARNED, which could make a learner of a voter that has counted timeouts. Nor is there
- *     RAFT_STOOD_STILL or RAFT_FORGOT, which read old times and terms of peers.
+ *     RAFT_RESUMED or RAFT_STALE_DISK, which read old times and terms of peers.
  *
- * Fields that only raft_status, raft_peers and raft_peer_life report aren't in the digest.
+ * Fields that only raft_status, raft_peers and raft_peer_incarnation_record report aren't in the digest.
  */
 #ifndef CORACLE_REPLOG_RAFT_RAFT_DIGEST_H
 #define CORACLE_REPLOG_RAFT_RAFT_DIGEST_H

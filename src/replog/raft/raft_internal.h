@@ -54,13 +54,13 @@ struct progress {
     bool caught_up;          /* it had caught up at the last heartbeat, or since */
     bool probe_sent;         /* PROBE: an append was sent; SNAPSHOT: the host was asked for one */
     /* PROBE: that append has entries, so a reply that acknowledges none of them doesn't answer it. */
-    bool probe_loaded;
+    bool probe_has_entries;
     bool log_read_pending;  /* the host is reading entries for the peer */
     bool recovering;        /* its acknowledgements count for no quorum */
     bool granted, rejected; /* the peer's answer in the current campaign */
     bool heard;             /* the peer's term was heard since this member started; heard_term is the first one */
     raft_term heard_term;
-    struct incarnation_record life; /* what the peer has said in its present life */
+    struct incarnation_record incarnation_record; /* what the peer has said in its present life */
     time_ns last_heard;
     time_ns last_advanced; /* when an acknowledgement last freed entries in flight, or when there last were none */
     uint64_t read_round;   /* the last read barrier round that the peer confirmed */
@@ -132,9 +132,9 @@ struct raft {
     raft_term no_vote_before_term;
     time_ns listen_until;
     raft_index contradicted_index;
-    bool recovery_read_asked;       /* a read index was asked for, to end the recovery */
-    time_ns recovery_read_asked_at; /* the request is repeated later, since it or its answer may get lost */
-    raft_index recovery_read_index; /* 0 if none is confirmed yet */
+    bool recovery_read_requested;       /* a read index was asked for, to end the recovery */
+    time_ns recovery_read_requested_at; /* the request is repeated later, since it or its answer may get lost */
+    raft_index recovery_read_index;     /* 0 if none is confirmed yet */
 
     /* Elections. */
     time_ns election_deadline;
@@ -188,7 +188,7 @@ struct raft {
 };
 
 /* After this many election timeouts without a leader, a learner campaigns. */
-#define LEARNER_PATIENCE 10u
+#define LEARNER_CAMPAIGN_TIMEOUTS 10u
 
 /* A value for last_ack_at: the next heartbeat is answered in any case. */
 #define ACK_AT_ONCE (-TIME_NS_NEVER / 2)
@@ -245,11 +245,11 @@ bool progress_has_caught_up(const struct raft *raft, const struct progress *peer
 bool progress_window_is_open(const struct raft *raft, const struct progress *peer);
 void progress_add_inflight(struct progress *peer, raft_index last_index, uint64_t bytes, time_ns now);
 void progress_free_inflight(struct progress *peer, raft_index acked);
-void progress_forget_inflight(struct progress *peer);
+void progress_clear_inflight(struct progress *peer);
 /* Notes the commit index that the follower knows once it has everything that was sent to it, up to `last_index`. */
-void progress_note_sent_commit(const struct raft *raft, struct progress *peer, raft_index last_index);
+void progress_record_sent_commit(const struct raft *raft, struct progress *peer, raft_index last_index);
 /* Notes what the follower has acknowledged so far, before a leader forgets its progress. */
-void progress_note_acknowledged(const struct raft *raft, struct progress *peer);
+void progress_record_acknowledged(const struct raft *raft, struct progress *peer);
 
 /* ---- effective_configuration.c ---- */
 /* Adds a record for a guest, which isn't in the configuration. Returns NULL if there is no room. */
@@ -257,7 +257,7 @@ struct progress *raft_add_guest(struct raft *raft, member_id id);
 void raft_members_init(struct raft *raft, const struct configuration *members);
 void raft_members_free(struct raft *raft);
 /* Drops the configurations of the entries from `index` on. */
-void raft_members_cut(struct raft *raft, raft_index index);
+void raft_members_truncate(struct raft *raft, raft_index index);
 /* Appends the entry (moved) to the log. */
 void raft_append(struct raft *raft, struct entry *entry);
 /* Removes the entries from `index` on. */
@@ -265,7 +265,7 @@ void raft_truncate(struct raft *raft, raft_index index);
 /* Moves the commit index. */
 void raft_commit_up_to(struct raft *raft, raft_index index);
 /* Takes in the leader's commit index, from an append or a reply to a follower. */
-void raft_take_commit(struct raft *raft, raft_index commit);
+void raft_update_commit(struct raft *raft, raft_index commit);
 /* Notes that these members are committed, even if the log doesn't reach that entry. */
 void raft_learn_members(struct raft *raft, const struct configuration *members);
 
@@ -274,7 +274,7 @@ void raft_learn_members(struct raft *raft, const struct configuration *members);
    too. */
 void heartbeat_send_all(struct raft *raft, member_set to, struct raft_effects *effects);
 void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_round, struct raft_effects *effects);
-void read_index_ask(struct raft *raft, member_id from, uint64_t context, struct raft_effects *effects);
+void read_index_request(struct raft *raft, member_id from, uint64_t context, struct raft_effects *effects);
 void read_index_flush(struct raft *raft, struct raft_effects *effects);
 void read_index_acked(struct raft *raft, struct raft_effects *effects);
 void read_index_tick(struct raft *raft, struct raft_effects *effects);
@@ -299,22 +299,22 @@ bool election_is_sticky(const struct raft *raft);
 /* Steps into `term`, which is at least the current one, as a follower of `leader` (0 if unknown). */
 void raft_become_follower(struct raft *raft, raft_term term, member_id leader, struct raft_effects *effects);
 /* Notes that the peer was durably in `term` after this member had started. */
-void raft_hear_term(struct raft *raft, member_id id, raft_term term);
+void raft_record_peer_term(struct raft *raft, member_id id, raft_term term);
 /* Returns true if no election can have reached this term yet. */
-bool raft_leaps_ahead(const struct raft *raft, member_id from, raft_term term);
+bool raft_term_is_implausible(const struct raft *raft, member_id from, raft_term term);
 /* Handles the message's term. Returns false if the message needs no further handling. */
-bool raft_take_term(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
+bool raft_handle_term(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 /* Handles the sender of a message that only the leader of the current term sends. Returns false if this member leads in
    that term itself, which is an error. */
-bool raft_take_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
+bool raft_accept_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 
 /* ---- recovering.c ---- */
 /* Continues the recovery of this member: asks for a read index, and ends the recovery once the log is held up to it. */
 void recovering_continue(struct raft *raft, struct raft_effects *effects);
 /* Returns true if this member was wiped and must hear the peer's term before it can stop recovering. */
 bool recovering_awaits(const struct raft *raft, const struct progress *peer);
-/* Handles RAFT_FORGOT. */
-void recovering_forgot(struct raft *raft, struct raft_effects *effects);
+/* Handles RAFT_STALE_DISK. */
+void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects);
 
 /* ---- follower_replication.c ---- */
 void follower_on_append(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
@@ -326,7 +326,7 @@ void leader_begin(struct raft *raft, struct raft_effects *effects);
 void leader_propose(struct raft *raft, struct entry *entry, struct raft_effects *effects);
 void leader_tick(struct raft *raft, struct raft_effects *effects);
 void leader_flush(struct raft *raft, struct raft_effects *effects);
-void leader_stood_still(struct raft *raft);
+void leader_on_resume(struct raft *raft);
 void leader_on_append_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 void leader_advance_commit(struct raft *raft);
 /* Returns the index up to which every peer has the log to which the leader sends it. */
@@ -348,6 +348,6 @@ void election_on_prevote_reply(struct raft *raft, const struct peer_message *mes
 void election_on_vote(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 void election_on_vote_reply(struct raft *raft, const struct peer_message *message, struct raft_effects *effects);
 void election_peer_lost(struct raft *raft, member_id peer, bool crashed);
-void election_stood_still(struct raft *raft);
+void election_on_resume(struct raft *raft);
 
 #endif

@@ -10,7 +10,7 @@ static void push_run(struct raft_log *log, raft_index first_index, raft_term ter
     log->runs[log->run_count++] = (struct raft_term_run){.first_index = first_index, .term = term};
 }
 
-static void begin_after(struct raft_log *log, raft_index index, raft_term term, uint32_t chain)
+static void raft_log_begin_after(struct raft_log *log, raft_index index, raft_term term, uint32_t chain)
 {
     log->first_index = index + 1;
     log->cache_first = index + 1;
@@ -25,7 +25,7 @@ static void begin_after(struct raft_log *log, raft_index index, raft_term term, 
 void raft_log_init(struct raft_log *log, raft_index index, raft_term term, uint32_t chain)
 {
     *log = (struct raft_log){0};
-    begin_after(log, index, term, chain);
+    raft_log_begin_after(log, index, term, chain);
 }
 
 static void drop_entries(struct raft_log *log)
@@ -48,7 +48,7 @@ void raft_log_reset(struct raft_log *log, raft_index index, raft_term term, uint
 {
     drop_entries(log);
     log->write_pending = false;
-    begin_after(log, index, term, chain);
+    raft_log_begin_after(log, index, term, chain);
 }
 
 void raft_log_recovered(struct raft_log *log)
@@ -59,7 +59,7 @@ void raft_log_recovered(struct raft_log *log)
 }
 
 /* Returns the last run that begins at or before `index`; there must be one. */
-static size_t run_of(const struct raft_log *log, raft_index index)
+static size_t raft_log_find_run(const struct raft_log *log, raft_index index)
 {
     size_t low = 0, high = log->run_count;
     if (log->runs[high - 1].first_index <= index) return high - 1; /* the usual case */
@@ -77,7 +77,7 @@ static size_t run_of(const struct raft_log *log, raft_index index)
 raft_term raft_log_term(const struct raft_log *log, raft_index index)
 {
     if (index + 1 < log->first_index || index > log->last_index) return 0;
-    return log->runs[run_of(log, index)].term;
+    return log->runs[raft_log_find_run(log, index)].term;
 }
 
 uint32_t raft_log_chain(const struct raft_log *log, raft_index index)
@@ -91,7 +91,7 @@ raft_index raft_log_last_at_most(const struct raft_log *log, raft_index index, r
 {
     if (index > log->last_index) index = log->last_index;
     if (index + 1 <= log->first_index) return log->first_index - 1;
-    size_t run = run_of(log, index);
+    size_t run = raft_log_find_run(log, index);
     while (run > 0 && log->runs[run].term > term) {
         index = log->runs[run].first_index - 1;
         run--;
@@ -162,7 +162,7 @@ void raft_log_remove_before(struct raft_log *log, raft_index index)
     if (index <= log->first_index) return;
     CHECK(index <= log->last_index + 1);
     if (index > log->cache_first) raft_log_evict(log, index - 1, 0);
-    size_t run = run_of(log, index - 1);
+    size_t run = raft_log_find_run(log, index - 1);
     memmove(log->runs, log->runs + run, (log->run_count - run) * sizeof log->runs[0]);
     log->run_count -= run;
     log->runs[0].first_index = index - 1;

@@ -75,10 +75,10 @@ void raft_recover_commit(struct raft *raft, raft_index commit)
 
 /* ---- messages ---- */
 
-static void on_message(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
+static void raft_on_message(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
-    if (raft_peer(raft, message->from) == NULL || raft_leaps_ahead(raft, message->from, message->term)) return;
-    if (!raft_take_term(raft, message, effects)) return;
+    if (raft_peer(raft, message->from) == NULL || raft_term_is_implausible(raft, message->from, message->term)) return;
+    if (!raft_handle_term(raft, message, effects)) return;
     switch (message->type) {
     case PEER_PREVOTE:
         election_on_prevote(raft, message, effects);
@@ -93,13 +93,13 @@ static void on_message(struct raft *raft, const struct peer_message *message, st
         election_on_vote_reply(raft, message, effects);
         break;
     case PEER_APPEND:
-        if (raft_take_leader(raft, message, effects)) follower_on_append(raft, message, effects);
+        if (raft_accept_leader(raft, message, effects)) follower_on_append(raft, message, effects);
         break;
     case PEER_APPEND_REPLY:
         leader_on_append_reply(raft, message, effects);
         break;
     case PEER_SNAPSHOT:
-        raft_take_leader(raft, message, effects);
+        raft_accept_leader(raft, message, effects);
         break;
     case PEER_TIMEOUT_NOW:
         if (raft->role == RAFT_FOLLOWER && raft->leader == message->from && !raft->installing) {
@@ -109,7 +109,7 @@ static void on_message(struct raft *raft, const struct peer_message *message, st
     case PEER_READ:
         /* The follower's acknowledgements will say when it has recovered. Only then do they count again. */
         if (message->recovering) raft_peer(raft, message->from)->recovering = true;
-        read_index_ask(raft, message->from, message->context, effects);
+        read_index_request(raft, message->from, message->context, effects);
         break;
     case PEER_READ_REPLY:
         if (!read_index_on_reply(raft, message, effects)) {
@@ -122,7 +122,7 @@ static void on_message(struct raft *raft, const struct peer_message *message, st
     case PEER_FORWARD_REPLY:
     case PEER_MACHINE_REPLY:
         if (raft->role == RAFT_FOLLOWER && raft->leader == message->from && !message->rejected) {
-            raft_take_commit(raft, message->commit);
+            raft_update_commit(raft, message->commit);
         }
         break;
     default:
@@ -132,7 +132,7 @@ static void on_message(struct raft *raft, const struct peer_message *message, st
 
 /* ---- the other events ---- */
 
-static void on_log_written(struct raft *raft, uint64_t number, struct raft_effects *effects)
+static void raft_on_log_written(struct raft *raft, uint64_t number, struct raft_effects *effects)
 {
     if (!raft_log_written(&raft->log, number)) return;
     raft->ack_due = true;
@@ -154,7 +154,7 @@ static void evict_entries(struct raft *raft)
     raft_log_evict(&raft->log, limit, bytes_max);
 }
 
-static void on_applied(struct raft *raft, raft_index index)
+static void raft_on_applied(struct raft *raft, raft_index index)
 {
     CHECK(index >= raft->applied && index <= raft->commit);
     while (raft->applied < index) {
@@ -166,37 +166,38 @@ static void on_applied(struct raft *raft, raft_index index)
 
 /* Fails the read barriers that the leader was asked for. These barriers may be lost with the connection, or there was
    none when they were asked for. */
-static void forget_asked(struct raft *raft, member_id peer, struct raft_effects *effects)
+static void raft_fail_forwarded_reads(struct raft *raft, member_id peer, struct raft_effects *effects)
 {
     if (peer != raft->leader) return;
     read_index_fail_all(raft, effects);
-    raft->recovery_read_asked = false;
+    raft->recovery_read_requested = false;
 }
 
-static void on_peer_connected(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
+static void raft_on_peer_connected(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
 {
     const struct progress *peer = raft_peer(raft, event->connected.peer);
     if (peer == NULL) peer = raft_add_guest(raft, event->connected.peer);
     if (peer == NULL) return;
-    if (peer->life.incarnation != event->connected.incarnation) raft_forget_votes(raft, event->connected.peer);
+    if (peer->incarnation_record.incarnation != event->connected.incarnation)
+        raft_forget_votes(raft, event->connected.peer);
     leader_peer_connected(raft, event);
-    if (!raft_leaps_ahead(raft, event->connected.peer, event->connected.term))
-        raft_hear_term(raft, event->connected.peer, event->connected.term);
-    forget_asked(raft, event->connected.peer, effects);
+    if (!raft_term_is_implausible(raft, event->connected.peer, event->connected.term))
+        raft_record_peer_term(raft, event->connected.peer, event->connected.term);
+    raft_fail_forwarded_reads(raft, event->connected.peer, effects);
 }
 
-static void on_peer_lost(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
+static void raft_on_peer_lost(struct raft *raft, const struct raft_event *event, struct raft_effects *effects)
 {
     struct progress *peer = raft_peer(raft, event->lost.peer);
     if (peer == NULL) return;
     peer->connected = false;
     peer->connected_since = TIME_NS_NEVER;
     peer->log_read_pending = false;
-    forget_asked(raft, event->lost.peer, effects);
+    raft_fail_forwarded_reads(raft, event->lost.peer, effects);
     election_peer_lost(raft, event->lost.peer, event->lost.crashed);
 }
 
-static void on_installed(struct raft *raft, const struct raft_event *event)
+static void raft_on_installed(struct raft *raft, const struct raft_event *event)
 {
     CHECK(event->installed.index > raft->commit);
     /* Otherwise, entries after it in the log would be lost although they may be acknowledged. */
@@ -204,7 +205,7 @@ static void on_installed(struct raft *raft, const struct raft_event *event)
     CHECK(!in_log);
     raft->installing = false;
     raft_log_reset(&raft->log, event->installed.index, event->installed.term, event->installed.chain);
-    raft_members_cut(raft, 0);
+    raft_members_truncate(raft, 0);
     raft_learn_members(raft, event->installed.members);
     raft_commit_up_to(raft, event->installed.index);
     raft->applied = event->installed.index;
@@ -214,7 +215,7 @@ static void on_installed(struct raft *raft, const struct raft_event *event)
     raft->ack_due = true;
 }
 
-static void on_tick(struct raft *raft, struct raft_effects *effects)
+static void raft_on_tick(struct raft *raft, struct raft_effects *effects)
 {
     if (raft->election_deadline == 0) election_start_timer(raft);
     if (raft_members(raft)->count == 1 && raft->role == RAFT_FOLLOWER && !raft->recovering) {
@@ -231,7 +232,7 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
     if (now > raft->now) raft->now = now;
     switch (event->type) {
     case RAFT_TICK:
-        on_tick(raft, effects);
+        raft_on_tick(raft, effects);
         break;
     case RAFT_FLUSH:
         read_index_flush(raft, effects);
@@ -240,26 +241,26 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         raft_issue_write(raft, effects);
         break;
     case RAFT_MESSAGE:
-        on_message(raft, event->message, effects);
+        raft_on_message(raft, event->message, effects);
         break;
     case RAFT_PROPOSE:
         leader_propose(raft, event->entry, effects);
         break;
     case RAFT_READ:
-        read_index_ask(raft, 0, event->context, effects);
+        read_index_request(raft, 0, event->context, effects);
         break;
     case RAFT_STATE_SAVED:
         raft_state_saved(raft, event->number, effects);
         election_tally_votes(raft, effects);
         break;
     case RAFT_LOG_WRITTEN:
-        on_log_written(raft, event->number, effects);
+        raft_on_log_written(raft, event->number, effects);
         break;
     case RAFT_LOG_READ:
         leader_log_read(raft, event, effects);
         break;
     case RAFT_APPLIED:
-        on_applied(raft, event->index);
+        raft_on_applied(raft, event->index);
         break;
     case RAFT_LOG_REMOVED:
         raft_log_remove_before(&raft->log, event->index);
@@ -268,7 +269,7 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         raft->installing = true;
         break;
     case RAFT_SNAPSHOT_INSTALLED:
-        on_installed(raft, event);
+        raft_on_installed(raft, event);
         recovering_continue(raft, effects);
         break;
     case RAFT_MEMBERS_LEARNED:
@@ -278,10 +279,10 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         leader_snapshot_sent(raft, event);
         break;
     case RAFT_PEER_CONNECTED:
-        on_peer_connected(raft, event, effects);
+        raft_on_peer_connected(raft, event, effects);
         break;
     case RAFT_PEER_LOST:
-        on_peer_lost(raft, event, effects);
+        raft_on_peer_lost(raft, event, effects);
         break;
     case RAFT_TRANSFER:
         leader_transfer(raft, event->target, effects);
@@ -290,12 +291,12 @@ void raft_step(struct raft *raft, time_ns now, const struct raft_event *event, s
         raft->must_not_lead = true;
         if (raft->role != RAFT_FOLLOWER) raft_become_follower(raft, raft->term, 0, effects);
         break;
-    case RAFT_FORGOT:
-        recovering_forgot(raft, effects);
+    case RAFT_STALE_DISK:
+        recovering_on_stale_disk(raft, effects);
         break;
-    case RAFT_STOOD_STILL:
-        election_stood_still(raft);
-        leader_stood_still(raft);
+    case RAFT_RESUMED:
+        election_on_resume(raft);
+        leader_on_resume(raft);
         break;
     case RAFT_SAVE_STATE:
         raft->state_dirty = true;
@@ -367,34 +368,34 @@ struct raft_status raft_status(const struct raft *raft)
     };
 }
 
-struct incarnation_record raft_own_life(const struct raft *raft)
+struct incarnation_record raft_own_incarnation_record(const struct raft *raft)
 {
-    struct incarnation_record life = {
+    struct incarnation_record incarnation_record = {
         .term = raft->term, .last_term = raft_log_last_term(&raft->log), .last_index = raft->log.last_index};
-    if (!raft->recovering) return life;
+    if (!raft->recovering) return incarnation_record;
     if (!raft->extent_known) {
-        life.last_term = UINT64_MAX;
-    } else if (incarnation_log_is_newer(raft->known_last_term, raft->known_last_index, life.last_term,
-                                        life.last_index)) {
-        life.last_term = raft->known_last_term;
-        life.last_index = raft->known_last_index;
+        incarnation_record.last_term = UINT64_MAX;
+    } else if (incarnation_log_is_newer(raft->known_last_term, raft->known_last_index, incarnation_record.last_term,
+                                        incarnation_record.last_index)) {
+        incarnation_record.last_term = raft->known_last_term;
+        incarnation_record.last_index = raft->known_last_index;
     }
-    if (raft->no_vote_before_term > 0) life.term = UINT64_MAX;
-    return life;
+    if (raft->no_vote_before_term > 0) incarnation_record.term = UINT64_MAX;
+    return incarnation_record;
 }
 
-struct incarnation_record raft_peer_life(const struct raft *raft, member_id id)
+struct incarnation_record raft_peer_incarnation_record(const struct raft *raft, member_id id)
 {
     for (uint32_t i = 0; i < raft->peer_count; i++) {
         struct progress peer = raft->peers[i];
         if (peer.id != id) continue;
-        if (raft->role == RAFT_LEADER) progress_note_acknowledged(raft, &peer);
-        return peer.life;
+        if (raft->role == RAFT_LEADER) progress_record_acknowledged(raft, &peer);
+        return peer.incarnation_record;
     }
     return (struct incarnation_record){0};
 }
 
-static struct raft_peer_status status_of(const struct raft *raft, const struct progress *peer)
+static struct raft_peer_status raft_progress_status(const struct raft *raft, const struct progress *peer)
 {
     return (struct raft_peer_status){
         .id = peer->id,
@@ -413,7 +414,7 @@ uint32_t raft_peers(const struct raft *raft, struct raft_peer_status *out)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
-        if (progress_is_member(&raft->peers[i])) out[count++] = status_of(raft, &raft->peers[i]);
+        if (progress_is_member(&raft->peers[i])) out[count++] = raft_progress_status(raft, &raft->peers[i]);
     }
     return count;
 }
@@ -421,7 +422,8 @@ uint32_t raft_peers(const struct raft *raft, struct raft_peer_status *out)
 struct raft_peer_status raft_peer_status(const struct raft *raft, member_id id)
 {
     for (uint32_t i = 0; i < raft->peer_count; i++) {
-        if (raft->peers[i].id == id && progress_is_member(&raft->peers[i])) return status_of(raft, &raft->peers[i]);
+        if (raft->peers[i].id == id && progress_is_member(&raft->peers[i]))
+            return raft_progress_status(raft, &raft->peers[i]);
     }
     return (struct raft_peer_status){0};
 }

@@ -10,19 +10,21 @@
 #include "base/probe.h"
 
 /* How long a round waits for the members that were asked, before it asks all of them. */
-#define ROUND_PATIENCE (2 * TIME_NS_PER_MS)
+#define ROUND_WIDEN_DELAY (2 * TIME_NS_PER_MS)
 
-static void push(struct pending_read **array, uint32_t *count, uint32_t *capacity, struct pending_read read)
+static void pending_read_push(struct pending_read **array, uint32_t *count, uint32_t *capacity,
+                              struct pending_read read)
 {
     MEM_GROW(*array, *count, *capacity);
     (*array)[(*count)++] = read;
 }
 
-static void response(struct raft *raft, const struct pending_read *read, enum error error, struct raft_effects *effects)
+static void read_index_respond(struct raft *raft, const struct pending_read *read, enum error error,
+                               struct raft_effects *effects)
 {
     if (read->from == 0) {
         if (read->context == READ_CONTEXT_RECOVERY) {
-            raft->recovery_read_asked = false;
+            raft->recovery_read_requested = false;
             return;
         }
         struct raft_read_result result = {.context = read->context, .index = read->index, .error = error};
@@ -37,30 +39,30 @@ static void response(struct raft *raft, const struct pending_read *read, enum er
     raft_send(raft, &message, effects);
 }
 
-void read_index_ask(struct raft *raft, member_id from, uint64_t context, struct raft_effects *effects)
+void read_index_request(struct raft *raft, member_id from, uint64_t context, struct raft_effects *effects)
 {
     struct pending_read read = {.from = from, .context = context};
     if (raft->role == RAFT_LEADER) {
-        push(&raft->reads, &raft->read_count, &raft->read_capacity, read);
+        pending_read_push(&raft->reads, &raft->read_count, &raft->read_capacity, read);
         return;
     }
     const struct progress *leader = raft->leader == 0 ? NULL : raft_peer(raft, raft->leader);
     if (from != 0 || leader == NULL || !leader->connected) {
-        response(raft, &read, ERR_NO_LEADER, effects);
+        read_index_respond(raft, &read, ERR_NO_LEADER, effects);
         return;
     }
     struct peer_message message = raft_message_to(raft, PEER_READ, raft->leader);
     message.context = context;
     message.recovering = raft->recovering;
     raft_send(raft, &message, effects);
-    push(&raft->forwarded, &raft->forwarded_count, &raft->forwarded_capacity, read);
+    pending_read_push(&raft->forwarded, &raft->forwarded_count, &raft->forwarded_capacity, read);
 }
 
 /*
  * Begins a round. Asks only as many members as a quorum needs, from those that confirmed the last round, because an
  * answer costs a member more than a read costs the leader. If they don't answer soon, read_index_tick asks all members.
  */
-static void ask_round(struct raft *raft, struct raft_effects *effects)
+static void read_index_begin_round(struct raft *raft, struct raft_effects *effects)
 {
     const struct configuration *members = raft_members(raft);
     member_set asked = 1u << raft->number;
@@ -70,7 +72,7 @@ static void ask_round(struct raft *raft, struct raft_effects *effects)
         if (confirmed_last && peer->connected) asked |= 1u << peer->number;
     }
     bool enough = configuration_is_quorum(members, asked);
-    raft->round_deadline = enough ? raft->now + ROUND_PATIENCE : TIME_NS_NEVER;
+    raft->round_deadline = enough ? raft->now + ROUND_WIDEN_DELAY : TIME_NS_NEVER;
     heartbeat_send_all(raft, enough ? asked : MEMBERS_ALL, effects);
 }
 
@@ -88,7 +90,7 @@ void read_index_flush(struct raft *raft, struct raft_effects *effects)
     raft->read_round++;
     raft->round_reads = raft->read_count;
     for (uint32_t i = 0; i < raft->read_count; i++) raft->reads[i].index = raft->commit;
-    if (raft->peer_count > 0) ask_round(raft, effects);
+    if (raft->peer_count > 0) read_index_begin_round(raft, effects);
     read_index_acked(raft, effects);
 }
 
@@ -110,7 +112,7 @@ void read_index_acked(struct raft *raft, struct raft_effects *effects)
     if (!configuration_is_quorum(raft_members(raft), confirmed)) return;
     uint32_t done = raft->round_reads;
     raft->round_reads = 0;
-    for (uint32_t i = 0; i < done; i++) response(raft, &raft->reads[i], ERR_OK, effects);
+    for (uint32_t i = 0; i < done; i++) read_index_respond(raft, &raft->reads[i], ERR_OK, effects);
     raft->read_count -= done;
     memmove(raft->reads, raft->reads + done, raft->read_count * sizeof raft->reads[0]);
 }
@@ -126,9 +128,9 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
         }
         struct pending_read read = raft->forwarded[i];
         raft->forwarded[i] = raft->forwarded[--raft->forwarded_count];
-        raft_take_commit(raft, message->commit);
+        raft_update_commit(raft, message->commit);
         if (read.context == READ_CONTEXT_RECOVERY) {
-            raft->recovery_read_asked = false;
+            raft->recovery_read_requested = false;
             /* The index is never 0, which would mean "none": a leader answers once it has committed an entry. */
             raft->recovery_read_index = message->index;
             return true;
@@ -142,11 +144,12 @@ bool read_index_on_reply(struct raft *raft, const struct peer_message *message, 
 
 void read_index_fail_all(struct raft *raft, struct raft_effects *effects)
 {
-    for (uint32_t i = 0; i < raft->read_count; i++) response(raft, &raft->reads[i], ERR_LEADER_CHANGED, effects);
+    for (uint32_t i = 0; i < raft->read_count; i++)
+        read_index_respond(raft, &raft->reads[i], ERR_LEADER_CHANGED, effects);
     raft->read_count = 0;
     raft->round_reads = 0;
     for (uint32_t i = 0; i < raft->forwarded_count; i++) {
-        response(raft, &raft->forwarded[i], ERR_LEADER_CHANGED, effects);
+        read_index_respond(raft, &raft->forwarded[i], ERR_LEADER_CHANGED, effects);
     }
     raft->forwarded_count = 0;
 }
@@ -183,7 +186,7 @@ void heartbeat_send(struct raft *raft, struct progress *peer, uint64_t read_roun
     message.commit = raft->commit;
     message.context = read_round;
     raft_send(raft, &message, effects);
-    if (peer->state == PROGRESS_REPLICATE) progress_note_sent_commit(raft, peer, peer->next - 1);
+    if (peer->state == PROGRESS_REPLICATE) progress_record_sent_commit(raft, peer, peer->next - 1);
 }
 
 void heartbeat_send_all(struct raft *raft, member_set to, struct raft_effects *effects)

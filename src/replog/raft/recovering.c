@@ -14,14 +14,14 @@ void raft_set_recovering(struct raft *raft, const struct raft_uncertainty *uncer
 
 /* The member's terms and votes may be as old as its log. The member must hear every other one
    again, because it continues as another life. */
-void recovering_forgot(struct raft *raft, struct raft_effects *effects)
+void recovering_on_stale_disk(struct raft *raft, struct raft_effects *effects)
 {
     PROBE(OLD_DISK);
     raft_become_follower(raft, raft->term, 0, effects);
     raft->recovering = true;
     raft->extent_known = false;
     if (raft->no_vote_before_term == 0) raft->no_vote_before_term = 1;
-    raft->recovery_read_asked = false;
+    raft->recovery_read_requested = false;
     raft->recovery_read_index = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) raft->peers[i].heard = false;
     raft->state_dirty = true;
@@ -49,7 +49,7 @@ bool recovering_awaits(const struct raft *raft, const struct progress *peer)
  * Every candidate that it voted for, and the leader that it followed, was durably in that term before. If it voted for
  * itself in a later term, that vote ended with its campaign. Returns false until all other members were heard.
  */
-static bool know_term_before_wipe(const struct raft *raft, raft_term *out)
+static bool find_term_before_wipe(const struct raft *raft, raft_term *out)
 {
     *out = 0;
     for (uint32_t i = 0; i < raft->peer_count; i++) {
@@ -65,7 +65,7 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
     if (!raft->recovering || raft->leader == 0 || raft->role != RAFT_FOLLOWER) return;
     raft_term before_wipe = 0;
     if (is_wiped(raft)) {
-        if (!know_term_before_wipe(raft, &before_wipe)) return;
+        if (!find_term_before_wipe(raft, &before_wipe)) return;
         if (before_wipe > raft->term) {
             /* The read index of a leader with a lower term may be behind an entry that this member acknowledged. */
             raft_become_follower(raft, before_wipe, 0, effects);
@@ -73,12 +73,12 @@ void recovering_continue(struct raft *raft, struct raft_effects *effects)
         }
     }
     if (raft->recovery_read_index == 0) {
-        bool overdue = raft->now >= raft->recovery_read_asked_at + raft->config.election_timeout;
-        if (!raft->recovery_read_asked || overdue) {
+        bool overdue = raft->now >= raft->recovery_read_requested_at + raft->config.election_timeout;
+        if (!raft->recovery_read_requested || overdue) {
             read_index_forget_forwarded(raft, READ_CONTEXT_RECOVERY);
-            raft->recovery_read_asked = true;
-            raft->recovery_read_asked_at = raft->now;
-            read_index_ask(raft, 0, READ_CONTEXT_RECOVERY, effects);
+            raft->recovery_read_requested = true;
+            raft->recovery_read_requested_at = raft->now;
+            read_index_request(raft, 0, READ_CONTEXT_RECOVERY, effects);
         }
         return;
     }

@@ -25,7 +25,7 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
     /* In a new term, even the same leader may have cut its log since it last led. */
     bool new_term = term > raft->term;
     if (raft->role == RAFT_LEADER) {
-        for (uint32_t i = 0; i < raft->peer_count; i++) progress_note_acknowledged(raft, &raft->peers[i]);
+        for (uint32_t i = 0; i < raft->peer_count; i++) progress_record_acknowledged(raft, &raft->peers[i]);
     }
     if (new_term) raft_set_vote(raft, term, 0);
     if (raft->role != RAFT_FOLLOWER) {
@@ -47,7 +47,7 @@ void raft_become_follower(struct raft *raft, raft_term term, member_id leader, s
         raft->ack_context = 0;
         raft->last_acked_context = 0;
         raft->last_ack_at = ACK_AT_ONCE;
-        raft->recovery_read_asked = false;
+        raft->recovery_read_requested = false;
         raft->role = RAFT_FOLLOWER;
         raft->leader = leader;
         raft->transfer_target = 0;
@@ -88,12 +88,13 @@ void raft_trace_append_rejection(const struct raft *raft, const struct peer_mess
                  raft->log.last_index, raft_log_term(&raft->log, append->index));
 }
 
-void raft_hear_term(struct raft *raft, member_id id, raft_term term)
+void raft_record_peer_term(struct raft *raft, member_id id, raft_term term)
 {
     struct progress *peer = raft_peer(raft, id);
     if (peer == NULL) return;
-    if (term > peer->life.term)
-        peer->life = (struct incarnation_record){.incarnation = peer->life.incarnation, .term = term};
+    if (term > peer->incarnation_record.term)
+        peer->incarnation_record =
+            (struct incarnation_record){.incarnation = peer->incarnation_record.incarnation, .term = term};
     if (peer->heard) return;
     peer->heard = true;
     peer->heard_term = term;
@@ -128,7 +129,7 @@ static void reject_old_term(struct raft *raft, const struct peer_message *messag
  */
 #define TERM_LEAP_MAX ((raft_term)1 << 40)
 
-bool raft_leaps_ahead(const struct raft *raft, member_id from, raft_term term)
+bool raft_term_is_implausible(const struct raft *raft, member_id from, raft_term term)
 {
     if (term <= raft->term || term - raft->term <= TERM_LEAP_MAX) return false;
     logger_error(raft->logger, "a member names a term that no election reached, ignored",
@@ -137,13 +138,13 @@ bool raft_leaps_ahead(const struct raft *raft, member_id from, raft_term term)
     return true;
 }
 
-bool raft_take_term(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
+bool raft_handle_term(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     enum peer_message_type type = message->type;
     if (type == PEER_PREVOTE || type == PEER_FORWARD || type == PEER_DIVERGED) return true;
     if (type == PEER_SNAPSHOT_REPLY) return true; /* the receiver's term may not be durable yet */
     if (type == PEER_PREVOTE_REPLY && (!message->rejected || message->term <= raft->term)) return true;
-    raft_hear_term(raft, message->from, message->term);
+    raft_record_peer_term(raft, message->from, message->term);
     if (message->term < raft->term) {
         reject_old_term(raft, message, effects);
         return false;
@@ -158,7 +159,7 @@ bool raft_take_term(struct raft *raft, const struct peer_message *message, struc
     return true;
 }
 
-bool raft_take_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
+bool raft_accept_leader(struct raft *raft, const struct peer_message *message, struct raft_effects *effects)
 {
     if (raft->role == RAFT_LEADER) {
         logger_error(raft->logger, "another leader in the same term, ignored", "term=%llu from=%016llx",

@@ -276,7 +276,7 @@ enum error startup_recover_state(const struct startup *startup, struct raft_stat
         return ERR_CONFIG;
     }
     /* Before anything is written, so that the release that the message names can still use the files. */
-    if (!member_config_fits(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
+    if (!member_config_is_compatible(config, &state->members, state->member, text)) return ERR_BAD_VERSION;
     if (loaded == ERR_CORRUPT_FILE) error = copy_aside(startup, text);
     if (error != ERR_OK) return error;
     if (loaded == ERR_CORRUPT_FILE || (loaded == ERR_NO_FILE && state->recovering)) {

@@ -31,7 +31,7 @@ struct startup {
  * member must catch up first. If the identity is lost, too, the member waits for a cluster that the others have founded
  * (founding_nonce 0). Errors: ERR_CORRUPT_FILE if both are lost and there are no other members (no file is changed);
  * ERR_CONFIG if the data don't fit the configuration, for example if they belong to another node; ERR_REMOVED if this
- * member has left its cluster; ERR_BAD_VERSION if member_config_fits rejects the cluster (no file is changed).
+ * member has left its cluster; ERR_BAD_VERSION if member_config_is_compatible rejects the cluster (no file is changed).
  */
 enum error startup_recover_state(const struct startup *startup, struct raft_state *state,
                                  char text[static ERROR_TEXT_BYTES]);

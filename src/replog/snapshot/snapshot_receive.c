@@ -38,7 +38,7 @@ static bool is_there(const struct snapshot_handler *handler, raft_index index)
 
 static void abandon_load(struct snapshot_receive *receive)
 {
-    if (receive->loading) replog_load_abandon(receive->replog);
+    if (receive->loading) replog_load_abort(receive->replog);
     receive->loading = false;
 }
 

@@ -121,7 +121,7 @@ static enum error load_file(struct snapshot_handler *handler, struct replog *rep
         error = replog_load_finish(replog);
         if (error != ERR_OK) disk_text_format(text, "%s: can't be loaded: %s", path, error_text(error));
     }
-    if (error != ERR_OK && begun) replog_load_abandon(replog);
+    if (error != ERR_OK && begun) replog_load_abort(replog);
     snapshot_reader_free(reader);
     mem_free(slice);
     mem_free(path);

@@ -63,7 +63,7 @@ static void open_log(struct fixture *fixture)
     replog_boot(fixture->replog, &(struct raft_boot){.term = 2});
     step(fixture, (struct replog_event){.type = REPLOG_TICK});
     fixture_turn(fixture);
-    CHECK(replog_time(fixture->replog)->leader == self);
+    CHECK(replog_current(fixture->replog)->leader == self);
 }
 
 struct kv_result fixture_apply(struct fixture *fixture, struct entry *entry)

@@ -83,7 +83,7 @@ static void restart(void)
 static const char *diagnose(enum finding_level level)
 {
     static char text[4096];
-    struct member_report report = {0};
+    struct member_get_stats report = {0};
     struct cluster_state cluster = {.has_leader = true};
     safe_points_report(&story.points, story.now, &report);
     backup_status_make(&story.registry, &report, 1, story.now.wall, &cluster.backups);

@@ -16,7 +16,7 @@
 struct scene {
     struct cluster_state cluster;
     struct configured_member members[MEMBERS_MAX];
-    struct member_report reports[MEMBERS_MAX];
+    struct member_get_stats reports[MEMBERS_MAX];
     struct backup_registry backups;
     struct findings findings;
 };
@@ -30,7 +30,7 @@ static struct scene *scene_new(uint32_t count)
     backup_status_make(&scene.backups, NULL, 0, NOW_MS * TIME_NS_PER_MS, &scene.cluster.backups);
     for (uint32_t i = 0; i < count; i++) {
         snprintf(scene.members[i].node_id, sizeof scene.members[i].node_id, "node-%u", i + 1);
-        scene.reports[i] = (struct member_report){.clock_ms = NOW_MS, .machine = i + 1};
+        scene.reports[i] = (struct member_get_stats){.clock_ms = NOW_MS, .machine = i + 1};
         scene.cluster.members[i] = (struct member_state){
             .member = &scene.members[i], .is_reachable = true, .version = "0.4.0", .report = &scene.reports[i]};
     }
@@ -114,7 +114,7 @@ static void test_one_problem_each(void **state)
         enum finding_level level;
         const char *what;
     } cases[] = {
-#define CASE(field, value, level, what) {offsetof(struct member_report, field), value, FINDING_##level, what}
+#define CASE(field, value, level, what) {offsetof(struct member_get_stats, field), value, FINDING_##level, what}
         CASE(clock_ms, NOW_MS + 7000, WARNING, "The clock of node-2 is 7 s ahead of the one here"),
         CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind the one here"),
         CASE(clock_ms, UINT64_C(1) << 63, WARNING, "The clock of node-2 is 9223370236854775 s ahead of the one here"),
@@ -179,7 +179,7 @@ static void test_order(void **state)
     (void)state;
     struct scene *scene = scene_new(MEMBERS_MAX);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        scene->reports[i] = (struct member_report){
+        scene->reports[i] = (struct member_get_stats){
             .machine = 1, .is_disk_full = 1, .log_sync_us = 1000000, .exposed_ports = 1, .early_compactions = 1};
         scene->cluster.members[i].entries_behind = 20000;
     }
@@ -205,7 +205,7 @@ static void test_an_invalid_name_is_in_no_command(void **state)
 static void test_reports(void **state)
 {
     (void)state;
-    struct member_report report, read;
+    struct member_get_stats report, read;
     memset(&report, 0xff, sizeof report); /* the longest one */
     struct buffer out = {0};
     member_report_encode(&report, &out);

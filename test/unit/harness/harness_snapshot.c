@@ -164,7 +164,7 @@ static void received(struct harness *harness, struct harness_member *member)
     enum error error = harness_load(member->replog, buffer_bytes(&receive->bytes));
     if (error != ERR_OK) {
         harness_breach(harness, "a received snapshot can't be loaded: %s", error_code(error));
-        replog_load_abandon(member->replog);
+        replog_load_abort(member->replog);
         return;
     }
     struct snapshot_header header = {
@@ -174,7 +174,7 @@ static void received(struct harness *harness, struct harness_member *member)
         receive->installing = true;
         return;
     }
-    replog_load_abandon(member->replog);
+    replog_load_abort(member->replog);
     reply_to_sender(harness, member, false);
     harness_drop_receive(member);
 }

@@ -57,7 +57,7 @@ static bool diverged(const struct harness *harness, member_id id)
 
 static raft_index applied(const struct harness *harness, member_id id)
 {
-    return replog_time(harness->members[id].replog)->applied;
+    return replog_current(harness->members[id].replog)->applied;
 }
 
 /* Puts key 0 again and again through the other members, until the damaged member is barred. Returns the number of
@@ -238,7 +238,7 @@ static void test_a_restart_from_a_snapshot_goes_on(void **state)
     struct replog *loaded = replog_new(&harness->members[other].config, &kv_machine, kv, &logger_none);
     assert_int_equal(harness_load(loaded, buffer_bytes(&harness->members[other].disk.snapshot)), ERR_OK);
     assert_int_equal(replog_load_finish(loaded), ERR_OK);
-    assert_int_equal(replog_time(loaded)->applied, index);
+    assert_int_equal(replog_current(loaded)->applied, index);
     assert_true(bytes_equal(buffer_bytes(&kv->scrub.next_key), buffer_bytes(&kept)));
     assert_memory_equal(&kv->scrub.limits, &limits, sizeof limits);
     replog_free(loaded);

@@ -225,14 +225,14 @@ static void segments_are_limited(void **state)
 
 static time_ns wall_clock_of(struct harness *harness, member_id id, int64_t error_s)
 {
-    return replog_time(harness->members[id].replog)->now + (NOON + error_s) * TIME_NS_PER_S;
+    return replog_current(harness->members[id].replog)->now + (NOON + error_s) * TIME_NS_PER_S;
 }
 
 /* Sets the leader's clock, waits, and puts `count` keys at once. Returns the number of entries that this took. */
 static raft_index put(struct harness *harness, int64_t error_s, uint32_t count)
 {
     member_id leader = harness_leader(harness);
-    const struct replog_time *moment = replog_time(harness->members[leader].replog);
+    const struct replog_current *moment = replog_current(harness->members[leader].replog);
     raft_index before = moment->applied;
     kv_set_clock(harness->members[leader].kv, wall_clock_of(harness, leader, error_s), moment->now);
     harness_run(harness, 2 * TIME_NS_PER_S);

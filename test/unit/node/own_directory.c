@@ -1,5 +1,5 @@
 #define _GNU_SOURCE 1
-#include "node/own_directory.h"
+#include "own_directory.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

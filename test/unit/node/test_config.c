@@ -18,8 +18,8 @@
 #include "base/mem.h"
 #include "node/config.h"
 #include "node/join.h"
-#include "node/own_directory.h"
 #include "os/limits.h"
+#include "own_directory.h"
 
 #define ARGUMENTS_MAX 16
 

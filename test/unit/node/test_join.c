@@ -20,7 +20,7 @@
 #include "node/config.h"
 #include "node/join.h"
 #include "node/join_k8s.h"
-#include "node/own_directory.h"
+#include "own_directory.h"
 
 static const char *text_of(struct buffer *buffer)
 {

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "node/context.h"
-#include "node/own_directory.h"
+#include "own_directory.h"
 
 #define MIB ((uint64_t)1 << 20)
 #define GIB ((uint64_t)1 << 30)

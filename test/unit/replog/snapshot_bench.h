@@ -298,7 +298,7 @@ static inline void node_restart(struct node *node, bool power_loss)
 
 static inline raft_index applied(const struct node *node)
 {
-    return replog_time(node->replog)->applied;
+    return replog_current(node->replog)->applied;
 }
 
 /* Checks that `index` is applied and that the machine holds its state. Loading has already checked that the state is

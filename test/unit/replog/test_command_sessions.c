@@ -193,13 +193,13 @@ static void test_who_left_is_forgotten(void **state)
     static const struct configuration members = {.count = 3, .items = {{.id = 3}, {.id = 100}, {.id = 5}}};
     struct sessions sessions = fresh();
     for (member_id member = 1; member <= SESSIONS_MAX; member++) assert_true(admit(&sessions, member, 1, member));
-    sessions_make_room(&sessions, &members);
+    sessions_reserve_slot(&sessions, &members);
     assert_int_equal(sessions.count, 2);
     assert_true(sessions_contains(&sessions, 3, 1, 3));
     assert_true(sessions_contains(&sessions, 5, 1, 5));
     assert_true(admit(&sessions, 100, 1, 1));
     assert_true(admit(&sessions, 7, 1, 1));
-    sessions_make_room(&sessions, &members); /* no session has to be dropped */
+    sessions_reserve_slot(&sessions, &members); /* no session has to be dropped */
     assert_int_equal(sessions.count, 4);
     sessions_retain(&sessions, &members);
     assert_int_equal(sessions.count, 3);

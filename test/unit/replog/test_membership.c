@@ -495,7 +495,7 @@ static void test_a_joiner_is_proposed_according_to_its_credential(void **unused)
         assert_int_equal(is_proposed, credential != ADMITTED_BY_KEY && credential != ADMITTED_BY_JOIN_TOKEN);
         if (!is_proposed) continue;
         assert_true(public_key_is(&change.member.key, &joiner.key));
-        assert_int_equal(requester, credential == ADMITTED_BY_ADDRESS ? REPLOG_NOBODY : 0);
+        assert_int_equal(requester, credential == ADMITTED_BY_ADDRESS ? REPLOG_ANONYMOUS : 0);
     }
     end_with_log();
 }

@@ -266,7 +266,7 @@ static void test_the_leader_adds_by_address_only_if_the_policy_allows_it(void **
         struct harness *harness = begin_cluster(policy);
         struct member_change request = {.kind = MEMBER_ADD, .member = member_at(4, 4)};
         request.member.role = MEMBER_LEARNER;
-        harness->requester = REPLOG_NOBODY;
+        harness->requester = REPLOG_ANONYMOUS;
         assert_leader_responds(harness, &request, policy == ADMISSION_ADDRESSES ? ERR_OK : ERR_UNPROVEN);
         harness->requester = 0;
         if (policy != ADMISSION_ADDRESSES) assert_leader_responds(harness, &request, ERR_OK);

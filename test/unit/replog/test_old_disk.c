@@ -90,13 +90,13 @@ static void an_acknowledged_entry_belongs_to_its_term(void **unused)
     harness_put(harness, leader, 1);
     harness_stabilize(harness);
     const struct replog *log = harness->members[leader].replog;
-    struct incarnation_record before = replog_peer_life(log, third);
+    struct incarnation_record before = replog_peer_incarnation_record(log, third);
     assert_int_equal(before.last_term, before.term);
     assert_true(before.last_index > 0);
     harness_move_leader(harness, leader, next);
     harness_run(harness, HARNESS_ELECTION_TIMEOUT);
     assert_int_equal(harness_leader(harness), next);
-    struct incarnation_record after = replog_peer_life(log, next);
+    struct incarnation_record after = replog_peer_incarnation_record(log, next);
     assert_true(after.term > before.term);
     assert_int_equal(after.last_index, 0);
     requests_end(harness);

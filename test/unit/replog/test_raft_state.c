@@ -66,7 +66,7 @@ static void a_state_from_before_0_4_is_rejected_by_its_release(void **state)
     strcpy(config.node_id, "node-1");
     config.members = (struct configuration){.count = 1, .items = {{.id = 2, .node_id = "node-1"}}};
     char text[ERROR_TEXT_BYTES];
-    assert_false(member_config_fits(&config, &read.members, read.member, text));
+    assert_false(member_config_is_compatible(&config, &read.members, read.member, text));
     assert_non_null(strstr(text, "the cluster is at release 0.3"));
     assert_non_null(strstr(text, "first run release 0.4 on all nodes"));
 }

@@ -53,7 +53,7 @@ static uint64_t count_slow_steps(time_ns wall_leap, time_ns precise_leap)
     struct member member = {.config = &config,
                             .ports = {.loop = &loop, .logger = &logger_none},
                             .handler = &(struct member_handler){.worked = ignore_work},
-                            .log = harness->members[id].replog};
+                            .replog = harness->members[id].replog};
     member_step(&member, &(struct replog_event){.type = REPLOG_TICK});
 
     replog_effects_free(&member.effects);

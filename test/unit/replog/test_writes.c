@@ -395,7 +395,7 @@ static void test_expensive_commands(void **state)
     for (int round = 0; round < 3; round++) {
         harness->work = KV_APPLY_VISITS_MAX;
         assert_int_equal(count_rejected(harness, leader, harness_put, 5), 8);
-        harness->work = KV_APPLY_VISITS_MAX * REPLOG_QUEUE_TURNS;
+        harness->work = KV_APPLY_VISITS_MAX * REPLOG_QUEUE_ITERATIONS;
         assert_int_equal(count_rejected(harness, leader, harness_put, 6), 9);
         harness->work = 0;
         assert_int_equal(count_rejected(harness, leader, harness_put, 7), 9);

@@ -2,8 +2,8 @@
 
 #include "store/store_request.h"
 
-/* A request can limit only the number of keys, and the server builds the whole page in memory. So the first page is
-   small, and the size of each page decides how many keys the next one has. */
+/* A range request can limit only the number of keys, and the server builds the entire page in memory. So the first page
+   is small, and the byte size of each page determines the limit of the next one. */
 #define PAGE_KEYS_MIN 8u
 #define PAGE_KEYS_MAX 512u
 #define PAGE_GROWTH_MAX 8u
@@ -59,7 +59,7 @@ static void fetch_next_page(struct key_pages *pages)
     }
     pages->failed = response == NULL;
     if (pages->failed) return;
-    /* The session's answer lasts only until its next request. */
+    /* Copy the response, since it is valid only until the session's next request. */
     struct buffer packed = {0};
     client_pack(&response->base, &packed);
     arena_reset(&pages->arena);

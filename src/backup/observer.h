@@ -1,7 +1,8 @@
 /*
- * observer.h - how long-running backup work reports progress and warnings. The services print nothing themselves.
+ * observer.h - callbacks for the progress and warnings of long-running backup operations, which print nothing
+ * themselves.
  *
- * Callbacks run on the thread that called the service. Texts are borrowed for the call.
+ * Callbacks run on the thread that started the operation. Strings are borrowed for the call.
  */
 #ifndef CORACLE_BACKUP_OBSERVER_H
 #define CORACLE_BACKUP_OBSERVER_H
@@ -12,16 +13,16 @@
 enum progress_unit { PROGRESS_BYTES, PROGRESS_KEYS, PROGRESS_REVISIONS, PROGRESS_ENTRIES };
 
 struct progress {
-    const char *phase; /* such as "downloading"; another text starts a new phase */
+    const char *phase; /* such as "downloading"; a different string starts a new phase */
     enum progress_unit unit;
     uint64_t done, total; /* total is 0 if it is unknown */
 };
 
 /* Either callback may be NULL. */
 struct observer {
-    /* May be called very often. NULL means that the work has ended, with or without success. */
+    /* May be called very often. `progress` is NULL when the operation has finished or failed. */
     void (*progress)(void *user, const struct progress *progress);
-    /* A sentence without a line end. */
+    /* `text` is one sentence without a trailing newline. */
     void (*warn)(void *user, const char *text);
     void *user;
 };

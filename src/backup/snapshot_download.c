@@ -4,12 +4,12 @@
 
 #include "base/digest.h"
 
-/* The longest silence of a node, which sends nothing while it writes its whole state and reads it back. */
+/* The idle timeout. It is long because a node sends nothing while it writes its snapshot and reads it back. */
 #define SILENCE_MAX (600 * TIME_NS_PER_S)
-/* Progress is reported during a silence, too, so that it shows as one. */
+/* Progress is also reported while nothing arrives, so that a stall is visible. */
 #define PROGRESS_INTERVAL (100 * TIME_NS_PER_MS)
 
-/* The last piece is the SHA-256 of the others, and only the end of the stream tells which one is last. */
+/* The last message is the SHA-256 of the earlier ones. Any message could be the last, so each one is compared. */
 struct digest_check {
     struct digest *sha;
     bool matches; /* the latest piece is the digest of those before it */
@@ -23,7 +23,7 @@ static void digest_check_add(struct digest_check *check, struct bytes piece)
     digest_add(check->sha, piece);
 }
 
-/* Returns NULL if the stream ended, a signal came, or nothing came for too long. */
+/* Returns NULL if the stream has ended, a signal has arrived, or the idle timeout has expired. */
 static const Etcdserverpb__SnapshotResponse *next_piece(struct session *session, struct session_stream *stream,
                                                         const struct observer *observer, uint64_t done_bytes,
                                                         uint64_t total_bytes)

@@ -11,7 +11,7 @@
 
 struct snapshot_download {
     /* Set by the caller. */
-    bool as_etcd;                                  /* asks for etcd's format even if the server is a Coracle */
+    bool as_etcd;                                  /* request etcd's format even from a Coracle server */
     const struct observer *observer;               /* borrowed; may be NULL */
     bool (*write)(void *user, struct bytes piece); /* returns false to abort */
     void *user;
@@ -21,8 +21,8 @@ struct snapshot_download {
     char text[SESSION_EXPLANATION_BYTES]; /* why the download failed; "" if `write` or a signal aborted it */
 };
 
-/* Passes a snapshot with all acknowledged writes to `write`. Returns the session's errors, ERR_TIMEOUT, ERR_CORRUPT_FILE if
-   the checksum is wrong, or ERR_IO if the download was aborted. */
+/* Downloads a snapshot that includes all acknowledged writes, and passes it to `write`. Returns the session's errors,
+   ERR_TIMEOUT, ERR_CORRUPT_FILE if the checksum is wrong, or ERR_IO if the download was aborted. */
 enum error snapshot_download(struct session *session, struct snapshot_download *download);
 
 #endif

@@ -13,7 +13,8 @@ static bool is_in_container(void)
            access("/run/.containerenv", F_OK) == 0;
 }
 
-/* Only Amazon's bucket names are unique. A target whose settings are invalid fails when it is opened. */
+/* Bucket names are globally unique only at Amazon. Invalid settings are ignored here, since target_open reports
+   them. */
 static void append_s3_server(struct buffer *name)
 {
     struct aws_config config;

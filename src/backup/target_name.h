@@ -1,6 +1,3 @@
-/*
- * target_name.h - the name under which a cluster remembers an archive target.
- */
 #ifndef CORACLE_BACKUP_TARGET_NAME_H
 #define CORACLE_BACKUP_TARGET_NAME_H
 
@@ -8,10 +5,10 @@
 
 #define BACKUP_TARGET_SERVER_SEPARATOR '@'
 
-/* Writes "s3://BUCKET/PREFIX", with "@HOST:PORT" if an endpoint is configured, or "HOST:/absolute/path" for a directory:
-   the same bucket on two servers, or the same path on two machines, may be two archives. A container's host name
-   changes with each start, so it is left out. Symbolic links aren't resolved, so the name doesn't depend on what is
-   mounted. Returns `out`. */
+/* Writes the name under which the cluster tracks this target, and returns `out`. It is "s3://BUCKET/PREFIX", plus
+   "@HOST:PORT" with a custom endpoint, or "HOST:/absolute/path" for a directory: the same bucket on two servers, or the
+   same path on two hosts, may be two archives. In a container, the host name is omitted, since it changes with each
+   start. Symbolic links aren't resolved, so the name doesn't depend on what is mounted. */
 const char *backup_target_name(const char *location, char out[static BACKUP_TARGET_BYTES]);
 
 #endif

@@ -27,7 +27,7 @@ static bool matches_regex(const char *pattern, const char *text, size_t group_co
     return found;
 }
 
-/* ---- this machine's zone ---- */
+/* ---- the local time zone ---- */
 
 static int64_t utc_offset_at(int64_t seconds)
 {
@@ -35,7 +35,7 @@ static int64_t utc_offset_at(int64_t seconds)
     return localtime_r(&(time_t){seconds}, &parts) != NULL ? parts.tm_gmtoff : 0;
 }
 
-/* Looks where tzset(3) does, for the magic number of RFC 8536 §3.1. */
+/* Returns true if the file that tzset(3) would read has the magic number of RFC 8536 §3.1. */
 static bool has_zone_file(const char *name)
 {
     char path[PATH_MAX], magic[4];
@@ -53,7 +53,8 @@ static bool has_zone_file(const char *name)
 #define TZ_OFFSET "[+-]?([01]?[0-9]|2[0-4])(:[0-5][0-9]){0,2}"
 #define TZ_RULE ",(J?[0-9]{1,3}|M([1-9]|1[0-2])\\.[1-5]\\.[0-6])(/[+-]?[0-9]{1,3}(:[0-5][0-9]){0,2})?"
 
-/* The C library silently takes UTC for a zone that it doesn't know, and the rules of the US if a zone has none. */
+/* Rejects a zone that the C library would silently misread: it uses UTC for an unknown zone, and US daylight saving
+   rules for a zone without rules. */
 static bool check_zone(struct buffer *problem)
 {
     struct stat link;
@@ -77,7 +78,7 @@ static bool check_zone(struct buffer *problem)
     return false;
 }
 
-/* ---- what was typed ---- */
+/* ---- parsing ---- */
 
 struct typed_time {
     bool has_date, has_offset;
@@ -88,7 +89,7 @@ struct typed_time {
 #define TIME_PATTERN                                                                                                   \
     "^(([0-9]{4}-[0-9]{2}-[0-9]{2})([Tt ]|$))?"                                                                        \
     "(([0-9]{1,2}):([0-9]{2})(:([0-9]{2})(\\.[0-9]+)?)?( ?([Zz]|UTC|([+-])([01][0-9]|2[0-3]):?([0-5][0-9])))?)?$"
-/* The groups of TIME_PATTERN */
+/* The capture groups of TIME_PATTERN. */
 enum { DATE = 2, HOUR = 5, MINUTE = 6, SECOND = 8, OFFSET = 11, SIGN, OFFSET_HOURS, OFFSET_MINUTES, GROUP_COUNT };
 
 /* Returns 0 for a group that is absent. */
@@ -117,16 +118,16 @@ static bool parse_time(const char *text, struct typed_time *out)
     return calendar_read(bytes_of_string(as_utc), 0, &out->wall_s);
 }
 
-/* ---- what it means ---- */
+/* ---- resolving local times ---- */
 
-/* The times at which a clock in the zone shows something: none, one, or two if the clock is set back. */
+/* The Unix times that match a local time: none if clocks were set forward, two if they were set back, otherwise one. */
 struct candidates {
     int64_t seconds[2]; /* in order */
     uint32_t count;
 };
 
-/* Tries each offset that the zone has around then. mktime(3) would silently choose one, and its flag for daylight saving
-   time misses zones that change their standard time. */
+/* Tries each UTC offset that the zone uses around that time. mktime(3) would silently pick one, and tm_isdst doesn't
+   cover zones that change their standard time. */
 static struct candidates find_candidates(const struct typed_time *typed)
 {
     if (typed->has_offset) return (struct candidates){{typed->wall_s - typed->offset_s}, 1};
@@ -139,13 +140,14 @@ static struct candidates find_candidates(const struct typed_time *typed)
     return found;
 }
 
-/* Gives a time of day today's date, or yesterday's if it is still to come. Returns true for yesterday. */
+/* Adds today's date to a time of day, or yesterday's if the result would be in the future. Returns true for
+   yesterday. */
 static bool choose_day(struct typed_time *typed, int64_t now_s)
 {
     int64_t offset_s = typed->has_offset ? typed->offset_s : utc_offset_at(now_s);
     typed->wall_s += (now_s + offset_s) / DAY_S * DAY_S;
     struct candidates today = find_candidates(typed);
-    /* The leader's clock may be a little ahead of this one, and so may the times that `history` shows. */
+    /* The leader's clock, and so the times that `coracle history` shows, may be slightly ahead of the local clock. */
     if ((today.count > 0 ? today.seconds[0] : typed->wall_s - offset_s) <= now_s + REVISION_TIMES_SLACK_S) return false;
     typed->wall_s -= DAY_S;
     return true;

@@ -31,9 +31,9 @@ void rejection_append_range(struct bytes key, struct bytes end, struct buffer *o
     buffer_free(&after_prefix);
 }
 
-/* ---- the request ---- */
+/* ---- describing the denied operation ---- */
 
-/* Each client that wants the lock or the leadership has a key, which begins with the name and a slash. */
+/* Each client that waits for a lock or an election owns a key with the prefix "NAME/". */
 static void append_lock_prefix(ProtobufCBinaryData name, struct buffer *out)
 {
     struct buffer key = {0}, end = {0};
@@ -46,7 +46,7 @@ static void append_lock_prefix(ProtobufCBinaryData name, struct buffer *out)
     buffer_free(&end);
 }
 
-/* Appends what the request would have done. Returns false if it isn't about keys. */
+/* Appends the operation that was denied. Returns false if the request isn't about keys. */
 static bool append_operation(enum client_method method, const ProtobufCMessage *request, struct buffer *out)
 {
     const void *message = request;
@@ -119,7 +119,7 @@ static void append_denial(const struct credentials *who, enum client_method meth
 
 /* ---- users and roles ---- */
 
-/* Returns the text in the request's field `name` or, if there is no such field, in `other`. */
+/* Returns the request's string field `name`, or the field `other` if there is no such field, or "". */
 static const char *request_string_field(const ProtobufCMessage *request, const char *name, const char *other)
 {
     if (request == NULL) return "";

@@ -1,6 +1,6 @@
 /*
- * rejection.h - explains errors about users, roles, permissions and changes of members. The sentences name the user and
- * the keys, and say what to do.
+ * rejection.h - error messages for requests that a server rejected because of users, roles, permissions or membership
+ * changes. The messages name the user and the keys, and suggest a fix.
  */
 #ifndef CORACLE_SESSION_REJECTION_H
 #define CORACLE_SESSION_REJECTION_H
@@ -10,14 +10,14 @@
 #include "session/session_options.h"
 
 /*
- * Appends a sentence for `error`, with which a server rejected the `request` of `who`. `request` is NULL if it isn't
- * known, and must then be about something other than keys. Returns false if the error is about something else.
+ * Appends a message for the `error` that a server returned for this user's request. `request` may be NULL if it is
+ * unknown; the message then names no keys. Returns false if there is no special message for this error.
  */
 bool rejection_explain(enum error error, const struct credentials *who, enum client_method method,
                        const ProtobufCMessage *request, struct buffer *out);
 
-/* Appends a range in words, such as "keys that begin with "config/"". `end` is as in requests. Control characters are
-   written as \x0a. */
+/* Appends a key range in words, such as `keys with prefix "config/"`. `end` is a range_end as in requests. Control
+   characters are escaped, as in \x0a. */
 void rejection_append_range(struct bytes key, struct bytes end, struct buffer *out);
 
 #endif

@@ -20,29 +20,29 @@ struct session {
     struct os_loop *loop;
     struct os_net *net;
     struct os_tls *tls;   /* NULL without TLS */
-    struct net *net_port; /* of `net`, with TLS if there is one */
+    struct net *net_port; /* the port of `net`, wrapped in TLS if that is enabled */
     struct client *client;
-    char password[SESSION_PASSWORD_FILE_BYTES_MAX + 1]; /* the last one read from the file; "" before that */
+    char password[SESSION_PASSWORD_FILE_BYTES_MAX + 1]; /* the last password read from the file; initially "" */
     session_background_work *background_work;
     void *background_context;
 
-    time_ns until; /* when the waiting ends */
+    time_ns until; /* the deadline of session_wait */
     bool woken;
     int signal_number;
 
     struct buffer response; /* of the last call */
     struct arena arena;
 
-    enum error abort_error; /* why the waiting call has to end; ERR_OK if it doesn't */
+    enum error abort_error; /* set by session_abort_call; otherwise ERR_OK */
     enum error error;
     enum grpc_status status;
-    char server_text[1024]; /* the server's text */
-    char text[1024];        /* the text for people */
-    bool explained;         /* the text says more than the error's own */
+    char server_text[1024]; /* the server's error message */
+    char text[1024];        /* the user-facing error message */
+    bool explained;         /* `text` is more specific than error_text(error) */
     char endpoint[CLIENT_ENDPOINT_TEXT_BYTES];
 };
 
-/* ---- the loop's turns ---- */
+/* ---- the event loop ---- */
 
 static bool is_wait_over(struct session *session)
 {
@@ -51,7 +51,7 @@ static bool is_wait_over(struct session *session)
 
 static void session_timer(void *user)
 {
-    (void)user; /* iteration_end does everything */
+    (void)user; /* the timer only wakes the loop; session_iteration_end does the work */
 }
 
 static void session_iteration_end(void *user)
@@ -85,7 +85,7 @@ static void reload_certificates(void *user)
     if (session->tls != NULL) os_tls_reload(session->tls);
 }
 
-/* A file that is missing or empty is being replaced, so the last password stays. */
+/* A missing or empty file is assumed to be in the middle of a rotation, so the last password stays in use. */
 static const char *reload_password_file(void *user)
 {
     struct session *session = user;
@@ -104,7 +104,7 @@ static const char *reload_password_file(void *user)
     return session->password[0] != '\0' ? session->password : credentials->password;
 }
 
-/* ---- making and freeing a session ---- */
+/* ---- creating and freeing a session ---- */
 
 struct client *session_connect(struct session *session, const struct client_endpoint *endpoints,
                                uint32_t endpoint_count)
@@ -232,7 +232,7 @@ static void record_invalid_response(struct session *session, const char *problem
     record_error_text(session, bytes_of_string(session->server_text));
 }
 
-/* Returns NULL if the response is invalid, after noting why. */
+/* Returns NULL, and records the error, if the response is invalid. */
 static void *unpack_checked_response(struct session *session, enum client_method method,
                                      const ProtobufCMessage *request, struct bytes message, struct arena *arena)
 {
@@ -245,7 +245,7 @@ static void *unpack_checked_response(struct session *session, enum client_method
     return NULL;
 }
 
-/* Replaces the server's text by a better sentence, if there is one. */
+/* Replaces the server's message with a more helpful one, if rejection_explain has one. */
 static void explain_session_rejection(struct session *session, enum client_method method,
                                       const ProtobufCMessage *request)
 {
@@ -323,7 +323,7 @@ bool session_failed_permanently(const struct session *session)
     return session_error_is_permanent(session->error, session->status);
 }
 
-/* Returns the error's own text if it says everything that the server's text says; otherwise the server's text. */
+/* Returns the detailed message if it adds information, and otherwise the error's standard text. */
 static const char *choose_error_text(const struct session *session)
 {
     if (session->explained) return session->text;
@@ -388,8 +388,8 @@ time_ns session_timeout(const struct session *session)
     return (time_ns)session->options.timeout_ms * TIME_NS_PER_MS;
 }
 
-/* Sends a request and waits until session->answer is complete. Returns false if the request failed, or if a signal
-   came. */
+/* Sends a request, and waits until session->response is complete. Returns false if the request failed or a signal
+   arrived. */
 static bool wait_for_response(struct session *session, struct client_request *request, struct bytes message)
 {
     static const struct client_handler handler = {.message = session_call_message, .closed = session_call_closed};
@@ -448,7 +448,7 @@ const char *session_call_rest(struct session *session, const char *method, const
         buffer_append_byte(&session->response, '\0');
         return (const char *)session->response.data;
     }
-    session->explained = session->error != ERR_TIMEOUT; /* a node's own text says more than the error's */
+    session->explained = session->error != ERR_TIMEOUT; /* the node's message is more specific than the standard text */
     explain_session_rejection(session, ETCD_METHOD_COUNT, NULL);
     return NULL;
 }
@@ -470,7 +470,7 @@ bool session_can_serve(struct session *session)
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = proto_binary(bytes_of_string("any"));
     request.count_only = true;
-    /* A user who may read only other keys got an answer, too. */
+    /* A denied read also shows that the cluster is serving. */
     return session_call(session, ETCD_RANGE, &request.base, 0) != NULL || session->error == ERR_DENIED;
 }
 
@@ -490,11 +490,11 @@ void session_use_next_node(struct session *session)
 struct session_stream {
     struct session *session;
     enum client_method method;
-    const ProtobufCMessage *request; /* a copy of the first one, in `request_arena` */
+    const ProtobufCMessage *request; /* a copy of the first request, in `request_arena` */
     struct arena request_arena;
-    struct client_call *grpc; /* NULL if it ended, with `error` */
+    struct client_call *grpc; /* NULL once the stream has closed; see `error` */
     enum error error;
-    struct buffer waiting; /* messages, each one after its size */
+    struct buffer waiting; /* unread messages, each prefixed by its size as a u32 */
     size_t waiting_at;
     bool held;
     struct buffer taken;
@@ -564,7 +564,7 @@ static void release_stream_queue(struct session_stream *stream)
     stream->held = false;
 }
 
-/* Ends the stream with the session's error, and drops the messages that wait. */
+/* Closes the stream with the session's error, and drops its unread messages. */
 static void abort_stream(struct session_stream *stream)
 {
     if (stream->grpc != NULL) client_cancel(stream->grpc);
@@ -586,7 +586,7 @@ void *session_stream_poll(struct session_stream *stream)
     stream->waiting_at += 4 + size;
     if (reader_left(&reader) == 0) release_stream_queue(stream);
 
-    /* To skip an invalid message would lose changes without notice. */
+    /* Skipping an invalid message would silently lose changes, so it aborts the stream. */
     void *response = unpack_checked_response(stream->session, stream->method, stream->request,
                                              buffer_bytes(&stream->taken), &stream->arena);
     if (response == NULL) abort_stream(stream);

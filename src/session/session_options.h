@@ -1,5 +1,5 @@
 /*
- * session_options.h - where a session connects, and as whom. All pointers are borrowed.
+ * Connection settings and credentials. All pointers are borrowed.
  */
 #ifndef CORACLE_SESSION_SESSION_OPTIONS_H
 #define CORACLE_SESSION_SESSION_OPTIONS_H
@@ -11,8 +11,8 @@
 
 struct credentials {
     const char *user, *password; /* both NULL if there is no user */
-    const char *password_file;   /* has the password in its first line, and is read again for each use; may be NULL */
-    const char *token;           /* NULL if there is none */
+    const char *password_file;   /* its first line is the password, which is reread for each login; may be NULL */
+    const char *token;           /* an auth token; NULL if there is none */
 };
 
 struct session_options {
@@ -22,7 +22,7 @@ struct session_options {
     bool uses_tls;
     struct os_tls_settings tls;
     uint64_t timeout_ms;
-    const void *context; /* the caller's own; see session_options_of */
+    const void *context; /* opaque to the session; see session_options_of */
 };
 
 #endif

@@ -9,9 +9,10 @@
 #define MARKER_BYTES_MAX 1024u
 #define READ_AHEAD_COUNT 64u
 #define READ_AHEAD_BYTES (32u << 20)
-/* How often a scan or a read starts again because an archiver has changed the target under it. */
+/* Maximum attempts of a scan or read while an archiver is modifying the target. */
 #define ATTEMPTS_MAX 4u
-/* Release 0.4 wrote empty end marks, which anybody can make. Only one near the newest file is believed. */
+/* Release 0.4 wrote empty end markers, which can't be authenticated. Such a marker is trusted only this close to the
+   newest change file. */
 #define END_MARKER_DISTANCE_MAX_0_4 1000u
 
 struct archive_cache {
@@ -19,7 +20,7 @@ struct archive_cache {
     struct archive_object object;
     struct buffer content;
     struct change_file files[ARCHIVE_MERGED_FILES_MAX];
-    bool is_foreign; /* it is intact, but another archive's, and so was rejected */
+    bool is_foreign; /* the object was rejected because it belongs to another archive */
 
     struct target_read ahead[READ_AHEAD_COUNT];
     size_t ahead_count;
@@ -115,7 +116,7 @@ enum error archive_relist(struct archive *archive)
     for (size_t i = 0; i < listing.count; i++) {
         struct listed_object listed = {archive_object_parse(listing.files[i].name), listing.files[i].size_bytes};
         if (listed.object.kind == OBJECT_MERGED && listed.size_bytes == 0)
-            continue; /* it would hide the single files */
+            continue; /* an empty merged object would hide the individual files */
         if (listed.object.kind != OBJECT_UNKNOWN) archive->listing[archive->listing_count++] = listed;
     }
     mem_free(listing.files);
@@ -137,8 +138,8 @@ size_t archive_listed_from(const struct archive *archive, enum object_kind kind,
     return low;
 }
 
-/* Returns the next merged object with this file after `after`, which is NULL at first. Two archivers may have merged
-   overlapping ranges. */
+/* Returns the next merged object that contains this change file. Pass NULL as `after` to get the first one. There can
+   be several, since two archivers may have merged overlapping ranges. */
 static const struct listed_object *next_merged_with(const struct archive *archive, uint64_t number,
                                                     const struct listed_object *after)
 {
@@ -159,7 +160,8 @@ static const struct listed_object *find_unmerged_file(const struct archive *arch
     return listed->object.kind == OBJECT_CHANGES && listed->object.first == number ? listed : NULL;
 }
 
-/* A merged object wins. Once it has replaced changes-N, an archiver that was paused may create that name again. */
+/* Merged objects take precedence: after a merge has removed changes-N, a paused archiver may resume and create that
+   name again. */
 const struct listed_object *archive_locate(const struct archive *archive, uint64_t number)
 {
     const struct listed_object *merged = next_merged_with(archive, number, NULL);
@@ -180,7 +182,7 @@ uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uin
 
 /* ---- reading change files ---- */
 
-/* Fetches the object, and those that follow it up to `last`. */
+/* Prefetches the object and its successors, up to change file `last`. */
 static void read_ahead_objects(struct archive *archive, struct archive_object object, uint64_t last)
 {
     struct archive_cache *cache = archive->cache;
@@ -198,7 +200,7 @@ static void read_ahead_objects(struct archive *archive, struct archive_object ob
     target_read_all(archive->target, cache->ahead, cache->ahead_count);
 }
 
-/* Moves the object's stored bytes to `out`. A result that was read ahead is used only once. */
+/* Moves the object's stored bytes to `out`. Each prefetched result is used only once. */
 static enum error fetch_object(struct archive *archive, struct archive_object object, uint64_t ahead_to,
                                struct buffer *out)
 {
@@ -285,7 +287,7 @@ enum error archive_read_object(struct archive *archive, struct archive_object ob
     return load_object(archive, object, 0);
 }
 
-/* Tries each object that may have the file. Sets *is_stale if one of them was listed, but is gone. */
+/* Tries each object that may contain the file. Sets *is_stale if the listing appears to be out of date. */
 static enum error load_change_file(struct archive *archive, uint64_t number, bool *is_stale)
 {
     const struct listed_object *merged = NULL;
@@ -328,7 +330,7 @@ enum error archive_read(struct archive *archive, uint64_t number, const uint8_t 
 
 /* ---- scanning ---- */
 
-/* Returns ERR_NO_FILE, or ERR_CORRUPT_FILE without a text, if there is no valid marker. */
+/* Returns ERR_NO_FILE if the marker is missing, or ERR_CORRUPT_FILE, without a message, if it is invalid. */
 static enum error archive_read_marker(struct archive *archive, const char *name, struct archive_marker *out)
 {
     struct buffer content = {0};
@@ -349,7 +351,7 @@ static enum error archive_read_identity(struct archive *archive)
 
     bool is_intact = error == ERR_OK && marker.archive_id != 0 && marker.number == 0;
     archive->id_marker = is_intact ? ID_MARKER_INTACT : error == ERR_NO_FILE ? ID_MARKER_MISSING : ID_MARKER_CORRUPT;
-    /* It is the oldest object, and so the first one that a lifecycle rule moves to cold storage. */
+    /* The id marker is the oldest object, so a bucket's lifecycle rule moves it to cold storage first. */
     if (error == ERR_CONFIG) archive->id_marker = ID_MARKER_UNREADABLE;
     archive->identity = is_intact ? marker : (struct archive_marker){0};
     return ERR_OK;
@@ -371,7 +373,7 @@ static void adopt_newest_file(struct archive *archive)
     change_file_read_catalog(&archive->file, &archive->catalog);
 }
 
-/* Tries the objects of one kind from the highest number down, while they could have a newer file than archive->newest.
+/* Searches the objects of one kind, highest number first, for an intact change file that is newer than archive->newest.
    Returns ERR_PRECONDITION if the listing is out of date. */
 static enum error find_newest_of(struct archive *archive, enum object_kind kind)
 {
@@ -394,7 +396,7 @@ static enum error find_newest_of(struct archive *archive, enum object_kind kind)
     return ERR_OK;
 }
 
-/* `marks` was listed before the change files, so each of them names a file that has existed by then. */
+/* `markers` was listed before the change files, so each marker names a file that existed when those were listed. */
 static enum error find_end_marker(struct archive *archive, const struct target_listing *markers)
 {
     for (size_t i = markers->count; i > 0 && markers->count - i < ARCHIVE_CORRUPT_FILES_MAX; i--) {
@@ -404,7 +406,8 @@ static enum error find_end_marker(struct archive *archive, const struct target_l
         struct archive_marker marker;
         enum error error = archive_read_marker(archive, markers->files[i - 1].name, &marker);
         if (error == ERR_NO_FILE) continue;
-        /* Key and permissions have just served for the newest change file, so it is this object that doesn't belong. */
+        /* The same key and permissions have just worked for the newest change file, so such errors mean a stray
+           object. */
         if (error != ERR_OK && error != ERR_CORRUPT_FILE && error != ERR_CONFIG && error != ERR_NO_PERMISSION)
             return error;
 
@@ -421,7 +424,8 @@ static enum error find_end_marker(struct archive *archive, const struct target_l
     return ERR_OK;
 }
 
-/* An object above the newest intact file is a corrupt change file if nothing lies between them, and otherwise a stray. */
+/* Classifies the objects after the newest intact file: a change file that directly follows is corrupt, and one after a
+   gap is a stray. */
 static void classify_trailing_objects(struct archive *archive)
 {
     if (archive->end_marker > archive->last_number) archive->last_number = archive->end_marker;
@@ -442,7 +446,7 @@ static void classify_trailing_objects(struct archive *archive)
     }
 }
 
-/* Starting a new archive among the remains of an old one could overwrite or expire the last copy of something. */
+/* Starting a new archive among the remains of an old one could overwrite or expire the only copy of some data. */
 static enum error check_target_is_empty(struct archive *archive)
 {
     for (size_t i = 0; i < archive->listing_count; i++) {
@@ -470,7 +474,7 @@ static enum error archive_scan_once(struct archive *archive)
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_CHANGES);
     if (error == ERR_OK) error = find_newest_of(archive, OBJECT_MERGED);
     if (error == ERR_OK && archive->id_marker == ID_MARKER_UNREADABLE && archive->newest.archive_id == 0) {
-        /* No change file can stand in for it. */
+        /* No change file contains the id either. */
         error = archive_read_identity(archive);
         if (error == ERR_OK) error = archive->id_marker == ID_MARKER_UNREADABLE ? ERR_CONFIG : ERR_PRECONDITION;
     }

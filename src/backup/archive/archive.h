@@ -1,12 +1,13 @@
 /*
- * archive.h - finds and reads the change files of an archive (layout.h). Restores, checks and the archiver all look at an
- * archive through these functions, so what the archiver reads back is what a restore finds.
+ * archive.h - locates, reads and verifies the change files of an archive (layout.h). Restores, checks and the archiver
+ * all use these functions, so the archiver reads back exactly what a restore would read.
  *
- * An archiver may merge and expire files meanwhile. A read that misses an object lists the target again.
+ * An archiver may merge and expire files concurrently. If an object is missing, the read lists the target again and
+ * retries.
  *
- * A call that fails writes a sentence to archive->text. ERR_CORRUPT_FILE means that an object is missing, corrupt or from
- * another archive, and the sentence names it. All other errors are those of the target (target.h), and ERR_BAD_VERSION.
- * One thread at a time may use an archive.
+ * On failure, archive->text has the error message. ERR_CORRUPT_FILE means that an object is missing, corrupt or from
+ * another archive; the message names the object. The other errors are ERR_BAD_VERSION and those of target.h. An archive
+ * isn't thread-safe.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVE_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVE_H
@@ -15,12 +16,13 @@
 #include "backup/observer.h"
 #include "backup/storage/target.h"
 
-/* If the archiver didn't hear from the cluster for some time before a point, changes of that time may be missing. Up
-   to the first limit, the point counts as exact. Up to the second one, as in an election, it comes with a warning. */
+/* If the archiver had no contact with the cluster just before a recovery target, changes from that period may be
+   missing. A gap up to the first limit counts as exact. A gap up to the second limit, such as an election, causes a
+   warning. */
 #define ARCHIVE_EXACT_MS 2000u
 #define ARCHIVE_UNOBSERVED_MS_MAX 10000u
 
-/* Readers give up after this many corrupt files. */
+/* Readers stop after this many corrupt files. */
 #define ARCHIVE_CORRUPT_FILES_MAX 1000u
 
 struct listed_object {
@@ -28,31 +30,32 @@ struct listed_object {
     uint64_t size_bytes;
 };
 
-/* Everybody may read these fields. Only read_ahead_to is set from outside. */
+/* Callers may read these fields. They may set only read_ahead_to. */
 struct archive {
     const char *location;            /* borrowed */
     const struct observer *observer; /* borrowed; may be NULL */
     struct target *target;
 
     /* Set by archive_scan, and partly by archive_follow. */
-    struct archive_marker identity; /* all zero if the archive is empty, or only release 0.4 has written it */
+    struct archive_marker identity; /* all zero if the archive is empty, or was written only by release 0.4 */
     enum { ID_MARKER_MISSING, ID_MARKER_CORRUPT, ID_MARKER_UNREADABLE, ID_MARKER_INTACT } id_marker;
     struct change_header newest; /* the newest intact change file; all zero if the archive is empty */
-    struct catalog catalog;      /* of that file */
+    struct catalog catalog;      /* from the newest change file */
     uint64_t last_number;        /* above newest.number if later files are known to be corrupt or missing */
-    uint64_t end_marker;         /* the highest authentic one; 0 if there is none */
-    uint64_t stray_count;        /* objects that have the names of an archive, but are no part of this one */
+    uint64_t end_marker;         /* number of the highest authentic end marker; 0 if there is none */
+    uint64_t stray_count;        /* objects that are named like archive objects, but don't belong to this archive */
 
-    struct listed_object *listing; /* in the order of the names */
+    struct listed_object *listing; /* sorted by name */
     size_t listing_count;
-    bool has_changed; /* since the scan, an object has disappeared or was found elsewhere */
+    bool has_changed; /* an object has been removed or replaced since the scan */
 
-    uint64_t read_ahead_to;  /* archive_read fetches the files up to this number in parallel; 0 for none */
-    uint64_t read_bytes;     /* fetched since the scan, as stored */
-    uint64_t read_count;     /* the same in objects */
+    uint64_t read_ahead_to;  /* archive_read prefetches files up to this number in parallel; 0 for none */
+    uint64_t read_bytes;     /* stored bytes fetched since the scan */
+    uint64_t read_count;     /* objects fetched since the scan */
     struct change_file file; /* set by archive_read, and valid until the next call */
 
-    struct archive_object missing; /* of the last ERR_CORRUPT_FILE; OBJECT_UNKNOWN if the object was there */
+    /* The missing object after ERR_CORRUPT_FILE; OBJECT_UNKNOWN if it exists but is corrupt. */
+    struct archive_object missing;
     char text[ERROR_TEXT_BYTES];
 
     struct archive_cache *cache;
@@ -64,45 +67,46 @@ static inline bool archive_lacks_id_marker(const struct archive *archive)
     return archive->id_marker == ID_MARKER_MISSING || archive->id_marker == ID_MARKER_CORRUPT;
 }
 
-/* Returns true if `place` is in S3, or is a directory with objects of an archive. */
+/* Returns true if `location` is an S3 URL, or a directory that contains archive objects. */
 bool archive_exists_at(const char *location);
 
-/* Takes ownership of the target. */
+/* Takes ownership of `target`, and borrows the other arguments. Does no I/O. */
 struct archive *archive_new(const char *location, struct target *target, const struct observer *observer);
-/* Opens the target and scans it. `key_file` may be NULL. Returns NULL with the reason in `text`, also if the archive is
-   empty. */
+/* Opens the target and scans it. `key_file` may be NULL. Returns NULL, with the reason in `text`, on failure or if the
+   archive is empty. */
 struct archive *archive_open_to_read(const char *location, const char *key_file, const struct observer *observer,
                                      char text[static ERROR_TEXT_BYTES]);
 /* Accepts NULL. */
 void archive_close(struct archive *archive);
 
-/* Lists the target, and finds the newest change file. Warns about stray objects. Returns ERR_CORRUPT_FILE if the target isn't
-   empty but has no intact change file, or if it can't be told which of two archives it holds. */
+/* Lists the target, and finds the newest change file. Warns about stray objects. Returns ERR_CORRUPT_FILE if the target
+   has objects but no intact change file, or if it holds two archives and the intended one is ambiguous. */
 enum error archive_scan(struct archive *archive);
-/* Does the same with two or three small requests, if the archive has only grown since: reads each new file, and checks
-   that it continues the chain. Leaves the listing as it is. Returns ERR_PRECONDITION if it takes a scan to tell. */
+/* An incremental archive_scan that needs only two or three small requests: reads each new change file, and checks that
+   it follows its predecessor. Doesn't update the listing. Returns ERR_PRECONDITION if a full scan is needed. */
 enum error archive_follow(struct archive *archive);
-/* Reads the newest change file again. Returns ERR_PRECONDITION if it isn't there any more, or has changed. */
+/* Rereads the newest change file. Returns ERR_PRECONDITION if it is missing or has changed. */
 enum error archive_confirm(struct archive *archive);
 
-/* Reads a change file into archive->file. If `previous` isn't NULL, the file must follow the one with that checksum. */
+/* Reads change file `number` into archive->file. If `previous` isn't NULL, it is the expected checksum of the preceding
+   file. */
 enum error archive_read(struct archive *archive, uint64_t number, const uint8_t *previous);
-/* Reads and validates exactly this object, of OBJECT_CHANGES or OBJECT_MERGED. archive->file is its last file. */
+/* Reads and validates one OBJECT_CHANGES or OBJECT_MERGED object. Sets archive->file to its last change file. */
 enum error archive_read_object(struct archive *archive, struct archive_object object);
-/* Sets archive->text and archive->missing for an object that isn't there or isn't intact, and returns ERR_CORRUPT_FILE. */
+/* Set archive->text and archive->missing for a corrupt or missing object, and return ERR_CORRUPT_FILE. */
 enum error archive_fail_object(struct archive *archive, struct archive_object object, const char *problem);
 enum error archive_fail_missing(struct archive *archive, struct archive_object object);
-/* After ERR_CORRUPT_FILE: returns true if that is no corruption, because the object has expired meanwhile. This scans the
-   target, so don't ask for each of many files. */
+/* Call this after ERR_CORRUPT_FILE. Returns true if the object is missing only because it has expired since the scan.
+   Each call scans the target, so avoid calling it for many files. */
 bool archive_has_expired(const struct archive *archive);
 
-/* Lists the target again, and changes nothing else. */
+/* Refreshes archive->listing without rescanning the archive. */
 enum error archive_relist(struct archive *archive);
 /* Returns the index of the first listed object that doesn't sort before this kind and number. */
 size_t archive_listed_from(const struct archive *archive, enum object_kind kind, uint64_t number);
-/* Returns the listed object from which archive_read would first try to read this file, or NULL. */
+/* Returns the listed object in which archive_read would first search for this change file, or NULL. */
 const struct listed_object *archive_locate(const struct archive *archive, uint64_t number);
-/* Returns the stored size of the listed objects with these change files. */
+/* Returns the total stored size of the listed objects that contain change files `first` to `last`. */
 uint64_t archive_listed_bytes(const struct archive *archive, uint64_t first, uint64_t last);
 
 #endif

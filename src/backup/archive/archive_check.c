@@ -13,9 +13,9 @@ struct archive_checker {
     struct archive_check *result;
     const struct observer *observer;
     uint64_t total_bytes;
-    size_t next_backup;                    /* the first one that wasn't read yet */
-    const struct base_backup *last_backup; /* the newest intact one of those that were read */
-    /* What the next change file adds to. After a step of the clock, changes go on, but have no usable times. */
+    size_t next_backup;                    /* index of the first base backup that hasn't been read */
+    const struct base_backup *last_backup; /* the newest intact base backup so far */
+    /* Which span the next change file extends. After a clock step, the revisions continue but have no usable times. */
     enum { EXTENDS_NOTHING, EXTENDS_SPAN, EXTENDS_UNTIMED } extends;
 };
 
@@ -37,13 +37,14 @@ static void report_check_progress(const struct archive_checker *archive_checker,
     observer_progress(archive_checker->observer, "checking", PROGRESS_BYTES, done_bytes, archive_checker->total_bytes);
 }
 
-/* Folds the phases of each full copy into the one bar of the whole check. */
+/* Adds the download progress of a base backup to the overall progress of the check. */
 static void report_backup_progress(void *user, const struct progress *progress)
 {
     report_check_progress(user, strcmp(progress->phase, "downloading") == 0 ? progress->done : 0);
 }
 
-/* Returns the error, unless it is corruption. Returns ERR_COMPACTED if the check must start again. */
+/* Records ERR_CORRUPT_FILE in the result and returns ERR_OK; passes other errors through. Returns ERR_COMPACTED if the
+   object has expired, so that the check must restart. */
 static enum error record_corrupt_object(struct archive_checker *archive_checker, enum error error)
 {
     struct archive_check *result = archive_checker->result;
@@ -75,7 +76,8 @@ static void begin_span(struct archive_checker *archive_checker, const struct bas
     archive_checker->extends = EXTENDS_SPAN;
 }
 
-/* A copy may be ahead of the changes that were read, and can be restored without them. */
+/* The last base backup may be newer than the changes that were read. It can then be restored on its own, and gets its
+   own span. */
 static void end_span_at_corruption(struct archive_checker *archive_checker)
 {
     static const char gap[] = "a file is corrupt or missing";
@@ -87,7 +89,7 @@ static void end_span_at_corruption(struct archive_checker *archive_checker)
     end_span(archive_checker, gap);
 }
 
-/* Reads the copies whose changes begin with this file, or before it. */
+/* Verifies the remaining base backups whose first_file is at most `number`. */
 static enum error check_base_backups(struct archive_checker *archive_checker, uint64_t number)
 {
     const struct catalog *catalog = &archive_checker->archive->catalog;
@@ -167,7 +169,7 @@ static enum error check_objects(struct archive_checker *archive_checker)
         has_previous = error == ERR_OK;
         if ((error = record_corrupt_object(archive_checker, error)) != ERR_OK) return error;
         if (is_unlinked) {
-            /* If it is the file before that was replaced, a full copy may still begin with this one. */
+            /* If the preceding file is the one that was replaced, a base backup may still start at this file. */
             end_span_at_corruption(archive_checker);
             has_previous = archive_read(archive, number, NULL) == ERR_OK;
         }
@@ -180,8 +182,8 @@ static enum error check_objects(struct archive_checker *archive_checker)
             continue;
         }
 
-        /* Nothing can be restored before the next copy. So a corrupt merged object is named once, and a long gap isn't
-           walked through. */
+        /* Nothing can be restored until the next base backup. Skip ahead, so that a corrupt merged object is reported
+           only once and a long gap isn't read file by file. */
         end_span_at_corruption(archive_checker);
         uint64_t next_backup_file = archive_checker->next_backup < catalog->count
                                         ? catalog->backups[archive_checker->next_backup].first_file

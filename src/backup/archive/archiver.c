@@ -10,54 +10,54 @@
 
 #define RETRY_PAUSE_MS 200u
 #define RETRY_PAUSE_MS_MAX 2000u
-/* More scans in a row, without a file that was read back in between, count as failures. */
+/* Further consecutive rescans, with no file read back in between, count as failures. */
 #define REOPENS_MAX 4u
-/* A change file is written before its time if this much is waiting. */
+/* A change file is written early once this many bytes of changes are buffered. */
 #define EARLY_WRITE_BYTES (16u << 20)
-/* How long after its promised time another archiver's file counts as overdue. */
+/* Another archiver's next file is overdue this long after its announced time. */
 #define OVERDUE_MS 2000u
-/* A cluster that is further ahead of its archive was restored with a bump, also if it doesn't tell its log's index.
-   etcd's documentation suggests a billion. */
+/* A cluster that is this far ahead of its archive was restored with a revision bump, even if it doesn't report its log
+   index. etcd's documentation suggests a bump of one billion. */
 #define REVISION_BUMP_MIN 500000000u
 
-/* A larger change of the wall clock against the steady one is a step. */
+/* If the wall clock shifts by more than this relative to the monotonic clock, it was stepped. */
 #define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
 #define CLOCK_WARNING_MS 3600000u
-/* A longer time between two readings may be a jump of both clocks, and doesn't count as uptime. */
+/* A longer gap between two clock readings may be a jump of both clocks, so it isn't counted as uptime. */
 #define UPTIME_STEP_MS_MAX 60000u
-/* After a longer downtime, it can't be told from a clock that was stepped forward. */
+/* A longer downtime is indistinguishable from a forward step of the clock. */
 #define DOWNTIME_MS_MAX 300000u
 
-/* These periods are multiples of --interval, so that all requests become rarer with it. */
+/* These periods are multiples of --interval, so that a longer interval reduces all request rates. */
 #define END_MARKER_INTERVALS 10u
 #define AUDIT_INTERVALS 10u
 #define READ_BACK_INTERVALS 15u
-/* Audits and scrubs of a larger archive are rarer, so that their traffic stays the same. */
+/* Audits and scrubs run less often on a larger archive, which keeps their traffic constant. */
 #define AUDIT_OBJECTS_PER_PERIOD 250u
 #define AUDIT_PERIOD_MS_MAX 300000u
-/* If audits fail for this long, nothing counts as safe any more. */
+/* If audits keep failing for this long, no revision is reported as safe. */
 #define AUDIT_FAILURE_MS_MAX 10000u
 #define SCRUB_BYTES_PER_INTERVAL 16384u
 #define SCRUB_PERIOD_MS_MAX 86400000u
 
-/* The pause after a full copy is several times as long as the copy took, so that changes of users can't cause a steady
-   load. */
+/* The pause after a base backup is a multiple of the backup's duration, so that frequent changes of users can't cause a
+   constant load. */
 #define BACKUP_PAUSE_MS_MIN 1000u
 #define BACKUP_PAUSE_FACTOR 4u
 #define JOB_RETRY_MS_MAX 60000u
 
-/* Up to three are kept for each --interval. */
+/* Up to three probes are stored for each --interval. */
 #define PROBES_MAX 64u
 
-/* At this time, the cluster had no higher revision. */
+/* The result of a probe: at this time, the cluster's revision was at most `revision`. */
 struct cluster_probe {
     uint64_t monotonic_ms, cluster_id, revision;
 };
 
-/* A kind of operation that is retried. */
+/* The backoff state of one kind of operation. */
 struct retry {
     uint64_t at_ms, pause_ms;
-    uint64_t permanent_since_ms; /* 0 unless the latest errors were permanent ones */
+    uint64_t permanent_since_ms; /* 0 unless the latest errors were permanent */
     enum error error;            /* ERR_OK after a success */
     char text[ERROR_TEXT_BYTES];
 };
@@ -65,12 +65,12 @@ struct retry {
 struct job_slot {
     struct archive_job job;
     bool is_running;
-    uint64_t generation; /* in which it started */
+    uint64_t generation; /* archiver->generation when the job started */
     uint64_t started_ms;
     struct retry retry;
 };
 
-/* Times are those of the steady clock, unless they come from a change file. */
+/* Times are monotonic, unless they come from a change file. The "head" is the newest change file. */
 struct archiver {
     const struct archiver_options *options;
     struct archiver_port *port;
@@ -81,33 +81,33 @@ struct archiver {
     bool is_stopping;
     struct retry retry;
     struct retry reopen_retry;
-    uint32_t reopen_count; /* since a file was last read back */
+    uint32_t reopen_count; /* rescans since a file was last read back */
 
     struct archiver_clocks now;
-    int64_t clock_offset_ms; /* wall minus steady, as the feed has it */
-    bool has_clock_step;     /* the offset is out of date, and the line must end */
+    int64_t clock_offset_ms; /* wall minus monotonic time, as set in the feed */
+    bool has_clock_step;     /* the offset is out of date, so the chain must end */
     uint64_t uptime_ms;      /* of this process */
     uint64_t clock_warning_until_ms;
 
-    struct cluster_probe probes[PROBES_MAX]; /* a ring */
+    struct cluster_probe probes[PROBES_MAX]; /* a ring buffer */
     uint64_t probe_count;
 
-    /* What is known about the head. */
-    uint64_t generation; /* counts the scans; what a job of an earlier one has found doesn't count */
+    /* The state of the head. */
+    uint64_t generation; /* counts scans; the results of jobs from an earlier generation are ignored */
     uint64_t head_seen_ms, head_seen_uptime_ms;
     uint64_t read_back_ms;
     struct change_header verified; /* the newest head that the cluster has confirmed */
     uint64_t verified_ms;
-    uint64_t complete_ms;                  /* it has every change from before this time; 0 if unknown */
-    uint64_t intact_backup, broken_backup; /* first_file of copies, with the changes after them; 0 for none */
+    uint64_t complete_ms;                  /* `verified` has every change from before this time; 0 if unknown */
+    uint64_t intact_backup, broken_backup; /* first_file of the base backup, by the scrub's result; 0 for none */
 
-    /* VERIFYING, CONTESTED and STANDING_BY. */
+    /* Used in VERIFYING, DIVERGED and STANDBY. */
     bool takes_over; /* VERIFYING leads to WRITING */
     uint64_t due_since_ms;
-    bool has_unused_timeline; /* --new-timeline wasn't needed, and so doesn't count any more */
+    bool has_unused_timeline; /* --new-timeline wasn't needed, and is ignored from now on */
 
-    /* WRITING. */
-    bool begins_chain; /* the next file does, for this cause: */
+    /* Used in WRITING. */
+    bool begins_chain; /* the next file starts a chain, for the reason in `cause` */
     enum chain_cause cause;
     struct {
         struct change_header head;
@@ -118,10 +118,10 @@ struct archiver {
     uint64_t changed_ms, end_marker_ms;
 
     struct job_slot backup_slot, maintenance_slot;
-    bool has_backup; /* the copier's result waits to be listed */
+    bool has_backup; /* a finished base backup is waiting to be added to the catalog */
     uint64_t audit_at_ms, scrub_at_ms;
-    uint64_t audit_failing_since_ms; /* 0 if the last audit came to a result */
-    bool may_expire;                 /* maintenance has found the archive in order */
+    uint64_t audit_failing_since_ms; /* 0 if the last audit was conclusive */
+    bool may_expire;                 /* maintenance has found the archive intact */
     uint64_t boundary, missing_count;
 };
 
@@ -161,13 +161,13 @@ static void archiver_read_clocks(struct archiver *archiver)
     archiver->port->set_clock_offset(archiver->port, offset_ms);
 }
 
-/* Returns the archive's uptime (struct change_header). The time before the head was seen doesn't count. */
+/* Returns the archive's uptime (see struct change_header). Time before this process saw the head isn't counted. */
 static uint64_t archiver_archive_uptime_ms(const struct archiver *archiver)
 {
     return archiver->archive->newest.uptime_ms + (archiver->uptime_ms - archiver->head_seen_uptime_ms);
 }
 
-/* Drops the feed's records, so that a new offset can take effect. */
+/* Drops the feed's buffered records, applies the current clock offset, and restarts the feed in `mode`. */
 static void archiver_reset_feed(struct archiver *archiver, enum feed_mode mode, const struct archive_position *position)
 {
     archiver->port->reset_feed(archiver->port, FEED_IDLE, NULL);
@@ -237,22 +237,22 @@ static void archiver_reset_retry(struct retry *retry)
     retry->permanent_since_ms = 0;
 }
 
-/* After an outage, nothing may be safe until an audit has succeeded, so that one doesn't wait for its retry. */
+/* After an outage, the safe point may depend on a successful audit, so the audit's backoff is canceled. */
 static void archiver_record_target_success(struct archiver *archiver)
 {
     if (archiver->retry.error != ERR_OK) archiver->maintenance_slot.retry.at_ms = 0;
     archiver_reset_retry(&archiver->retry);
 }
 
-/* ---- what is safe ---- */
+/* ---- the safe point ---- */
 
-/* Returns true if the position has all that the cluster had at that revision and with those users. */
+/* Returns true if the position includes this revision and this version of the users. */
 static bool position_covers(const struct archive_position *position, uint64_t revision, uint64_t users)
 {
     return position->revision >= revision && (position->users == users || users == 0);
 }
 
-/* Keeps the feed's last probe, unless the previous one is less than `spacing_ms` older. */
+/* Stores the feed's latest probe, unless the previous one is less than `spacing_ms` older. */
 static void archiver_record_probe(struct archiver *archiver, const struct feed_status *feed, uint64_t spacing_ms)
 {
     if (feed->state == FEED_OTHER_HISTORY) return;
@@ -270,8 +270,8 @@ static void archiver_record_probe(struct archiver *archiver, const struct feed_s
     }
 }
 
-/* The cluster has confirmed the head. Its age comes from this process's probes, since its timestamps may be those of
-   another clock. */
+/* Records that the cluster has confirmed the head. The head's age is derived from this process's probes, since its
+   timestamps may come from another clock. */
 static void archiver_mark_verified(struct archiver *archiver)
 {
     const struct archive_position *position = &archiver->archive->newest.position;
@@ -296,7 +296,7 @@ static void archiver_update_safe_point(struct archiver *archiver, const struct f
         return;
     }
 
-    /* While nothing changes, the probes move the point on. */
+    /* While the cluster is idle, each probe advances the safe time. */
     int64_t safe_ms = (int64_t)archiver->complete_ms;
     bool is_current = feed->cluster.id == verified->position.cluster_id &&
                       feed->cluster.revision == verified->position.revision &&
@@ -320,7 +320,7 @@ static void archiver_update_problem(struct archiver *archiver)
     const struct retry *retries[] = {&archiver->retry, &archiver->reopen_retry, &archiver->backup_slot.retry,
                                      &archiver->maintenance_slot.retry};
     for (size_t i = 0; i < ARRAY_COUNT(retries); i++) {
-        /* A single failure is in the log, and is no reason to wake anybody. */
+        /* An isolated failure is only logged, and shouldn't raise an alert. */
         if (retries[i]->error == ERR_OK || retries[i]->pause_ms < RETRY_PAUSE_MS_MAX) continue;
         snprintf(problem, ERROR_TEXT_BYTES, "%s", retries[i]->text);
         return;
@@ -339,7 +339,7 @@ static void archiver_update_problem(struct archiver *archiver)
     snprintf(problem, ERROR_TEXT_BYTES, "%s", text);
 }
 
-/* ---- jobs ---- */
+/* ---- scheduling jobs ---- */
 
 static bool archiver_needs_base_backup(const struct archiver *archiver)
 {
@@ -387,7 +387,7 @@ static void archiver_start_due_jobs(struct archiver *archiver)
         start_job(archiver, backup_slot);
     }
 
-    /* On a full target, an archiver that can't write its first file must be able to free space all the same. */
+    /* Maintenance must run even before the archiver has written a file, so that it can free space on a full target. */
     const struct base_backup *backup = catalog_newest(&archive->catalog);
     bool is_unread = backup != NULL && backup->first_file != archiver->intact_backup &&
                      backup->first_file != archiver->broken_backup;
@@ -402,7 +402,7 @@ static void archiver_start_due_jobs(struct archiver *archiver)
         backup != NULL && (backup->first_file != archiver->intact_backup || now_ms >= archiver->scrub_at_ms);
     maintenance_slot->job.maintenance.frees_space = frees_space;
     maintenance_slot->job.maintenance.is_writer = frees_space || (is_writing && archiver->status.is_writer);
-    /* Only an archiver that has written every file since a copy began may list it. */
+    /* Only an archiver that has written every file since a base backup started may add that backup to the catalog. */
     bool has_pending_backup = backup_slot->is_running || archiver->has_backup;
     maintenance_slot->job.maintenance.first_pending_backup =
         !archiver_wrote_head(archiver)
@@ -455,7 +455,7 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
     uint64_t now_ms = archiver->now.monotonic_ms;
     enum audit_result audit = job->maintenance.audit;
 
-    /* A restore fails in the same way, even if new files can still be written. */
+    /* A restore would fail like the audit did, even if new files can still be written. */
     bool has_failed = job->error != ERR_OK && (audit == AUDIT_INCONCLUSIVE || audit == AUDIT_UNREADABLE);
     if (!has_failed) archiver->audit_failing_since_ms = 0;
     if (has_failed && archiver->audit_failing_since_ms == 0) archiver->audit_failing_since_ms = now_ms;
@@ -496,7 +496,7 @@ static void handle_audit_result(struct archiver *archiver, const struct archive_
         break;
     }
 
-    /* An audit doesn't move the head on, so it spares only the writer its reading back. */
+    /* An audit doesn't update the head, so it replaces the periodic read-back only for the writer. */
     if (job->maintenance.is_writer)
         archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintenance_slot.started_ms);
     archiver->status.size_bytes = job->maintenance.size_bytes;
@@ -516,7 +516,7 @@ static void finish_maintenance(struct archiver *archiver)
     uint64_t now_ms = archiver->now.monotonic_ms, period_ms = archiver_intervals_ms(archiver, AUDIT_INTERVALS);
     if (slot->generation != archiver->generation || archiver->status.state == ARCHIVER_OPENING) return;
 
-    /* A key that may not delete is a common precaution, and no reason to stop archiving. */
+    /* Credentials without delete permission are a common precaution, so a permanent error here isn't fatal. */
     if (job->error != ERR_OK) {
         archiver_record_failure(archiver, &slot->retry, AUDIT_PERIOD_MS_MAX / 10,
                                 "the archive's maintenance failed, and is tried again", job->error, job->archive->text);
@@ -580,13 +580,13 @@ static void enter_standby(struct archiver *archiver)
     logger_info(archiver->logger, "another archiver writes; standing by", "target=%s", archiver->options->location);
     archiver->status.is_writer = archiver->has_backup = archiver->may_expire = false;
     archiver->missing_count = 0;
-    archiver->backup_slot.generation = 0; /* a copy that is being made won't be listed */
+    archiver->backup_slot.generation = 0; /* discard a base backup that is in progress */
     archiver_reset_retry(&archiver->backup_slot.retry);
     buffer_free(&archiver->write.pack);
     enter_verifying(archiver, false);
 }
 
-/* The file that was built last has been read back as the archive's newest one. */
+/* Called once the file that was built last has been read back as the head. */
 static void record_written_file(struct archiver *archiver)
 {
     const struct change_header *head = &archiver->write.head;
@@ -618,8 +618,9 @@ static bool is_clock_far_after_head(const struct archiver *archiver)
     return archiver->now.wall_ms > head->position.cutoff_ms + head->heartbeat_ms + DOWNTIME_MS_MAX;
 }
 
-/* An archiver that starts usually writes at once, since its predecessor may have crashed. But with a wrong clock, it
-   would spoil the timestamps of one that is at work. So it stands by first, unless that may take long. */
+/* A starting archiver usually takes over at once, since its predecessor may have crashed. But if its clock is wrong, it
+   would spoil the timestamps of an active archiver. So if its clock disagrees with the head, it starts as a standby,
+   unless the wait could be long. */
 static bool takes_over_at_once(const struct archiver *archiver)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -685,7 +686,7 @@ static void step_opening(struct archiver *archiver)
     }
 }
 
-/* Reads the files that other archivers have added. Returns false if the caller can't go on. */
+/* Reads the change files that were added since the head. Returns false after a failure, or if a rescan is needed. */
 static bool follow_archive(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -761,8 +762,8 @@ static void reject_cluster(struct archiver *archiver, const struct feed_status *
     }
 }
 
-/* `etcdutl snapshot restore --bump-revision --mark-compacted` keeps the cluster's id, and looks like a compaction. But
-   the restored cluster's log is too short to have made the missed revisions. */
+/* `etcdutl snapshot restore --bump-revision --mark-compacted` keeps the cluster id, and resembles a compaction. The
+   difference is that the restored cluster's log is too short to have produced the missing revisions. */
 static bool is_revision_bump(const struct archiver *archiver, const struct feed_status *feed)
 {
     const struct archive_position *position = &archiver->archive->newest.position;
@@ -770,7 +771,8 @@ static bool is_revision_bump(const struct archiver *archiver, const struct feed_
     return feed->log_start_revision > position->revision || missed >= REVISION_BUMP_MIN;
 }
 
-/* Two live clusters may have the same id, so even a compaction is believed only if nobody else continues the archive. */
+/* Two live clusters may have the same id. So even after a compaction, a new chain starts only if no other archiver is
+   continuing the archive. */
 static void step_diverged(struct archiver *archiver, const struct feed_status *feed)
 {
     const struct change_header *head = &archiver->archive->newest;
@@ -803,7 +805,7 @@ static void step_diverged(struct archiver *archiver, const struct feed_status *f
     }
 }
 
-/* ---- standing by ---- */
+/* ---- standby ---- */
 
 static void step_standby(struct archiver *archiver, const struct feed_status *feed)
 {
@@ -831,7 +833,7 @@ static void step_standby(struct archiver *archiver, const struct feed_status *fe
 
 /* ---- writing ---- */
 
-/* A little less than the time, which leaves the rest for the write itself. */
+/* Returns true a tenth of an interval before the duration has elapsed, which leaves time for the write. */
 static bool is_almost_elapsed(const struct archiver *archiver, uint64_t since_ms, uint64_t duration_ms)
 {
     return archiver->now.monotonic_ms - since_ms + archiver->options->interval_ms / 10 >= duration_ms;
@@ -854,17 +856,18 @@ static bool is_file_due(const struct archiver *archiver, const struct feed_statu
         return has_progress || (feed->state == FEED_OTHER_HISTORY && archiver->status.is_writer && !head->is_last);
     if (archiver->is_stopping) return archiver->status.is_writer && !head->is_last;
     if (archiver->has_backup && position->revision >= archiver->backup_slot.job.backup.revision) return true;
-    /* An archiver that has lost the cluster writes nothing, so that another one takes over. */
+    /* An archiver that can't reach the cluster writes nothing, so that a standby takes over. */
     if (!has_progress) return false;
     if (!archiver->status.is_writer || feed->record_bytes >= EARLY_WRITE_BYTES) return true;
 
-    /* During a copy, the files show others that it is being made. */
+    /* During a base backup, regular files show standbys that this archiver is active. */
     bool is_busy = has_changes || archiver->backup_slot.is_running;
     return is_almost_elapsed(archiver, archiver->head_seen_ms,
                              is_busy ? archiver->options->interval_ms : head->heartbeat_ms);
 }
 
-/* Lists the copier's result once the changes have reached it. Drops it if it has come too late. */
+/* Adds the finished base backup to the catalog once the changes have reached its revision. Discards a backup that is
+   outdated or doesn't fit. */
 static bool add_backup_to_catalog(struct archiver *archiver, const struct change_header *head, struct catalog *catalog)
 {
     if (!archiver->has_backup) return false;
@@ -904,7 +907,7 @@ static void build_change_file(struct archiver *archiver)
         .timeline = MAX(previous->timeline, 1) + (archiver->begins_chain && archiver->cause == CHAIN_OTHER_CLUSTER),
         .uptime_ms = archiver_archive_uptime_ms(archiver),
         .interval_ms = interval_ms,
-        /* The pauses grow with the time since the last change. */
+        /* The heartbeat interval grows with the time since the last change. */
         .heartbeat_ms = MAX(interval_ms, MIN(now_ms - archiver->changed_ms, ARCHIVE_HEARTBEAT_MS)),
     };
     if (previous->number == archive->last_number) memcpy(head->previous, previous->checksum, sizeof head->previous);
@@ -917,14 +920,14 @@ static void build_change_file(struct archiver *archiver)
     }
     archiver->write.expires = archiver->may_expire && retention_apply(&archiver->options->retention, head->uptime_ms,
                                                                       archiver->boundary, &catalog);
-    /* A restored cluster with the same id may have served the snapshot. */
+    /* The snapshot may have come from a restored cluster with the same id. */
     if (feed.state == FEED_OTHER_HISTORY) archiver->has_backup = false;
     archiver->write.lists_backup = add_backup_to_catalog(archiver, head, &catalog);
     archiver->write.has_records = records.size > 0;
     archiver->write.built_ms = now_ms;
     archiver->write.built_uptime_ms = archiver->uptime_ms;
 
-    /* Two archivers that built the same bytes would both take the file for their own. */
+    /* Without a nonce, two archivers could build identical bytes, and each would conclude that it had won. */
     change_append_nonce(&records, archiver->port->random(archiver->port));
     change_file_encode(head, &catalog, buffer_bytes(&records), &content);
     buffer_free(&records);
@@ -942,7 +945,7 @@ static enum error create_marker(struct archive *archive, const char *name, struc
     return error;
 }
 
-/* Pins the target. Returns ERR_PRECONDITION unless it is still as it was when the head was read. */
+/* Pins the target. Returns ERR_PRECONDITION if the head there isn't the one that was read last. */
 static enum error pin_known_archive(struct archive *archive)
 {
     enum error error = target_pin(archive->target, archive->text);
@@ -955,7 +958,8 @@ static enum error pin_known_archive(struct archive *archive)
     return ERR_PRECONDITION;
 }
 
-/* Gives a new archive, or one of release 0.4, its id; or writes a lost id again. */
+/* Writes the id marker: with a new id for a new archive or one from release 0.4, or with the known id if the marker was
+   lost. */
 static void create_identity(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -979,7 +983,7 @@ static void create_identity(struct archiver *archiver)
     }
 }
 
-/* Lets readers notice if the newest files are removed. The archive is complete without it. */
+/* Writes an end marker if one is due, so that readers can detect removal of the newest files. A failure isn't fatal. */
 static void write_end_marker(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -999,8 +1003,8 @@ static void write_end_marker(struct archiver *archiver)
     logger_warn(archiver->logger, "the end of the archive can't be marked", "reason=\"%s\"", archive->text);
 }
 
-/* After an error, the file may have been created all the same. So each attempt has the same bytes, and reading back
-   tells whose file has won. */
+/* A failed request may still have created the file. So every attempt sends the same bytes, and the read-back determines
+   which archiver's file was stored. */
 static void write_change_file(struct archiver *archiver)
 {
     struct archive *archive = archiver->archive;
@@ -1016,7 +1020,7 @@ static void write_change_file(struct archiver *archiver)
         return;
     }
     if (error != ERR_OK && error != ERR_EXISTS) {
-        /* The audit frees space, or finds out whether a restore would fail too. */
+        /* Run maintenance now: it frees space, and shows whether a restore would fail too. */
         if (error != ERR_NETWORK && archiver->retry.error != error) archiver->audit_at_ms = 0;
         archiver_record_target_failure(archiver, "changes can't be written, and wait", error);
         return;
@@ -1024,7 +1028,7 @@ static void write_change_file(struct archiver *archiver)
 
     if (!follow_archive(archiver)) return;
     if (archive->newest.number < archiver->write.head.number) {
-        /* A listing may be stale for a while, but a file that can't be read either won't appear. */
+        /* A listing may be temporarily stale. But if the file can't be read either, it is lost. */
         error = archive_read_object(archive, archive_object_of(OBJECT_CHANGES, archiver->write.head.number));
         bool is_lost = error == ERR_CORRUPT_FILE && archive->missing.kind != OBJECT_UNKNOWN;
         snprintf(archive->text, sizeof archive->text, "%.200s has accepted %s, but %s", archive->location, name,
@@ -1074,7 +1078,7 @@ static void step_writing(struct archiver *archiver, const struct feed_status *fe
     }
 }
 
-/* ---- the interface ---- */
+/* ---- public functions ---- */
 
 static bool archiver_has_exited(const struct archiver *archiver)
 {
@@ -1088,7 +1092,7 @@ const struct archiver_status *archiver_step(struct archiver *archiver)
     archiver_read_clocks(archiver);
     if (reap_job(&archiver->maintenance_slot)) finish_maintenance(archiver);
     if (reap_job(&archiver->backup_slot)) finish_base_backup(archiver);
-    /* An archiver that has just written must still find out whether its file has won. */
+    /* Before it stops, a writer must find out whether its last file was stored. */
     bool has_work = status->state == ARCHIVER_WRITING || (status->is_writer && status->state != ARCHIVER_DIVERGED);
     if (archiver->is_stopping && !has_work && !archiver_has_exited(archiver)) status->state = ARCHIVER_STOPPED;
 

@@ -18,7 +18,7 @@
 #define STEP_PAUSE_US 20000u
 #define WAIT_INTERVAL (100 * TIME_NS_PER_MS)
 #define METRICS_INTERVAL TIME_NS_PER_S
-/* After a signal, the core has this long for its last file. */
+/* After a signal, the core has this long to write its final change file. */
 #define STOP_TIME (5 * TIME_NS_PER_S)
 #define LAST_REPORT_TIMEOUT (2 * TIME_NS_PER_S)
 #define CLOCK_READING_MS_MAX 10u
@@ -48,7 +48,7 @@ struct archiver_service {
 static struct archiver_clocks service_read_clocks(struct archiver_port *port)
 {
     (void)port;
-    /* A pause between the two readings would look like a step of the clock. */
+    /* Retry if the thread was descheduled between the two readings, which would be mistaken for a clock step. */
     for (;;) {
         struct timespec wall;
         uint64_t monotonic_ms = feed_client_monotonic_ms();
@@ -64,7 +64,7 @@ static enum error fail_for_session(struct session *session, const char *reason, 
     return storage_fail(text, session_failed_permanently(session) ? ERR_NO_PERMISSION : ERR_NETWORK, "%s", reason);
 }
 
-/* The read also makes the node catch up. */
+/* The read is linearizable, so it also waits until the node has caught up. */
 static enum error check_cluster_id(struct session *session, uint64_t cluster_id, char *text)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
@@ -100,7 +100,7 @@ static enum error service_download_snapshot(struct archiver_port *port, uint64_t
     if (snapshot_download(session, &download) != ERR_OK) {
         return download.text[0] != '\0' ? fail_for_session(session, download.text, text) : ERR_IO;
     }
-    /* The client may have moved to another endpoint in between. */
+    /* The client may have switched endpoints during the download. */
     return check_cluster_id(session, cluster_id, text);
 }
 
@@ -158,7 +158,7 @@ static void *run_core_thread(void *user)
     return NULL;
 }
 
-/* ---- publishing ---- */
+/* ---- publishing the status ---- */
 
 static struct archiver_status read_service_status(struct archiver_service *service)
 {
@@ -169,7 +169,7 @@ static struct archiver_status read_service_status(struct archiver_service *servi
     return status;
 }
 
-/* Without a safe point, the age counts from the start, so that one alert covers both cases. */
+/* Without a safe point, the age is the time since startup, so that one alert rule covers both cases. */
 static uint64_t safe_age_ms(const struct archiver_service *service, const struct archiver_status *status,
                             uint64_t monotonic_ms)
 {
@@ -228,7 +228,7 @@ static void write_archive_metrics(struct archiver_service *service, const struct
     }
 }
 
-/* The file of metrics outlives the process, and must not keep saying that the archive is seconds old. */
+/* The metrics file outlives the process, so it must stop reporting a recent safe point. */
 static void publish_failure(struct archiver_service *service)
 {
     struct archiver_status status = read_service_status(service);

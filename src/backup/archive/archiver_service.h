@@ -1,9 +1,9 @@
 /*
- * archiver_service.h - runs the archiver (archiver.h) against a real cluster and target, and publishes its status: to the
- * cluster, and as a file of metrics.
+ * archiver_service.h - runs the archiver (archiver.h) against a real cluster and target, and publishes its status to
+ * the cluster and to a metrics file.
  *
- * The calling thread follows the cluster, a second one runs the core, and each job has its own. So a slow target doesn't
- * blur the timestamps of changes, and a full copy doesn't delay them.
+ * The calling thread watches the cluster, a second thread runs the core, and each job has its own thread. So a slow
+ * target doesn't skew the timestamps of changes, and a base backup doesn't delay change files.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_ARCHIVER_SERVICE_H
 #define CORACLE_BACKUP_ARCHIVE_ARCHIVER_SERVICE_H
@@ -22,12 +22,13 @@ struct archiver_service_options {
 
 struct archiver_outcome {
     bool has_failed;
-    /* A thread is blocked in I/O, and still uses the options. The caller must leave with _exit, which is harmless. */
+    /* A thread is blocked in I/O, and still uses the options. The caller must call _exit, which is safe for the
+       archive. */
     bool must_exit;
-    char text[ERROR_TEXT_BYTES]; /* why it has failed */
+    char text[ERROR_TEXT_BYTES]; /* the error message */
 };
 
-/* Runs until SIGINT, SIGTERM or SIGHUP comes, or until an error that retrying can't fix. */
+/* Runs until SIGINT, SIGTERM or SIGHUP arrives, or until a permanent error. */
 void archiver_service_run(const struct archiver_service_options *options, struct archiver_outcome *out);
 
 #endif

@@ -204,7 +204,7 @@ enum error base_backup_store(struct archive *archive, const struct scratch_file 
     close(compressed.fd);
     if (error != ERR_OK && error != ERR_EXISTS) return error;
 
-    /* The next attempt may have the same content, and so the same name. */
+    /* Remove a corrupt upload: the next attempt may have the same content, and therefore the same name. */
     error = base_backup_verify(archive, backup);
     if (error == ERR_CORRUPT_FILE) target_remove(archive->target, name, ignored);
     return error;

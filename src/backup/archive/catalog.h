@@ -1,8 +1,9 @@
 /*
- * catalog.h - the list of an archive's full copies, each with the change files that are kept for it. Pure.
+ * The catalog lists the base backups, each with the range of change files that is retained for it.
  *
- * Copies are in the order in which they were listed, which is that of first_file. Within a timeline, that is also the
- * order of their revisions. Timestamps are milliseconds since 1970 by the clock of the copy's line, and order nothing.
+ * Backups are in the order in which they were added, which is the order of first_file. Within a timeline, that is also
+ * the order of their revisions. Timestamps are Unix times in milliseconds from the clock of the backup's chain. They
+ * must not be used for ordering.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_CATALOG_H
 #define CORACLE_BACKUP_ARCHIVE_CATALOG_H
@@ -11,31 +12,31 @@
 #include "base/bytes.h"
 
 #define ARCHIVE_CHECKSUM_BYTES 32u
-/* A full catalog stops new copies; it never causes a deletion. See retention_backup_spacing_ms. */
+/* A full catalog blocks new base backups; it never causes a deletion. See retention_backup_spacing_ms. */
 #define CATALOG_BACKUPS_MAX 4096u
 
 struct base_backup {
     uint64_t id;
     uint64_t chain;
-    uint64_t first_file; /* no earlier file has changes that the copy lacks */
+    uint64_t first_file; /* the backup includes the changes of all earlier files */
     uint64_t revision;
     uint64_t users;                      /* see struct archive_position */
     uint64_t size_bytes;                 /* as stored */
-    uint64_t started_at_ms, finished_ms; /* the copy shows a point between these times */
-    uint64_t listed_ms, listed_revision; /* of the first change file that lists the copy */
+    uint64_t started_at_ms, finished_ms; /* the snapshot was taken between these times */
+    uint64_t listed_ms, listed_revision; /* from the first change file whose catalog has the backup */
 
-    uint64_t plain_bytes; /* uncompressed; 0 for a copy of release 0.4, which isn't compressed */
+    uint64_t plain_bytes; /* uncompressed size; 0 for release 0.4, which didn't compress */
     uint64_t timeline;
     uint64_t cluster_id;               /* 0 if release 0.4 didn't record it */
     uint64_t listed_uptime_ms;         /* see struct change_header */
-    uint64_t kept_from, kept_to;       /* its change files; kept_from is 0 once they have expired */
-    uint64_t until_ms, until_revision; /* where its line ends; both 0 while the line goes on */
-    uint64_t ends_with_clock_step;     /* so the line's times may be wrong */
+    uint64_t kept_from, kept_to;       /* retained change files; kept_from is 0 once they have expired */
+    uint64_t until_ms, until_revision; /* the end of its chain; both 0 while the chain is open */
+    uint64_t ends_with_clock_step;     /* if set, the chain's timestamps may be wrong */
 
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* SHA-256 of the stored object */
 };
 
-/* All zero is an empty catalog. */
+/* A zeroed struct is an empty catalog. */
 struct catalog {
     struct base_backup *backups; /* owned */
     size_t count, capacity;
@@ -47,23 +48,24 @@ void catalog_assign(struct catalog *to, const struct catalog *from);
 
 /* Returns NULL if the catalog is empty. */
 const struct base_backup *catalog_newest(const struct catalog *catalog);
-/* Returns NULL if no copy has this first_file. */
+/* Returns NULL if no base backup has this first_file. */
 const struct base_backup *catalog_find(const struct catalog *catalog, uint64_t first_file);
 
-/* Appends a copy whose first_file is above all others, and sets the kept ranges. */
+/* Appends a base backup, and updates the retained ranges. Its first_file must be the highest in the catalog. */
 void catalog_add(struct catalog *catalog, const struct base_backup *backup);
-/* Records where the newest line ends. */
+/* Records the end of the newest chain in each of its base backups. */
 void catalog_end_chain(struct catalog *catalog, uint64_t chain, uint64_t until_ms, uint64_t until_revision,
                        bool by_clock_step);
 
-/* Return the first kept change file from `number` on, and the last one up to `number` (0 if there is none). */
+/* Return the first retained change file at or after `number`, and the last one at or before `number` (0 if there is
+   none). */
 uint64_t catalog_next_kept(const struct catalog *catalog, uint64_t number);
 uint64_t catalog_previous_kept(const struct catalog *catalog, uint64_t number);
 
 /*
- * Returns true if no reader needs the object once a change file with this catalog exists. That stays true whatever is
- * written later, so an archiver that was paused removes nothing of value. A copy that isn't listed is obsolete only if a
- * later one is: until then, its upload may be in flight.
+ * Returns true if no reader needs the object once a change file with this catalog exists. Later files can't change that
+ * result, so an archiver that resumes after a pause deletes nothing that is needed. A base backup that isn't in the
+ * catalog is obsolete only if the catalog has a later one: until then, its upload may be in flight.
  */
 bool catalog_is_obsolete(const struct catalog *catalog, struct archive_object object);
 

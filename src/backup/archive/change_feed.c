@@ -3,7 +3,8 @@
 #include "base/crc32c.h"
 #include "base/protobuf_wire.h"
 
-/* A compaction at exactly the repeated revision may have dropped its events. Then nothing comes in an idle cluster. */
+/* How long to wait for the repeated revision. A compaction at exactly that revision may have dropped its events, and
+   then an idle cluster sends nothing. */
 #define REPEAT_WAIT_MS 1000u
 
 /* Fields of etcdserverpb.WatchResponse and ResponseHeader. */
@@ -37,7 +38,8 @@ static bool feed_is_active(const struct change_feed *feed)
     return feed->status.state == FEED_VERIFYING || feed->status.state == FEED_FOLLOWING;
 }
 
-/* The timestamps of a line never go back: after a small correction of the offset, they pause. */
+/* Timestamps within a chain never decrease. After a small backward correction of the offset, they stay constant until
+   the clock catches up. */
 static uint64_t next_timestamp(struct change_feed *feed, uint64_t monotonic_ms)
 {
     int64_t now_ms = (int64_t)monotonic_ms + feed->clock_offset_ms;
@@ -85,7 +87,8 @@ void change_feed_end_probe(struct change_feed *feed, struct feed_probe probe, ui
     feed->may_watch = true;
     if (users != 0) position->users = users;
 
-    /* After a reconnect, a restored cluster may be at the same revision. Only the new watch can tell. */
+    /* After a reconnect, a restored cluster may happen to be at the same revision. Only the new watch can detect
+       that. */
     bool has_waited = feed->watch_created_ms != 0 && probe.monotonic_ms >= feed->watch_created_ms + REPEAT_WAIT_MS;
     bool is_in_doubt = status->state == FEED_FOLLOWING && revision == position->revision && !has_waited &&
                        (feed->watch_created_ms == 0 || feed->expects_repeat);

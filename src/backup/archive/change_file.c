@@ -14,19 +14,20 @@
 #define MARKER_MAGIC 0x4d524143u /* "CARM" */
 #define VERSION 2u
 #define VERSION_0_4 1u
-/* Release 0.4 has no uptime, so a copy's age is the lower of two estimates: by the timestamps, and by the number of files
-   since, which it wrote at least 900 ms apart, with few exceptions. */
+/* Release 0.4 recorded no uptime, so the age of its base backups is the lower of two estimates. One uses the
+   timestamps. The other uses the number of later files, which 0.4 wrote at least 900 ms apart, with few exceptions. */
 #define UPTIME_MS_0_4 (UINT64_C(1) << 40)
 #define FILE_MS_MIN_0_4 500u
 #define TIME_MS_MAX ((uint64_t)CALENDAR_SECONDS_MAX * 1000)
-/* The longest that etcd grants. */
+/* etcd's maximum lease TTL. */
 #define LEASE_TTL_S_MAX UINT64_C(9000000000)
 
 const char change_file_unknown_format[] = "this version of Coracle doesn't know its format; use a newer one";
 
 enum { RECORD_TIMES = 1, RECORD_EVENT = 2, RECORD_LEASE = 3, RECORD_NONCE = 4 };
 
-/* The numbers of a struct in the order of the file, each with its largest value. Version 2 added the later ones. */
+/* A u64 field of a struct, with its maximum valid value. The tables are in file order; version 2 added the later
+   fields. */
 struct number {
     size_t offset;
     uint64_t max;
@@ -71,7 +72,7 @@ static const struct number backup_numbers[] = {
     {COPY(until_revision), ARCHIVE_REVISION_MAX},
     {COPY(ends_with_clock_step), 1},
 };
-#define NUMBER_COUNT_0_4 10u /* of either table */
+#define NUMBER_COUNT_0_4 10u /* fields in version 1, in both tables */
 #define NUMBERS(table, is_0_4) (table), (is_0_4) ? NUMBER_COUNT_0_4 : sizeof(table) / sizeof(table)[0]
 
 const char *chain_cause_text(enum chain_cause cause)
@@ -177,7 +178,7 @@ bool change_next_lease(struct reader *records, uint64_t *id, uint64_t *ttl_s)
 
 /* ---- files ---- */
 
-/* Appends the checksum of everything from `start` on. */
+/* Appends the SHA-256 of the bytes from offset `start`. */
 static void append_checksum(struct buffer *out, size_t start)
 {
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES];
@@ -256,7 +257,7 @@ static const char *check_records(const struct change_header *head, struct bytes 
     return reader.failed || revision != head->position.revision ? "its changes can't be read" : NULL;
 }
 
-/* Skips the catalog, and returns false if it breaks the invariants that its users rely on. */
+/* Reads past the catalog. Returns false if it violates the invariants that readers of the catalog rely on. */
 static bool check_catalog(struct reader *reader, struct change_file *file)
 {
     bool is_0_4 = file->oldest_0_4 != 0;
@@ -309,7 +310,7 @@ const char *change_file_decode(struct reader *content, struct change_file *out)
     return check_records(head, out->records);
 }
 
-/* Derives what release 0.4 didn't record. A line ended at the latest where the next one began. */
+/* Derives the fields that release 0.4 didn't record. A chain is assumed to end where the next one starts. */
 static void complete_catalog_0_4(const struct change_file *file, struct catalog *catalog)
 {
     const struct change_header *head = &file->head;
@@ -373,7 +374,7 @@ const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffe
     if (reader_u32(&reader) != PACK_MAGIC) return "it isn't a change file";
     if (reader_u32(&reader) != VERSION) return change_file_unknown_format;
 
-    /* The values for an unknown size and for an error are above every limit. */
+    /* ZSTD_CONTENTSIZE_UNKNOWN and ZSTD_CONTENTSIZE_ERROR are larger than any `bytes_max`. */
     struct bytes frame = reader_bytes(&reader, reader_left(&reader));
     unsigned long long size = ZSTD_getFrameContentSize(frame.data, frame.size);
     if (size == 0 || size > bytes_max) return "its uncompressed size is invalid";

@@ -1,29 +1,29 @@
 /*
- * change_file.h - the encoding of change files and markers (layout.h). Pure. Integers are little-endian.
+ * change_file.h - encodes and validates change files and markers (layout.h). No I/O. Integers are little-endian.
  *
  * A change file:
  *
  *     4    magic "CARC"
  *     4    format version: 2, or 1 if release 0.4 wrote it
- *     …    the numbers of struct change_header, u64 each
+ *     …    the integer fields of struct change_header, u64 each
  *     32   SHA-256 of the previous change file
- *     4    number of full copies
- *     …    for each: the numbers of struct base_backup, and the SHA-256 of its object
+ *     4    number of base backups
+ *     …    for each: the integer fields of struct base_backup, and the SHA-256 of its object
  *     …    records, as the fields of ChangeRecords in proto/coracle.proto:
- *              1  times of the events that follow: {1: made after, 2: seen at}
- *              2  an mvccpb.Event, as the watch has sent it
+ *              1  times of the events that follow: {1: committed after, 2: observed at}
+ *              2  an mvccpb.Event, as received from the watch
  *              3  a lease: {1: id, 2: granted TTL in seconds}
  *              4  a nonce, which readers ignore
- *     32   SHA-256 of all bytes before
+ *     32   SHA-256 of all preceding bytes
  *
- * It is valid if and only if its checksum matches, its numbers are within their limits, and its events have each
- * revision after revision_before, up to position.revision, in order.
+ * A file is valid if and only if its checksum matches, its fields are within their limits, and its events cover every
+ * revision from revision_before + 1 to position.revision, in order.
  *
- * An object changes-N or merged-N-M is a *pack*: the magic "CARZ", the version, a zstd frame (RFC 8878), and the SHA-256
- * of all that. The frame has change files, each after its size as u32. Release 0.4 stored a bare change file, and rejects
- * a pack as a newer format.
+ * An object changes-N or merged-N-M is a *pack*: the magic "CARZ", the version, a zstd frame (RFC 8878), and the
+ * SHA-256 of those bytes. The frame contains change files, each prefixed by its size as a u32. Release 0.4 stored bare
+ * change files, and rejects a pack as a newer format.
  *
- * A marker is the magic "CARM", the version, the numbers of struct archive_marker, and the SHA-256 of all that.
+ * A marker is the magic "CARM", the version, the fields of struct archive_marker, and the SHA-256 of those bytes.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
 #define CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
@@ -31,63 +31,63 @@
 #include "backup/archive/catalog.h"
 #include "base/bytes.h"
 
-/* A file holds at most the changes that may wait to be written, plus one message of the largest size. */
+/* A file holds at most the feed's buffered changes, plus one watch response of the maximum size. */
 #define CHANGE_FILE_BYTES_MAX ((size_t)1280 << 20)
 
-/* Leaves headroom for the leap of a restore. */
+/* Leaves headroom for the revision bump of a restore. */
 #define ARCHIVE_REVISION_MAX ((uint64_t)1 << 62)
 
-/* The longest time between two change files while nothing changes, unless --interval is longer. */
+/* The longest time between two change files on an idle cluster, unless --interval is longer. */
 #define ARCHIVE_HEARTBEAT_MS 60000u
 #define ARCHIVE_INTERVAL_MS_MAX 3600000u
 
-/* Why a line began. The values are stored. */
+/* Why a chain was started. These values are part of the file format. */
 enum chain_cause {
     CHAIN_FIRST,
     CHAIN_COMPACTED,
-    CHAIN_OTHER_CLUSTER, /* it also begins a timeline */
+    CHAIN_OTHER_CLUSTER, /* also starts a new timeline */
     CHAIN_CORRUPTION,
     CHAIN_CLOCK,
     CHAIN_DOWNTIME,
     CHAIN_CAUSE_COUNT
 };
 
-/* How far the archiver has followed a cluster. */
+/* The point in a cluster's history up to which the archiver has received all changes. */
 struct archive_position {
     uint64_t cluster_id;
     uint64_t revision;
     uint64_t digest;            /* CRC-32C of that revision's puts, or else its deletions; 0 if unknown */
-    uint64_t users;             /* changes with each change of users or roles; 0 if unknown */
-    uint64_t complete_until_ms; /* each change that was made before this time has `revision` or a lower one */
-    uint64_t cutoff_ms;         /* later revisions were seen at this time or later */
+    uint64_t users;             /* a version of the users and roles; 0 if unknown */
+    uint64_t complete_until_ms; /* every change from before this time is at or below `revision` */
+    uint64_t cutoff_ms;         /* higher revisions were observed at or after this time */
 };
 
 struct change_header {
     uint64_t number;
-    uint64_t chain;           /* the number of the line's first file */
+    uint64_t chain;           /* the number of the chain's first file */
     uint64_t cause;           /* enum chain_cause */
     uint64_t is_last;         /* the archiver stopped after this file */
     uint64_t revision_before; /* the file's changes follow this revision */
     struct archive_position position;
 
     uint64_t archive_id; /* 0 in a file of release 0.4 */
-    uint64_t timeline;   /* from 1 on */
-    /* For how long archivers have been running since the archive began. This is the only time that retention uses: it
-       can fall behind the true time, but no wrong clock makes it run ahead. */
+    uint64_t timeline;   /* starts at 1 */
+    /* The total time that archivers have been running since the archive was created. Retention uses only this time: it
+       can lag behind real time, but a wrong clock can't advance it. */
     uint64_t uptime_ms;
-    uint64_t interval_ms;  /* the writer stores a change within this time */
-    uint64_t heartbeat_ms; /* and writes its next file within this time in any case, if it can reach the cluster */
+    uint64_t interval_ms;  /* the writer stores each change within this time */
+    uint64_t heartbeat_ms; /* the writer's next file is due within this time, if it can reach the cluster */
 
     uint8_t previous[ARCHIVE_CHECKSUM_BYTES]; /* zeros if the previous file is unknown */
     uint8_t checksum[ARCHIVE_CHECKSUM_BYTES]; /* of this file; set by encoding and decoding */
 };
 
-/* A decoded change file. The views point into the input. */
+/* A decoded change file. The byte ranges point into the input. */
 struct change_file {
     struct change_header head;
     struct bytes all, records;
     struct bytes catalog; /* for change_file_read_catalog */
-    uint64_t oldest_0_4;  /* in version 1, the first file that is kept; otherwise 0 */
+    uint64_t oldest_0_4;  /* in version 1, the first retained file; otherwise 0 */
 };
 
 /* The content of archive-id and end-N. */
@@ -97,21 +97,22 @@ struct archive_marker {
     uint64_t has_0_4_files; /* only in archive-id */
 };
 
-/* A put or a deletion. The views are borrowed. */
+/* A put or a deletion. `key` and `value` are borrowed. */
 struct archive_change {
     struct bytes key, value;
     bool is_deletion;
     uint64_t revision, create_revision, version, lease;
-    uint64_t after_ms, seen_ms; /* the change was made between these times */
+    uint64_t after_ms, seen_ms; /* the change was committed between these times */
 };
 
-/* Returns the end of a sentence, such as "the history was compacted while no archiver followed it". */
+/* Returns the cause as a static clause for messages, such as "the archive was empty". */
 const char *chain_cause_text(enum chain_cause cause);
 
-/* Returns true if the file's changes continue those of the line before it, so that only its times are a new start. */
+/* Returns true if the file's revisions continue those of the previous chain, so that only the timestamps are
+   discontinuous. */
 bool change_header_continues_revisions(const struct change_header *head);
 
-/* Reads an mvccpb.Event, and leaves the times alone. Returns false if it is malformed. */
+/* Decodes an mvccpb.Event, and leaves the times in `out` unchanged. Returns false if the event is malformed. */
 bool change_read_event(struct bytes event, struct archive_change *out);
 
 /* These append to a file's records. Times apply to the events that follow. */
@@ -121,30 +122,30 @@ void change_append_lease(struct buffer *records, uint64_t id, uint64_t ttl_s);
 void change_append_nonce(struct buffer *records, uint64_t nonce);
 
 /*
- * Encoders append to `out`. Decoders return NULL, or a static text that says what is wrong; that is change_file_unknown_format
- * for intact data in a newer format.
+ * Encoders append to `out`. Decoders return NULL on success, or a static error message. For intact data in a newer
+ * format, that message is change_file_unknown_format.
  */
 extern const char change_file_unknown_format[];
 
 /* Appends the file to the uncompressed content of a pack, and sets head->checksum. */
 void change_file_encode(struct change_header *head, const struct catalog *catalog, struct bytes records,
                         struct buffer *out);
-/* Appends a decoded file in the same way. */
+/* Appends a decoded file to the uncompressed content of a pack. */
 void change_file_append(const struct change_file *file, struct buffer *out);
 /* Decodes and validates the next file of a pack's content. */
 const char *change_file_decode(struct reader *content, struct change_file *out);
-/* Replaces the content of `out`. */
+/* Decodes the file's catalog, replacing the content of `out`. */
 void change_file_read_catalog(const struct change_file *file, struct catalog *out);
 
 void change_pack_encode(struct bytes content, struct buffer *out);
-/* Replaces `content` by the uncompressed content, which may have up to `bytes_max`. */
+/* Verifies and decompresses a pack, replacing `content`. Fails if the content is larger than `bytes_max`. */
 const char *change_pack_decode(struct bytes pack, size_t bytes_max, struct buffer *content);
 
 void archive_marker_encode(const struct archive_marker *marker, struct buffer *out);
 const char *archive_marker_decode(struct bytes data, struct archive_marker *out);
 
-/* These walk through records that were decoded, each with a reader of its own. `change` must be the same for all calls,
-   since it keeps the times. */
+/* Iterate over the changes or the leases of a decoded file; each iteration needs its own reader. Pass the same `change`
+   to every call, since it carries the current times. */
 bool change_next(struct reader *records, struct archive_change *change);
 bool change_next_lease(struct reader *records, uint64_t *id, uint64_t *ttl_s);
 

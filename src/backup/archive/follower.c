@@ -12,22 +12,23 @@
 #define TICK_INTERVAL (50 * TIME_NS_PER_MS)
 #define PROBE_INTERVAL (500 * TIME_NS_PER_MS)
 #define REOPEN_PAUSE (100 * TIME_NS_PER_MS)
-/* An etcd logs this request, so it is sent less often. */
+/* etcd logs each AuthStatus request, so it is sent less often than a probe. */
 #define USERS_INTERVAL (2 * TIME_NS_PER_S)
 #define STATUS_INTERVAL (60 * TIME_NS_PER_S)
 #define REQUEST_TIMEOUT (10 * TIME_NS_PER_S)
-/* How long a node may owe a response and send nothing. The time doubles until a node keeps to it. */
+/* How long a node may stay silent while a response is expected. The limit doubles after each timeout, and is reset by a
+   response. */
 #define SILENCE_LIMIT_MIN TIME_NS_PER_S
 #define SILENCE_LIMIT_MAX (64 * TIME_NS_PER_S)
 #define LEASE_REQUESTS_MAX 64u
 #define LEASE_WAIT_MS 100u
-/* Known leases are forgotten, since they take memory, and since a client may use an id again. */
+/* The cache of known leases is cleared regularly, to bound its memory and because clients may reuse lease ids. */
 #define KNOWN_LEASES_MAX 100000u
 #define KNOWN_LEASES_TIME (600 * TIME_NS_PER_S)
 
 /* Consecutive permanent errors of one kind of call. */
 struct permanent_error {
-    time_ns first_at, last_at; /* both 0 if there is none */
+    time_ns first_at, last_at; /* both 0 if there is no such error */
     char text[ERROR_TEXT_BYTES / 2];
 };
 
@@ -40,25 +41,25 @@ struct feed_client {
     pthread_mutex_t lock;
     struct change_feed feed;
     bool was_reset;                /* the watch and the probe are out of date */
-    struct buffer report;          /* for the AuthStatus request */
+    struct buffer report;          /* appended to each AuthStatus request */
     struct buffer leases_to_query; /* u64 ids */
     uint32_t lease_requests;       /* in flight */
     uint64_t error_count;
     uint64_t log_start_revision; /* see struct feed_status */
-    bool has_queried_log_start;  /* since the last reset, the request has had an outcome */
+    bool has_queried_log_start;  /* the request has completed since the last reset */
     struct permanent_error probe_rejection, watch_rejection;
 
     struct arena unpacked;      /* the last response */
-    struct store *known_leases; /* has no keys */
+    struct store *known_leases; /* used as a set of lease ids */
     time_ns known_leases_until;
     struct client_call *watch, *probe, *users_request, *status_request, *log_start_request;
-    time_ns watch_at, probe_at, users_at, status_at; /* when the next one may begin */
+    time_ns watch_at, probe_at, users_at, status_at; /* earliest time of the next request */
     struct feed_probe sent_probe;
     uint64_t users;
-    bool has_queried_users; /* the request has had an outcome */
+    bool has_queried_users; /* an AuthStatus request has completed */
     bool is_at_leader;
-    bool watch_is_over;                 /* its further messages don't count */
-    time_ns waits_since, silence_limit; /* waits_since is 0 if the node owes nothing */
+    bool watch_is_over;                 /* further messages of the watch are ignored */
+    time_ns waits_since, silence_limit; /* waits_since is 0 if no response is expected */
 };
 
 uint64_t feed_client_monotonic_ms(void)
@@ -110,7 +111,7 @@ static struct client_call *feed_client_send(struct feed_client *feed_client, enu
     return call;
 }
 
-/* Returns the method's response, which lives until the next call, or NULL if it is malformed. */
+/* Returns the decoded response, which is valid until the next call, or NULL if it is malformed. */
 static const void *feed_client_unpack(struct feed_client *feed_client, enum client_method method, struct bytes message)
 {
     arena_reset(&feed_client->unpacked);
@@ -166,7 +167,7 @@ static void send_probe(struct feed_client *feed_client, time_ns now)
     if (feed_client->waits_since == 0) feed_client->waits_since = now;
 }
 
-/* ---- the choice of a member ---- */
+/* ---- choosing an endpoint ---- */
 
 static void feed_client_status_message(void *user, struct bytes message)
 {
@@ -183,7 +184,7 @@ static void feed_client_status_closed(void *user, const struct client_outcome *o
     feed_client->status_request = NULL;
 }
 
-/* The leader is the busiest member, so it is spared the watch if there is another endpoint. */
+/* The leader is the busiest member, so the watch moves to another endpoint if there is one. */
 static void avoid_leader(struct feed_client *feed_client, time_ns now)
 {
     static const struct client_handler handler = {.message = feed_client_status_message,
@@ -199,7 +200,7 @@ static void avoid_leader(struct feed_client *feed_client, time_ns now)
     feed_client->status_request = feed_client_send(feed_client, ETCD_STATUS, &request.base, &handler);
 }
 
-/* ---- where the cluster's log began ---- */
+/* ---- the revision at which the cluster's log began ---- */
 
 static void feed_client_log_start_message(void *user, struct bytes message)
 {
@@ -241,7 +242,7 @@ static void feed_client_users_message(void *user, struct bytes message)
 {
     struct feed_client *feed_client = user;
     const Etcdserverpb__AuthStatusResponse *response = feed_client_unpack(feed_client, ETCD_AUTH_STATUS, message);
-    /* An etcd's revision of the users stays the same when authentication is switched on. */
+    /* etcd's auth revision doesn't change when authentication is enabled, so include that flag. */
     feed_client->users = response != NULL ? 2 * response->authrevision + (response->enabled != 0) : 0;
 }
 
@@ -284,7 +285,8 @@ static void feed_client_lease_closed(void *user, const struct client_outcome *ou
     struct feed_client *feed_client = user;
     pthread_mutex_lock(&feed_client->lock);
     feed_client->lease_requests--;
-    if (outcome->error != ERR_OK) feed_client->known_leases_until = 0; /* so that the lease's next put asks again */
+    /* Clear the cache, so that the lease's next put queries again. */
+    if (outcome->error != ERR_OK) feed_client->known_leases_until = 0;
     pthread_mutex_unlock(&feed_client->lock);
 }
 
@@ -388,7 +390,7 @@ static void cancel_call(struct client_call **call)
     *call = NULL;
 }
 
-/* The next watch begins after a new probe. */
+/* The next watch is opened after a new probe has confirmed the cluster. */
 static void feed_client_close_watch(struct feed_client *feed_client)
 {
     cancel_call(&feed_client->watch);

@@ -9,16 +9,16 @@
 #include "backup/storage/storage.h"
 #include "base/mem.h"
 
-/* Change files are merged once they are this fraction of merge_file_count behind the newest one. So an archiver that
-   stands by finds the file that it has seen last. */
+/* The newest merge_file_count / UNMERGED_TAIL_DIVISOR change files stay unmerged, so that a standby can still find the
+   last file that it has read. */
 #define UNMERGED_TAIL_DIVISOR 8u
 #define MERGED_BYTES_TARGET (32u << 20)
-/* These bound one run, so that audits go on during a backlog. */
+/* Limits for one run, so that audits continue while there is a backlog. */
 #define MERGES_PER_RUN_MAX 32u
 #define REMOVALS_PER_RUN_MAX 4096u
 #define FAILED_REMOVALS_PER_RUN_MAX 16u
 
-/* ---- a full copy ---- */
+/* ---- taking a base backup ---- */
 
 static uint64_t chain_time_ms(const struct archive_job *job)
 {
@@ -65,7 +65,7 @@ static enum error scan_own_archive(struct archive_job *job)
     if (is_own && !catalog_is_obsolete(&archive->catalog, archive_object_of(OBJECT_CHANGES, job->head.number))) {
         error = archive_read(archive, job->head.number, NULL);
         if (error != ERR_OK && error != ERR_CORRUPT_FILE) return error;
-        /* A corrupt file is the scrub's business. */
+        /* A corrupt file is left for the scrub to report. */
         is_own =
             error != ERR_OK || memcmp(archive->file.head.checksum, job->head.checksum, ARCHIVE_CHECKSUM_BYTES) == 0;
     }
@@ -131,7 +131,8 @@ static enum error audit_archive(struct archive_job *job)
 {
     struct archive *archive = job->archive;
     enum error error = scan_own_archive(job);
-    /* A full target may keep the core from repairing these, so they mustn't keep this job from freeing space. */
+    /* On a full target, the core may be unable to repair these problems, so they must not stop this job from freeing
+       space. */
     bool is_unexpected = error == ERR_OK && job->maintenance.is_writer && !job->maintenance.frees_space &&
                          (archive->last_number != archive->newest.number || archive_lacks_id_marker(archive));
     if (error == ERR_PRECONDITION || is_unexpected) {
@@ -160,7 +161,8 @@ static enum error audit_archive(struct archive_job *job)
     return ERR_OK;
 }
 
-/* Uses the scanned catalog, which has each expiry that preceded the listing. */
+/* Counts missing objects before the newest base backup. Uses the scanned catalog, which reflects every expiry that
+   preceded the listing. */
 static uint64_t count_missing(const struct archive *archive, const struct catalog *expected)
 {
     uint64_t count = 0;
@@ -187,7 +189,8 @@ static bool is_known_corrupt(const struct archive_job *job, const struct base_ba
 
 static enum error find_verified_boundary(struct archive_job *job)
 {
-    /* If changes can't be written, a boundary waits long for the file that records it. */
+    /* While change files can't be written, a verified boundary stays unrecorded for long. Check that it still
+       exists. */
     const struct base_backup *backup = catalog_find(&job->catalog, job->maintenance.boundary);
     if (backup != NULL && !is_backup_listed(job->archive, backup)) job->maintenance.boundary = 0;
 
@@ -211,7 +214,8 @@ static bool can_attempt_removal(const struct archive_job *job)
     return job->maintenance.removal.failed_count < FAILED_REMOVALS_PER_RUN_MAX;
 }
 
-/* A failure is reported at the end of the run: an object that is locked mustn't keep others from expiring or merging. */
+/* A failure is reported at the end of the run, so that one locked object doesn't block the expiry or merging of
+   others. */
 static bool remove_object(struct archive_job *job, struct archive_object object)
 {
     char name[TARGET_NAME_BYTES], text[ERROR_TEXT_BYTES];
@@ -222,7 +226,7 @@ static bool remove_object(struct archive_job *job, struct archive_object object)
         job->maintenance.removal.error = error;
         snprintf(job->maintenance.removal.text, ERROR_TEXT_BYTES, "%s", text);
     }
-    /* Each further attempt might wait for its timeouts. */
+    /* Stop for this run, since each further attempt could wait for a timeout. */
     if (error == ERR_NETWORK) job->maintenance.removal.failed_count = FAILED_REMOVALS_PER_RUN_MAX;
     return false;
 }
@@ -266,7 +270,7 @@ static void sweep_obsolete(struct archive_job *job)
 
 /* ---- merge ---- */
 
-/* Removes the single files that a merged object replaces, once it has been read and found intact. */
+/* Verifies a merged object, and then removes the individual files that it replaces. */
 static enum error remove_merged_singles(struct archive_job *job, struct archive_object merged)
 {
     struct archive *archive = job->archive;
@@ -285,7 +289,8 @@ static enum error remove_merged_singles(struct archive_job *job, struct archive_
     return error;
 }
 
-/* Collects intact single files from merged->first on, and sets merged->last; that is below merged->first if there is none. */
+/* Appends consecutive intact change files, starting at merged->first, to `content`. Sets merged->last, which is less
+   than merged->first if there is no such file. */
 static enum error collect_singles(struct archive_job *job, uint64_t last, struct archive_object *merged,
                                   struct buffer *content)
 {
@@ -305,8 +310,8 @@ static enum error collect_singles(struct archive_job *job, uint64_t last, struct
     return ERR_OK;
 }
 
-/* If another archiver has merged one of these files meanwhile, what was read under its name may have come from a third
-   one that was paused (archive_locate). */
+/* Returns ERR_EXISTS if another archiver has merged any of these files in the meantime. In that case, a file that was
+   just read may be a stale one from a paused archiver (see archive_locate). */
 static enum error check_not_merged(struct archive *archive, struct archive_object merged)
 {
     struct target_listing listing;
@@ -322,7 +327,7 @@ static enum error check_not_merged(struct archive *archive, struct archive_objec
     return error;
 }
 
-/* Merges files from `first` on. Sets *next to the first file that is left. */
+/* Merges change files from `first` up to at most `last`. Sets *next to the file at which merging continues. */
 static enum error merge_file_range(struct archive_job *job, uint64_t first, uint64_t last, uint64_t *next)
 {
     struct archive *archive = job->archive;
@@ -356,7 +361,8 @@ static enum error merge_changes(struct archive_job *job)
         next = first + 1;
         if (catalog_next_kept(&job->catalog, first) != first) continue;
 
-        /* A merged object with this file is left from a run that was interrupted. */
+        /* If a merged object already contains this file, an earlier run was interrupted before it removed the
+           originals. */
         struct archive_object located = archive_locate(archive, first)->object;
         if (located.kind == OBJECT_MERGED && located.last < job->head.number) {
             next = located.last + 1;

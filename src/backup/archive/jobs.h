@@ -1,16 +1,18 @@
 /*
- * jobs.h - the archiver's long work, which runs beside the writing of changes: making a full copy, and maintenance.
+ * jobs.h - the archiver's background jobs, which run while change files are being written: base backups and
+ * maintenance.
  *
- * Maintenance has these steps. Each runs only if those before it have succeeded, and only the first two for an archiver
- * that stands by.
+ * Maintenance has the following phases. Each runs only if the earlier ones succeeded. A standby runs only the first
+ * two.
  *
- *   audit    Scan the archive as a restore does. Check that the newest full copy and every later change file are listed.
- *   scrub    Read them, and verify their checksums. Done when the core asks, or when the audit has missed something.
- *   expire   Find the boundary of retention, and read it: nothing expires in favor of a corrupt copy.
- *   sweep    Remove what the catalog doesn't keep. An object that can't be removed fails the job, but stops no step.
- *   merge    Replace runs of single change files by merged objects, which are read back before the files are removed.
+ *   audit    Scan the archive as a restore does. Check that the newest base backup and all later change files exist.
+ *   scrub    Read those objects, and verify their checksums. Runs on request, or if the audit missed an object.
+ *   expire   Find the retention boundary, and verify it: a corrupt base backup never lets older ones expire.
+ *   sweep    Remove objects that the catalog doesn't retain. A failed removal fails the job, but stops no phase.
+ *   merge    Combine consecutive change files into merged objects. Read those back before removing the originals.
  *
- * A job pins its target, and first checks that the archive there is the core's. It may be killed at any point.
+ * A job pins its target, and first checks that it holds the archive that the core knows. Killing a job is safe at any
+ * point.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_JOBS_H
 #define CORACLE_BACKUP_ARCHIVE_JOBS_H
@@ -26,23 +28,23 @@ enum job_kind { JOB_BASE_BACKUP, JOB_MAINTENANCE };
 
 enum audit_result {
     AUDIT_INCONCLUSIVE, /* the target failed, or files expired meanwhile */
-    AUDIT_OTHER_STATE,  /* the archive isn't as the core knows it: it was swapped, rolled back or truncated */
-    AUDIT_UNREADABLE,   /* the scan has worked, but the newest full copy or a change file after it can't be read */
+    AUDIT_OTHER_STATE,  /* the archive differs from the core's view: it was replaced, rolled back or truncated */
+    AUDIT_UNREADABLE,   /* the scan succeeded, but the newest base backup or a later change file can't be read */
     AUDIT_LISTED,
-    AUDIT_INTACT, /* scrubbed */
-    AUDIT_BROKEN, /* the newest full copy, or a change file after it, is missing or corrupt */
+    AUDIT_INTACT, /* the scrub verified all checksums */
+    AUDIT_BROKEN, /* the newest base backup or a later change file is missing or corrupt */
 };
 
-/* The core owns all fields, except from start_job until is_done is set. */
+/* The job's thread owns this struct from start_job until is_done is set. At all other times, the core owns it. */
 struct archive_job {
     enum job_kind kind;
     const struct archiver_options *options;
     struct archiver_port *port;
     struct logger *logger;
-    struct archive *archive; /* the job's own */
+    struct archive *archive; /* a separate handle for this job */
     atomic_bool is_done;
 
-    /* The archive as the core knew it when the job started. */
+    /* The core's view of the archive when the job started. */
     struct archive_marker identity;
     struct change_header head;
     struct catalog catalog;
@@ -54,14 +56,14 @@ struct archive_job {
 
     struct {
         bool scrubs, is_writer;
-        bool frees_space; /* the target is full, so expired objects are removed before a change file says so */
+        bool frees_space; /* the target is full: remove expired objects before a change file records the expiry */
         uint64_t uptime_ms;
-        /* No copy with a lower first_file will ever be listed, unless it is already. 0 if that isn't known. */
+        /* A base backup with a lower first_file that isn't in the catalog will never be added. 0 if unknown. */
         uint64_t first_pending_backup;
 
         enum audit_result audit;
         uint64_t size_bytes, object_count;
-        uint64_t missing_count; /* objects before the newest copy that should be there */
+        uint64_t missing_count; /* missing objects that precede the newest base backup */
         uint64_t scrub_bytes, scrub_object_count;
         bool has_more_work;
         struct {
@@ -69,10 +71,10 @@ struct archive_job {
             enum error error; /* of the first failure */
             char text[ERROR_TEXT_BYTES];
         } removal;
-        struct archive_object last_failed_removal; /* the next sweep begins after it */
+        struct archive_object last_failed_removal; /* the next sweep starts after this object */
 
-        /* These last from run to run, until the core clears them. Copies are named by their first_file. */
-        uint64_t boundary; /* verified; 0 if there is none */
+        /* These persist across runs, until the core clears them. Base backups are identified by their first_file. */
+        uint64_t boundary; /* the verified retention boundary; 0 if there is none */
         uint64_t corrupt_backups[JOB_CORRUPT_BACKUPS_MAX];
         uint32_t corrupt_backup_count;
     } maintenance;

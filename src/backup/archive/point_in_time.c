@@ -13,10 +13,10 @@
 #include "store/range_evaluation.h"
 #include "store/store_snapshot.h"
 
-/* For a lease that had ended before the archiver could ask for its TTL. */
+/* The TTL given to a lease that expired before the archiver could query it. */
 #define LEASE_TTL_S_UNKNOWN 60
 #define COMPACTION_REVISIONS 4096u
-/* How often a load starts again because an archiver has changed the archive under it. */
+/* Maximum attempts of a load while an archiver is modifying the archive. */
 #define ATTEMPTS_MAX 3u
 
 struct archive_state {
@@ -24,20 +24,20 @@ struct archive_state {
     uint64_t cluster_id, timeline, newest_timeline;
     struct store *store;
     struct store_loader *loader;
-    struct store *later_leases; /* has no keys, only the leases that changes named; their TTL is 0 if it is unknown */
-    struct buffer sessions;     /* the payload of that chunk */
+    struct store *later_leases; /* only the leases that the changes refer to; TTL 0 means unknown */
+    struct buffer sessions;     /* the payload of SNAPSHOT_CHUNK_SESSIONS */
     struct buffer others;       /* chunks between the leases and the keys: u8 type, u32 size, payload */
     bool lacks_users;
-    bool has_old_users;           /* they were changed after the copy */
+    bool has_old_users;           /* users or roles changed after the base backup */
     uint64_t guessed_lease_count; /* leases with keys whose TTL is unknown */
-    uint64_t complete_until_ms;   /* the store has all changes that were made before this time */
-    struct arena response;        /* of the last range */
+    uint64_t complete_until_ms;   /* the store has all changes from before this time */
+    struct arena response;        /* holds the last range response */
 };
 
-/* Why the changes after a copy ended. */
+/* Why the replay after a base backup stopped. */
 enum replay_end {
     REPLAY_REACHED,
-    REPLAY_GAP, /* the line ends, or its changes have expired */
+    REPLAY_GAP, /* the chain ends, or its change files have expired */
     REPLAY_TIMELINE_END,
     REPLAY_ARCHIVE_END, /* there is no newer file */
     REPLAY_CORRUPTION,
@@ -46,16 +46,16 @@ enum replay_end {
 struct replay {
     struct archive *archive;
     struct archive_state *state;
-    uint64_t revision_max, before_ms; /* the moment; UINT64_MAX if there is no such limit */
-    uint64_t timeline, chain;         /* where to look for it; line is 0 for any */
+    uint64_t revision_max, before_ms; /* the recovery target; UINT64_MAX means no limit */
+    uint64_t timeline, chain;         /* where to search; 0 means any */
     bool allows_unlisted_backup;      /* see can_start_from_backup */
     uint64_t revision;
-    uint64_t next_ms; /* when the first change was seen that the store lacks; 0 if unknown */
+    uint64_t next_ms; /* when the first unapplied change was observed; 0 if unknown */
     enum replay_end end;
-    bool has_skipped_backup; /* a newer copy is corrupt or missing */
+    bool has_skipped_backup; /* a newer base backup is corrupt or missing */
 };
 
-/* ---- the full copy ---- */
+/* ---- loading the base backup ---- */
 
 static bool load_base_backup_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
@@ -84,7 +84,7 @@ static bool load_base_backup_chunk(void *user, const struct snapshot_header *hea
         state->loader = NULL;
         return store_loader_finish(loader) == ERR_OK;
     }
-    default: /* alarms, and the times of revisions, were true only when the copy was made */
+    default: /* alarms and revision times were valid only at the time of the backup */
         return true;
     }
 }
@@ -101,7 +101,7 @@ void archive_state_free(struct archive_state *state)
     mem_free(state);
 }
 
-/* ---- the changes ---- */
+/* ---- replaying changes ---- */
 
 static void compact_all_history(struct store *store)
 {
@@ -118,7 +118,7 @@ static void collect_lease_ttls(struct archive_state *state, struct bytes records
     }
 }
 
-/* Returns false if the key's version isn't the one that the cluster had. */
+/* Returns false if the change is inconsistent with the store, such as a put whose version isn't the next one. */
 static bool replay_change(struct archive_state *state, const struct archive_change *change)
 {
     const struct store_record *previous;
@@ -131,7 +131,8 @@ static bool replay_change(struct archive_state *state, const struct archive_chan
     return change->version == (previous == NULL ? 0 : (uint64_t)store_record_version(previous)) + 1;
 }
 
-/* Applies the file that was read last. Returns false if it doesn't fit the state, which is then useless. */
+/* Replays archive->file up to the recovery target. Returns false if the file is inconsistent with the state, which is
+   then unusable. */
 static bool replay_change_file(struct replay *replay)
 {
     struct store *store = replay->state->store;
@@ -159,8 +160,8 @@ static bool replay_change_file(struct replay *replay)
     return fits;
 }
 
-/* A lease ends unseen, and is renewed unseen. So each lease gets its whole TTL. Leases that came after the copy are only
-   known by their keys, and end with them. */
+/* A watch shows neither expiry nor renewal of leases, so every lease gets its full TTL. Leases granted after the base
+   backup are known only through their keys, and are revoked if no key is left. */
 static void finalize_leases(struct archive_state *state)
 {
     struct buffer ended = {0};
@@ -183,12 +184,12 @@ static const char *format_time_ms(uint64_t time_ms, char out[static CALENDAR_TEX
     return timestamp_format((int64_t)(time_ms / 1000), out);
 }
 
-/* Returns true if the replay goes on with the file that was read last, which is the first one of a line. */
+/* archive->file is the first file of a new chain. Returns true if the replay can continue into that chain. */
 static bool enter_next_chain(struct replay *replay)
 {
     const struct change_header *head = &replay->archive->file.head;
     if (replay->before_ms == UINT64_MAX && change_header_continues_revisions(head)) {
-        replay->state->complete_until_ms = 0; /* it came from another clock */
+        replay->state->complete_until_ms = 0; /* the old value came from another clock */
         return true;
     }
     replay->end = head->cause == CHAIN_OTHER_CLUSTER ? REPLAY_TIMELINE_END : REPLAY_GAP;
@@ -231,7 +232,8 @@ static enum error replay_changes(struct replay *replay, const struct base_backup
     return ERR_OK;
 }
 
-/* Goes from the copy towards the point. Returns ERR_CORRUPT_FILE if the copy can't be used at all. */
+/* Loads the base backup, and replays changes toward the recovery target. Returns ERR_CORRUPT_FILE if the backup is
+   unusable. */
 static enum error replay_from(struct replay *replay, const struct base_backup *backup)
 {
     archive_state_free(replay->state);
@@ -258,11 +260,12 @@ static enum error replay_from(struct replay *replay, const struct base_backup *b
     return ERR_OK;
 }
 
-/* ---- choosing the timeline, the line and the copy ---- */
+/* ---- choosing the timeline, the chain and the base backup ---- */
 
-/* Returns true if the replay may begin with this copy. A copy counts from the point at which it was listed, so that one
-   whose upload ends between two restores doesn't change their result. The first copy of a line has no older one to
-   stand in for it, and neither has one whose predecessors have turned out to be corrupt. */
+/* Returns true if the replay may start from this base backup. A backup is normally eligible only for targets after it
+   entered the catalog, so that an upload that finishes between two restores doesn't change their result. It is eligible
+   from its own revision if no older backup can be used: it is the first of its chain, or the older ones are expired or
+   corrupt. */
 static bool can_start_from_backup(const struct replay *replay, size_t index)
 {
     const struct base_backup *backup = &replay->archive->catalog.backups[index];
@@ -281,8 +284,9 @@ static uint64_t chain_end_ms(const struct archive *archive, const struct base_ba
     return backup->chain == archive->newest.chain ? archive->newest.position.cutoff_ms : backup->until_ms;
 }
 
-/* Timestamps order nothing across lines: after a step of the clock, two lines may have the same ones, and a later line
-   may have earlier ones. So each line is asked by itself. Returns false, with `problem`, if several have the time. */
+/* Timestamps aren't ordered across chains: after a clock step, two chains may cover the same time, and a later chain
+   may have earlier times. So each chain is checked separately. Returns false, with a message in `problem`, if several
+   chains cover the target time. */
 static bool choose_chain_by_time(struct replay *replay, struct buffer *problem)
 {
     const struct archive *archive = replay->archive;
@@ -359,7 +363,7 @@ static uint64_t choose_timeline_by_revision(const struct replay *replay)
     return chosen != 0 ? chosen : archive->newest.timeline;
 }
 
-/* Returns true if the replay has reached the point. Otherwise appends the reason to `problem`. */
+/* Returns true if the replay has reached the recovery target. Otherwise appends the reason to `problem`. */
 static bool check_target_reached(const struct replay *replay, struct buffer *problem)
 {
     const struct archive *archive = replay->archive;
@@ -400,7 +404,7 @@ static bool check_target_reached(const struct replay *replay, struct buffer *pro
     return false;
 }
 
-/* Tries the copies from the newest one. Returns false with the reason in `problem`. */
+/* Tries the eligible base backups, newest first. Returns false with the reason in `problem`. */
 static bool replay_best_backup(struct replay *replay, struct buffer *problem)
 {
     struct archive *archive = replay->archive;
@@ -434,7 +438,7 @@ static struct replay replay_of(struct archive *archive, struct recovery_target t
     };
 }
 
-/* Returns true if the point lies between the making and the listing of a copy. */
+/* Returns true if the recovery target is after a base backup was taken, but before it entered the catalog. */
 static bool is_during_upload(struct archive *archive, struct recovery_target target_point)
 {
     struct replay listed = replay_of(archive, target_point, false), any = replay_of(archive, target_point, true);
@@ -493,7 +497,7 @@ uint64_t archive_state_input_bytes(const struct archive *archive)
     const struct base_backup *backup = catalog_newest(&archive->catalog);
     if (backup == NULL) return 0;
 
-    /* Most changes overwrite keys, so much traffic doesn't mean much growth. */
+    /* Most changes overwrite existing keys, so the state grows much less than the change files do. */
     uint64_t backup_bytes = MAX(backup->plain_bytes, backup->size_bytes);
     return backup_bytes +
            MIN(archive_listed_bytes(archive, backup->first_file, archive->last_number), backup_bytes / 2 + (64u << 20));
@@ -577,7 +581,7 @@ const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *sta
     return response;
 }
 
-/* ---- the state as a snapshot ---- */
+/* ---- writing the state as a snapshot ---- */
 
 enum error archive_state_write(struct archive_state *state, snapshot_taker *consume, void *user,
                                struct snapshot_summary *out)

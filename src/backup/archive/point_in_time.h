@@ -1,8 +1,9 @@
 /*
- * point_in_time.h - the keys, leases and users that an archive has for a moment: a full copy, and the changes after it.
+ * point_in_time.h - point-in-time recovery: rebuilds the keys, leases and users at a recovery target from a base backup
+ * and the changes after it.
  *
- * The same archive and moment give the same bytes, also after the archive has grown. So members that are restored one
- * by one form one cluster.
+ * The same archive and recovery target always produce the same bytes, even after the archive has grown. Members that
+ * are restored one at a time therefore form one cluster.
  */
 #ifndef CORACLE_BACKUP_ARCHIVE_POINT_IN_TIME_H
 #define CORACLE_BACKUP_ARCHIVE_POINT_IN_TIME_H
@@ -11,22 +12,22 @@
 #include "backup/restore/snapshot_file.h"
 #include "client/methods.h"
 
-/* A revision, or a time in seconds since 1970 (backup/timestamp.h). With neither, the newest state is meant. */
+/* A revision, or a Unix time in seconds (backup/timestamp.h). If neither is set, the target is the newest state. */
 struct recovery_target {
     store_revision revision;
     int64_t time_s;
     bool has_time;
-    uint64_t timeline; /* 0 for the newest timeline that has the point */
+    uint64_t timeline; /* 0 selects the newest timeline that contains the target */
 };
 
 struct archive_state;
 
-/* Returns NULL after appending lines to `problem` that say why the archive doesn't have this point, and which one it
-   has. Progress and warnings go to the archive's observer. The state doesn't borrow the archive. */
+/* Rebuilds the state at the recovery target. On failure, returns NULL and appends lines to `problem` with the reason
+   and the nearest restorable point. Progress and warnings go to the archive's observer. The caller frees the state,
+   which may outlive the archive. */
 struct archive_state *archive_state_load(struct archive *archive, struct recovery_target target_point,
                                          struct buffer *problem);
-/* Returns an estimate of the newest state's size: that of its full copy, uncompressed, and some growth if changes
-   follow. */
+/* Estimates the size of the newest state: its uncompressed base backup, plus some growth for later changes. */
 uint64_t archive_state_input_bytes(const struct archive *archive);
 /* Accepts NULL. */
 void archive_state_free(struct archive_state *state);
@@ -37,15 +38,14 @@ uint64_t archive_state_timeline(const struct archive_state *state);
 /* Returns the number of the archive's newest timeline. */
 uint64_t archive_state_newest_timeline(const struct archive_state *state);
 store_revision archive_state_revision(const struct archive_state *state);
-/* Returns the time since 1970 until which the state has all changes. */
+/* Returns the Unix time before which the state has all changes. */
 uint64_t archive_state_time_ms(const struct archive_state *state);
-/* Warns if users or leases of the state may not be those of the moment. */
+/* Warns if the state's users or leases may differ from those at the recovery target. */
 void archive_state_warn(const struct archive_state *state, const struct observer *observer);
-/* Responds as the cluster would have at that point, whatever revision the request names. The response is valid until the next
-   one. */
+/* Serves a range request from the state, ignoring the request's revision. The response is valid until the next call. */
 const Etcdserverpb__RangeResponse *archive_state_range(struct archive_state *state,
                                                        const Etcdserverpb__RangeRequest *request);
-/* Passes the state to `take` as the chunks of a snapshot. Returns ERR_IO if `take` returned false. */
+/* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
 enum error archive_state_write(struct archive_state *state, snapshot_taker *consume, void *user,
                                struct snapshot_summary *out);
 

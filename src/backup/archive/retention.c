@@ -6,13 +6,13 @@
 #define COUNT_DIGITS_MAX 6u
 #define MINUTE_MS UINT64_C(60000)
 #define HOUR_MS (60 * MINUTE_MS)
-/* How the catalog is shared: copies at any rate, then spaced copies, and those of the further spans. The rest is for
-   timelines that have ended. */
+/* The catalog is divided into quarters: base backups at any rate, rate-limited ones, those that the further spans
+   retain, and those of earlier timelines. */
 #define UNSPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 #define SPACED_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 #define SPAN_BACKUPS_MAX (CATALOG_BACKUPS_MAX / 4)
 
-/* Returns what follows the span, or NULL. */
+/* Returns a pointer to the text after the span, or NULL if the span is malformed. */
 static const char *parse_span(const char *text, struct retention_span *out)
 {
     static const char units[] = "smhdw";
@@ -95,8 +95,8 @@ const struct base_backup *retention_boundary(const struct retention *retention, 
     return boundary;
 }
 
-/* Returns true if the copy is the first one of a day, a week or so that is still kept. Release 0.4 has thinned out its
-   copies already. */
+/* Returns true if a further span retains this base backup as the first of its unit, such as a day or a week. Backups
+   from release 0.4 were already thinned out, so each counts as a first. */
 static bool represents_unit(const struct retention *retention, const struct base_backup *backup,
                             const struct base_backup *previous, uint64_t uptime_ms)
 {

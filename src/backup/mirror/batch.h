@@ -7,26 +7,28 @@
 #include "base/error.h"
 #include "client/methods.h"
 
-/* The most bytes of keys and values in one transaction, within the default limits of etcd and Coracle. A larger pair
-   gets a transaction of its own. */
+/* The maximum size of keys and values in one transaction, within the default limits of etcd and Coracle. A larger
+   key-value pair gets its own transaction. */
 #define MIRROR_BATCH_BYTES_MAX (1024u * 1024)
 
 struct mirror_batch {
     Etcdserverpb__RequestOp **operations;
     size_t count, capacity;
     size_t bytes;       /* of keys and values */
-    struct arena arena; /* has the operations */
+    struct arena arena; /* holds the operations */
 };
 
-/* Stores a put, or a deletion if `value` is NULL. It replaces the operation at `index`, or is appended if that is the
-   count. Key and value are copied. */
+/* Stores a put, or a deletion if `value` is NULL. Replaces the operation at `index`, or appends if `index` is
+   batch->count. Copies the key and the value. */
 void mirror_batch_set(struct mirror_batch *batch, size_t index, struct bytes key, const ProtobufCBinaryData *value);
 struct bytes mirror_batch_key(const struct mirror_batch *batch, size_t index);
-/* Returns the index of the operation on this key, or the count if there is none. */
+/* Returns the index of the operation on this key, or batch->count if there is none. */
 size_t mirror_batch_find(const struct mirror_batch *batch, struct bytes key);
-/* Appends a sentence for an operation that the destination rejects as too large, even alone. It names the key. */
+/* Appends an error message that names the key of an operation which is too large for the destination even on its
+   own. */
 void mirror_batch_explain_too_large(const struct mirror_batch *batch, size_t index, struct buffer *out);
-/* Returns a transaction that reads MIRROR_KEY and then the batch's keys, without values. The batch owns its parts. */
+/* Returns a transaction that reads MIRROR_KEY and then the batch's keys, without values. It is allocated in the batch's
+   arena. */
 Etcdserverpb__TxnRequest mirror_batch_lookup(struct mirror_batch *batch);
 
 void mirror_batch_clear(struct mirror_batch *batch);

@@ -4,7 +4,7 @@
 
 #include "backup/key_pages.h"
 
-/* A revision may have no events, for example the first one of a restored cluster. Then a watch stays silent. */
+/* A revision may have no events, such as the first revision of a restored cluster. The watch then sends nothing. */
 #define LAST_CHANGE_WAIT (2 * TIME_NS_PER_S)
 
 static bool is_source_plausible(const struct mirror_status *status, struct buffer *reason)
@@ -38,7 +38,7 @@ struct session_stream *mirror_history_watch(struct session *source, store_revisi
 
 uint64_t mirror_history_last_change(struct session *source, store_revision revision)
 {
-    if (revision <= 1) return 0; /* that of a new cluster */
+    if (revision <= 1) return 0; /* the initial revision has no events */
 
     struct session_stream *stream = mirror_history_watch(source, revision);
     time_ns until = session_now(source) + LAST_CHANGE_WAIT;
@@ -65,10 +65,11 @@ uint64_t mirror_history_last_change(struct session *source, store_revision revis
 struct evidence {
     const struct mirror_status *status;
     bool reaches_newest_key;
-    uint64_t missing_count; /* keys of the destination that the source lacks, or has created again */
+    uint64_t missing_count; /* keys of the destination that the source lacks, or has recreated */
 };
 
-/* Returns what is wrong with the source's version of one of the newest keys, or NULL. */
+/* If this is one of the position's newest keys, checks its create revision in the source. Returns the contradiction, or
+   NULL. */
 static const char *check_newest_key(struct evidence *evidence, const Mvccpb__KeyValue *original)
 {
     const struct mirror_position *position = &evidence->status->position;
@@ -85,7 +86,8 @@ static const char *check_newest_key(struct evidence *evidence, const Mvccpb__Key
     return NULL;
 }
 
-/* One of the versions may be NULL. Returns why they can't be from one history, or NULL. */
+/* Compares a key's versions in the source and the destination; one may be NULL. Returns why they can't belong to the
+   same history, or NULL. */
 static const char *check_key_pair(struct evidence *evidence, const Mvccpb__KeyValue *original,
                                   const Mvccpb__KeyValue *copy)
 {
@@ -149,7 +151,7 @@ struct session *mirror_history_check(struct session *source, struct session *des
     if (position->last_change != 0 && mirror_history_last_change(source, position->to) == position->last_change)
         return NULL;
 
-    /* The keys at the position's own revision tell the most. */
+    /* Compare at the position's revision if it isn't compacted, since that gives the strongest evidence. */
     struct session *failed = compare_all_keys(source, position->to, destination, status, observer, reason);
     if (failed != source || session_error(source) != ERR_COMPACTED) return failed;
     return compare_all_keys(source, status->source_revision, destination, status, observer, reason);

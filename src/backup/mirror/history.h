@@ -1,19 +1,19 @@
 /*
- * history.h - decides whether a source still has the history that a mirror has followed. It only reads.
+ * Verifying the source's history. These checks only read.
  *
- * A source that was wiped, restored from an older backup or replaced may have the same address, the same cluster id, and
- * soon a higher revision. Following it would destroy what may be the last copy of the lost keys. So the source must prove
- * itself, in these steps:
+ * A source that was wiped, restored from an older backup or replaced may have the same address, the same cluster id,
+ * and soon a higher revision. Mirroring it would destroy what may be the last copy of the lost keys. So the source is
+ * verified in these steps:
  *
- * 1. Its cluster id is that of the position, and its revision isn't lower.
- * 2. Its change at the position's revision has the position's fingerprint. That costs one short watch, and is enough.
- * 3. Otherwise, usually after a compaction, all keys of both clusters are read. A key that the source hasn't changed since
- *    the position must be in the destination, with the same value.
- * 4. A key that only the destination has was either deleted or lost, and a compaction leaves no trace of which. It wasn't
- *    lost if the source's history reaches the creation of the destination's newest key. So the source must still have that
- *    key, with its create revision, or the last change that was copied.
+ * 1. Its cluster id must match the position, and its revision must not be lower.
+ * 2. If its change at the position's revision has the recorded fingerprint, it is verified. This costs one short watch.
+ * 3. Otherwise, usually after a compaction, all keys of both clusters are compared. A key that is unchanged in the
+ *    source since the position must have the same value in the destination.
+ * 4. A key that only the destination has was either deleted or lost, and after a compaction the two cases are
+ *    indistinguishable. It wasn't lost if the source's history includes the creation of the destination's newest key.
+ *    So the source must still have that key with the same create revision, or the last change that was copied.
  *
- * Step 4 fails closed: it also rejects a source that has really deleted the newest key, and compacted the deletion.
+ * Step 4 fails closed: it also rejects a source that really deleted the newest key, and compacted the deletion.
  */
 #ifndef CORACLE_BACKUP_MIRROR_HISTORY_H
 #define CORACLE_BACKUP_MIRROR_HISTORY_H
@@ -21,8 +21,8 @@
 #include "backup/mirror/position.h"
 #include "backup/observer.h"
 
-/* `status` must have a position. Returns the session whose request failed, or NULL. Then `reason` is unchanged if the source has proven
-   itself; otherwise a clause that says why not was appended. */
+/* Verifies the source against the position in `status`, which must exist. Returns the session whose request failed, or
+   NULL. If the source fails verification, appends the cause to `reason`; otherwise leaves `reason` unchanged. */
 struct session *mirror_history_check(struct session *source, struct session *destination,
                                      const struct mirror_status *status, const struct observer *observer,
                                      struct buffer *reason);

@@ -7,32 +7,34 @@
 #include "backup/mirror/batch.h"
 #include "backup/mirror/history.h"
 
-/* With the position, a transaction stays within the default limit of both etcd and Coracle. */
+/* Together with the position, a transaction stays within the default operation limit of etcd and Coracle. */
 #define BATCH_KEYS_MAX 127u
 #define ATTEMPT_PAUSE TIME_NS_PER_S
-/* How often an idle mirror looks at both clusters. Otherwise a wiped destination would stay empty until the next change. */
+/* How often an idle mirror checks both clusters. Without this check, a wiped destination would stay empty until the
+   next change. */
 #define IDLE_CHECK_INTERVAL (3 * TIME_NS_PER_S)
 
-/* What follows when an attempt has ended. */
+/* What to do after an attempt has ended. */
 enum next_step { RETRY_AFTER_PAUSE, RETRY_AT_ONCE, STOP };
 
-/* The functions that return bool return false if the attempt has to end. */
+/* Functions on this struct that return bool return false if the attempt must end. */
 struct mirror_run_state {
     const struct mirror_options *options;
     struct session *source, *destination;
     struct mirror_outcome *outcome; /* `failed` is the session whose failure ended the attempt, or NULL */
     enum next_step next;
-    enum mirror_end end; /* if that is STOP */
+    enum mirror_end end; /* valid if `next` is STOP */
 
-    struct mirror_status status; /* its position includes the batch */
+    struct mirror_status status; /* its position already includes the pending batch */
     bool must_copy;
-    bool discards_other_writes; /* the operator has asked for a copy, which hasn't begun yet */
-    const char *accept_token;   /* NULL once it is void */
-    uint64_t proven_connection; /* the source's connection on which it has proven its history; 0 if there is none */
-    time_ns grace_ends_at; /* the end of the grace period for permanent errors; 0 if there was none since a success */
+    bool discards_other_writes; /* the operator has requested a full sync, which hasn't started yet */
+    const char *accept_token;   /* NULL once it is invalid */
+    uint64_t proven_connection; /* the connection on which the source was verified; 0 if there is none */
+    /* End of the grace period for permanent errors; 0 if none has occurred since the last success. */
+    time_ns grace_ends_at;
 
     struct mirror_batch batch;
-    size_t batch_keys_max, batch_bytes_max; /* they shrink to what the destination accepts */
+    size_t batch_keys_max, batch_bytes_max; /* reduced until the destination accepts the batches */
 };
 
 static bool stop_mirror(struct mirror_run_state *mirror, enum mirror_end end, const char *text)
@@ -57,7 +59,8 @@ static bool source_is_proven(const struct mirror_run_state *mirror)
     return mirror->proven_connection == session_connection_number(mirror->source);
 }
 
-/* The destination has rejected `count` changes of `bytes`. Its limits may be lower than the default ones. */
+/* Handles a failed transaction of `count` changes and `bytes` bytes. If it exceeded the destination's limits, which may
+   be lower than the defaults, later batches are smaller. */
 static bool shrink_batches(struct mirror_run_state *mirror, size_t count, size_t bytes)
 {
     enum error error = session_error(mirror->destination);
@@ -74,7 +77,7 @@ static bool shrink_batches(struct mirror_run_state *mirror, size_t count, size_t
     return false;
 }
 
-/* Notes that the destination's revisions after the mirror's last write, up to this one, are other clients'. */
+/* Records that other clients wrote the destination's revisions after the mirror's last write, up to `last`. */
 static void record_other_writes(struct mirror_run_state *mirror, store_revision last)
 {
     struct mirror_position *position = &mirror->status.position;
@@ -83,7 +86,7 @@ static void record_other_writes(struct mirror_run_state *mirror, store_revision 
     position->others.last = last;
 }
 
-/* Invariant 4. */
+/* Enforces invariant 4: stops the mirror if the batch would overwrite another client's write. */
 static bool check_other_writes(struct mirror_run_state *mirror)
 {
     struct mirror_batch *batch = &mirror->batch;
@@ -104,7 +107,8 @@ static bool check_other_writes(struct mirror_run_state *mirror)
         if (!is_range || result->response_range->n_kvs == 0) continue;
         const Mvccpb__KeyValue *kv = result->response_range->kvs[0];
         if (mirror_owns_key(kv)) {
-            /* A late request of this mirror may have written the keys. The write fails, and the next attempt judges. */
+            /* A delayed request of this mirror may have written the keys. The conditional write will fail, and the next
+               attempt checks again. */
             if (kv->mod_revision != mirror->status.written_at) return true;
             continue;
         }
@@ -133,7 +137,7 @@ static bool mirror_write_batch(struct mirror_run_state *mirror)
     unchanged.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     unchanged.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
     unchanged.mod_revision = mirror->status.written_at;
-    if (mirror->status.written_at == 0) { /* invariant 2: the first write requires that there is no key at all */
+    if (mirror->status.written_at == 0) { /* invariant 2: the first write requires an empty destination */
         unchanged.key = unchanged.range_end = (ProtobufCBinaryData){.data = (uint8_t *)"", .len = 1};
     }
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -171,14 +175,14 @@ static bool copy_key(struct mirror_run_state *mirror, const Mvccpb__KeyValue *kv
     if (!has_capacity(mirror, 1, kv->key.len + (is_put ? kv->value.len : 0)) && !mirror_write_batch(mirror))
         return false;
 
-    /* An etcd can change a key twice in one revision, if a transaction deletes a range without an end. */
+    /* etcd can change a key twice in one revision, if a transaction deletes an open-ended range. */
     struct bytes key = proto_bytes(kv->key);
     mirror_batch_set(&mirror->batch, mirror_batch_find(&mirror->batch, key), key, is_put ? &kv->value : NULL);
     mirror_newest_keys_update(&mirror->status.position.newest, kv, is_put);
     return true;
 }
 
-/* ---- a full copy ---- */
+/* ---- full sync ---- */
 
 /* Reads all keys of both clusters, and writes those that differ. */
 static bool copy_differences(struct mirror_run_state *mirror)
@@ -188,7 +192,7 @@ static bool copy_differences(struct mirror_run_state *mirror)
     position->to = mirror->status.source_revision;
     position->last_change = mirror_history_last_change(mirror->source, position->to);
     if (!mirror_write_batch(mirror)) return false;
-    mirror->must_copy = false; /* the position says it from now on */
+    mirror->must_copy = false; /* from here on, the stored position records that a sync is in progress */
     logger_info(mirror->options->logger, "copying all keys", "revision=%" PRId64, position->to);
 
     struct key_pages originals = key_pages_of(mirror->source, bytes_of(NULL, 0), position->to);
@@ -218,12 +222,12 @@ static bool copy_differences(struct mirror_run_state *mirror)
 
 /* ---- changes ---- */
 
-/* Copies the changes of one revision. They stay in one transaction, unless they are too many for one. */
+/* Copies the changes of one revision, in a single transaction if they fit. */
 static bool copy_revision(struct mirror_run_state *mirror, Mvccpb__Event **events, size_t count)
 {
     struct mirror_batch *batch = &mirror->batch;
     size_t bytes = 0;
-    bool repeats_key = false; /* readers of the copy should see both changes */
+    bool repeats_key = false; /* readers of the destination should see both changes */
     for (size_t i = 0; i < count; i++) {
         bytes += events[i]->kv->key.len + events[i]->kv->value.len;
         repeats_key |= mirror_batch_find(batch, proto_bytes(events[i]->kv->key)) < batch->count;
@@ -251,7 +255,7 @@ static bool mirror_copy_events(struct mirror_run_state *mirror, const Etcdserver
     return true;
 }
 
-/* Ends the attempt if a cluster isn't as the mirror has left it. The next attempt finds out what to do. */
+/* Ends the attempt if either cluster was changed unexpectedly. The next attempt verifies both again. */
 static bool check_while_idle(struct mirror_run_state *mirror)
 {
     struct mirror_status status;
@@ -266,14 +270,14 @@ static bool check_while_idle(struct mirror_run_state *mirror)
     return is_unchanged;
 }
 
-/* Copies changes until the attempt has to end, and returns NULL; or until the source cancels the watch, and returns that
-   message. */
+/* Copies changes from the watch. Returns the source's message if it cancels the watch, or NULL if the attempt must
+   end. */
 static const Etcdserverpb__WatchResponse *copy_stream(struct mirror_run_state *mirror, struct session_stream *stream)
 {
     store_revision written = mirror->status.position.from;
     time_ns check_at = session_now(mirror->source) + IDLE_CHECK_INTERVAL;
     for (bool ok = true; ok;) {
-        /* Changes that came during the last write go into the same transaction. */
+        /* Changes that arrived during the last write are batched into one transaction. */
         const Etcdserverpb__WatchResponse *message = session_stream_poll(stream);
         if (message != NULL) {
             if (message->canceled) return message;
@@ -299,10 +303,11 @@ static void follow_changes(struct mirror_run_state *mirror)
     store_revision copied = mirror->status.position.from;
     logger_info(mirror->options->logger, "following the changes", "after_revision=%" PRId64, copied);
 
-    /* One revision early, since older etcds leave out the deletions of the revision at which they were compacted. */
+    /* Start one revision early, since older etcd versions omit the deletions of the compacted revision. */
     struct session_stream *stream = mirror_history_watch(mirror->source, copied);
     const Etcdserverpb__WatchResponse *end = copy_stream(mirror, stream);
-    /* Coracle reports a revision that is too large to send as compacted, with a reason. This one isn't needed. */
+    /* Coracle reports a revision that is too large to send as compacted, with a reason. If that is the revision that
+       was already copied, skip it. */
     if (end != NULL && end->compact_revision == copied + 1 && end->cancel_reason[0] != '\0') {
         session_stream_free(stream);
         stream = mirror_history_watch(mirror->source, copied + 1);
@@ -382,7 +387,8 @@ static bool prepare_attempt(struct mirror_run_state *mirror)
     if (failed != NULL) return fail_attempt(mirror, failed);
     if (!check_destination(mirror)) return false;
 
-    /* A mirror that has only fallen behind a compaction needs no proof, which the source might not be able to give. */
+    /* If the mirror has only fallen behind a compaction, the earlier verification still holds. A new one might be
+       impossible. */
     uint64_t connection = session_connection_number(mirror->source);
     bool is_proven = source_is_proven(mirror) && status->written_at == last_written_at &&
                      mirror->accept_token == NULL && status->source_id == status->position.source_id &&
@@ -404,7 +410,7 @@ static void run_attempt(struct mirror_run_state *mirror)
     if (mirror->must_copy || mirror->status.position.phase != MIRROR_FOLLOWING) {
         if (copy_differences(mirror)) follow_changes(mirror);
     } else if (mirror->accept_token == NULL ||
-               mirror_write_batch(mirror)) { /* a token that wasn't needed must not stay valid */
+               mirror_write_batch(mirror)) { /* this write invalidates an unused accept token */
         follow_changes(mirror);
     }
 }
@@ -449,7 +455,7 @@ enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_o
             bool is_source = out->failed == mirror.source;
             logger_warn(options->logger, "a request failed; retrying", "reason=\"%s\"",
                         session_explain_error(out->failed, is_source ? "the source" : "the destination", text));
-            /* Behind a proxy, the connection outlives the cluster. */
+            /* Behind a proxy, the connection may survive a replacement of the cluster. */
             if (is_source && session_error(mirror.source) != ERR_COMPACTED) mirror.proven_connection = 0;
         }
 

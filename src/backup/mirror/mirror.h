@@ -1,17 +1,18 @@
 /*
- * mirror.h - keeps the keys and values of one cluster, the source, in another one, the destination. Either may be an etcd.
- * The source is only read. Keys are copied without their leases: when a lease expires, the deletion of its keys is copied.
+ * mirror.h - continuously copies keys and values from a source cluster to a destination cluster. Either may be an etcd.
+ * The source is only read. Leases aren't copied: when a lease expires, the deletion of its keys is copied.
  *
- * The work is a series of attempts. Each one begins with the position that the destination has (position.h), and ends at
- * the first failure. Invariants:
+ * The mirror runs as a series of attempts. Each attempt starts from the position that is stored in the destination
+ * (position.h), and ends at the first failure. Invariants:
  *
- * 1. Every transaction writes the position, on the condition that it is unchanged. So a late request or a second mirror
- *    can't bring old values back.
+ * 1. Every transaction writes the position, on the condition that it is unchanged. So a delayed request or a second
+ *    mirror can't restore old values.
  * 2. Nothing is written to a destination that is neither new nor a mirror.
- * 3. Nothing is written unless the source has proven its history (history.h) on the connection from which the data came. A
- *    new connection may lead to a wiped or another cluster, also in the middle of a full copy.
- * 4. A key that another client has written to the destination, as after a failover, is overwritten or deleted only on
- *    request. The check precedes each transaction, so it misses a write that arrives between the two.
+ * 3. Data is written only if the source's history was verified on the connection that delivered the data. A new
+ *    connection may reach a wiped or different cluster, even in the middle of a full sync.
+ * 4. A key that another client has written to the destination, such as after a failover, is overwritten or deleted only
+ *    if the operator requests it. The check precedes each transaction, so it misses a write that arrives between the
+ *    two.
  */
 #ifndef CORACLE_BACKUP_MIRROR_MIRROR_H
 #define CORACLE_BACKUP_MIRROR_MIRROR_H
@@ -25,29 +26,29 @@
 /* All pointers are borrowed. The sessions must not handle signals. */
 struct mirror_options {
     struct session *source, *destination;
-    bool copies_again;        /* begin with a full copy, also over other clients' keys. Invariant 3 still holds */
+    bool copies_again;        /* start with a full sync, overwriting other clients' keys; invariant 3 still holds */
     const char *accept_token; /* mirror_outcome.token of an earlier run, or NULL */
     const struct observer *observer;
     struct logger *logger;
 };
 
 struct mirror_outcome {
-    struct session *failed; /* for MIRROR_REQUEST_FAILED; session_error says why */
-    struct buffer text;     /* for the others: a sentence, without a zero byte. The caller frees it */
-    /* For MIRROR_OTHER_HISTORY: lets one run overwrite the destination with this source. It is derived from the position,
-       so it is void once the mirror has written anything. */
+    struct session *failed; /* for MIRROR_REQUEST_FAILED; session_error has the reason */
+    struct buffer text;     /* otherwise the error message, not NUL-terminated; the caller frees it */
+    /* For MIRROR_OTHER_HISTORY: the accept token that lets one run overwrite the destination from this source. It is
+       derived from the position, so any write by the mirror invalidates it. */
     char token[MIRROR_ACCEPT_TOKEN_BYTES];
 };
 
 enum mirror_end {
-    MIRROR_REQUEST_FAILED,    /* and retrying doesn't help */
+    MIRROR_REQUEST_FAILED,    /* with an error that a retry can't fix */
     MIRROR_WRONG_DESTINATION, /* nothing was written */
     MIRROR_OTHER_HISTORY,     /* nothing was written since the source changed */
     MIRROR_OTHER_WRITER,      /* invariant 4 */
     MIRROR_KEY_TOO_LARGE,
 };
 
-/* Runs until it can't go on. Both clusters must respond at the start; later it waits for them. */
+/* Runs until a fatal error. Both clusters must be reachable at startup; later outages are retried. */
 enum mirror_end mirror_run(const struct mirror_options *options, struct mirror_outcome *out);
 
 #endif

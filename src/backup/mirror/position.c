@@ -5,7 +5,7 @@
 
 #include "base/crc32c.h"
 
-/* Revisions are parsed with 18 digits at most, and the next one must fit, too. */
+/* Revisions are parsed with at most 18 digits, and revision + 1 must fit too. */
 #define REVISION_LIMIT INT64_C(999999999999999999)
 
 #define FNV_OFFSET_BASIS UINT64_C(0xcbf29ce484222325)
@@ -28,7 +28,7 @@ uint64_t mirror_hash(struct bytes bytes)
 
 uint64_t mirror_fingerprint(const Mvccpb__KeyValue *kv)
 {
-    /* A value may be large, and a CRC is much faster. */
+    /* Values may be large, and CRC-32C is much faster than FNV. */
     const uint64_t numbers[] = {kv->value.len > 0 ? crc32c(0, kv->value.data, kv->value.len) : 0,
                                 (uint64_t)kv->create_revision, (uint64_t)kv->mod_revision, (uint64_t)kv->version};
     uint64_t hash = mirror_hash(proto_bytes(kv->key));
@@ -68,7 +68,7 @@ void mirror_newest_keys_update(struct mirror_newest_keys *newest, const Mvccpb__
     keys[index] = (struct mirror_newest_key){.created = kv->create_revision, .hash = hash};
 }
 
-/* ---- the text ---- */
+/* ---- formatting and parsing ---- */
 
 bool mirror_position_is_exact(const struct mirror_position *position)
 {

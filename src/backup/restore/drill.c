@@ -27,9 +27,10 @@
 #include "os/clock.h"
 #include "os/limits.h"
 
-/* How often the supervisor checks the machine's resources, and the worker reports its progress. */
+/* How often the supervisor checks the host's resources, and the worker reports its progress. */
 #define TICK_MS 50
-/* If a compaction leaves most keys unverified, the archive's next state may be newer than the compaction. */
+/* If a compaction leaves most keys unverified, the drill retries: by then the archive may be past the compacted
+   revision. */
 #define ATTEMPTS_MAX 2u
 
 static bool drill_stop(struct drill_result *result, enum drill_outcome outcome, enum error error, const char *format,
@@ -95,14 +96,14 @@ static bool message_receive(int fd, struct drill_message *out)
 struct worker {
     const struct drill_options *options;
     int pipe_fd;
-    struct observer observer; /* passes everything to the supervisor */
+    struct observer observer; /* forwards progress and warnings to the supervisor */
     time_ns progress_due_at;
     struct session *session;
     struct drill_result result;
-    uint64_t began_ms;    /* since 1970; when result.cluster_revision was read */
+    uint64_t began_ms;    /* Unix time at which result.cluster_revision was read */
     uint64_t interval_ms; /* the archiver's --interval */
     struct drill_directory directory;
-    struct config config; /* of the node that is restored there */
+    struct config config; /* of the temporary node in `directory` */
     struct restore_result restored;
     struct drill_comparison *comparison;
 };
@@ -138,7 +139,7 @@ static bool worker_fail_request(struct worker *worker)
 /* Returns the header of a linearizable read, which is valid until the next request, or NULL with the result set. */
 static const Etcdserverpb__ResponseHeader *worker_read_cluster_header(struct worker *worker)
 {
-    /* As the range of all keys, this also finds out early that the user lacks permissions. */
+    /* Requesting all keys also detects missing permissions early. */
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = request.range_end = proto_binary(bytes_of("", 1));
     request.limit = 1;
@@ -148,7 +149,7 @@ static const Etcdserverpb__ResponseHeader *worker_read_cluster_header(struct wor
     return response != NULL ? response->header : NULL;
 }
 
-/* Checks that the restore fits, and sets limits in case the estimate is wrong. */
+/* Checks that there are enough resources for the restore, and sets process limits in case the estimate is wrong. */
 static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
 {
     struct drill_resources resources;
@@ -159,7 +160,8 @@ static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
     worker->result.memory_estimate_bytes = budget.memory_needed_bytes;
     if (!fits) return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_NO_SPACE, "%s", text);
 
-    /* Otherwise the archive would get the blame when its full copy can't be stored there. */
+    /* Check now that the directory is writable. A later failure to store the base backup would be blamed on the
+       archive. */
     if (!drill_directory_create(&worker->directory, text)) {
         return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "%s", text);
     }
@@ -169,7 +171,7 @@ static bool worker_claim_resources(struct worker *worker, uint64_t input_bytes)
     return drill_stop(&worker->result, DRILL_INCOMPLETE, ERR_IO, "it can't limit its own memory: %s", strerror(errno));
 }
 
-/* Returns NULL with the result set. */
+/* Returns NULL on failure, with worker->result set. */
 static struct archive_state *worker_load_state(struct worker *worker, bool is_first_attempt)
 {
     char text[ERROR_TEXT_BYTES];
@@ -182,7 +184,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
 
     worker->interval_ms = archive->newest.interval_ms;
 
-    /* A later attempt reuses the memory of the first, which no longer counts as free. */
+    /* Check resources only once: a retry reuses the first attempt's memory, which no longer appears as free. */
     struct archive_state *state = NULL;
     if (!is_first_attempt || worker_claim_resources(worker, archive_state_input_bytes(archive))) {
         struct buffer problem = {0};
@@ -197,7 +199,7 @@ static struct archive_state *worker_load_state(struct worker *worker, bool is_fi
     return state;
 }
 
-/* Checks that the state is a recent one of this cluster. */
+/* Checks that the state belongs to this cluster, and is recent. */
 static bool worker_check_origin(struct worker *worker, const struct archive_state *state)
 {
     struct drill_result *result = &worker->result;
@@ -228,7 +230,7 @@ static bool worker_check_origin(struct worker *worker, const struct archive_stat
     return true;
 }
 
-/* Restores a cluster of one node. Its settings don't come from the environment, which may describe a real node. */
+/* Restores a single-node cluster. Ignores the environment, which may hold the settings of a real node. */
 static bool worker_restore(struct worker *worker, struct archive_state *state)
 {
     char text[ERROR_TEXT_BYTES], listen_host[ADDRESS_BYTES_MAX + 1];
@@ -265,13 +267,14 @@ static bool worker_compare_chunk(void *user, const struct snapshot_header *heade
 {
     (void)header;
     struct worker *worker = user;
-    drill_directory_remove(&worker->directory); /* the first chunk comes when all files are loaded */
+    drill_directory_remove(&worker->directory); /* all files are loaded before the first chunk arrives */
     observer_progress(&worker->observer, "comparing", PROGRESS_KEYS, worker->result.tally.key_count,
                       worker->restored.key_count);
     return drill_comparison_feed(worker->comparison, chunk);
 }
 
-/* node_data_read calls the phase in which it passes the chunks on "saving". */
+/* Forwards progress only while the files are loading. This hides node_data_read's "saving" phase, which is the
+   comparison here. */
 static void worker_send_loading_progress(void *user, const struct progress *progress)
 {
     const struct worker *worker = user;
@@ -354,7 +357,7 @@ static _Noreturn void worker_main(const struct drill_options *options, pid_t sup
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGHUP};
 
-/* Leaves out the ignored ones, which would become pending if they were blocked. */
+/* Skips ignored signals, which would become pending if they were blocked. */
 static void block_stop_signals(sigset_t *mask_before)
 {
     sigset_t signals;
@@ -380,7 +383,8 @@ static bool supervisor_must_abort(struct drill_result *result)
 
     struct drill_resources resources;
     char text[ERROR_TEXT_BYTES];
-    if (!drill_resources_measure(drill_directory_parent(), &resources, text)) return false; /* the worker fails, too */
+    /* The worker will report this error. */
+    if (!drill_resources_measure(drill_directory_parent(), &resources, text)) return false;
     const char *shortage = drill_resources_shortage(&resources);
     if (shortage != NULL) {
         drill_stop(result, DRILL_INCOMPLETE, ERR_NO_SPACE,
@@ -390,7 +394,8 @@ static bool supervisor_must_abort(struct drill_result *result)
     return shortage != NULL;
 }
 
-/* Passes the worker's messages on. Returns true once there is a result, and false if the worker exits without one. */
+/* Forwards the worker's messages to the observer. Returns true once there is a result, or false if the worker exits
+   without one. */
 static bool supervise(int pipe_fd, const struct observer *observer, struct drill_result *out)
 {
     struct drill_message message, latest = {.progress = {.phase = "preparing"}};

@@ -1,15 +1,15 @@
 /*
  * drill.h - the restore drill: restores an archive's newest state, and compares it with the live cluster.
  *
- *   1. The memory and the temporary space that the restore needs are estimated, and must be free (drill_budget.h).
- *   2. The state is rebuilt and restored by the code of `coracle restore`, into a private directory in $TMPDIR or
- *      /var/tmp. The restored keys are in a file without a name, so no crash leaves decrypted data behind.
- *   3. The files are loaded as a node loads them, and compared with the cluster (drill_compare.h).
+ *   1. The drill estimates the memory and temporary space that it needs, and checks that they are free
+ *      (drill_budget.h).
+ *   2. It restores the state with the code of `coracle restore`, into a private directory in $TMPDIR or /var/tmp. The
+ *      keys are written to an unlinked file, so a crash leaves no decrypted data behind.
+ *   3. It loads the files as a node would, and compares the keys with the cluster's.
  *
- * The drill may share its machine with a node, and gives way to it. The work is done in a child process with a low
- * priority and a hard memory limit, which is the OOM killer's first choice. The caller's process kills it if memory or
- * disk space runs low, cleans up, and has a result however the child ends. Nothing listens on a port, and nothing is
- * written to the cluster's keys.
+ * The drill may share its host with a node, and must not starve it. The work runs in a child process with low priority
+ * and a hard memory limit, which the OOM killer picks first. The parent kills the child if memory or disk space runs
+ * low, cleans up, and produces a result however the child exits. The drill listens on no port, and writes no keys.
  */
 #ifndef CORACLE_BACKUP_RESTORE_DRILL_H
 #define CORACLE_BACKUP_RESTORE_DRILL_H
@@ -18,7 +18,7 @@
 #include "backup/restore/drill_compare.h"
 #include "session/session.h"
 
-/* An archive fails the drill if it lacks changes of the cluster, and its newest state is older than --interval plus this. */
+/* The drill fails if the archive is behind the cluster, and its newest state is older than --interval plus this. */
 #define DRILL_LAG_MS_MAX (15u * 60 * 1000)
 
 /* All pointers are borrowed for the call. */
@@ -30,7 +30,7 @@ struct drill_options {
 };
 
 enum drill_outcome {
-    DRILL_INCOMPLETE, /* the drill couldn't run to its end, so it says nothing about the archive */
+    DRILL_INCOMPLETE, /* the drill couldn't finish, so the archive's condition is unknown */
     DRILL_FAILED,     /* the archive doesn't restore this cluster's data */
     DRILL_PASSED,
 };
@@ -38,22 +38,23 @@ enum drill_outcome {
 struct drill_result {
     enum drill_outcome outcome;
     enum error error;                        /* ERR_OK if and only if the drill passed */
-    char problem[SESSION_EXPLANATION_BYTES]; /* then ""; never names a key */
+    char problem[SESSION_EXPLANATION_BYTES]; /* the error message, or ""; never contains a key */
 
-    /* These are 0 if the drill didn't get that far. */
+    /* These are 0 if the drill stopped before it determined them. */
     store_revision revision;         /* of the restored state */
     store_revision cluster_revision; /* just before the archive was read */
-    uint64_t time_ms;                /* since 1970; the state has all changes before it */
+    uint64_t time_ms;                /* Unix time; the state has all changes before it */
     uint64_t memory_estimate_bytes, memory_peak_bytes;
     struct drill_stats tally;
 };
 
-/* Forks, so the process must have no other thread and no session yet. SIGINT, SIGTERM and SIGHUP take effect after the
-   child is gone and the temporary directory is removed. */
+/* Runs the drill. This forks, so the process must have no other threads and no session yet. SIGINT, SIGTERM and SIGHUP
+   are deferred until the child has exited and the temporary directory is removed. */
 void drill_run(const struct drill_options *options, struct drill_result *out);
 
-/* Tells the cluster the result, for `coracle doctor` and the metrics; an etcd ignores it. An incomplete drill counts as a
-   failed one. Returns ERR_CONFIG or the session's error with `text`; ERR_UNSUPPORTED comes from an etcd before 3.5. */
+/* Reports the result to the cluster, for `coracle doctor` and the metrics; etcd ignores it. An incomplete drill is
+   reported as failed. Returns ERR_CONFIG or the session's error, with a message in `text`. etcd before 3.5 causes
+   ERR_UNSUPPORTED. */
 enum error drill_report(const struct drill_options *options, const struct drill_result *result,
                         char text[static SESSION_EXPLANATION_BYTES]);
 

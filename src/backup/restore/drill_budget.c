@@ -11,13 +11,13 @@
 #include "os/limits.h"
 #include "replog/snapshot/snapshot.h"
 
-/* The loaded keys take 1.0 to 1.3 times the size of a full copy, measured with values of 16 bytes to 1 MB
-   (memory_peak_bytes of `coracle archive check --restore --json`). Leases and replayed changes take more. */
+/* The loaded keys use 1.0 to 1.3 times the size of the base backup, measured with values of 16 bytes to 1 MB
+   (memory_peak_bytes of `coracle archive check --restore --json`). Leases and replayed changes use more. */
 #define MEMORY_FACTOR 2u
 /* node_data_read reads up to four of the largest chunks ahead, into a buffer that grows by doubling. */
 #define READ_AHEAD_BYTES_MAX (4ull * SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
 #define MEMORY_BASE_BYTES (64ull * 1000 * 1000)
-/* The downloaded full copy, and the restored snapshot. */
+/* One file for the downloaded base backup, and one for the restored snapshot. */
 #define DISK_FACTOR 2u
 /* Keeps the arithmetic from overflowing if a corrupt archive names an absurd size. */
 #define INPUT_BYTES_MAX (1ull << 56)
@@ -40,7 +40,7 @@ bool drill_resources_measure(const char *directory, struct drill_resources *out,
         .disk = {(uint64_t)disk.f_blocks * (uint64_t)disk.f_frsize, (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize},
         .is_disk_in_memory = (uint32_t)disk.f_type == TMPFS_MAGIC || (uint32_t)disk.f_type == RAMFS_MAGIC,
     };
-    if (disk.f_blocks == 0) out->disk = (struct drill_pool){OS_NO_LIMIT, OS_NO_LIMIT}; /* as a ramfs says it */
+    if (disk.f_blocks == 0) out->disk = (struct drill_pool){OS_NO_LIMIT, OS_NO_LIMIT}; /* a ramfs reports no size */
     return true;
 }
 

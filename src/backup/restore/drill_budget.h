@@ -1,10 +1,10 @@
 /*
- * drill_budget.h - how much memory and temporary space a restore drill needs, and how much it may take from a machine
- * on which a node may run.
+ * drill_budget.h - how much memory and temporary space a restore drill needs, and how much it may use on a host that
+ * may also run a node.
  *
- * The drill can't see the nodes of its machine, nor where their data are. So it always leaves a reserve in memory and on
- * the temporary directory's file system: an eighth of the capacity, up to DRILL_RESERVE_BYTES_MAX, but at least the size
- * of the data, which a node needs to receive or write a snapshot.
+ * The drill doesn't know whether nodes run on its host, or where their data is. So it always leaves a reserve of memory
+ * and of space in the temporary directory. The reserve is an eighth of the capacity, up to DRILL_RESERVE_BYTES_MAX, but
+ * at least the size of the data, which a node needs to receive or write a snapshot.
  */
 #ifndef CORACLE_BACKUP_RESTORE_DRILL_BUDGET_H
 #define CORACLE_BACKUP_RESTORE_DRILL_BUDGET_H
@@ -23,26 +23,26 @@ struct drill_resources {
     struct drill_pool machine, cgroup; /* memory; reclaimable page cache counts as free */
     uint64_t process_free_bytes;       /* until RLIMIT_DATA or RLIMIT_AS is reached */
     const char *directory;             /* for temporary files; borrowed */
-    struct drill_pool disk;            /* its file system */
-    bool is_disk_in_memory;            /* that is a tmpfs */
+    struct drill_pool disk;            /* the file system of `directory` */
+    bool is_disk_in_memory;            /* that file system is a tmpfs or ramfs */
 };
 
 struct drill_budget {
     uint64_t memory_needed_bytes; /* an estimate */
-    uint64_t heap_max_bytes;      /* what the process may allocate beyond what it has now */
+    uint64_t heap_max_bytes;      /* how much more the process may allocate */
     uint64_t file_max_bytes;
 };
 
-/* Returns false with `text` if the directory can't be examined. */
+/* Returns false, with a message in `text`, if statfs fails on the directory. */
 bool drill_resources_measure(const char *directory, struct drill_resources *out, char text[static ERROR_TEXT_BYTES]);
 
-/* `input_bytes` is archive_state_input_bytes. Returns false with `text` if the drill doesn't fit; memory_needed_bytes is
-   set in both cases. Deterministic. */
+/* Computes the budget for a state of `input_bytes` (archive_state_input_bytes). Returns false, with a message in
+   `text`, if resources are insufficient. Sets memory_needed_bytes in both cases. Deterministic. */
 bool drill_budget_plan(const struct drill_resources *resources, uint64_t input_bytes, struct drill_budget *out,
                        char text[static ERROR_TEXT_BYTES]);
 
-/* Returns "memory" or "temporary disk space" if half of its reserve is gone, whoever took it. Then a running drill must
-   stop. Otherwise returns NULL. Deterministic. */
+/* Returns "memory" or "temporary disk space" if less than half of that reserve is free, for whatever reason. A running
+   drill must then stop. Otherwise returns NULL. Deterministic. */
 const char *drill_resources_shortage(const struct drill_resources *resources);
 
 #endif

@@ -17,8 +17,8 @@ struct drill_comparison {
     store_revision revision;
     struct drill_stats *tally;
     struct key_pages live;
-    struct store *leases;         /* the snapshot's, without keys */
-    struct store *queried_leases; /* only their ids matter */
+    struct store *leases;         /* the snapshot's leases, without keys */
+    struct store *queried_leases; /* used as a set of lease ids */
 };
 
 struct drill_comparison *drill_comparison_new(struct session *session, store_revision revision,
@@ -57,7 +57,7 @@ static void record_drill_difference(struct drill_comparison *comparison, struct 
     buffer_free(&quoted);
 }
 
-/* Returns the cluster's next key without taking it, or NULL at the end or after a failure. */
+/* Returns the cluster's next key without consuming it, or NULL at the end or after a failure. */
 static const Mvccpb__KeyValue *peek_live(struct drill_comparison *comparison)
 {
     struct key_pages *live = &comparison->live;
@@ -94,7 +94,7 @@ static bool compare_lease(struct drill_comparison *comparison, const struct snap
     const struct lease *restored = store_lease_find(comparison->leases, item->lease);
     if (restored != NULL && restored->ttl_s == live->grantedttl) return true;
 
-    /* Leases have no history, and the id may have been granted again. It wasn't if the key has survived. */
+    /* Leases have no history, so the id may have been revoked and granted again. An unchanged key rules that out. */
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
     range.key = proto_binary(item->key);
     range.keys_only = true;
@@ -129,7 +129,8 @@ static bool compare_key_versions(struct drill_comparison *comparison, const stru
     return true;
 }
 
-/* Takes the cluster's keys before `key`, or all if that is NULL: the snapshot lacks them. Returns the next key, or NULL. */
+/* Consumes the cluster's keys before `key` (all keys if it is NULL), which the snapshot lacks. Returns the cluster's
+   next key, or NULL. */
 static const Mvccpb__KeyValue *skip_missing_keys(struct drill_comparison *comparison, const struct bytes *key)
 {
     const Mvccpb__KeyValue *live;

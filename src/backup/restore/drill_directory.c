@@ -14,7 +14,7 @@
 #include "base/mem.h"
 #include "replog/files/disk_tools.h"
 
-/* No person would choose this name for a directory of their own. */
+/* Directories with this prefix are removed automatically, so it must be one that no user would choose. */
 #define NAME_PREFIX ".coracle-drill-"
 #define NAME_TEMPLATE NAME_PREFIX "XXXXXX"
 /* Another drill's sweep may remove a new directory before it is locked. */
@@ -27,7 +27,7 @@ const char *drill_directory_parent(void)
     return directory != NULL && directory[0] != '\0' ? directory : "/var/tmp";
 }
 
-/* Returns a descriptor that holds the lock, or -1 if the directory is in use, gone, or somebody else's. */
+/* Returns a descriptor that holds the lock, or -1 if the directory is in use, missing, or owned by another user. */
 static int lock_own_directory(const char *path)
 {
     struct stat status;
@@ -52,7 +52,7 @@ static void remove_and_unlock(const char *path, int lock_fd)
     close(lock_fd);
 }
 
-/* Not every file system has O_TMPFILE. Returns -1 with errno. */
+/* Creates and unlinks a file, since not every file system supports O_TMPFILE. Returns -1 and sets errno on failure. */
 static int open_unnamed_file(const char *directory)
 {
     char *path = path_join(directory, "snapshot");

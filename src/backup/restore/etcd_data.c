@@ -23,23 +23,23 @@
 #include "proto/etcd_files.pb-c.h"
 #include "replog/files/disk_tools.h"
 
-/* ---- a request in etcd's log as a command of ours ---- */
+/* ---- converting etcd's WAL entries to commands ---- */
 
 #define REQUEST(name) ETCD_FILES__INTERNAL_RAFT_REQUEST__REQUEST_##name
 
 struct etcd_data_reader {
     struct offline_log log;
-    struct snapshot_header *header; /* of the snapshot that the log began with */
+    struct snapshot_header *header; /* of the snapshot that `log` was loaded from */
     struct arena arena;
-    struct buffer text;  /* data that a command points to and that the request doesn't contain as such */
+    struct buffer text;  /* decoded data that the current command points to */
     uint64_t next_index; /* the first entry that the database doesn't have */
     snapshot_taker *consume;
     void *user;
     char *error_text;
 };
 
-/* Since etcd 3.5, the log has a password's hash, in base64. Before that, it had the password itself, and each member
-   made its own hash, which only its database has. */
+/* Since etcd 3.5, the WAL has the password's hash, in base64. Earlier versions logged the password itself, and each
+   member stored its own hash only in its database. */
 static struct bytes password_hash(struct etcd_data_reader *reading, struct bytes user, ProtobufCBinaryData password,
                                   ProtobufCBinaryData hash)
 {
@@ -136,7 +136,7 @@ static bool read_users_change(struct etcd_data_reader *reading, const EtcdFiles_
     }
 }
 
-/* Returns false if the request changes nothing, or is invalid. etcd ignored such a request too. */
+/* Returns false if the request changes nothing or is invalid. etcd ignored such requests too. */
 static bool convert_etcd_request(struct etcd_data_reader *reading, const EtcdFiles__InternalRaftRequest *request,
                                  struct command *out)
 {
@@ -180,7 +180,7 @@ static bool convert_etcd_request(struct etcd_data_reader *reading, const EtcdFil
     }
 }
 
-/* Returns a struct of `type` in reading->arena, or NULL if the entry isn't one. */
+/* Decodes the entry as a message of `type`, in reading->arena. Returns NULL if it is malformed. */
 static const void *unpack_entry(struct etcd_data_reader *reading, const ProtobufCMessageDescriptor *type,
                                 const struct etcd_wal_entry *entry)
 {
@@ -199,7 +199,7 @@ static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd
     if (request == NULL) {
         const EtcdFiles__RequestWithHeader *other =
             unpack_entry(reading, &etcd_files__request_with_header__descriptor, entry);
-        if (other != NULL && other->header == NULL) return; /* etcd's v2 interface has its own store */
+        if (other != NULL && other->header == NULL) return; /* a request for etcd's separate v2 store */
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
                  "entry %" PRIu64 " of its log can't be read. Start this etcd once more, and use the file that "
                  "`etcdctl snapshot save` makes",
@@ -216,7 +216,7 @@ static void apply_etcd_entry(struct etcd_data_reader *reading, const struct etcd
     offline_log_apply_command(&reading->log, &command);
 }
 
-/* ---- the database, and then the log ---- */
+/* ---- loading the database, and replaying the WAL ---- */
 
 static bool load_etcd_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
@@ -245,8 +245,8 @@ static enum error replay_etcd_wal(struct etcd_data_reader *reading, struct bytes
 {
     enum error error = etcd_db_read(database, load_etcd_chunk, reading, reading->error_text);
     if (error != ERR_OK) return error;
-    /* The first entry adds a member, so a database with keys has a higher index than 1. An index of 1 means that there
-       is none. */
+    /* The first entry adds a member, so a database with keys has an index above 1. Index 1 therefore means that the
+       index is missing. */
     if (reading->header->index == 1 && reading->header->position > 1) {
         snprintf(reading->error_text, ERROR_TEXT_BYTES,
                  "it doesn't say which entries of the log it has: it is damaged");
@@ -280,7 +280,7 @@ struct mapped_file {
     int descriptor;
 };
 
-/* Maps a file and takes the lock that etcd uses, so that no etcd changes the file meanwhile. */
+/* Maps a file, and takes a shared flock on it, which keeps etcd from opening the file in the meantime. */
 static enum error map_file(const char *path, struct mapped_file *out, char text[static ERROR_TEXT_BYTES])
 {
     struct stat status;
@@ -332,8 +332,8 @@ char *etcd_data_find(const char *path)
     return NULL;
 }
 
-/* Returns the directory of the log that belongs to a member's own database, owned by the caller. Returns NULL if the
-   database is a file by itself. Links in the path are resolved first. */
+/* Returns the WAL directory that belongs to a member's database; the caller frees it. Returns NULL if the database
+   isn't inside a data directory. Resolves symbolic links first. */
 static char *find_wal_directory(const char *database)
 {
     static const char own[] = "/snap/db";
@@ -351,7 +351,7 @@ bool etcd_data_lacks_log(const char *database)
 {
     struct stat status;
     char *directory = find_wal_directory(database);
-    /* A backup has a SHA-256 at its end, which changes the size. */
+    /* A backup ends with a SHA-256, so its size isn't aligned. */
     bool is_backup = stat(database, &status) != 0 || status.st_size % SNAPSHOT_COPY_ALIGNMENT != 0;
     bool lacks = directory == NULL && !is_backup;
     mem_free(directory);
@@ -364,7 +364,7 @@ static int is_wal_file(const struct dirent *entry)
     return dot != NULL && strcmp(dot, ".wal") == 0;
 }
 
-/* Maps and reads the files of the log `directory`. */
+/* Maps and reads the WAL files in `directory`. */
 static enum error read_etcd_wal(const char *directory, struct mapped_file **files, size_t *file_count,
                                 struct etcd_wal *wal, char text[static ERROR_TEXT_BYTES])
 {

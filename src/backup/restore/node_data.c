@@ -15,10 +15,10 @@
 #include "replog/log/log_metadata.h"
 #include "replog/log/log_salvage.h"
 
-/* The key of the changes that replace lost ones. This key is deleted at the end. */
+/* Each lost change is replaced by a put of this placeholder key, which is deleted at the end. */
 static const char placeholder_key[] = "\0coracle lost\0\x9d\xe1\x1f\x52\xc4\x07\xb6\x3a";
 #define PLACEHOLDER_KEY bytes_of(placeholder_key, sizeof placeholder_key - 1)
-/* A gap with more entries than this isn't filled with changes. */
+/* A gap of more entries than this gets no placeholders. */
 #define PLACEHOLDERS_MAX 10000000u
 
 struct segment_file {
@@ -35,17 +35,18 @@ struct node_data_reader {
     uint64_t emitted_key_count;
     struct node_data_report *report;
     struct raft_state identity;
-    uint64_t log_id; /* 0 if nothing tells it */
+    uint64_t log_id; /* 0 if unknown */
     struct segment_file *segments;
     size_t segment_count, segment_capacity;
     struct log_salvage *salvage;
-    struct offline_log log; /* its entries have new numbers, without the lost ones */
+    struct offline_log log; /* its entries are renumbered, skipping the lost ones */
     uint64_t placeholder_count;
 };
 
 /* ---- identity ---- */
 
-/* Reads the node's identity from the raft state, or from its copy in the log's metadata. */
+/* Reads the node's identity from the raft state file. If that fails, find_segments uses the copy in the WAL's
+   metadata. */
 static void read_node_identity(struct node_data_reader *reading)
 {
     struct buffer file = {0};
@@ -75,9 +76,9 @@ bool node_data_is_witness(const struct config *config)
     return identity_is_witness(&reading.identity);
 }
 
-/* ---- the log ---- */
+/* ---- the WAL ---- */
 
-/* A segment that was set aside has ".damaged-<n>" after its name. */
+/* Also accepts segments that startup recovery has quarantined by adding a suffix to their name. */
 static void visit_segment(void *user, const char *name)
 {
     struct node_data_reader *reading = user;
@@ -89,12 +90,12 @@ static void visit_segment(void *user, const char *name)
     memcpy(own_name, name, size);
     if (!log_segment_name_parse(own_name, &file)) return;
     MEM_GROW(reading->segments, reading->segment_count, reading->segment_capacity);
-    /* The names come in the order of their numbers. */
+    /* disk_list returns the names in the order of their segment numbers. */
     reading->segments[reading->segment_count++] =
         (struct segment_file){.name = file, .path = path_join(reading->config->log_directory, name)};
 }
 
-/* Reports the missing segments from `first` on, before `end`. */
+/* Reports that the segments in [first, end) are missing. */
 static void report_missing_segments(uint64_t first, uint64_t end, struct buffer *out)
 {
     if (first + 1 == end) {
@@ -128,7 +129,7 @@ static void find_segments(struct node_data_reader *reading)
         report_missing_segments(next, reading->segments[i].name.number, missing);
         next = reading->segments[i].name.number + 1;
     }
-    /* Data that were made from a backup have no segment yet. */
+    /* A node that was just restored from a backup has no segment yet. */
     if (metadata.last_segment > 0) report_missing_segments(next, metadata.last_segment + 1, missing);
 }
 
@@ -191,7 +192,7 @@ static void open_offline_log(struct node_data_reader *reading, struct snapshot_h
     offline_log_open(&reading->log, header);
 }
 
-/* Returns false if the snapshot can't be used. Then nothing of it was loaded. */
+/* Returns false, with nothing loaded, if the snapshot is unusable. */
 static bool load_found_snapshot(struct node_data_reader *reading, struct found_snapshot *snapshot)
 {
     struct buffer missing = {0};
@@ -213,8 +214,8 @@ static bool load_found_snapshot(struct node_data_reader *reading, struct found_s
 }
 
 /*
- * Loads the newest undamaged snapshot, if the log continues after it. Otherwise loads what is left of a damaged one
- * that is newer. Without any snapshot, the log alone is used.
+ * Loads the newest intact snapshot if the WAL continues directly after it. Otherwise prefers the readable part of a
+ * newer, corrupt snapshot. Without any snapshot, only the WAL is used.
  */
 static void load_node_state(struct node_data_reader *reading)
 {
@@ -233,9 +234,9 @@ static void load_node_state(struct node_data_reader *reading)
     found_snapshot_free(&corrupt);
 }
 
-/* ---- the log's entries ---- */
+/* ---- replaying the WAL ---- */
 
-/* Describes an entry as far as its damaged bytes tell. Returns false if it changed no key. */
+/* Appends a best-effort description of a corrupt entry. Returns false if the entry appears to have changed no key. */
 static bool describe_corrupt_entry(const struct entry *remains, struct buffer *out)
 {
     if (entry_type_of(remains) != ENTRY_COMMAND) return false;
@@ -265,11 +266,11 @@ static void set_alarms(struct offline_log *log, const struct alarms *alarms, boo
     }
 }
 
-/* Applies a command that the log doesn't have, `count` times. Alarms and missing rights, which would refuse it, are only for
-   clients. */
+/* Applies a command that isn't from the WAL, `count` times. It runs as root with the alarms cleared, since permissions
+   and alarms are meant to restrict only clients. */
 static void apply_synthetic_command(struct offline_log *log, struct command command, uint64_t count)
 {
-    offline_log_revision(log); /* the users and the alarms are up to date only once all entries are applied */
+    offline_log_revision(log); /* applies pending entries, so that users and alarms are up to date */
     struct alarms alarms = *kv_alarms(log->kv);
     command.user = users_root(kv_users(log->kv));
     set_alarms(log, &alarms, false, command.user);
@@ -277,8 +278,8 @@ static void apply_synthetic_command(struct offline_log *log, struct command comm
     set_alarms(log, &alarms, true, command.user);
 }
 
-/* Reports entries that can't be read, and replaces their changes. `remains` is what is left of a single entry, or
-   NULL. */
+/* Reports unreadable entries, and applies placeholders for their changes. `remains` is the corrupt entry if there is
+   exactly one, or NULL. */
 static void report_lost_entries(struct node_data_reader *reading, raft_index first, raft_index last,
                                 const struct entry *remains)
 {
@@ -312,8 +313,7 @@ static void replay_salvaged_log(struct node_data_reader *reading)
     struct node_data_report *report = reading->report;
     report->first_index = log_salvage_first_index(salvage);
     report->last_index = log_salvage_last_index(salvage);
-    /* If a member is alone, it acknowledges everything in its log. If there are others, only what a majority has is
-       acknowledged. */
+    /* A single member commits every entry in its log. In a larger cluster, only entries on a majority are committed. */
     report->commit_index = reading->identity.members.count > 1 ? log_salvage_commit(salvage) : report->last_index;
     if (report->first_index > report->snapshot_index + 1 && report->first_index <= report->last_index) {
         report_lost_entries(reading, report->snapshot_index + 1, report->first_index - 1, NULL);
@@ -344,8 +344,8 @@ static void replay_salvaged_log(struct node_data_reader *reading)
     }
 }
 
-/* Returns true if a witness has dropped entries that no snapshot covers (replog/witness_files.h), and puts the end of
-   the log into the report. Replaying the remaining entries would give a state that never existed. */
+/* Returns true if a witness has dropped entries that no snapshot covers (replog/witness_files.h), and then records the
+   end of its log in the report. Replaying the remaining entries would produce a state that never existed. */
 static bool lacks_state(const struct node_data_reader *reading)
 {
     struct node_data_report *report = reading->report;
@@ -379,7 +379,7 @@ static enum error replay_and_write(struct node_data_reader *reading, char text[s
     }
     store_revision revision = report->revision = offline_log_revision(log);
     report->last_term = log->term;
-    /* The history has changes that never were. */
+    /* After a loss, the history contains changes that never happened, so compact it. */
     if (report->missing.size > 0 && revision > 1) {
         apply_synthetic_command(log, (struct command){COMMAND_COMPACT, .compact = revision}, 1);
     }

@@ -49,7 +49,7 @@ void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term t
 void offline_log_apply_command(struct offline_log *log, const struct command *command)
 {
     struct entry *entry = command_encode(command);
-    /* The identity is that of a member that never existed, so no other entry has the same one. */
+    /* Use the id of a nonexistent member as the origin, so that the entry can't be mistaken for a duplicate. */
     uint64_t self = replog_settings(log->replog)->raft.self;
     struct entry_identity identity = {.origin = random_mix(self) | 1, .incarnation = 1, .sequence = log->next_index};
     entry_set_identity(entry, &identity);

@@ -1,9 +1,9 @@
 /*
- * offline_log.h - a log without a node, for tools that make data. The log loads a snapshot, applies commands as a
- * member would, and writes the result as a new snapshot.
+ * offline_log.h - a replicated log and its store without a node, for offline tools. It loads a snapshot, applies
+ * commands as a member would, and writes the result as a new snapshot.
  *
  *     offline_log_open(&log, &header);
- *     replog_load_begin, … _chunk, … _finish (log.replog)      unless it begins empty
+ *     replog_load_begin, … _chunk, … _finish (log.replog)      unless it starts empty
  *     offline_log_begin(&log, &header);
  *     offline_log_apply…
  *     offline_log_write(&log, …);
@@ -22,17 +22,17 @@ struct offline_log {
     uint32_t chain;
 };
 
-/* The header has the cluster's id and its members, at least one. The header is borrowed until offline_log_begin. */
+/* `header` must have the cluster id and at least one member. It is borrowed until offline_log_begin. */
 void offline_log_open(struct offline_log *log, const struct snapshot_header *header);
-/* The first entry gets the index after the header's. */
+/* Finishes loading. The first new entry gets index header->index + 1. */
 void offline_log_begin(struct offline_log *log, const struct snapshot_header *header);
-/* Takes ownership of `entry`, and replaces its seal. Entries are applied in batches; offline_log_revision applies the
-   last ones. */
+/* Takes ownership of `entry`, and reseals it with the next index. Entries are applied in batches; offline_log_revision
+   applies the pending ones. */
 void offline_log_apply(struct offline_log *log, struct entry *entry, raft_term term);
 void offline_log_apply_command(struct offline_log *log, const struct command *command);
 /* Applies all entries, and returns the revision after them. */
 store_revision offline_log_revision(struct offline_log *log);
-/* Passes the state to `take` as the chunks of a snapshot. Returns ERR_IO if `take` returned false. */
+/* Passes the state to `consume` as snapshot chunks. Returns ERR_IO if `consume` returns false. */
 enum error offline_log_write(struct offline_log *log, uint64_t snapshot_id, snapshot_taker *consume, void *user);
 /* `log` may be all zero. */
 void offline_log_close(struct offline_log *log);

@@ -1,19 +1,19 @@
 /*
  * restore.c - rewrites a backup as the first snapshot of a new cluster.
  *
- * All members that are restored from one file form one new cluster. So everything that they must agree on follows from
- * the file, the members' names and the cluster's token alone: the new cluster's id, and the bytes of the snapshot,
- * which contains that id. The log is empty and begins after the snapshot.
+ * All members that are restored from one file form one new cluster. So everything that they must agree on is derived
+ * only from the file, the members' names and the cluster token: the new cluster id, and the bytes of the snapshot,
+ * which contains that id. The log is empty, and starts after the snapshot.
  *
- * Clients remember revisions of the old cluster that the backup doesn't have. If the new cluster continued with the
- * next revision after the backup's, it would use those revisions again, for other changes. A client that continues a
- * watch at such a revision would miss changes and never know. A comparison with such a revision could succeed by
- * accident. The next holder of a lock would have a smaller fencing token than the last one. So the new cluster begins
- * REVISION_BUMP later, and everything before that is compacted: clients that ask for it get an error. Keys keep the
- * revisions of their last changes. (etcdutl does this with --bump-revision and --mark-compacted.)
+ * Clients remember revisions of the old cluster that are newer than the backup. If the new cluster simply continued
+ * after the backup's revision, it would reuse those revisions for other changes. A resumed watch would silently miss
+ * changes, a comparison could succeed by accident, and the next holder of a lock would get a smaller fencing token than
+ * the last one. So the new cluster starts REVISION_BUMP revisions later, and all earlier revisions are compacted:
+ * requests for them fail. Keys keep their mod revisions. (etcdutl does the same with --bump-revision and
+ * --mark-compacted.)
  *
- * If nothing was written after the backup, as when data move from an etcd, clients can go on where they were. Then the
- * new cluster has all that the backup has, and continues with the next revision (RESTORE_HISTORY).
+ * If nothing was written after the backup, as in a migration from etcd, clients can resume where they were. With
+ * RESTORE_HISTORY, the new cluster keeps the backup's history, and continues with the next revision.
  */
 #include "backup/restore/restore.h"
 
@@ -40,14 +40,14 @@
 
 #define EPOCH 1u
 
-/* More revisions than any cluster makes after its last backup: at 100,000 changes a second this takes 116 days. With a
-   power of ten, people can still recognize the old revision. 9,000 restores of restores stay below 2^53, up to which
-   every reader of JSON is exact. */
+/* More revisions than any cluster creates after its last backup: 116 days at 100,000 changes per second. With a power
+   of ten, the old revision stays recognizable. Even 9,000 successive restores stay below 2^53, up to which all JSON
+   parsers are exact. */
 #define REVISION_BUMP 1000000000000
 
 struct restore {
     const struct restore_request *request;
-    struct configuration cluster;    /* the request's, with the release that its data need */
+    struct configuration cluster;    /* the request's members, plus the minimum release for the data */
     struct snapshot_summary summary; /* of the source */
     uint64_t written_key_count;      /* only counted for an archive */
     struct disk *disk;
@@ -55,16 +55,16 @@ struct restore {
     uint64_t size_bytes;
     uint64_t cluster_id;
     uint64_t snapshot_id;
-    store_revision revision; /* at which the new cluster begins */
+    store_revision revision; /* the new cluster's initial revision */
     bool has_bump_deletion;  /* write_bump_deletion was called */
-    uint32_t bump_key;       /* the number of the key that write_bump_deletion deletes */
+    uint32_t bump_key;       /* selects the nonexistent key that write_bump_deletion deletes */
     struct snapshot_writer writer;
     struct buffer encoded;
 };
 
 /* ---- rewriting the snapshot ---- */
 
-/* Derives all ids from the backup, the members and the cluster's token, and from nothing else. */
+/* Derives the ids only from the backup, the members, the cluster token and the flags, so that all members agree. */
 static void derive_ids(struct restore *restore, uint64_t backup_id)
 {
     const char *token = config_text(restore->request->config, SETTING_CLUSTER_TOKEN);
@@ -73,7 +73,7 @@ static void derive_ids(struct restore *restore, uint64_t backup_id)
         members += random_mix(restore->cluster.items[i].id); /* a sum, so that their order doesn't matter */
     }
     if (token != NULL && token[0] != '\0') members += random_mix(name_hash(token));
-    members += restore->request->what; /* members with other contents must not join this cluster */
+    members += restore->request->what; /* members restored with other flags must not join this cluster */
     restore->cluster_id = random_mix(backup_id ^ random_mix(members)) | 1;
     restore->snapshot_id = random_mix(restore->cluster_id) | 1;
 }
@@ -92,7 +92,7 @@ static void write_restored_header(struct restore *restore, const struct snapshot
     derive_ids(restore, from->snapshot_id);
     header->cluster_id = restore->cluster_id;
     header->snapshot_id = restore->snapshot_id;
-    /* An older program than the one that wrote the backup can't read everything in it, and refuses to start. */
+    /* A binary that is older than the backup's writer may not understand all of it, so it must fail to start. */
     uint32_t own = release_of(version_string()), written = from->members.release;
     restore->cluster.release = written > own ? written : own;
     if ((restore->request->what & RESTORE_HISTORY) == 0)
@@ -105,8 +105,8 @@ static void write_restored_header(struct restore *restore, const struct snapshot
     mem_free(header);
 }
 
-/* Each revision from the compacted one on needs a change (store/store_snapshot.h). So the first change is the deletion
-   of a key that doesn't exist. */
+/* Every revision from the compacted one onward must have a change (store/store_snapshot.h). The bumped revision gets
+   the deletion of a nonexistent key. */
 static void write_bump_deletion(struct restore *restore)
 {
     struct buffer payload = {0};
@@ -141,8 +141,8 @@ static void write_live_keys(struct restore *restore, struct bytes payload)
     buffer_free(&kept);
 }
 
-/* The window of repeats (replog/command_sessions.h) belongs to the old cluster's members, whose commands are over. Only the
-   replicated limit in it is kept. Returns false, with the disk's text, if the format isn't known. */
+/* Drops the deduplication sessions (replog/command_sessions.h), which belong to the old cluster's members, and keeps
+   only the replicated limit from that chunk. Returns false, with disk->error_text set, if the format is unknown. */
 static bool write_empty_sessions(struct restore *restore, struct bytes payload)
 {
     struct buffer kept = {0};
@@ -162,7 +162,7 @@ static bool write_empty_sessions(struct restore *restore, struct bytes payload)
     return true;
 }
 
-/* Returns false, with the disk's text, if the chunk can't be written. */
+/* Returns false, with disk->error_text set, if the chunk can't be written. */
 static bool rewrite_chunk(void *user, const struct snapshot_header *header, const struct snapshot_chunk *chunk)
 {
     struct restore *restore = user;
@@ -183,7 +183,7 @@ static bool rewrite_chunk(void *user, const struct snapshot_header *header, cons
         return true;
     } else if (chunk->type == KV_CHUNK_BACKUPS) { /* the old cluster's archives and backups don't protect this one */
         return true;
-    } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) { /* the one in a member's own file belongs to the old cluster */
+    } else if (chunk->type != KV_CHUNK_TOKEN_SECRET) { /* the auth token secret stays with the old cluster */
         snapshot_write_chunk(&restore->writer, chunk->type, chunk->payload, &restore->encoded);
     }
     enum error error =
@@ -233,7 +233,7 @@ static enum error write_snapshot(struct restore *restore, const char *path, char
     return error;
 }
 
-/* ---- the small files ---- */
+/* ---- metadata files ---- */
 
 static uint64_t random_nonzero_u64(void)
 {
@@ -244,7 +244,7 @@ static uint64_t random_nonzero_u64(void)
     return number;
 }
 
-/* Writes the raft state last, since the node exists as soon as it is there. */
+/* Writes the raft state file last, since its presence marks the node as initialized. */
 static enum error write_metadata_files(struct restore *restore, const struct snapshot_header *header)
 {
     const struct config *config = restore->request->config;
@@ -263,13 +263,13 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
         .bootstrap_nonce = random_nonzero_u64(),
         .log_id = log.log_id,
         .term = header->term,
-        /* Higher than any incarnation of this member that the new cluster knows already (raft_state.h), if the member
-           is restored again. */
+        /* If this member is restored again, this must exceed every incarnation of it that the new cluster has seen
+           (raft_state.h). */
         .incarnation = incarnation_next(0, (uint64_t)time(NULL), random_nonzero_u64()),
     };
     snprintf(state.node_id, sizeof state.node_id, "%s", config_text(config, SETTING_NODE_ID));
 
-    state.members = restore->cluster; /* the founders of the new cluster, whatever the node is told at its start */
+    state.members = restore->cluster; /* the initial members, regardless of the node's flags at startup */
     log.identity = state;
     char *path = path_join(config->snapshot_directory, "metadata");
     snapshot_metadata_encode(&snapshot, 1, slot);
@@ -287,8 +287,8 @@ static enum error write_metadata_files(struct restore *restore, const struct sna
     return error;
 }
 
-/* Removes the files that were made before something failed, so that the same command can run again. The raft state goes
-   first, since no node starts without it. */
+/* Removes the files of a failed restore, so that the command can be rerun. The raft state file is removed first, since
+   no node starts without it. */
 static void remove_restored_files(const struct config *config, struct disk *disk, const char *snapshot)
 {
     char *metadata = path_join(config->snapshot_directory, "metadata");
@@ -382,7 +382,7 @@ enum error restore_run(const struct restore_request *request, struct restore_res
     struct os_disk disk;
     os_disk_init(&disk);
     struct restore restore = {.request = request, .cluster = *request->cluster, .disk = &disk.port};
-    struct disk_lock *lock = NULL; /* keeps nodes from starting here meanwhile, and other restores from continuing */
+    struct disk_lock *lock = NULL; /* excludes nodes and other restores */
     error = data_dir_create(request->config, &disk.port);
     if (error == ERR_OK) error = disk_lock(&disk.port, request->config->lock_file, &lock);
     if (error == ERR_OK) {

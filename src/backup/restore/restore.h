@@ -1,9 +1,9 @@
 /*
- * restore.h - writes a node's first data from a backup, an etcd's data, or a state of an archive.
+ * restore.h - initializes a node's data directory from a backup, from etcd's data, or from an archive.
  *
- * Members that are restored from the same data, with the same members, cluster token and flags, form one new cluster.
- * A restore that fails removes its files. One that is killed leaves a marker (node/data_dir.h): no node starts on the
- * incomplete data, and the next restore replaces them.
+ * Members that are restored from the same data, with the same members, cluster token and flags, form one new cluster. A
+ * failed restore removes its files. A killed restore leaves a marker file, which keeps a node from starting on the
+ * incomplete data and lets the next restore replace it.
  */
 #ifndef CORACLE_BACKUP_RESTORE_RESTORE_H
 #define CORACLE_BACKUP_RESTORE_RESTORE_H
@@ -13,37 +13,38 @@
 #include "node/config.h"
 #include "replog/cluster/configuration.h"
 
-/* Flags that say how the data are changed. */
+/* Flags that control how the data is rewritten. */
 enum restore_flags {
-    RESTORE_STATE = 0,         /* the newest state as a new beginning: revisions begin far above the backup's */
+    RESTORE_STATE = 0,         /* only the newest state, with a large revision bump */
     RESTORE_WITHOUT_USERS = 1, /* without users, roles and authentication */
-    RESTORE_HISTORY = 2,       /* revisions continue where the backup's end, and older versions can be read */
+    RESTORE_HISTORY = 2,       /* no revision bump, and older revisions stay readable */
 };
 
 /* All pointers are borrowed for the call. */
 struct restore_request {
     const char *source;                  /* a path for snapshot_file_read; with `archived`, only a name for messages */
-    struct archive_state *archived;      /* NULL if the data come from `source` */
+    struct archive_state *archived;      /* NULL if the data comes from `source` */
     unsigned what;                       /* enum restore_flags */
     const struct config *config;         /* of the node, with resolved paths */
     const struct configuration *cluster; /* the initial members of the new cluster */
-    /* NULL, or an empty file that gets the snapshot; then the node's directory only has a symbolic link to it. */
+    /* NULL, or an empty file to write the snapshot to. The node's directory then gets only a symbolic link to that
+       file. */
     const char *snapshot_target;
     const struct observer *observer; /* may be NULL */
 };
 
 struct restore_result {
     uint64_t cluster_id;
-    store_revision revision; /* at which the new cluster begins */
+    store_revision revision; /* the new cluster's initial revision */
     uint64_t key_count;
 };
 
-/* Returns ERR_EXISTS with `text` if the node's directories already have data. restore_run checks this, too; call it
-   before preparations that take long. */
+/* Returns ERR_EXISTS, with a message in `text`, if the node's directories already contain data. restore_run checks this
+   too; call this function first to fail before slow preparations. */
 enum error restore_check_destination(const struct config *config, char text[static ERROR_TEXT_BYTES]);
 
-/* Writes the node's files durably. Returns ERR_EXISTS, ERR_LOCKED if a node or another restore uses the directories, or
-   an error of snapshot_file_read or of the disk, with `text`. */
+/* Writes and fsyncs the node's files. Returns ERR_EXISTS if there is data already, ERR_LOCKED if a node or another
+   restore is using the directories, or an error of snapshot_file_read or the disk. `text` has the message. */
 enum error restore_run(const struct restore_request *request, struct restore_result *out,
                        char text[static ERROR_TEXT_BYTES]);
 

@@ -29,9 +29,9 @@ struct snapshot_file_reader {
     struct snapshot_reader *reader;
     struct snapshot_summary *summary;
     uint64_t size_bytes; /* of the file */
-    bool ended;          /* the snapshot has ended; in a saved copy, more follows */
-    struct digest *sha;  /* of a saved copy, without the SHA-256 at its end */
-    bool is_backup;      /* the file's size is that of a saved copy */
+    bool ended;          /* the end chunk was read; in a backup, a trailer follows */
+    struct digest *sha;  /* of a backup's bytes before its trailing SHA-256 */
+    bool is_backup;      /* the file's size indicates a backup's trailer */
     char *text;
 };
 
@@ -67,8 +67,8 @@ static enum error consume_file_chunks(struct snapshot_file_reader *reading)
     return error;
 }
 
-/* Checks the bytes after the snapshot. There must be none or, in a saved copy, zeros and the SHA-256 of everything
-   before it. */
+/* Checks the bytes after the end chunk. A snapshot has none. A backup has zero padding, and then the SHA-256 of all
+   preceding bytes. */
 static enum error check_backup_trailer(struct snapshot_file_reader *reading, uint64_t offset, struct bytes block)
 {
     uint64_t end = snapshot_reader_offset(reading->reader), sha_at = reading->size_bytes - SHA256_BYTES;

@@ -12,7 +12,7 @@
 #define CHUNK_BYTES_MAX (SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_CHUNK_PAYLOAD_BYTES_MAX)
 #define WINDOW_BYTES (4 * CHUNK_BYTES_MAX)
 
-/* ---- the good chunks of a file ---- */
+/* ---- scanning a snapshot for intact chunks ---- */
 
 struct chunk_scanner {
     struct disk *disk;
@@ -21,14 +21,14 @@ struct chunk_scanner {
     const char *phase;
     uint64_t size_bytes;
     uint8_t *block;
-    uint64_t offset; /* the file was read up to here */
+    uint64_t offset; /* the file offset of the next read */
     bool at_end;
     struct buffer window;
-    size_t front; /* bytes at its beginning that were used already */
+    size_t front; /* bytes at the start of `window` that were already consumed */
     uint64_t snapshot_id;
     uint32_t next_number;
     bool ended; /* the snapshot's last chunk was returned */
-    bool lost;  /* something is missing between the last chunk that was returned and the one before it */
+    bool lost;  /* chunks are missing directly before the last one that was returned */
 };
 
 static enum error chunks_open(struct chunk_scanner *chunks, struct disk *disk, const char *path,
@@ -37,7 +37,7 @@ static enum error chunks_open(struct chunk_scanner *chunks, struct disk *disk, c
     *chunks = (struct chunk_scanner){.disk = disk, .observer = observer, .phase = phase};
     enum error error = disk_open(disk, path, DISK_READ, &chunks->file);
     if (error != ERR_OK) return error;
-    disk_size(disk, chunks->file, &chunks->size_bytes); /* only for the progress */
+    disk_size(disk, chunks->file, &chunks->size_bytes); /* only for progress reports */
     chunks->block = mem_alloc_aligned(DISK_ALIGNMENT, READ_BLOCK_BYTES);
     return ERR_OK;
 }
@@ -49,7 +49,7 @@ static void chunks_close(struct chunk_scanner *chunks)
     buffer_free(&chunks->window);
 }
 
-/* Makes sure that the window has at least one whole chunk, unless the file ends before. */
+/* Fills the window with enough bytes for a chunk of the maximum size, or up to the end of the file. */
 static void fill_window(struct chunk_scanner *chunks)
 {
     if (chunks->at_end || chunks->window.size - chunks->front >= CHUNK_BYTES_MAX) return;
@@ -67,8 +67,8 @@ static void fill_window(struct chunk_scanner *chunks)
     }
 }
 
-/* Finds the next good chunk. `lost` says whether others were skipped. Returns false if there is none; then `lost` says
-   whether there should have been one. */
+/* Finds the next intact chunk, and sets `lost` if chunks were skipped. Returns false if there is none; `lost` is then
+   set if the end chunk is missing. */
 static bool chunks_next(struct chunk_scanner *chunks, struct snapshot_chunk *out)
 {
     chunks->lost = false;
@@ -91,8 +91,8 @@ static bool chunks_next(struct chunk_scanner *chunks, struct snapshot_chunk *out
     return false;
 }
 
-/* Starts again at the beginning of the file. The header chunk is checked with id 0, and the others with the id that it
-   names. If the header is damaged, the search for it has gone through the whole file. */
+/* Rewinds to the start of the file, since the search for a corrupt header may have read all of it. The header chunk is
+   verified with id 0, and all other chunks with `snapshot_id`. */
 static void begin_after_header(struct chunk_scanner *chunks, uint64_t snapshot_id)
 {
     chunks->offset = 0;
@@ -108,7 +108,7 @@ struct snapshot_search {
     struct disk *disk;
     const char *directory;
     const struct observer *observer;
-    struct snapshot_metadata metadata; /* epoch 0 if they can't be read */
+    struct snapshot_metadata metadata; /* epoch is 0 if the metadata can't be read */
     struct found_snapshot *intact, *corrupt;
 };
 
@@ -134,7 +134,8 @@ static void infer_revision_from_keys(struct bytes payload, struct snapshot_heade
     }
 }
 
-/* Reads the whole file once. Returns false if it can't be used. The metadata describe a snapshot without its header. */
+/* Reads the entire file to determine whether it is intact. If its header is corrupt, the metadata file is used instead.
+   Returns false if the snapshot is unusable. */
 static bool examine_snapshot(const struct snapshot_search *search, uint64_t epoch, struct found_snapshot *snapshot)
 {
     struct chunk_scanner chunks;
@@ -166,7 +167,7 @@ static void keep_if_newer(struct found_snapshot *slot, struct found_snapshot *fo
     found->path = NULL;
 }
 
-/* Files that a start has set aside have the same name, followed by .damaged-<n>. */
+/* Also accepts files that startup recovery has quarantined by adding a suffix to their name. */
 static void visit_snapshot(void *user, const char *name)
 {
     struct snapshot_search *search = user;
@@ -181,7 +182,7 @@ static void visit_snapshot(void *user, const char *name)
     if (!snapshot_name_parse(own_name, &epoch)) return;
     struct found_snapshot found = {.path = path_join(search->directory, name)};
     bool known = examine_snapshot(search, epoch, &found);
-    /* The node ended while it was making this snapshot. The log has everything that the snapshot lacks. */
+    /* The node stopped while writing this snapshot. The log has everything that the snapshot lacks. */
     bool is_unfinished = !found.intact && search->metadata.epoch > 0 && epoch > search->metadata.epoch;
     if (known && !is_unfinished) keep_if_newer(found.intact ? search->intact : search->corrupt, &found);
     found_snapshot_free(&found);
@@ -205,25 +206,25 @@ void found_snapshot_free(struct found_snapshot *snapshot)
     *snapshot = (struct found_snapshot){.path = NULL};
 }
 
-/* ---- loading ---- */
+/* ---- loading a snapshot ---- */
 
 /*
- * The rest of a damaged snapshot becomes a snapshot without history: it has only the newest versions of the keys, and
- * everything before its revision is compacted. Every change of that revision itself must exist
- * (store/store_snapshot.h). Lost changes are replaced by deletions of keys that nobody has.
+ * The readable part of a corrupt snapshot is loaded without history: it has only the newest version of each key, and
+ * everything before its revision is compacted. The store requires every change of that last revision
+ * (store/store_snapshot.h), so lost changes are replaced by deletions of nonexistent keys.
  */
 struct snapshot_salvage {
     struct replog *replog;
-    struct store *leases; /* has only the leases that were found */
+    struct store *leases; /* only the leases that were recovered */
     struct buffer *missing;
     store_revision revision;
     struct buffer kept;
     struct buffer last_key;
-    struct buffer subs;  /* a byte for each sub revision of the last revision: 1 if it exists */
-    struct buffer users; /* encoded, as far as they were found */
+    struct buffer subs;  /* one byte for each sub revision of the last revision: 1 if it was recovered */
+    struct buffer users; /* the encoded user chunks that were recovered */
     bool has_sessions;
-    bool lost;       /* keys were lost after the last one */
-    bool users_lost; /* chunks before the first key were lost; they may have had users */
+    bool lost;       /* chunks were lost after `last_key` */
+    bool users_lost; /* chunks were lost before the first key; they may have contained users */
 };
 
 static void report_key_gap(struct snapshot_salvage *salvage, const struct snapshot_item *item)
@@ -253,7 +254,8 @@ static enum error salvage_keys(struct snapshot_salvage *salvage, struct bytes pa
     while (snapshot_item_next(&reader, &item)) {
         if (item.key.size > 0) report_key_gap(salvage, &item);
         if (!snapshot_item_exists(&item)) continue;
-        /* A later lease with the same id would get the key, but only on members that load a snapshot. */
+        /* Detach the key from a lost lease. Otherwise a later lease with the same id would own the key, but only on
+           members that load a snapshot. */
         if (store_lease_find(salvage->leases, item.lease) == NULL) item.lease = 0;
         snapshot_item_append(&salvage->kept, &item);
         if (item.mod_revision != salvage->revision) continue;
@@ -292,7 +294,7 @@ static enum error load_empty_sessions(struct replog *replog)
     return error;
 }
 
-/* Users are loaded only if all of them were found. Otherwise the new cluster begins without users. */
+/* Users are loaded only if all of them were recovered. Otherwise the new cluster starts without users. */
 static enum error load_salvaged_users(struct snapshot_salvage *salvage)
 {
     struct users *users = NULL;
@@ -313,7 +315,8 @@ static enum error salvage_chunk(struct snapshot_salvage *salvage, const struct s
         buffer_append(&salvage->users, chunk->payload.data, chunk->payload.size);
         return ERR_OK;
     }
-    /* If some of the times were lost, their changes would count for an earlier second, and `undo` would keep them. */
+    /* Drop the revision times. If some were lost, changes would be dated too early, and `coracle undo` would keep
+       them. */
     if (chunk->type == KV_CHUNK_TIMES) return ERR_OK;
     if (chunk->type == SNAPSHOT_CHUNK_SESSIONS) salvage->has_sessions = true;
     if (chunk->type == KV_CHUNK_LEASES) {

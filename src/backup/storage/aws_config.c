@@ -132,7 +132,8 @@ unsigned aws_config_parse(struct aws_config *config, enum aws_file file, struct 
             if (malformed_line == 0 && same_section(section, profile_section(config))) malformed_line = number;
             continue;
         }
-        if (strcasecmp(name, "credential_process") != 0) strip_trailing_comment(value); /* a shell reads that one */
+        /* The shell handles comments in that value. */
+        if (strcasecmp(name, "credential_process") != 0) strip_trailing_comment(value);
         value = trim_characters(value, " \t");
         if (indent <= parent_indent) parent = "";
         if (value[0] != '\0') {
@@ -238,7 +239,7 @@ enum error aws_config_region(const struct aws_config *config, char out[static AW
     return ERR_OK;
 }
 
-/* Moves `size` characters from `rest` to `out`, which is zeroed. Returns false if they don't fit. */
+/* Copies `size` characters from *rest to the zeroed `out`, and advances *rest. Returns false if they don't fit. */
 static bool consume_url_part(const char **rest, size_t size, char *out, size_t capacity)
 {
     if (size >= capacity) return false;

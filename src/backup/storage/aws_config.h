@@ -2,8 +2,8 @@
  * aws_config.h - the settings that AWS's tools share: environment variables, and a profile in the files `config` and
  * `credentials` ("AWS SDKs and Tools Reference Guide").
  *
- * AWS_PROFILE names the profile, or else it is `default`. AWS_CONFIG_FILE and AWS_SHARED_CREDENTIALS_FILE name the files,
- * or else they are in ~/.aws. A variable wins over the profile, and an empty value counts as not set.
+ * AWS_PROFILE selects the profile; the default is `default`. AWS_CONFIG_FILE and AWS_SHARED_CREDENTIALS_FILE override
+ * the files in ~/.aws. An environment variable takes precedence over the profile, and an empty value counts as unset.
  */
 #ifndef CORACLE_BACKUP_STORAGE_AWS_CONFIG_H
 #define CORACLE_BACKUP_STORAGE_AWS_CONFIG_H
@@ -18,10 +18,10 @@
 
 enum aws_file { AWS_FILE_CONFIG = 1, AWS_FILE_CREDENTIALS = 2, AWS_FILE_ANY = 3 };
 
-/* All strings that the functions return live until aws_config_free. */
+/* All returned strings are valid until aws_config_free. */
 struct aws_config {
     const char *profile;
-    struct aws_setting *settings; /* the last one first */
+    struct aws_setting *settings; /* in reverse order of appearance */
     uint64_t files_hash;          /* changes with the files' content */
     struct arena arena;
 };
@@ -41,7 +41,7 @@ const char *aws_config_resolve(const struct aws_config *config, const char *vari
 /* Returns NULL if the variable is empty or not set. */
 const char *aws_variable(const char *name);
 
-/* "us-east-1" if none is set. ERR_CONFIG if it isn't a name. */
+/* Writes the configured region, or "us-east-1". Returns ERR_CONFIG if it isn't a valid region name. */
 enum error aws_config_region(const struct aws_config *config, char out[static AWS_REGION_BYTES], char *text);
 
 /* An http or https URL, without user information or fragment. */
@@ -61,7 +61,8 @@ enum aws_service { AWS_SERVICE_S3, AWS_SERVICE_STS };
 enum error aws_config_endpoint(const struct aws_config *config, enum aws_service service, struct aws_url *out,
                                bool *is_custom, char *text);
 
-/* Appends a file of at most AWS_FILE_BYTES_MAX. Never blocks on a FIFO. Returns false and sets `errno` otherwise. */
+/* Appends the content of a file of at most AWS_FILE_BYTES_MAX. Never blocks on a FIFO. Returns false and sets `errno`
+   on failure. */
 bool aws_read_file(const char *path, struct buffer *out);
 
 #endif

@@ -16,9 +16,9 @@ static struct {
     bool has_credentials;
     int64_t check_at_ms;
 
-    pthread_mutex_t refresh_lock; /* guards the other fields; only its holder writes the ones above */
+    pthread_mutex_t refresh_lock; /* guards the remaining fields; also required to write the ones above */
     uint64_t files_hash;          /* at the last attempt */
-    int64_t refresh_ms;           /* since 1970 */
+    int64_t refresh_ms;           /* Unix time at which a refresh is due */
     int64_t retry_at_ms, next_replacement_at_ms;
     enum error error; /* of the last attempt */
     char text[ERROR_TEXT_BYTES];
@@ -37,7 +37,7 @@ static void cache_fetch(const struct aws_config *config, int64_t now_ms)
     if (cache.error == ERR_OK) cache.error = aws_provider_fetch(&provider, config, &fresh, cache.text);
     if (cache.error != ERR_OK) return;
 
-    /* Credentials that look expired are kept too: this machine's clock may be wrong, and the server decides. */
+    /* Keep even credentials that appear expired: the local clock may be wrong, and the server decides. */
     int64_t half_life_ms = fresh.expires_ms / 2 - now_ms / 2;
     cache.refresh_ms = fresh.expires_ms - (half_life_ms > 0 ? MIN(half_life_ms, REFRESH_AHEAD_MS) : REFRESH_AHEAD_MS);
     pthread_mutex_lock(&cache.lock);
@@ -46,7 +46,8 @@ static void cache_fetch(const struct aws_config *config, int64_t now_ms)
     pthread_mutex_unlock(&cache.lock);
 }
 
-/* Reads the files, and fetches credentials if there is a reason. Needs `refresh_lock`. */
+/* Rereads the profile, and fetches credentials if a refresh is forced or due, or if the files have changed. The caller
+   holds `refresh_lock`. */
 static void cache_refresh(int64_t now_ms, bool is_forced)
 {
     struct aws_config config;
@@ -59,7 +60,8 @@ static void cache_refresh(int64_t now_ms, bool is_forced)
     } else if (is_forced || is_due || config.files_hash != cache.files_hash) {
         cache.files_hash = config.files_hash;
         cache_fetch(&config, now_ms);
-        /* A source that hangs delays a request each time, so it is asked rarely while there is time left. */
+        /* Each attempt on a hanging provider delays a request, so retry rarely while the credentials are far from
+           expiry. */
         int64_t left_ms = cache_is_valid(now_ms) ? cache.current.expires_ms / 8 - now_ms / 8 : 0;
         cache.retry_at_ms = storage_monotonic_ms() + MIN(left_ms, RETRY_PAUSE_MS_MAX);
     }
@@ -104,7 +106,7 @@ enum error aws_credentials_replace(int64_t now_ms, const struct aws_credentials 
 {
     pthread_mutex_lock(&cache.refresh_lock);
     if (cache_holds(credentials)) {
-        /* A missing permission rejects every request. Not each of them may cost a call to STS. */
+        /* With a missing permission, every request is denied. Rate-limit the resulting calls to STS. */
         bool is_forced = storage_monotonic_ms() >= cache.next_replacement_at_ms;
         cache_refresh(now_ms, is_forced);
         if (is_forced) cache.next_replacement_at_ms = storage_monotonic_ms() + CHECK_INTERVAL_MS;

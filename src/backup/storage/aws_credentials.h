@@ -1,25 +1,23 @@
 /*
- * aws_credentials.h - the process's AWS credentials, cached for all threads. aws_provider.h says where they come from.
- *
- * They are fetched again
+ * Credentials are cached for all threads of the process. They are refreshed
  *   - when half of their lifetime has passed, but no earlier than 15 minutes before they expire;
- *   - when the profile's files have changed, which is checked once a second;
+ *   - when the profile's files have changed, which is checked once per second;
  *   - when a server has rejected them.
  *
- * A request that finds them due does the refresh; other threads go on with the old ones. If the refresh fails, the old
- * ones stay in use until they expire, and the refresh is repeated with pauses.
+ * The first request that finds a refresh due performs it, while other threads keep using the old credentials. If the
+ * refresh fails, the old credentials stay in use until they expire, and the refresh is retried with backoff.
  */
 #ifndef CORACLE_BACKUP_STORAGE_AWS_CREDENTIALS_H
 #define CORACLE_BACKUP_STORAGE_AWS_CREDENTIALS_H
 
 #include "backup/storage/aws_provider.h"
 
-/* `now_ms` is the time since 1970, by the server's clock if that is known. Returns the errors of target.h. libcurl must
-   be loaded. */
+/* Returns the cached credentials, refreshing them if necessary. `now_ms` is the Unix time, by the server's clock if
+   that is known. Returns the errors of target.h. libcurl must be loaded. */
 enum error aws_credentials_get(int64_t now_ms, struct aws_credentials *out, char *text);
 
-/* Call this after a server has rejected `credentials`. Sets `are_new` if aws_credentials_get now has others.
-   Returns the error if the refresh fails. */
+/* Call this after a server has rejected `credentials`. Sets *are_new if aws_credentials_get now returns different ones.
+   Returns the error of a failed refresh. */
 enum error aws_credentials_replace(int64_t now_ms, const struct aws_credentials *credentials, bool *are_new,
                                    char *text);
 

@@ -21,15 +21,15 @@
 #define REQUEST_TIMEOUT_S 10L
 #define REQUEST_ATTEMPTS_MAX 3u
 #define RETRY_PAUSE_MS 100u
-#define RETRY_WINDOW_MS 2000 /* an attempt that timed out isn't repeated at once */
+#define RETRY_WINDOW_MS 2000 /* no retry starts after this time, so a timeout isn't retried */
 #define RESPONSE_BYTES_MAX 65536u
-#define REDACTED_PART_BYTES 12u /* a run of this many characters gives a secret away */
-#define SECRET_BYTES_MIN 8u     /* a shorter one would match ordinary words */
+#define REDACTED_PART_BYTES 12u /* a matching substring of this length counts as a leak */
+#define SECRET_BYTES_MIN 8u     /* shorter secrets would match ordinary words */
 
 #define ECS_HOST "169.254.170.2"
 #define IMDS_URL "http://169.254.169.254"
 
-/* Choosing a provider */
+/* ---- choosing a provider ---- */
 
 static enum error choose_keys(const char *source, const char *key_id, const char *secret, const char *session_token,
                               struct aws_provider *out, char *text)
@@ -69,7 +69,7 @@ static enum error reject_unsupported_profile(const struct aws_config *config, ch
     return ERR_OK;
 }
 
-/* Without TLS, AWS's tools send the authorization token only to this machine, and to the agents of ECS and EKS. */
+/* Without TLS, AWS's tools send the authorization token only to loopback addresses and to the ECS and EKS agents. */
 static bool is_container_host(const char *host)
 {
     static const char *const hosts[] = {"localhost", "[::1]", ECS_HOST, "169.254.170.23", "[fd00:ec2::23]"};
@@ -143,7 +143,7 @@ enum error aws_provider_choose(const struct aws_config *config, struct aws_provi
                         "for the role of an EC2 instance AWS_EC2_METADATA_DISABLED=false");
 }
 
-/* Reading credentials */
+/* ---- parsing credentials ---- */
 
 static bool is_printable(const char *text)
 {
@@ -151,13 +151,13 @@ static bool is_printable(const char *text)
     return *text == '\0';
 }
 
-/* Returns false if `value` doesn't fit, or could break out of a header. */
+/* Returns false if `value` doesn't fit, or has characters that would allow header injection. */
 static bool copy_credential(char *out, size_t size, const char *value)
 {
     return is_printable(value) && (size_t)snprintf(out, size, "%s", value) < size;
 }
 
-/* `expiration` is a time of RFC 3339, or "". */
+/* `expiration` is an RFC 3339 timestamp, or "". */
 static bool set_credentials(struct aws_credentials *out, const char *key_id, const char *secret,
                             const char *session_token, const char *expiration)
 {
@@ -202,7 +202,7 @@ void aws_redact(char *message, size_t size, const char *secret)
     }
 }
 
-/* Removes trailing white space, and terminates the text. */
+/* Removes trailing whitespace, and appends a NUL. */
 static const char *trimmed_string(struct buffer *buffer)
 {
     while (buffer->size > 0 && isspace(buffer->data[buffer->size - 1])) buffer->size--;
@@ -210,7 +210,7 @@ static const char *trimmed_string(struct buffer *buffer)
     return (const char *)buffer->data;
 }
 
-/* Kubernetes rotates such files, so they are read for each request. */
+/* Kubernetes rotates token files, so they are reread for each request. */
 static enum error read_token_file(const char *path, struct buffer *out, char *text)
 {
     if (!aws_read_file(path, out)) {
@@ -221,7 +221,7 @@ static enum error read_token_file(const char *path, struct buffer *out, char *te
     return storage_fail(text, ERR_CONFIG, "the token file %.200s must have one line of text", path);
 }
 
-/* Fetching credentials */
+/* ---- fetching credentials ---- */
 
 struct credential_request {
     const char *server; /* for messages; a URL's path may be a secret */
@@ -242,7 +242,7 @@ static size_t call_on_receive(char *data, size_t one, size_t count, void *user)
     return one * count;
 }
 
-/* Succeeds if a response has arrived. The caller frees it, also after an error. */
+/* Succeeds if any response arrives. The caller frees call->response, also after an error. */
 static enum error call_send(struct credential_request *call, const struct aws_config *config, char *text)
 {
     CURL *curl = libcurl.easy_init();
@@ -274,7 +274,7 @@ static enum error error_of_status(long status)
     return status == 400 || status == 401 || status == 403 ? ERR_NO_PERMISSION : ERR_CONFIG;
 }
 
-/* The body of a rejection isn't shown, since nothing says what is in it. */
+/* The body of an error response isn't shown, since it might contain secrets. */
 static enum error call_expect_ok(struct credential_request *call, const struct aws_config *config, const char *remedy,
                                  char *text)
 {

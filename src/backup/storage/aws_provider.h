@@ -1,5 +1,6 @@
 /*
- * aws_provider.h - the sources of AWS credentials. The first one that is configured counts, in the order of the AWS CLI:
+ * aws_provider.h - finds, fetches and caches AWS credentials. The first configured provider is used, in the order of
+ * the AWS CLI:
  *
  *   1. AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN
  *   2. web identity: AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, or the same in the profile
@@ -7,8 +8,8 @@
  *   4. the container endpoint: AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or AWS_CONTAINER_CREDENTIALS_FULL_URI
  *   5. instance metadata (IMDSv2), only with AWS_EC2_METADATA_DISABLED=false
  *
- * A source that fails, or that isn't supported (source_profile, SSO), is an error. Going on to the next one would
- * silently act as somebody else. Nothing is cached here; see aws_credentials.h. No `text` contains a secret.
+ * A provider that fails or isn't supported (source_profile, SSO) is an error. Falling back to the next one would
+ * silently switch to another identity. Error messages never contain a secret.
  */
 #ifndef CORACLE_BACKUP_STORAGE_AWS_PROVIDER_H
 #define CORACLE_BACKUP_STORAGE_AWS_PROVIDER_H
@@ -21,7 +22,7 @@
 struct aws_credentials {
     char key_id[256], secret[256];
     char session_token[16384]; /* may be "" */
-    int64_t expires_ms;        /* since 1970, or AWS_NEVER_EXPIRES */
+    int64_t expires_ms;        /* Unix time, or AWS_NEVER_EXPIRES */
     const char *source;        /* static text for messages */
 };
 
@@ -42,19 +43,21 @@ struct aws_provider {
         struct {
             const char *token_file, *role_arn;
         } web_identity;
-        const char *command; /* of the process */
+        const char *command; /* for credential_process */
         struct aws_url url;  /* of the container endpoint or IMDS */
     };
 };
 
-/* Uses no network, and runs nothing. ERR_CONFIG if there is no usable source. */
+/* Selects the provider without using the network or running a command. Returns ERR_CONFIG if there is no usable one. */
 enum error aws_provider_choose(const struct aws_config *config, struct aws_provider *out, char *text);
 
-/* Blocks for a bounded time. Returns the errors of target.h. libcurl must be loaded. */
+/* Fetches credentials, bypassing the cache. Blocks for a bounded time. Returns the errors of target.h. libcurl must be
+   loaded. */
 enum error aws_provider_fetch(const struct aws_provider *provider, const struct aws_config *config,
                               struct aws_credentials *out, char *text);
 
-/* Reads the JSON of credential_process (`is_process`), or of the container endpoint and IMDS. Leaves `source` alone. */
+/* Parses the JSON from credential_process (`is_process`), or from the container endpoint or IMDS. Doesn't set
+   out->source. */
 bool aws_credentials_from_json(struct bytes json, bool is_process, struct aws_credentials *out);
 
 /* Replaces a server's `message` by a placeholder if it repeats a part of `secret`. */

@@ -1,7 +1,7 @@
 /*
- * aws_signature.h - AWS Signature Version 4 for S3 ("Authenticating Requests: Using the Authorization Header").
+ * Requests are signed with AWS Signature Version 4 ("Authenticating Requests: Using the Authorization Header").
  *
- * libcurl can sign too, but Debian 12's release only with this machine's time, which may be wrong.
+ * libcurl can sign requests too, but the version in Debian 12 always uses the local clock, which may be wrong.
  */
 #ifndef CORACLE_BACKUP_STORAGE_AWS_SIGNATURE_H
 #define CORACLE_BACKUP_STORAGE_AWS_SIGNATURE_H
@@ -27,7 +27,7 @@ struct aws_request {
 /* Writes the value of x-amz-date. */
 void aws_format_date(int64_t time_s, char out[static AWS_DATE_BYTES]);
 
-/* Appends the value of the Authorization header, and a zero byte. */
+/* Appends the value of the Authorization header, and a NUL. */
 void aws_sign(const struct aws_request *request, const char *region, const struct aws_credentials *credentials,
               struct buffer *out);
 

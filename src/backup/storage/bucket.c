@@ -21,7 +21,7 @@ struct bucket {
     struct storage storage;
     struct s3_client *client;
     char key_prefix[KEY_PREFIX_BYTES]; /* "" or ends with '/' */
-    bool is_tested;                    /* the server has conditional writes */
+    bool is_tested;                    /* the server is known to support conditional writes */
 };
 
 static const char *object_key_of(const struct bucket *bucket, const char *name, char key[static OBJECT_KEY_BYTES])
@@ -30,7 +30,7 @@ static const char *object_key_of(const struct bucket *bucket, const char *name, 
     return key;
 }
 
-/* A query is signed as it is, so callers add parameters in the order of their names. */
+/* The query is signed as given, so callers must add parameters sorted by name. Frees `query`. */
 static enum error send_with_query(struct bucket *bucket, struct s3_request *request, struct buffer *query, char *text)
 {
     request->query = (const char *)query->data;
@@ -61,7 +61,7 @@ static enum error bucket_list(struct storage *storage, const char *prefix, const
         struct buffer query = {0};
         if (page > 0) storage_add_parameter(&query, "continuation-token", paging.token);
         storage_add_parameter(&query, "delimiter", "/");
-        storage_add_parameter(&query, "encoding-type", "url"); /* a foreign key may have bytes that XML forbids */
+        storage_add_parameter(&query, "encoding-type", "url"); /* an unrelated key may have bytes that XML forbids */
         storage_add_parameter(&query, "list-type", "2");
         storage_add_parameter(&query, "prefix", object_key_of(bucket, prefix, key));
         if (page == 0 && after[0] != '\0')
@@ -109,7 +109,7 @@ static bool accept_completion(void *unused, struct bytes body)
     return s3_xml_text(body, "ETag", etag, sizeof etag);
 }
 
-/* `whole` is the request that would upload the file at once. */
+/* `single_put` is the request that would upload the file in one piece. */
 static enum error upload_in_parts(struct bucket *bucket, const struct s3_request *single_put, char *text)
 {
     char id[S3_CONTINUATION_TOKEN_BYTES];
@@ -175,7 +175,8 @@ static enum error bucket_create(struct storage *storage, const char *name, struc
                                  .size_bytes = source->size_bytes};
     error = source->size_bytes > PART_BYTES ? upload_in_parts(bucket, &request, text)
                                             : s3_client_send(bucket->client, &request, text);
-    /* After a lost response, the retry finds the name taken, or the upload's parts gone. */
+    /* If a response was lost, the retry fails because the object exists or the multipart upload is gone. Check whether
+       the object is ours. */
     if (error != ERR_EXISTS && error != ERR_IO) return error;
     request = (struct s3_request){.method = "HEAD", .key = key};
     enum error found = s3_client_send(bucket->client, &request, text);
@@ -198,7 +199,7 @@ static void bucket_close(struct storage *storage)
     mem_free(storage);
 }
 
-/* Returns true if each part between slashes would be a file's name. Such a path needs no escapes. */
+/* Returns true if each path component is a valid file name (target.h). Such a path needs no escaping. */
 static bool is_plain_path(const char *path)
 {
     do {

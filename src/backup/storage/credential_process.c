@@ -23,7 +23,7 @@ static int spawn_shell(const char *command, int output_fd, pid_t *pid)
     posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
     posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1); /* libcurl's sockets lack FD_CLOEXEC */
 
-    /* The calling thread may block all signals. */
+    /* Reset the signal mask and dispositions, since the calling thread may block all signals. */
     sigset_t none, all;
     sigemptyset(&none);
     sigfillset(&all);
@@ -40,7 +40,7 @@ static int spawn_shell(const char *command, int output_fd, pid_t *pid)
     return problem;
 }
 
-/* Reads what the pipe has now. Returns false at its end. */
+/* Reads the available data from the pipe. Returns false at EOF. */
 static bool drain_pipe(int fd, struct buffer *out)
 {
     uint8_t piece[4096];
@@ -51,11 +51,11 @@ static bool drain_pipe(int fd, struct buffer *out)
     return count != 0;
 }
 
-/* Waits for the exit, not for the pipe's end: the command may leave a daemon behind that keeps the pipe open. */
+/* Waits for the process to exit rather than for EOF: the command may leave a daemon behind that keeps the pipe open. */
 static enum error collect_output(pid_t pid, int fd, unsigned timeout_ms, struct buffer *out, char *text)
 {
     int64_t deadline_ms = storage_monotonic_ms() + timeout_ms;
-    int status = 0; /* stays 0 if SIGCHLD is ignored; the output decides then */
+    int status = 0; /* stays 0 if SIGCHLD is ignored; then only the output is checked */
     bool has_exited;
     for (;;) {
         has_exited = waitpid(pid, &status, WNOHANG) != 0;

@@ -23,7 +23,7 @@
 struct directory {
     struct storage storage;
     char path[PATH_MAX - TARGET_NAME_BYTES];
-    int pinned_fd; /* -1 without a pin */
+    int pinned_fd; /* -1 unless the directory is pinned */
 };
 
 /* Opens the pinned directory, or else resolves the path again, so that a new mount is found. The caller closes `fd`. */
@@ -94,7 +94,7 @@ static enum error directory_read(struct storage *storage, const char *name, stru
     if (error != ERR_OK) return error;
 
     uint8_t piece[STORAGE_PIECE_BYTES];
-    struct stat status; /* a device may never end, and isn't listed either */
+    struct stat status; /* reading a device may never reach EOF, and listings skip devices too */
     if (fstat(fd, &status) == 0 && !S_ISREG(status.st_mode)) error = ERR_NO_FILE;
     for (ssize_t count; error == ERR_OK && (count = read(fd, piece, sizeof piece)) != 0;) {
         if (count > 0) error = sink->write(sink, bytes_of(piece, (size_t)count), text);
@@ -118,7 +118,7 @@ static enum error write_content(int fd, struct storage_source *source, char *tex
 
 static enum error rename_unless_taken(int directory_fd, const char *temporary, const char *name, char *text)
 {
-    /* NFS can't rename on a condition, and some other file systems have no links. */
+    /* NFS doesn't support RENAME_NOREPLACE, and some other file systems have no hard links, so try both. */
     if (renameat2(directory_fd, temporary, directory_fd, name, RENAME_NOREPLACE) == 0) return ERR_OK;
     if (errno != EEXIST && linkat(directory_fd, temporary, directory_fd, name, 0) == 0) {
         unlinkat(directory_fd, temporary, 0);

@@ -19,7 +19,7 @@
 
 #define CHUNK_BYTES 65536u
 #define SEALED_CHUNK_BYTES (CHUNK_BYTES + AEAD_TAG_BYTES)
-#define KEY_CHECK_FILES_MAX 8u /* files that are asked whether the key is right */
+#define KEY_CHECK_FILES_MAX 8u /* how many files are sampled to verify the key */
 
 struct encrypted_header {
     uint8_t magic[ENCRYPTED_MAGIC_BYTES], salt[32], key_check[16], crc[4];
@@ -30,7 +30,7 @@ struct encrypted {
     struct storage *inner;
     char key_file[PATH_MAX];
     uint8_t secret[AEAD_KEY_BYTES];
-    atomic_bool is_key_verified; /* the key has fitted a file */
+    atomic_bool is_key_verified; /* the key has matched the key check of a file */
 };
 
 /* The state for encrypting or decrypting one file. */
@@ -41,7 +41,7 @@ struct cipher {
     uint8_t chunk[SEALED_CHUNK_BYTES];
 };
 
-/* Sets the file's key, and returns the header that belongs to the salt. */
+/* Derives the per-file key from the salt in cipher->header, and returns the correct header for that salt. */
 static struct encrypted_header derive_file_key(const struct encrypted *encrypted, struct cipher *cipher)
 {
     struct encrypted_header header = cipher->header;
@@ -117,7 +117,7 @@ struct opening {
     struct storage_sink sink;
     struct storage_sink *plain; /* NULL if only the header matters */
     struct encrypted *encrypted;
-    size_t header_bytes, chunk_bytes; /* that have arrived */
+    size_t header_bytes, chunk_bytes; /* received so far */
     uint64_t number;
     bool is_foreign; /* the file isn't encrypted with this key */
     struct cipher cipher;
@@ -134,7 +134,7 @@ static enum error check_header(struct opening *opening, char *text)
     struct encrypted_header right = derive_file_key(opening->encrypted, &opening->cipher);
     if (memcmp(found, &right, sizeof right) == 0) {
         opening->encrypted->is_key_verified = true;
-        return opening->plain != NULL ? ERR_OK : ERR_EXISTS; /* any error ends the reading */
+        return opening->plain != NULL ? ERR_OK : ERR_EXISTS; /* any error stops the read */
     }
     bool has_magic = memcmp(found->magic, right.magic, sizeof right.magic) == 0;
     if (has_magic ? get_u32(found->crc) != crc32c(0, found, offsetof(struct encrypted_header, crc))
@@ -161,7 +161,7 @@ static enum error open_chunk(struct opening *opening, char *text)
     return opening->plain->write(opening->plain, bytes_of(cipher->chunk, content_bytes), text);
 }
 
-/* Moves bytes from `piece` to `place`. Returns true if that is full. */
+/* Moves bytes from `piece` to `destination`. Returns true once all `size` bytes are filled. */
 static bool fill_from_piece(void *destination, size_t size, size_t *filled, struct reader *piece)
 {
     struct bytes part = reader_bytes(piece, MIN(reader_left(piece), size - *filled));
@@ -187,7 +187,7 @@ static enum error opening_write(struct storage_sink *sink, struct bytes piece, c
     return error;
 }
 
-/* Tries the key on other files of the archive. An error means that it remains unknown whether the key is right. */
+/* Tries the key on other files of the archive. After an error, it is still unknown whether the key is correct. */
 static enum error verify_key_on_other_files(struct encrypted *encrypted, char *text)
 {
     if (encrypted->is_key_verified) return ERR_OK;
@@ -253,7 +253,7 @@ static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_
     size_t size = fread(digits, 1, sizeof digits, file), digit_count = 0;
     fclose(file);
 
-    /* People write this file, so white space and uppercase are accepted. */
+    /* The file may be written by hand, so whitespace and uppercase digits are accepted. */
     for (size_t i = 0; i < size; i++) {
         if (!isspace((unsigned char)digits[i])) digits[digit_count++] = (char)tolower((unsigned char)digits[i]);
     }
@@ -265,7 +265,8 @@ static enum error read_archive_key(const char *path, uint8_t secret[static AEAD_
     return ERR_OK;
 }
 
-/* A key that only this process still has makes files that nobody can read. A key file may be removed on purpose. */
+/* Fails if the key file now has a different key: files encrypted with a key that only this process has would be
+   unreadable later. A missing key file is accepted, since it may have been removed on purpose. */
 static enum error check_key_file(const struct encrypted *encrypted, char *text)
 {
     struct stat status;

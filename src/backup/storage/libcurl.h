@@ -1,8 +1,8 @@
 /*
- * libcurl.h - libcurl's functions, and what all requests to S3 and to credential endpoints have in common.
+ * libcurl.h - loads libcurl, and sets the options that requests to S3 and to credential endpoints share.
  *
- * The library is loaded at its first use, so that a node doesn't carry it and its many dependencies. The static binary
- * has a small libcurl built in.
+ * The library is loaded with dlopen on first use, so that a node doesn't map it and its many dependencies. The static
+ * binary links a minimal libcurl.
  */
 #ifndef CORACLE_BACKUP_STORAGE_LIBCURL_H
 #define CORACLE_BACKUP_STORAGE_LIBCURL_H
@@ -33,9 +33,9 @@ enum error libcurl_load(char *text);
 void libcurl_add_header(struct curl_slist **headers, const char *name, const char *value);
 
 /*
- * Sends the request that `curl` is set up for, and follows no redirect. `ca_bundle` is "" for the system's CAs. Succeeds
- * if a response has arrived, with any status. Otherwise returns ERR_NETWORK, or ERR_CONFIG for a certificate that isn't
- * trusted. `server` names the server in `text`.
+ * Sends the request that `curl` is configured for, without following redirects. `ca_bundle` is "" for the system's CAs.
+ * Succeeds if a response arrives, whatever its status. Otherwise returns ERR_NETWORK, or ERR_CONFIG for an untrusted
+ * certificate. `server` is the name used in the error message.
  */
 enum error libcurl_perform(CURL *curl, const char *server, const char *ca_bundle, char *text);
 

@@ -25,8 +25,8 @@
 
 #define ATTEMPTS_MAX 5
 #define FIRST_PAUSE_MS 40   /* doubles with each attempt */
-#define STALL_TIMEOUT_S 10L /* an attempt ends if it is slower than SLOWEST_BYTES_PER_S for this time */
-#define JOIN_TIMEOUT_S 300L /* the same for a POST: a server may need minutes to join the parts of an upload */
+#define STALL_TIMEOUT_S 10L /* an attempt is aborted after this long below SLOWEST_BYTES_PER_S */
+#define JOIN_TIMEOUT_S 300L /* the same for a POST: completing a multipart upload may take minutes */
 #define SLOWEST_BYTES_PER_S 1024L
 #define CONTINUE_TIMEOUT_MS 250L /* for servers that ignore "Expect: 100-continue" */
 #define RESPONSE_BYTES_MAX (8u << 20)
@@ -35,9 +35,9 @@
 
 struct s3_client {
     struct aws_url address;  /* of the bucket */
-    char url[AWS_URL_BYTES]; /* the same as text */
+    char url[AWS_URL_BYTES]; /* `address` as a string */
     char region[AWS_REGION_BYTES], ca_bundle[PATH_MAX];
-    _Atomic int64_t clock_offset_ms; /* the server's time minus this machine's */
+    _Atomic int64_t clock_offset_ms; /* the server's time minus the local time */
 
     pthread_mutex_t lock; /* guards the idle handles, each of which keeps its connection */
     CURL **idle;
@@ -138,13 +138,13 @@ static int64_t local_time_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-/* The time since 1970, by the server's clock if this machine's has proved wrong. */
+/* Returns the Unix time, by the server's clock if the local clock was found to be wrong. */
 static int64_t client_now_ms(const struct s3_client *client)
 {
     return local_time_ms() + client->clock_offset_ms;
 }
 
-/* A request, over all its attempts. */
+/* The state of one request across all its attempts. */
 struct exchange {
     struct s3_client *client;
     CURL *curl;
@@ -157,7 +157,7 @@ struct exchange {
     struct aws_credentials credentials;
     int64_t clock_offset_ms;
     uint64_t sent_bytes, received_bytes;
-    struct buffer response; /* unless it goes to the sink */
+    struct buffer response; /* the response body, unless it goes to the sink */
     enum error local_error; /* of the source or the sink */
     bool is_denied;         /* other credentials may help */
 };
@@ -196,7 +196,7 @@ static enum error hash_body(struct exchange *exchange)
     return error;
 }
 
-/* The value lives until the next call. Returns "" if the header is missing or too long. */
+/* The value is valid until the next call. Returns "" if the header is missing or too long. */
 static const char *response_header(const struct exchange *exchange, const char *name)
 {
     struct curl_header *header;
@@ -204,7 +204,8 @@ static const char *response_header(const struct exchange *exchange, const char *
     return found && strlen(header->value) < S3_HEADER_BYTES ? header->value : "";
 }
 
-/* Finds where the response's body begins in the object, and the object's size. Without a range, that size is 0. */
+/* Gets the body's offset in the object, and the object's size, from Content-Range. Both are 0 for status 200. Returns
+   false if the header is malformed. */
 static bool response_range(const struct exchange *exchange, uint64_t *first, uint64_t *total)
 {
     *first = *total = 0;
@@ -225,7 +226,7 @@ static size_t exchange_on_send(char *data, size_t one, size_t count, void *user)
     return exchange->local_error == ERR_OK ? size : CURL_READFUNC_ABORT;
 }
 
-/* libcurl sends a request again if the server has closed the kept connection. */
+/* Rewinds the body. libcurl resends a request if the server has closed a reused connection. */
 static int exchange_on_seek(void *user, curl_off_t offset, int origin)
 {
     ((struct exchange *)user)->sent_bytes = (uint64_t)offset;
@@ -309,7 +310,8 @@ static enum error exchange_perform(struct exchange *exchange)
     LIBCURL_SET(curl, NOBODY, (long)(strcmp(request->method, "HEAD") == 0));
     if (is_upload(request)) LIBCURL_SET(curl, UPLOAD, 1L);
     LIBCURL_SET(curl, INFILESIZE_LARGE, (curl_off_t)request->size_bytes);
-    /* The response to a range has the object's size, which shows if the response's own length is wrong. */
+    /* Always request a range: Content-Range has the object's size, which reveals a truncated response even if its
+       Content-Length matches. */
     if (request->sink != NULL) LIBCURL_SET(curl, RANGE, range);
     LIBCURL_SET(curl, HTTPHEADER, headers);
     LIBCURL_SET(curl, LOW_SPEED_LIMIT, SLOWEST_BYTES_PER_S);
@@ -333,14 +335,15 @@ static enum error exchange_perform(struct exchange *exchange)
 #define REMEDY_LOCKED "it can be removed when its retention has expired"
 #define REMEDY_LATER "try again later"
 
-/* A rejection is classified by the first row that has a part of its message, else of its code, else its status. */
+/* An error response is classified by the first row that matches a substring of its message; failing that, of its code;
+   failing that, its status. */
 static const struct s3_error_class {
     const char *message, *code;
     long status;
     enum error error;
     const char *remedy; /* NULL if the credentials are wrong */
 } s3_error_classes[] = {
-    /* Backblaze and others say AccessDenied for these. */
+    /* Backblaze and others use the code AccessDenied for these, so the message must be matched. */
     {"storage cap exceeded", NULL, 0, ERR_NO_SPACE, REMEDY_SPACE},
     {"cap exceeded", NULL, 0, ERR_NETWORK, "raise the account's cap"},
     {"quota exceeded", "Quota", 507, ERR_NO_SPACE, REMEDY_SPACE},
@@ -398,12 +401,12 @@ static struct s3_error_class look_up_s3_error(long status, const char *code, con
 static struct s3_error_class classify_s3_error(const struct s3_request *request, long status, const char *code,
                                                const char *message)
 {
-    /* The response to HEAD has no body, and so no code. 400 is what an expired token gets. */
+    /* A response to HEAD has no body, and therefore no error code. An expired session token causes status 400. */
     bool is_head = strcmp(request->method, "HEAD") == 0;
     if (is_head && status == 404) return (struct s3_error_class){.error = ERR_NO_FILE};
     if (is_head && status == 400) return (struct s3_error_class){.error = ERR_NO_PERMISSION};
 
-    /* Callers remove files after ERR_NO_SPACE. That doesn't help against a quota of requests or traffic. */
+    /* ERR_NO_SPACE makes callers remove files, which doesn't help if the quota is on requests or traffic. */
     struct s3_error_class rejection = look_up_s3_error(status, code, message);
     if (rejection.error == ERR_NO_SPACE && (!is_upload(request) || status == 429)) {
         return (struct s3_error_class){.error = ERR_NETWORK, .remedy = "check the account's quotas"};
@@ -411,8 +414,8 @@ static struct s3_error_class classify_s3_error(const struct s3_request *request,
     return rejection;
 }
 
-/* Adopts the server's time. Returns true if the request was signed with a wrong one. Servers disagree on the code for
-   that, so only the Date header counts. */
+/* Adopts the server's time, and returns true, if the request was signed with a skewed time. Servers use different error
+   codes for clock skew, so only the Date header is checked. */
 static bool correct_clock(struct exchange *exchange)
 {
     struct s3_client *client = exchange->client;
@@ -426,7 +429,7 @@ static bool correct_clock(struct exchange *exchange)
 
 static enum error explain_s3_error(struct exchange *exchange, long status)
 {
-    /* The rest of the response may repeat the request, with its token. */
+    /* Use only the code and the message. The rest of the response may echo the request, including its session token. */
     char code[64], message[1024], remedy[128];
     s3_xml_text(buffer_bytes(&exchange->response), "Code", code, sizeof code);
     s3_xml_text(buffer_bytes(&exchange->response), "Message", message, sizeof message);
@@ -457,8 +460,8 @@ static enum error exchange_attempt(struct exchange *exchange)
 
     long status = libcurl_status(exchange->curl);
     struct bytes response = buffer_bytes(&exchange->response);
-    if (status == 416 && request->sink != NULL) return ERR_OK; /* no byte is left, or the object is empty */
-    char late_error[64]; /* a server that has begun to respond can't change its status */
+    if (status == 416 && request->sink != NULL) return ERR_OK; /* no bytes are left, or the object is empty */
+    char late_error[64]; /* an error after the status was sent appears only in the body */
     if (status / 100 != 2 || s3_xml_text(response, "Code", late_error, sizeof late_error)) {
         return explain_s3_error(exchange, status);
     }

@@ -13,7 +13,7 @@
 #define NAMESPACE_SEPARATOR '|'
 
 struct document {
-    /* Is called at each end tag. `depth` is 1 for the root. Returns false to reject the document. */
+    /* Called for each end tag. `depth` is 1 for the root. Returns false to reject the document. */
     bool (*on_element)(struct document *document, const char *name, const char *text);
     XML_Parser parser;
     unsigned depth;
@@ -56,7 +56,7 @@ static void XMLCALL document_on_doctype(void *user, const XML_Char *name, const 
 
 static bool document_parse(struct document *document, struct bytes xml)
 {
-    /* A server that is still joining the parts of an upload sends white space, to keep the connection open. */
+    /* While it completes a multipart upload, a server may send whitespace to keep the connection open. */
     while (xml.size > 0 && isspace(xml.data[0])) xml = bytes_of(xml.data + 1, xml.size - 1);
     if (xml.size == 0 || xml.size > INT_MAX) return false;
 
@@ -112,10 +112,10 @@ struct s3_listing_page {
 
     /* The current <Contents>. */
     char key[3 * 1024 + 1]; /* S3's longest key, percent-encoded */
-    char size[20];          /* digits that can't overflow */
+    char size[20];          /* at most 19 digits, so the value can't overflow */
 };
 
-/* A zero byte becomes '?', so that it can't shorten a foreign key to a valid name. */
+/* Decodes %00 as '?', so that a NUL can't truncate an unrelated key to a valid name. */
 static void percent_decode(char *text)
 {
     char *out = text;

@@ -1,8 +1,9 @@
 /*
- * storage.h - what each kind of target implements: a directory, and a bucket. Contents pass through in pieces.
+ * storage.h - the interface of storage backends (directory, S3 bucket, encryption), and their shared helpers. File
+ * contents are streamed.
  *
- * The operations keep the promises of target.h. Their `text` has the cause and the remedy; target.c puts the target and
- * the file in front.
+ * Backends must provide the guarantees of target.h. Their error messages state the cause and the remedy; target.c adds
+ * the location and the file name.
  */
 #ifndef CORACLE_BACKUP_STORAGE_STORAGE_H
 #define CORACLE_BACKUP_STORAGE_STORAGE_H
@@ -13,7 +14,7 @@
 
 #define STORAGE_PIECE_BYTES 65536u
 
-/* The content of a new file. Any range can be read, and read again with the same result. */
+/* The content of a new file. Any range can be read repeatedly, with the same result. */
 struct storage_source {
     uint64_t size_bytes;
     enum error (*read)(struct storage_source *source, uint64_t offset, uint8_t *data, size_t size, char *text);
@@ -26,20 +27,21 @@ struct storage_memory {
 };
 struct storage_memory storage_memory_of(struct bytes content);
 
-/* Takes a file's content, in order. An error ends the reading, which returns that error. */
+/* Receives a file's content in order. An error aborts the read, which returns that error. */
 struct storage_sink {
     enum error (*write)(struct storage_sink *sink, struct bytes piece, char *text);
 };
 
 struct storage {
-    /* Calls storage_add_file for at least the files that target_list asks for, in any order. */
+    /* Calls storage_add_file for each matching file, in any order. It may add other files too; target_list filters
+       them. */
     enum error (*list)(struct storage *storage, const char *prefix, const char *after, struct target_listing *out,
                        char *text);
     enum error (*read)(struct storage *storage, const char *name, struct storage_sink *sink, char *text);
     enum error (*create)(struct storage *storage, const char *name, struct storage_source *source, char *text);
     enum error (*remove)(struct storage *storage, const char *name, char *text);
     void (*close)(struct storage *storage);
-    /* Both are NULL if the storage can't be swapped. */
+    /* See target_pin. Both are NULL if the backend doesn't support pinning. */
     enum error (*pin)(struct storage *storage, char *text);
     void (*unpin)(struct storage *storage);
     /* If this is true, several threads may call `read` and `list` at once. */
@@ -51,9 +53,9 @@ bool storage_name_matches(const char *name, const char *prefix, const char *afte
 /* The name must be valid. */
 void storage_add_file(struct target_listing *listing, const char *name, uint64_t size_bytes);
 
-/* Writes `text` and returns `error`. */
+/* Formats a message into `text`, which has ERROR_TEXT_BYTES, and returns `error`. */
 enum error storage_fail(char *text, enum error error, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Does the same for `errno`, after the system call `what`. */
+/* Maps `errno` to an error and a message, after the system call `what` has failed. */
 enum error storage_fail_system(char *text, const char *what);
 
 /* Returns false and sets `errno` if not all bytes can be written. */
@@ -61,7 +63,7 @@ bool storage_write_at(int fd, uint64_t offset, struct bytes bytes);
 
 int64_t storage_monotonic_ms(void);
 
-/* Adds NAME=VALUE to a query or form, which stays a string. Escapes the value as Signature Version 4 does. */
+/* Appends NAME=VALUE to a NUL-terminated query or form. Escapes the value as Signature Version 4 requires. */
 void storage_add_parameter(struct buffer *query, const char *name, const char *value);
 
 #endif

@@ -24,7 +24,7 @@ struct target {
     bool has_key;
 };
 
-/* Puts the target and the file in front of the cause. `name` may be NULL. */
+/* Prefixes the error message with the operation, the file and the location. `name` may be NULL. */
 static enum error add_target_context(const char *location, const char *verb, const char *name, enum error error,
                                      char *text)
 {
@@ -107,7 +107,7 @@ enum error target_list(struct target *target, const char *prefix, const char *af
     return add_target_context(target->location, "list", NULL, error, text);
 }
 
-/* Where a file's content goes: to `buffer`, or to `next` if that is NULL. */
+/* A sink that enforces the size limit, and passes the content to `buffer`, or to `next` if `buffer` is NULL. */
 struct target_download {
     struct storage_sink sink;
     struct buffer *buffer;

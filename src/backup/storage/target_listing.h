@@ -1,6 +1,3 @@
-/*
- * target_listing.h - the files of a target, with their names and sizes.
- */
 #ifndef CORACLE_BACKUP_STORAGE_TARGET_LISTING_H
 #define CORACLE_BACKUP_STORAGE_TARGET_LISTING_H
 
@@ -11,7 +8,7 @@
 
 struct target_file {
     char name[TARGET_NAME_BYTES];
-    uint64_t size_bytes; /* of the plain content; with a key, this assumes that the file is encrypted */
+    uint64_t size_bytes; /* plaintext size; with a key, this assumes that the file is encrypted */
 };
 
 /* The caller frees `files` with mem_free. */

@@ -7,8 +7,10 @@
 #ifndef CORACLE_BACKUP_OBSERVER_H
 #define CORACLE_BACKUP_OBSERVER_H
 
+#include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 enum progress_unit { PROGRESS_BYTES, PROGRESS_KEYS, PROGRESS_REVISIONS, PROGRESS_ENTRIES };
 
@@ -28,9 +30,29 @@ struct observer {
 };
 
 /* These accept a NULL observer. */
-void observer_progress(const struct observer *observer, const char *phase, enum progress_unit unit, uint64_t done,
-                       uint64_t total);
-void observer_progress_end(const struct observer *observer);
-void observer_warn(const struct observer *observer, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static inline void observer_progress(const struct observer *observer, const char *phase, enum progress_unit unit,
+                                     uint64_t done, uint64_t total)
+{
+    if (observer == NULL || observer->progress == NULL) return;
+    observer->progress(observer->user, &(struct progress){.phase = phase, .unit = unit, .done = done, .total = total});
+}
+
+static inline void observer_progress_end(const struct observer *observer)
+{
+    if (observer != NULL && observer->progress != NULL) observer->progress(observer->user, NULL);
+}
+
+__attribute__((format(printf, 2, 3))) static inline void observer_warn(const struct observer *observer,
+                                                                       const char *format, ...)
+{
+    if (observer == NULL || observer->warn == NULL) return;
+
+    char text[2048];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    observer->warn(observer->user, text);
+}
 
 #endif

@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/options.h"
-#include "session/session_options.h"
+#include "session/session.h"
 
 enum credentials_source { CREDENTIALS_FLAGS, CREDENTIALS_CORACLE, CREDENTIALS_ETCDCTL, CREDENTIALS_SOURCE_COUNT };
 

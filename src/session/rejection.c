@@ -1,5 +1,6 @@
 #include "session/rejection.h"
 
+#include "session/session.h"
 #include "store/store_request.h"
 
 static void print_quoted(const char *before, struct bytes key, struct buffer *out)

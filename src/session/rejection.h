@@ -7,7 +7,8 @@
 
 #include "base/error.h"
 #include "client/methods.h"
-#include "session/session_options.h"
+
+struct credentials;
 
 /*
  * Appends a message for the `error` that a server returned for this user's request. `request` may be NULL if it is

@@ -11,10 +11,33 @@
 #define CORACLE_SESSION_SESSION_H
 
 #include "client/client.h"
+#include "client/endpoints.h"
 #include "client/methods.h"
 #include "codec/json_parse.h"
 #include "os/loop.h"
-#include "session/session_options.h"
+#include "os/tls_settings.h"
+
+/*
+ * Connection settings and credentials. All pointers are borrowed.
+ */
+
+#define SESSION_PASSWORD_FILE_BYTES_MAX 4096u
+
+struct credentials {
+    const char *user, *password; /* both NULL if there is no user */
+    const char *password_file;   /* its first line is the password, which is reread for each login; may be NULL */
+    const char *token;           /* an auth token; NULL if there is none */
+};
+
+struct session_options {
+    struct client_endpoint endpoints[CLIENT_ENDPOINTS_MAX];
+    uint32_t endpoint_count; /* at least 1 */
+    struct credentials credentials;
+    bool uses_tls;
+    struct os_tls_settings tls;
+    uint64_t timeout_ms;
+    const void *context; /* opaque to the session; see session_options_of */
+};
 
 /* The maximum bytes of unread messages that a stream buffers before it applies backpressure to the server. */
 #define SESSION_STREAM_BYTES_MAX (8u * 1024 * 1024)

@@ -1,4 +1,4 @@
-#include "backup/archive/archive_check.h"
+#include "backup/archive/archive.h"
 
 #include <stdio.h>
 #include <sys/param.h>

@@ -28,7 +28,7 @@
 #ifndef CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
 #define CORACLE_BACKUP_ARCHIVE_CHANGE_FILE_H
 
-#include "backup/archive/catalog.h"
+#include "backup/archive/layout.h"
 #include "base/bytes.h"
 
 /* A file holds at most the feed's buffered changes, plus one watch response of the maximum size. */

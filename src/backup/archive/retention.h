@@ -12,7 +12,7 @@
 #ifndef CORACLE_BACKUP_ARCHIVE_RETENTION_H
 #define CORACLE_BACKUP_ARCHIVE_RETENTION_H
 
-#include "backup/archive/catalog.h"
+#include "backup/archive/layout.h"
 #include "base/error.h"
 
 #define RETENTION_SPANS_MAX 4u

@@ -1,31 +1,343 @@
 #define _GNU_SOURCE 1
 #include "backup/restore/drill.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "backup/archive/archive.h"
+#include "backup/key_pages.h"
 #include "backup/restore/drill_budget.h"
-#include "backup/restore/drill_directory.h"
 #include "backup/restore/node_data.h"
 #include "backup/restore/restore.h"
 #include "backup/restore/snapshot_file.h"
-#include "backup/target_name.h"
+#include "backup/storage/target.h"
 #include "base/mem.h"
+#include "kv/kv_snapshot.h"
 #include "node/config.h"
 #include "node/join.h"
 #include "os/clock.h"
 #include "os/limits.h"
+#include "port/disk.h"
+#include "replog/files/disk_tools.h"
+#include "replog/snapshot/snapshot.h"
+#include "session/session.h"
+#include "store/store_leases.h"
+#include "store/store_snapshot.h"
+
+/* ---- the temporary directory ---- */
+
+/*
+ * The drill restores into a private temporary directory.
+ *
+ * The keys go to an unlinked file, which disappears with the process. The directory holds only a symbolic link to that
+ * file, and the node's metadata files. The directory is locked while in use, so that a later drill can recognize and
+ * remove an abandoned one.
+ */
+
+struct drill_directory {
+    char *path;             /* NULL once it is removed */
+    char snapshot_path[32]; /* a /proc path that opens the unlinked file in this process */
+    int lock_fd, snapshot_fd;
+};
+
+/* Directories with this prefix are removed automatically, so it must be one that no user would choose. */
+#define NAME_PREFIX ".coracle-drill-"
+#define NAME_TEMPLATE NAME_PREFIX "XXXXXX"
+/* Another drill's sweep may remove a new directory before it is locked. */
+#define CREATE_ATTEMPTS 3
+#define WALK_DESCRIPTORS_MAX 8
+
+/* Returns $TMPDIR, or /var/tmp. */
+static const char *drill_directory_parent(void)
+{
+    const char *directory = getenv("TMPDIR");
+    return directory != NULL && directory[0] != '\0' ? directory : "/var/tmp";
+}
+
+/* Returns a descriptor that holds the lock, or -1 if the directory is in use, missing, or owned by another user. */
+static int lock_own_directory(const char *path)
+{
+    struct stat status;
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) return -1;
+    bool is_own = fstat(fd, &status) == 0 && status.st_uid == geteuid();
+    if (is_own && flock(fd, LOCK_EX | LOCK_NB) == 0 && access(path, F_OK) == 0) return fd;
+    close(fd);
+    return -1;
+}
+
+static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *position)
+{
+    (void)status, (void)kind, (void)position;
+    remove(path);
+    return 0;
+}
+
+static void remove_and_unlock(const char *path, int lock_fd)
+{
+    nftw(path, remove_entry, WALK_DESCRIPTORS_MAX, FTW_DEPTH | FTW_PHYS);
+    close(lock_fd);
+}
+
+/* Creates and unlinks a file, since not every file system supports O_TMPFILE. Returns -1 and sets errno on failure. */
+static int open_unnamed_file(const char *directory)
+{
+    char *path = path_join(directory, "snapshot");
+    int fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd >= 0) unlink(path);
+    mem_free(path);
+    return fd;
+}
+
+/* Idempotent. */
+static void drill_directory_remove(struct drill_directory *directory)
+{
+    if (directory->snapshot_fd >= 0) close(directory->snapshot_fd);
+    if (directory->lock_fd >= 0) remove_and_unlock(directory->path, directory->lock_fd);
+    mem_free(directory->path);
+    *directory = (struct drill_directory){.lock_fd = -1, .snapshot_fd = -1};
+}
+
+/* Returns false, with a message in `text`, on failure. Nothing needs cleaning up then. */
+static bool drill_directory_create(struct drill_directory *out, char text[static ERROR_TEXT_BYTES])
+{
+    *out = (struct drill_directory){.lock_fd = -1, .snapshot_fd = -1};
+    for (int attempt = 0; attempt < CREATE_ATTEMPTS && out->lock_fd < 0; attempt++) {
+        mem_free(out->path);
+        out->path = path_join(drill_directory_parent(), NAME_TEMPLATE);
+        if (mkdtemp(out->path) == NULL) break;
+        out->lock_fd = lock_own_directory(out->path);
+        if (out->lock_fd < 0) rmdir(out->path);
+    }
+    if (out->lock_fd >= 0) out->snapshot_fd = open_unnamed_file(out->path);
+    if (out->snapshot_fd >= 0) {
+        snprintf(out->snapshot_path, sizeof out->snapshot_path, "/proc/self/fd/%d", out->snapshot_fd);
+        return true;
+    }
+
+    disk_text_format(text, "can't create a directory in %s: %s; set TMPDIR to another one", drill_directory_parent(),
+                     strerror(errno));
+    drill_directory_remove(out);
+    return false;
+}
+
+/* Removes this user's abandoned drill directories. */
+static void drill_directory_sweep(void)
+{
+    DIR *parent = opendir(drill_directory_parent());
+    if (parent == NULL) return;
+    for (const struct dirent *entry; (entry = readdir(parent)) != NULL;) {
+        bool is_of_a_drill = strlen(entry->d_name) == strlen(NAME_TEMPLATE) &&
+                             strncmp(entry->d_name, NAME_PREFIX, strlen(NAME_PREFIX)) == 0;
+        if (!is_of_a_drill) continue;
+
+        char *path = path_join(drill_directory_parent(), entry->d_name);
+        int lock_fd = lock_own_directory(path);
+        if (lock_fd >= 0) remove_and_unlock(path, lock_fd);
+        mem_free(path);
+    }
+    closedir(parent);
+}
+
+/* ---- comparing with the cluster ---- */
+
+/*
+ * The comparison checks a restored snapshot against a live Coracle or etcd, key by key: values, create and mod
+ * revisions, versions, leases, and the TTLs of leases that still exist.
+ *
+ * The cluster is read at the snapshot's original revision, one page at a time. To limit the load, each page is followed
+ * by a pause as long as the request took. If that revision is compacted, the remaining keys are read at the current
+ * revision. That still verifies every unchanged key, and finds every missing key that still exists. The other keys are
+ * counted as skipped.
+ */
+
+#define THROTTLE_PAUSE_MAX TIME_NS_PER_S
+#define EXAMPLE_KEY_BYTES_MAX 48u
+
+struct drill_comparison {
+    struct session *session;
+    store_revision revision;
+    struct drill_stats *tally;
+    struct key_pages live;
+    struct store *leases;         /* the snapshot's leases, without keys */
+    struct store *queried_leases; /* used as a set of lease ids */
+};
+
+/* Resets `tally`. Borrows it and `session` until drill_comparison_free. */
+static struct drill_comparison *drill_comparison_new(struct session *session, store_revision revision,
+                                                     struct drill_stats *tally)
+{
+    struct drill_comparison *comparison = mem_alloc(sizeof *comparison);
+    *tally = (struct drill_stats){.key_count = 0};
+    *comparison = (struct drill_comparison){
+        .session = session,
+        .revision = revision,
+        .tally = tally,
+        .live = key_pages_of(session, bytes_of(NULL, 0), revision),
+        .leases = store_new(),
+        .queried_leases = store_new(),
+    };
+    return comparison;
+}
+
+static void drill_comparison_free(struct drill_comparison *comparison)
+{
+    key_pages_free(&comparison->live);
+    store_free(comparison->leases);
+    store_free(comparison->queried_leases);
+    mem_free(comparison);
+}
+
+static void record_drill_difference(struct drill_comparison *comparison, struct bytes key, const char *what)
+{
+    uint64_t index = comparison->tally->difference_count++;
+    if (index >= DRILL_EXAMPLES_MAX) return;
+
+    struct buffer quoted = {0};
+    buffer_append_quoted(&quoted, bytes_of(key.data, MIN(key.size, EXAMPLE_KEY_BYTES_MAX)));
+    snprintf(comparison->tally->examples[index], DRILL_EXAMPLE_BYTES, "%.*s%s: %s", (int)quoted.size,
+             (const char *)quoted.data, key.size > EXAMPLE_KEY_BYTES_MAX ? "..." : "", what);
+    buffer_free(&quoted);
+}
+
+/* Returns the cluster's next key without consuming it, or NULL at the end or after a failure. */
+static const Mvccpb__KeyValue *peek_live(struct drill_comparison *comparison)
+{
+    struct key_pages *live = &comparison->live;
+    if (!key_pages_needs_page(live)) return key_pages_peek(live);
+
+    struct session *session = comparison->session;
+    time_ns requested_at = session_now(session);
+    const Mvccpb__KeyValue *next = key_pages_peek(live);
+    if (live->failed && session_error(session) == ERR_COMPACTED) {
+        live->failed = false;
+        live->revision = 0;
+        next = key_pages_peek(live);
+    }
+
+    time_ns now = session_now(session), pause_until = now + MIN(now - requested_at, THROTTLE_PAUSE_MAX);
+    while (!live->failed && session_now(session) < pause_until) session_wait(session, pause_until);
+    return next;
+}
+
+/* Compares the TTL of the lease of a key that is equal on both sides. Returns false if a request failed. */
+static bool compare_lease(struct drill_comparison *comparison, const struct snapshot_item *item)
+{
+    if (store_lease_count(comparison->queried_leases) >= DRILL_LEASES_MAX) return true;
+    if (store_lease_grant(comparison->queried_leases, item->lease, 1) != ERR_OK) return true;
+
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    request.id = (int64_t)item->lease;
+    const Etcdserverpb__LeaseTimeToLiveResponse *live =
+        session_call(comparison->session, ETCD_LEASE_TIME_TO_LIVE, &request.base, 0);
+    if (live == NULL) return false;
+    if (live->ttl < 0) return true;
+
+    comparison->tally->lease_count++;
+    const struct lease *restored = store_lease_find(comparison->leases, item->lease);
+    if (restored != NULL && restored->ttl_s == live->grantedttl) return true;
+
+    /* Leases have no history, so the id may have been revoked and granted again. An unchanged key rules that out. */
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    range.key = proto_binary(item->key);
+    range.keys_only = true;
+    const Etcdserverpb__RangeResponse *now = session_call(comparison->session, ETCD_RANGE, &range.base, 0);
+    if (now != NULL && now->n_kvs > 0 && now->kvs[0]->mod_revision == item->mod_revision) {
+        record_drill_difference(comparison, item->key, "its lease has another TTL");
+    }
+    return now != NULL;
+}
+
+/* Returns false if a request failed. */
+static bool compare_key_versions(struct drill_comparison *comparison, const struct snapshot_item *item,
+                                 const Mvccpb__KeyValue *live)
+{
+    bool has_changed_since = live->mod_revision > comparison->revision;
+    bool is_recreated = live->create_revision > comparison->revision;
+    bool continues = live->create_revision == item->create_revision && live->version > item->version;
+    bool has_same_revisions = live->create_revision == item->create_revision &&
+                              live->mod_revision == item->mod_revision && live->version == item->version;
+
+    if (has_changed_since && (is_recreated || continues)) {
+        comparison->tally->skipped_count++;
+    } else if (!has_changed_since && !bytes_equal(item->value, proto_bytes(live->value))) {
+        record_drill_difference(comparison, item->key, "the values differ");
+    } else if (!has_same_revisions) {
+        record_drill_difference(comparison, item->key, "the revisions or versions differ");
+    } else if (item->lease != (uint64_t)live->lease) {
+        record_drill_difference(comparison, item->key, "the leases differ");
+    } else if (item->lease != 0) {
+        return compare_lease(comparison, item);
+    }
+    return true;
+}
+
+/* Consumes the cluster's keys before `key` (all keys if it is NULL), which the snapshot lacks. Returns the cluster's
+   next key, or NULL. */
+static const Mvccpb__KeyValue *skip_missing_keys(struct drill_comparison *comparison, const struct bytes *key)
+{
+    const Mvccpb__KeyValue *live;
+    while ((live = peek_live(comparison)) != NULL && (key == NULL || bytes_compare(proto_bytes(live->key), *key) < 0)) {
+        if (live->create_revision <= comparison->revision) {
+            record_drill_difference(comparison, proto_bytes(live->key), "missing from the archive");
+        }
+        key_pages_advance(&comparison->live);
+    }
+    return live;
+}
+
+/* Returns false if a request failed. */
+static bool compare_restored_key(struct drill_comparison *comparison, const struct snapshot_item *item)
+{
+    const Mvccpb__KeyValue *live = skip_missing_keys(comparison, &item->key);
+    if (comparison->live.failed) return false;
+
+    comparison->tally->key_count++;
+    if (live != NULL && bytes_equal(proto_bytes(live->key), item->key)) {
+        key_pages_advance(&comparison->live);
+        return compare_key_versions(comparison, item, live);
+    }
+    if (comparison->live.revision == comparison->revision) {
+        record_drill_difference(comparison, item->key, "only in the archive");
+    } else {
+        comparison->tally->skipped_count++;
+    }
+    return true;
+}
+
+/* Compares the next chunk of a valid snapshot. The stats are complete after the end chunk. Returns false if the cluster
+   can't be read; session_error has the reason. */
+static bool drill_comparison_feed(struct drill_comparison *comparison, const struct snapshot_chunk *chunk)
+{
+    if (chunk->type == KV_CHUNK_LEASES) store_leases_decode(comparison->leases, chunk->payload);
+    if (chunk->type == SNAPSHOT_CHUNK_END) skip_missing_keys(comparison, NULL);
+    if (chunk->type != KV_CHUNK_KEYS) return !comparison->live.failed;
+
+    struct reader reader = reader_of(chunk->payload);
+    struct snapshot_item item;
+    while (snapshot_item_next(&reader, &item)) {
+        if (snapshot_item_exists(&item) && !compare_restored_key(comparison, &item)) return false;
+    }
+    return true;
+}
+
+/* ---- results ---- */
 
 /* How often the supervisor checks the host's resources, and the worker reports its progress. */
 #define TICK_MS 50

@@ -15,7 +15,6 @@
 #define CORACLE_BACKUP_RESTORE_DRILL_H
 
 #include "backup/observer.h"
-#include "backup/restore/drill_compare.h"
 #include "session/session.h"
 
 /* The drill fails if the archive is behind the cluster, and its newest state is older than --interval plus this. */
@@ -27,6 +26,19 @@ struct drill_options {
     const char *key_file; /* NULL if the archive isn't encrypted */
     const struct session_options *cluster;
     const struct observer *observer; /* may be NULL */
+};
+
+#define DRILL_EXAMPLES_MAX 10u
+#define DRILL_EXAMPLE_BYTES 256u
+/* The maximum number of leases whose TTL is compared, since each one costs a request. */
+#define DRILL_LEASES_MAX 1000u
+
+struct drill_stats {
+    uint64_t key_count;     /* restored keys */
+    uint64_t skipped_count; /* restored keys that can't be verified: changed or deleted since, and compacted */
+    uint64_t lease_count;   /* leases whose TTL was compared */
+    uint64_t difference_count;
+    char examples[DRILL_EXAMPLES_MAX][DRILL_EXAMPLE_BYTES]; /* the first differences: a quoted key, and what differs */
 };
 
 enum drill_outcome {

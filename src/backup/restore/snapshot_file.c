@@ -1,5 +1,6 @@
 #include "backup/restore/snapshot_file.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "backup/restore/etcd_data.h"
@@ -37,8 +38,7 @@ struct snapshot_file_reader {
 
 static enum error fail_as_corrupt_at(struct snapshot_file_reader *reading, uint64_t offset, const char *what)
 {
-    snprintf(reading->text, ERROR_TEXT_BYTES, "%.500s: offset %llu: %s", reading->path, (unsigned long long)offset,
-             what);
+    snprintf(reading->text, ERROR_TEXT_BYTES, "%.500s: offset %" PRIu64 ": %s", reading->path, offset, what);
     return ERR_CORRUPT_FILE;
 }
 

@@ -4,18 +4,120 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <spawn.h>
 #include <strings.h>
 #include <sys/param.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
-#include "backup/storage/credential_process.h"
 #include "backup/storage/libcurl.h"
 #include "backup/storage/s3_xml.h"
 #include "backup/storage/storage.h"
+#include "base/bytes.h"
 #include "base/calendar.h"
 #include "base/check.h"
+#include "base/error.h"
 #include "base/types.h"
 #include "codec/json_parse.h"
+
+/* ---- running credential_process ---- */
+
+#define POLL_INTERVAL_MS 5
+
+/* Returns 0 or an errno. */
+static int spawn_shell(const char *command, int output_fd, pid_t *pid)
+{
+    posix_spawn_file_actions_t actions;
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO);
+    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+    posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1); /* libcurl's sockets lack FD_CLOEXEC */
+
+    /* Reset the signal mask and dispositions, since the calling thread may block all signals. */
+    sigset_t none, all;
+    sigemptyset(&none);
+    sigfillset(&all);
+    posix_spawnattr_t attributes;
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigmask(&attributes, &none);
+    posix_spawnattr_setsigdefault(&attributes, &all);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP);
+
+    char *arguments[] = {(char[]){"sh"}, (char[]){"-c"}, strdupa(command), NULL};
+    int problem = posix_spawn(pid, "/bin/sh", &actions, &attributes, arguments, environ);
+    posix_spawnattr_destroy(&attributes);
+    posix_spawn_file_actions_destroy(&actions);
+    return problem;
+}
+
+/* Reads the available data from the pipe. Returns false at EOF. */
+static bool drain_pipe(int fd, struct buffer *out)
+{
+    uint8_t piece[4096];
+    ssize_t count = 1;
+    while (out->size <= CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX && (count = read(fd, piece, sizeof piece)) > 0) {
+        buffer_append(out, piece, (size_t)count);
+    }
+    return count != 0;
+}
+
+/* Waits for the process to exit rather than for EOF: the command may leave a daemon behind that keeps the pipe open. */
+static enum error collect_output(pid_t pid, int fd, unsigned timeout_ms, struct buffer *out, char *text)
+{
+    int64_t deadline_ms = storage_monotonic_ms() + timeout_ms;
+    int status = 0; /* stays 0 if SIGCHLD is ignored; then only the output is checked */
+    bool has_exited;
+    for (;;) {
+        has_exited = waitpid(pid, &status, WNOHANG) != 0;
+        bool is_open = drain_pipe(fd, out);
+        if (has_exited || out->size > CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX || storage_monotonic_ms() >= deadline_ms)
+            break;
+        poll(&(struct pollfd){.fd = is_open ? fd : -1, .events = POLLIN}, 1, POLL_INTERVAL_MS);
+    }
+    if (!has_exited && kill(-pid, SIGKILL) == 0) TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
+
+    if (out->size > CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX) {
+        return storage_fail(text, ERR_CONFIG, "credential_process printed more than %u bytes; check the command",
+                            CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX);
+    }
+    if (!has_exited) {
+        return storage_fail(text, ERR_NETWORK, "credential_process timed out after %g s; run it by hand to see why",
+                            timeout_ms / 1000.0);
+    }
+    int code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+    if (code == 126 || code == 127) {
+        return storage_fail(text, ERR_CONFIG, "credential_process wasn't found or isn't executable; check the command");
+    }
+    if (code == 0) return ERR_OK;
+    return storage_fail(text, ERR_NO_PERMISSION, "credential_process exited with status %d; run it by hand to see why",
+                        code);
+}
+
+enum error credential_process_run(const char *command, unsigned timeout_ms, struct buffer *out, char *text)
+{
+    int fds[2];
+    if (pipe2(fds, O_CLOEXEC) != 0) {
+        return storage_fail(text, ERR_IO, "credential_process can't be started: %s", strerror(errno));
+    }
+    fcntl(fds[0], F_SETFL, O_NONBLOCK);
+    pid_t pid;
+    int problem = spawn_shell(command, fds[1], &pid);
+    close(fds[1]);
+
+    enum error error = problem == 0
+                           ? collect_output(pid, fds[0], timeout_ms, out, text)
+                           : storage_fail(text, problem == ENOENT || problem == EACCES ? ERR_CONFIG : ERR_IO,
+                                          "credential_process can't be started with /bin/sh: %s", strerror(problem));
+    close(fds[0]);
+    return error;
+}
+
+/* ---- limits and well-known endpoints ---- */
 
 #define PROCESS_TIMEOUT_MS 30000u
 #define REQUEST_TIMEOUT_S 10L
@@ -452,4 +554,129 @@ enum error aws_provider_fetch(const struct aws_provider *provider, const struct 
             return error;
         usleep(1000 * RETRY_PAUSE_MS * attempts);
     }
+}
+
+/* ---- caching credentials ---- */
+
+/*
+ * Credentials are cached for all threads of the process. They are refreshed
+ *   - when half of their lifetime has passed, but no earlier than 15 minutes before they expire;
+ *   - when the profile's files have changed, which is checked once per second;
+ *   - when a server has rejected them.
+ *
+ * The first request that finds a refresh due performs it, while other threads keep using the old credentials. If the
+ * refresh fails, the old credentials stay in use until they expire, and the refresh is retried with backoff.
+ */
+
+#define REFRESH_AHEAD_MS (15 * 60 * 1000)
+#define CHECK_INTERVAL_MS 1000 /* also the shortest pause between refreshes */
+#define RETRY_PAUSE_MS_MAX 60000
+
+/* Times named `_at_ms` are on the monotonic clock. */
+static struct {
+    pthread_mutex_t lock; /* guards the next three fields, and is never held for long */
+    struct aws_credentials current;
+    bool has_credentials;
+    int64_t check_at_ms;
+
+    pthread_mutex_t refresh_lock; /* guards the remaining fields; also required to write the ones above */
+    uint64_t files_hash;          /* at the last attempt */
+    int64_t refresh_ms;           /* Unix time at which a refresh is due */
+    int64_t retry_at_ms, next_replacement_at_ms;
+    enum error error; /* of the last attempt */
+    char text[ERROR_TEXT_BYTES];
+} cache = {.lock = PTHREAD_MUTEX_INITIALIZER, .refresh_lock = PTHREAD_MUTEX_INITIALIZER};
+
+static bool cache_is_valid(int64_t now_ms)
+{
+    return cache.has_credentials && now_ms < cache.current.expires_ms;
+}
+
+static void cache_fetch(const struct aws_config *config, int64_t now_ms)
+{
+    struct aws_provider provider;
+    struct aws_credentials fresh;
+    cache.error = aws_provider_choose(config, &provider, cache.text);
+    if (cache.error == ERR_OK) cache.error = aws_provider_fetch(&provider, config, &fresh, cache.text);
+    if (cache.error != ERR_OK) return;
+
+    /* Keep even credentials that appear expired: the local clock may be wrong, and the server decides. */
+    int64_t half_life_ms = fresh.expires_ms / 2 - now_ms / 2;
+    cache.refresh_ms = fresh.expires_ms - (half_life_ms > 0 ? MIN(half_life_ms, REFRESH_AHEAD_MS) : REFRESH_AHEAD_MS);
+    pthread_mutex_lock(&cache.lock);
+    cache.current = fresh;
+    cache.has_credentials = true;
+    pthread_mutex_unlock(&cache.lock);
+}
+
+/* Rereads the profile, and fetches credentials if a refresh is forced or due, or if the files have changed. The caller
+   holds `refresh_lock`. */
+static void cache_refresh(int64_t now_ms, bool is_forced)
+{
+    struct aws_config config;
+    char text[ERROR_TEXT_BYTES];
+    enum error load_error = aws_config_load(&config, text);
+    bool is_due = cache.error != ERR_OK ? !cache_is_valid(now_ms) || storage_monotonic_ms() >= cache.retry_at_ms
+                                        : !cache.has_credentials || now_ms >= cache.refresh_ms;
+    if (load_error != ERR_OK) {
+        cache.error = storage_fail(cache.text, load_error, "%s", text);
+    } else if (is_forced || is_due || config.files_hash != cache.files_hash) {
+        cache.files_hash = config.files_hash;
+        cache_fetch(&config, now_ms);
+        /* Each attempt on a hanging provider delays a request, so retry rarely while the credentials are far from
+           expiry. */
+        int64_t left_ms = cache_is_valid(now_ms) ? cache.current.expires_ms / 8 - now_ms / 8 : 0;
+        cache.retry_at_ms = storage_monotonic_ms() + MIN(left_ms, RETRY_PAUSE_MS_MAX);
+    }
+    aws_config_free(&config);
+
+    pthread_mutex_lock(&cache.lock);
+    cache.check_at_ms = storage_monotonic_ms() + CHECK_INTERVAL_MS;
+    pthread_mutex_unlock(&cache.lock);
+}
+
+enum error aws_credentials_get(int64_t now_ms, struct aws_credentials *out, char *text)
+{
+    pthread_mutex_lock(&cache.lock);
+    bool is_valid = cache_is_valid(now_ms), is_checked = storage_monotonic_ms() < cache.check_at_ms;
+    if (is_valid) *out = cache.current;
+    pthread_mutex_unlock(&cache.lock);
+
+    if (!is_valid) {
+        pthread_mutex_lock(&cache.refresh_lock);
+    } else if (is_checked || pthread_mutex_trylock(&cache.refresh_lock) != 0) {
+        return ERR_OK;
+    }
+    if (storage_monotonic_ms() >= cache.check_at_ms) cache_refresh(now_ms, false);
+    enum error error = cache_is_valid(now_ms) ? ERR_OK : cache.error;
+    if (error == ERR_OK) {
+        *out = cache.current;
+    } else {
+        storage_fail(text, error, "%s", cache.text);
+    }
+    pthread_mutex_unlock(&cache.refresh_lock);
+    return error;
+}
+
+static bool cache_holds(const struct aws_credentials *credentials)
+{
+    return strcmp(cache.current.key_id, credentials->key_id) == 0 &&
+           strcmp(cache.current.secret, credentials->secret) == 0 &&
+           strcmp(cache.current.session_token, credentials->session_token) == 0;
+}
+
+enum error aws_credentials_replace(int64_t now_ms, const struct aws_credentials *credentials, bool *are_new, char *text)
+{
+    pthread_mutex_lock(&cache.refresh_lock);
+    if (cache_holds(credentials)) {
+        /* With a missing permission, every request is denied. Rate-limit the resulting calls to STS. */
+        bool is_forced = storage_monotonic_ms() >= cache.next_replacement_at_ms;
+        cache_refresh(now_ms, is_forced);
+        if (is_forced) cache.next_replacement_at_ms = storage_monotonic_ms() + CHECK_INTERVAL_MS;
+    }
+    *are_new = !cache_holds(credentials);
+    enum error error = *are_new ? ERR_OK : cache.error;
+    if (error != ERR_OK) storage_fail(text, error, "the server rejected the credentials, and %s", cache.text);
+    pthread_mutex_unlock(&cache.refresh_lock);
+    return error;
 }

@@ -63,4 +63,25 @@ bool aws_credentials_from_json(struct bytes json, bool is_process, struct aws_cr
 /* Replaces a server's `message` by a placeholder if it repeats a part of `secret`. */
 void aws_redact(char *message, size_t size, const char *secret);
 
+#define CREDENTIAL_PROCESS_OUTPUT_BYTES_MAX 65536u
+
+/*
+ * Runs `command` with /bin/sh, and appends its stdout to `out`. Its stdin and stderr are /dev/null, and `text` doesn't
+ * include the command, since stderr and the command may contain secrets.
+ *   ERR_CONFIG          the command can't be run, or prints too much
+ *   ERR_NO_PERMISSION   the command failed
+ *   ERR_NETWORK         the command timed out, and its process group was killed
+ *   ERR_IO              the system can't start a process now
+ */
+enum error credential_process_run(const char *command, unsigned timeout_ms, struct buffer *out, char *text);
+
+/* Returns the cached credentials, refreshing them if necessary. `now_ms` is the Unix time, by the server's clock if
+   that is known. Returns the errors of target.h. libcurl must be loaded. */
+enum error aws_credentials_get(int64_t now_ms, struct aws_credentials *out, char *text);
+
+/* Call this after a server has rejected `credentials`. Sets *are_new if aws_credentials_get now returns different ones.
+   Returns the error of a failed refresh. */
+enum error aws_credentials_replace(int64_t now_ms, const struct aws_credentials *credentials, bool *are_new,
+                                   char *text);
+
 #endif

@@ -6,13 +6,13 @@
 #include <limits.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "backup/storage/aws_credentials.h"
-#include "backup/storage/aws_signature.h"
+#include "backup/storage/aws_provider.h"
 #include "backup/storage/libcurl.h"
 #include "backup/storage/s3_xml.h"
 #include "base/calendar.h"
@@ -22,6 +22,93 @@
 #include "base/mem.h"
 #include "base/types.h"
 #include "codec/base64.h"
+
+/* ---- signing requests ---- */
+
+/*
+ * Requests are signed with AWS Signature Version 4 ("Authenticating Requests: Using the Authorization Header").
+ *
+ * libcurl can sign requests too, but the version in Debian 12 always uses the local clock, which may be wrong.
+ */
+
+#define AWS_DATE_BYTES sizeof "20261225T140217Z"
+#define AWS_HASH_BYTES 65u /* SHA-256 in hexadecimal */
+
+struct aws_header {
+    const char *name;  /* in lower case */
+    const char *value; /* NULL if the header isn't sent */
+};
+
+struct aws_request {
+    const char *method;
+    const char *path, *query;         /* escaped; the parameters are sorted by name */
+    const struct aws_header *headers; /* sorted by name */
+    size_t header_count;
+    const char *body_hash, *date; /* as in x-amz-content-sha256 and x-amz-date */
+};
+
+/* Writes the value of x-amz-date. */
+static void aws_format_date(int64_t time_s, char out[static AWS_DATE_BYTES])
+{
+    struct tm fields;
+    if (gmtime_r(&(time_t){time_s}, &fields) == NULL || strftime(out, AWS_DATE_BYTES, "%Y%m%dT%H%M%SZ", &fields) == 0) {
+        strcpy(out, "19700101T000000Z");
+    }
+}
+
+/* Also appends the names of the signed headers to `names`. */
+static void hash_canonical_request(const struct aws_request *request, struct buffer *names,
+                                   char out[static AWS_HASH_BYTES])
+{
+    struct buffer canonical = {0};
+    buffer_append_format(&canonical, "%s\n%s\n%s\n", request->method, request->path, request->query);
+    for (const struct aws_header *header = request->headers; header < request->headers + request->header_count;
+         header++) {
+        if (header->value == NULL) continue;
+        buffer_append_format(&canonical, "%s:%s\n", header->name, header->value);
+        buffer_append_format(names, "%s%s", names->size > 0 ? ";" : "", header->name);
+    }
+    buffer_append_byte(names, '\0');
+    buffer_append_format(&canonical, "\n%s\n%s", (const char *)names->data, request->body_hash);
+
+    uint8_t digest[SHA256_BYTES];
+    digest_sha256(buffer_bytes(&canonical), digest);
+    hex_encode(bytes_of(digest, sizeof digest), out);
+    buffer_free(&canonical);
+}
+
+/* Appends the value of the Authorization header, and a NUL. */
+static void aws_sign(const struct aws_request *request, const char *region, const struct aws_credentials *credentials,
+                     struct buffer *out)
+{
+    struct buffer names = {0};
+    char request_hash[AWS_HASH_BYTES], day[sizeof "20261225"], scope[128], string_to_sign[256];
+    hash_canonical_request(request, &names, request_hash);
+    snprintf(day, sizeof day, "%.8s", request->date);
+    snprintf(scope, sizeof scope, "%s/%s/s3/aws4_request", day, region);
+    snprintf(string_to_sign, sizeof string_to_sign, "AWS4-HMAC-SHA256\n%.16s\n%s\n%s", request->date, scope,
+             request_hash);
+
+    char first_key[sizeof "AWS4" + sizeof credentials->secret], signature[AWS_HASH_BYTES];
+    uint8_t digest[SHA256_BYTES];
+    snprintf(first_key, sizeof first_key, "AWS4%s", credentials->secret);
+    struct hmac *hmac = hmac_new();
+    struct bytes key = bytes_of_string(first_key);
+    const char *messages[] = {day, region, "s3", "aws4_request", string_to_sign};
+    for (size_t i = 0; i < ARRAY_COUNT(messages); i++) {
+        struct bytes message = bytes_of_string(messages[i]);
+        hmac_compute(hmac, key, &message, 1, digest);
+        key = bytes_of(digest, sizeof digest);
+    }
+    hmac_free(hmac);
+    hex_encode(bytes_of(digest, sizeof digest), signature);
+
+    buffer_append_format(out, "AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s%c",
+                         credentials->key_id, scope, (const char *)names.data, signature, '\0');
+    buffer_free(&names);
+}
+
+/* ---- the client ---- */
 
 #define ATTEMPTS_MAX 5
 #define FIRST_PAUSE_MS 40   /* doubles with each attempt */

@@ -8,7 +8,7 @@
 #ifndef CORACLE_BACKUP_STORAGE_STORAGE_H
 #define CORACLE_BACKUP_STORAGE_STORAGE_H
 
-#include "backup/storage/target_listing.h"
+#include "backup/storage/target.h"
 #include "base/bytes.h"
 #include "base/error.h"
 
@@ -65,5 +65,19 @@ int64_t storage_monotonic_ms(void);
 
 /* Appends NAME=VALUE to a NUL-terminated query or form. Escapes the value as Signature Version 4 requires. */
 void storage_add_parameter(struct buffer *query, const char *name, const char *value);
+
+/* ---- the backends ---- */
+
+/* Opens the directory backend (directory.c). With `writes`, creates a missing directory. */
+enum error directory_open(const char *path, bool writes, struct storage **out, char *text);
+
+/* Opens the S3 backend (bucket.c). `path` is the part after "s3://". */
+enum error bucket_open(const char *path, struct storage **out, char *text);
+
+#define ENCRYPTED_MAGIC "CORAENC1"
+#define ENCRYPTED_MAGIC_BYTES 8u
+
+/* Wraps *storage in an encrypting backend (encrypted.c), which takes ownership of it. Changes nothing on failure. */
+enum error encrypted_open(const char *key_file, struct storage **storage, char *text);
 
 #endif

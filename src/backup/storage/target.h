@@ -18,9 +18,25 @@
 #ifndef CORACLE_BACKUP_STORAGE_TARGET_H
 #define CORACLE_BACKUP_STORAGE_TARGET_H
 
-#include "backup/storage/target_listing.h"
+#include <stddef.h>
+#include <stdint.h>
+
+#include "api/backup_report.h"
 #include "base/bytes.h"
 #include "base/error.h"
+
+#define TARGET_NAME_BYTES 128u
+
+struct target_file {
+    char name[TARGET_NAME_BYTES];
+    uint64_t size_bytes; /* plaintext size; with a key, this assumes that the file is encrypted */
+};
+
+/* The caller frees `files` with mem_free. */
+struct target_listing {
+    struct target_file *files;
+    size_t count, capacity;
+};
 
 /* A paragraph for --help. */
 #define TARGET_HELP                                                                                                    \
@@ -105,5 +121,13 @@ enum error target_create_from_fd(struct target *target, const char *name, int fd
 
 /* Removes a file. A missing file isn't an error. */
 enum error target_remove(struct target *target, const char *name, char text[static ERROR_TEXT_BYTES]);
+
+#define BACKUP_TARGET_SERVER_SEPARATOR '@'
+
+/* Writes the name under which the cluster tracks this target, and returns `out`. It is "s3://BUCKET/PREFIX", plus
+   "@HOST:PORT" with a custom endpoint, or "HOST:/absolute/path" for a directory: the same bucket on two servers, or the
+   same path on two hosts, may be two archives. In a container, the host name is omitted, since it changes with each
+   start. Symbolic links aren't resolved, so the name doesn't depend on what is mounted. */
+const char *backup_target_name(const char *location, char out[static BACKUP_TARGET_BYTES]);
 
 #endif

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "backup/archive/archive_check.h"
+#include "backup/archive/archive.h"
 #include "backup/timestamp.h"
 #include "cli/backup/archive_load.h"
 #include "cli/cli.h"

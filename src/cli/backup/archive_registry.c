@@ -1,6 +1,6 @@
 #include "cli/backup/archive_registry.h"
 
-#include "backup/target_name.h"
+#include "backup/storage/target.h"
 #include "base/arena.h"
 #include "cli/remote.h"
 #include "codec/json_parse.h"

@@ -1,6 +1,6 @@
 /*
  * cluster.h - models of clusters, which remember each revision and when it was made, and a follower that feeds an
- * archiver from them as follower.c does.
+ * archiver from them as archiver_service.c does.
  *
  * A *site* is a set of endpoints. A restore or a wipe puts another cluster behind them.
  */

@@ -22,7 +22,7 @@ archive_sim = executable(
 if not get_option('simulation')
     planted_inputs = []
     planted_outputs = []
-    foreach name : ['archiver.c', 'change_feed.c', 'base_backup.c', 'jobs.c', 'retention.c']
+    foreach name : ['archiver.c', 'archiver_monitor.c', 'change_feed.c', 'base_backup.c', 'jobs.c', 'retention.c']
         planted_inputs += files('../../../src/backup/archive' / name)
         planted_outputs += 'planted_' + name
     endforeach

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "backup/archive/archive_check.h"
+#include "backup/archive/archive.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "world.h"

@@ -16,7 +16,7 @@ BUGS = [
     # "Safe" means that a restore would find it.
     Bug("copy-not-read-back", ["safe"], "base_backup.c",
         "error = base_backup_verify(archive, backup);", "error = BUG ? ERR_OK : base_backup_verify(archive, backup);"),
-    Bug("audit-ignored", ["safe", "recovers"], "archiver.c",
+    Bug("audit-ignored", ["safe", "recovers"], "archiver_monitor.c",
         "case AUDIT_BROKEN:", "case AUDIT_BROKEN: if (BUG) return;"),
     # An archive belongs to one cluster.
     Bug("other-cluster-accepted", ["one cluster"], "archiver.c",
@@ -27,7 +27,8 @@ BUGS = [
         "return backup->timeline != catalog_newest", "return !BUG && backup->timeline != catalog_newest"),
     # Retention never deletes because of one clock reading.
     Bug("retention-by-wall-clock", ["kept"], "archiver.c",
-        ".uptime_ms = archiver_archive_uptime_ms(archiver),", ".uptime_ms = BUG ? archiver->now.wall_ms : archiver_archive_uptime_ms(archiver),"),
+        ".uptime_ms = archiver_archive_uptime_ms(archiver),",
+        ".uptime_ms = BUG ? archiver->now.wall_ms : archiver_archive_uptime_ms(archiver),"),
     # No automatic step destroys the last copy.
     Bug("boundary-not-verified", ["kept", "last copy"], "jobs.c",
         "error = base_backup_verify(job->archive, backup);", "error = BUG ? ERR_OK : base_backup_verify(job->archive, backup);"),

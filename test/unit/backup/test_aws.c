@@ -12,7 +12,6 @@
 #include <stdlib.h>
 
 #include "backup/storage/aws_provider.h"
-#include "backup/storage/credential_process.h"
 #include "backup/storage/s3_client.h"
 #include "backup/storage/s3_xml.h"
 #include "base/mem.h"

@@ -291,7 +291,7 @@ static void every_change_of_an_encrypted_file_is_corruption(void **state)
     assert_int_equal(try_read(KEY, "file"), ERR_OK);
 }
 
-/* Python's `cryptography` made this file, by the description in encrypted.h. */
+/* Python's `cryptography` made this file, by the description in storage.h. */
 static void the_encrypted_format_stays(void **state)
 {
     (void)state;

@@ -1,0 +1,426 @@
+#include "backup/archive/archiver_monitor.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define RETRY_PAUSE_MS 200u
+#define RETRY_PAUSE_MS_MAX 2000u
+/* Further consecutive rescans, with no file read back in between, count as failures. */
+#define REOPENS_MAX 4u
+/* If the wall clock shifts by more than this relative to the monotonic clock, it was stepped. */
+#define CLOCK_STEP_MS ((int64_t)ARCHIVE_EXACT_MS)
+/* A longer gap between two clock readings may be a jump of both clocks, so it isn't counted as uptime. */
+#define UPTIME_STEP_MS_MAX 60000u
+/* Audits and scrubs run less often on a larger archive, which keeps their traffic constant. */
+#define AUDIT_OBJECTS_PER_PERIOD 250u
+#define AUDIT_PERIOD_MS_MAX 300000u
+/* If audits keep failing for this long, no revision is reported as safe. */
+#define AUDIT_FAILURE_MS_MAX 10000u
+#define SCRUB_BYTES_PER_INTERVAL 16384u
+#define SCRUB_PERIOD_MS_MAX 86400000u
+/* The pause after a base backup is a multiple of the backup's duration, so that frequent changes of users can't cause a
+   constant load. */
+#define BACKUP_PAUSE_MS_MIN 1000u
+#define BACKUP_PAUSE_FACTOR 4u
+#define JOB_RETRY_MS_MAX 60000u
+
+/* ---- time ---- */
+
+void archiver_read_clocks(struct archiver *archiver)
+{
+    struct archiver_clocks before = archiver->now, now = archiver->now = archiver->port->read_clocks(archiver->port);
+    int64_t offset_ms = (int64_t)now.wall_ms - (int64_t)now.monotonic_ms;
+    int64_t step_ms = offset_ms - ((int64_t)before.wall_ms - (int64_t)before.monotonic_ms);
+    if (before.monotonic_ms != 0 && llabs(step_ms) > CLOCK_STEP_MS) {
+        logger_warn(archiver->logger, "the clock was stepped; nothing expires because of that", "seconds=%+" PRId64,
+                    step_ms / 1000);
+        archiver->has_clock_step =
+            archiver->status.state == ARCHIVER_WRITING || archiver->status.state == ARCHIVER_VERIFYING;
+    } else if (before.monotonic_ms != 0 && now.monotonic_ms - before.monotonic_ms <= UPTIME_STEP_MS_MAX) {
+        archiver->uptime_ms += now.monotonic_ms - before.monotonic_ms;
+    }
+    if (archiver->has_clock_step || offset_ms == archiver->clock_offset_ms) return;
+    archiver->clock_offset_ms = offset_ms;
+    archiver->port->set_clock_offset(archiver->port, offset_ms);
+}
+
+uint64_t archiver_archive_uptime_ms(const struct archiver *archiver)
+{
+    return archiver->archive->newest.uptime_ms + (archiver->uptime_ms - archiver->head_seen_uptime_ms);
+}
+
+void archiver_reset_feed(struct archiver *archiver, enum feed_mode mode, const struct archive_position *position)
+{
+    archiver->port->reset_feed(archiver->port, FEED_IDLE, NULL);
+    archiver->has_clock_step = false;
+    archiver->clock_offset_ms = (int64_t)archiver->now.wall_ms - (int64_t)archiver->now.monotonic_ms;
+    archiver->port->set_clock_offset(archiver->port, archiver->clock_offset_ms);
+    if (mode != FEED_IDLE) archiver->port->reset_feed(archiver->port, mode, position);
+}
+
+/* ---- failures ---- */
+
+void archiver_clear_safe_point(struct archiver *archiver, enum backup_report_kind safety)
+{
+    struct archiver_status *status = &archiver->status;
+    if (status->safety != BACKUP_REPORT_UNRESTORABLE) status->safety = safety;
+    status->safe_revision = status->safe_timeline = status->backup_ms = 0;
+    status->safe_monotonic_ms = 0;
+}
+
+void archiver_fail(struct archiver *archiver, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(archiver->status.problem, sizeof archiver->status.problem, format, arguments);
+    va_end(arguments);
+    archiver->status.state = ARCHIVER_FAILED;
+    archiver_clear_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
+}
+
+bool archiver_error_is_permanent(enum error error)
+{
+    return error == ERR_CONFIG || error == ERR_NO_PERMISSION || error == ERR_BAD_VERSION;
+}
+
+static void archiver_record_failure(struct archiver *archiver, struct retry *retry, uint64_t pause_ms_max,
+                                    const char *event, enum error error, const char *text)
+{
+    uint64_t now_ms = archiver->now.monotonic_ms;
+    archiver->status.error_count++;
+    logger_warn(archiver->logger, event, "reason=\"%s\"", text);
+    retry->pause_ms = MIN(retry->error == ERR_OK ? RETRY_PAUSE_MS : 2 * retry->pause_ms, pause_ms_max);
+    retry->at_ms = now_ms + retry->pause_ms;
+    retry->error = error;
+    snprintf(retry->text, sizeof retry->text, "%s", text);
+    if (!archiver_error_is_permanent(error)) retry->permanent_since_ms = 0;
+    if (archiver_error_is_permanent(error) && retry->permanent_since_ms == 0) retry->permanent_since_ms = now_ms;
+}
+
+static void fail_if_permanent(struct archiver *archiver, const struct retry *retry)
+{
+    uint64_t since_ms = retry->permanent_since_ms;
+    if (since_ms != 0 && archiver->now.monotonic_ms - since_ms >= ARCHIVER_PERMANENT_ERROR_MS) {
+        archiver_fail(archiver, "%s", retry->text);
+    }
+}
+
+void archiver_record_target_failure(struct archiver *archiver, const char *event, enum error error)
+{
+    archiver_read_clocks(archiver);
+    archiver_record_failure(archiver, &archiver->retry, RETRY_PAUSE_MS_MAX, event, error, archiver->archive->text);
+    fail_if_permanent(archiver, &archiver->retry);
+}
+
+void archiver_reset_retry(struct retry *retry)
+{
+    retry->error = ERR_OK;
+    retry->permanent_since_ms = 0;
+}
+
+void archiver_record_target_success(struct archiver *archiver)
+{
+    if (archiver->retry.error != ERR_OK) archiver->maintenance_slot.retry.at_ms = 0;
+    archiver_reset_retry(&archiver->retry);
+}
+
+/* ---- the safe point ---- */
+
+bool archive_position_covers(const struct archive_position *position, uint64_t revision, uint64_t users)
+{
+    return position->revision >= revision && (position->users == users || users == 0);
+}
+
+void archiver_record_probe(struct archiver *archiver, const struct feed_status *feed, uint64_t spacing_ms)
+{
+    if (feed->state == FEED_OTHER_HISTORY) return;
+    struct cluster_probe probe = {feed->cluster.monotonic_ms, feed->cluster.id, feed->cluster.revision};
+    struct cluster_probe *last = &archiver->probes[(archiver->probe_count - 1) % PROBES_MAX];
+    if (probe.monotonic_ms > last->monotonic_ms && probe.revision < last->revision) {
+        /* The cluster was restored or wiped, and may reach the verified revision again with other changes. */
+        archiver->verified = (struct change_header){0};
+        memset(archiver->probes, 0, sizeof archiver->probes);
+        *last = probe;
+    } else if (last->cluster_id == probe.cluster_id && last->revision == probe.revision) {
+        *last = probe;
+    } else if (probe.monotonic_ms >= last->monotonic_ms + spacing_ms) {
+        archiver->probes[archiver->probe_count++ % PROBES_MAX] = probe;
+    }
+}
+
+void archiver_mark_verified(struct archiver *archiver)
+{
+    const struct archive_position *position = &archiver->archive->newest.position;
+    archiver->verified = archiver->archive->newest;
+    archiver->complete_ms = 0;
+    for (const struct cluster_probe *probe = archiver->probes; probe < archiver->probes + PROBES_MAX; probe++) {
+        if (probe->cluster_id == position->cluster_id && probe->revision <= position->revision)
+            archiver->complete_ms = MAX(archiver->complete_ms, probe->monotonic_ms);
+    }
+}
+
+void archiver_update_safe_point(struct archiver *archiver, const struct feed_status *feed)
+{
+    struct archiver_status *status = &archiver->status;
+    const struct change_header *verified = &archiver->verified;
+    const struct archive *archive = archiver->archive;
+    const struct base_backup *backup = catalog_find(&archive->catalog, archiver->intact_backup);
+    if (backup == NULL || backup->kept_from == 0 || backup->chain != verified->chain ||
+        backup->chain != archive->newest.chain || backup->revision > verified->position.revision ||
+        archive->last_number != archive->newest.number) {
+        if (status->safety == BACKUP_REPORT_SAFE) status->safety = BACKUP_REPORT_VERIFYING;
+        return;
+    }
+
+    /* While the cluster is idle, each probe advances the safe time. */
+    int64_t safe_ms = (int64_t)archiver->complete_ms;
+    bool is_current = feed->cluster.id == verified->position.cluster_id &&
+                      feed->cluster.revision == verified->position.revision &&
+                      archive_position_covers(&verified->position, feed->cluster.revision, feed->cluster.users);
+    uint64_t trusted_until_ms =
+        archiver->read_back_ms + archiver_intervals_ms(archiver, READ_BACK_INTERVALS + ARCHIVER_STANDBY_INTERVALS);
+    if (is_current) safe_ms = MAX(safe_ms, (int64_t)MIN(feed->cluster.monotonic_ms, trusted_until_ms));
+    if (safe_ms == 0) return;
+
+    if (status->safe_timeline != verified->timeline || safe_ms > status->safe_monotonic_ms)
+        status->safe_monotonic_ms = safe_ms;
+    status->safety = BACKUP_REPORT_SAFE;
+    status->safe_revision = verified->position.revision;
+    status->safe_timeline = verified->timeline;
+    status->backup_ms = backup->finished_ms;
+}
+
+void archiver_update_problem(struct archiver *archiver)
+{
+    char *problem = archiver->status.problem;
+    const struct retry *retries[] = {&archiver->retry, &archiver->reopen_retry, &archiver->backup_slot.retry,
+                                     &archiver->maintenance_slot.retry};
+    for (size_t i = 0; i < ARRAY_COUNT(retries); i++) {
+        /* An isolated failure is only logged, and shouldn't raise an alert. */
+        if (retries[i]->error == ERR_OK || retries[i]->pause_ms < RETRY_PAUSE_MS_MAX) continue;
+        snprintf(problem, ERROR_TEXT_BYTES, "%s", retries[i]->text);
+        return;
+    }
+
+    const char *text = "";
+    if (archiver->archive->catalog.count == CATALOG_BACKUPS_MAX) {
+        text = "the catalog is full, so no full copy is made; release old timelines with --expire-timeline, or lower "
+               "--keep";
+    } else if (archiver->missing_count > 0) {
+        text = "older files are missing; `coracle archive check` lists what can still be restored";
+    } else if (archiver->now.monotonic_ms < archiver->clock_warning_until_ms) {
+        text = "its clock was stepped within the last hour, or is behind the archive's times; check it. Nothing "
+               "expires because of that";
+    }
+    snprintf(problem, ERROR_TEXT_BYTES, "%s", text);
+}
+
+/* ---- scheduling jobs ---- */
+
+bool archiver_needs_base_backup(const struct archiver *archiver)
+{
+    const struct archive *archive = archiver->archive;
+    const struct base_backup *backup = catalog_newest(&archive->catalog);
+    if (archive->catalog.count == CATALOG_BACKUPS_MAX) return false;
+    if (backup == NULL || backup->chain != archive->newest.chain || backup->first_file == archiver->broken_backup)
+        return true;
+
+    uint64_t uptime_ms = archiver_archive_uptime_ms(archiver),
+             age_ms = uptime_ms - MIN(uptime_ms, backup->listed_uptime_ms);
+    return age_ms >= retention_backup_spacing_ms(&archiver->options->retention, &archive->catalog) &&
+           (backup->users != archive->newest.position.users || age_ms >= archiver->options->copy_interval_ms);
+}
+
+static void start_job(struct archiver *archiver, struct job_slot *slot)
+{
+    struct archive_job *job = &slot->job;
+    job->identity = archiver->archive->identity;
+    job->head = archiver->archive->newest;
+    catalog_assign(&job->catalog, &archiver->archive->catalog);
+    job->clock_offset_ms = archiver->clock_offset_ms;
+    job->is_done = false;
+    slot->generation = archiver->generation;
+    slot->started_ms = archiver->now.monotonic_ms;
+    slot->is_running = archiver->port->start_job(archiver->port, job);
+    if (!slot->is_running) {
+        archiver_record_failure(archiver, &slot->retry, JOB_RETRY_MS_MAX, "a background job can't be started",
+                                ERR_OVERLOADED,
+                                "the system refuses a thread; raise TasksMax= or the container's limit of pids");
+    }
+}
+
+void archiver_start_due_jobs(struct archiver *archiver)
+{
+    uint64_t now_ms = archiver->now.monotonic_ms;
+    const struct archive *archive = archiver->archive;
+    bool is_writing = archiver->status.state == ARCHIVER_WRITING;
+    if (archiver->status.state == ARCHIVER_OPENING || archive->newest.number == 0 || archiver->is_stopping) return;
+
+    struct job_slot *backup_slot = &archiver->backup_slot, *maintenance_slot = &archiver->maintenance_slot;
+    if (is_writing && archiver->status.is_writer && !archiver->begins_chain && !archiver->has_clock_step &&
+        !backup_slot->is_running && !archiver->has_backup && now_ms >= backup_slot->retry.at_ms &&
+        archiver_needs_base_backup(archiver)) {
+        start_job(archiver, backup_slot);
+    }
+
+    /* Maintenance must run even before the archiver has written a file, so that it can free space on a full target. */
+    const struct base_backup *backup = catalog_newest(&archive->catalog);
+    bool is_unread = backup != NULL && backup->first_file != archiver->intact_backup &&
+                     backup->first_file != archiver->broken_backup;
+    if (maintenance_slot->is_running || now_ms < maintenance_slot->retry.at_ms ||
+        (now_ms < archiver->audit_at_ms && !is_unread))
+        return;
+    if (maintenance_slot->generation != archiver->generation) {
+        maintenance_slot->job.maintenance.boundary = maintenance_slot->job.maintenance.corrupt_backup_count = 0;
+    }
+    bool frees_space = is_writing && archiver->retry.error == ERR_NO_SPACE;
+    maintenance_slot->job.maintenance.scrubs =
+        backup != NULL && (backup->first_file != archiver->intact_backup || now_ms >= archiver->scrub_at_ms);
+    maintenance_slot->job.maintenance.frees_space = frees_space;
+    maintenance_slot->job.maintenance.is_writer = frees_space || (is_writing && archiver->status.is_writer);
+    /* Only an archiver that has written every file since a base backup started may add that backup to the catalog. */
+    bool has_pending_backup = backup_slot->is_running || archiver->has_backup;
+    maintenance_slot->job.maintenance.first_pending_backup =
+        !archiver_wrote_head(archiver)
+            ? 0
+            : MIN(has_pending_backup ? backup_slot->job.head.number : UINT64_MAX, archive->newest.number) + 1;
+    maintenance_slot->job.maintenance.uptime_ms = archiver_archive_uptime_ms(archiver);
+    archiver->audit_at_ms = UINT64_MAX;
+    start_job(archiver, maintenance_slot);
+    if (!maintenance_slot->is_running) archiver->audit_at_ms = 0;
+}
+
+static void finish_base_backup(struct archiver *archiver)
+{
+    struct job_slot *slot = &archiver->backup_slot;
+    uint64_t now_ms = archiver->now.monotonic_ms;
+    if (slot->job.error == ERR_OK) {
+        archiver_reset_retry(&slot->retry);
+        archiver->has_backup = slot->generation == archiver->generation;
+        slot->retry.at_ms = 0;
+    } else {
+        archiver_record_failure(archiver, &slot->retry, JOB_RETRY_MS_MAX, "a full copy failed, and is tried again",
+                                slot->job.error, slot->job.archive->text);
+        fail_if_permanent(archiver, &slot->retry);
+        if (slot->job.error == ERR_NO_SPACE) archiver->audit_at_ms = 0;
+    }
+    slot->retry.at_ms =
+        MAX(slot->retry.at_ms,
+            now_ms + BACKUP_PAUSE_MS_MIN + BACKUP_PAUSE_FACTOR * MIN(now_ms - slot->started_ms, JOB_RETRY_MS_MAX));
+}
+
+void archiver_reopen(struct archiver *archiver)
+{
+    archiver->status.state = ARCHIVER_OPENING;
+    buffer_free(&archiver->write.pack);
+    archiver_reset_feed(archiver, FEED_IDLE, NULL);
+    if (++archiver->reopen_count <= REOPENS_MAX) return;
+
+    snprintf(archiver->archive->text, ERROR_TEXT_BYTES,
+             "%.200s doesn't show what is written to it, or rejects the names of removed files; "
+             "give the archiver a new target",
+             archiver->options->location);
+    archiver_record_failure(archiver, &archiver->reopen_retry, JOB_RETRY_MS_MAX, "changes can't be written, and wait",
+                            ERR_IO, archiver->archive->text);
+    archiver->retry.at_ms = archiver->reopen_retry.at_ms;
+}
+
+static void handle_audit_result(struct archiver *archiver, const struct archive_job *job)
+{
+    const struct base_backup *backup = catalog_newest(&job->catalog);
+    uint64_t now_ms = archiver->now.monotonic_ms;
+    enum audit_result audit = job->maintenance.audit;
+
+    /* A restore would fail like the audit did, even if new files can still be written. */
+    bool has_failed = job->error != ERR_OK && (audit == AUDIT_INCONCLUSIVE || audit == AUDIT_UNREADABLE);
+    if (!has_failed) archiver->audit_failing_since_ms = 0;
+    if (has_failed && archiver->audit_failing_since_ms == 0) archiver->audit_failing_since_ms = now_ms;
+    bool keeps_failing = has_failed && now_ms - archiver->audit_failing_since_ms >= AUDIT_FAILURE_MS_MAX;
+    if (audit == AUDIT_UNREADABLE && !keeps_failing) return;
+
+    switch (audit) {
+    case AUDIT_INCONCLUSIVE:
+        if (!keeps_failing) return;
+        archiver->intact_backup = 0;
+        archiver->may_expire = false;
+        archiver_clear_safe_point(archiver, BACKUP_REPORT_VERIFYING);
+        return;
+    case AUDIT_OTHER_STATE:
+        archiver_reopen(archiver);
+        return;
+    case AUDIT_UNREADABLE:
+    case AUDIT_BROKEN:
+        if (archiver->broken_backup != backup->first_file) {
+            archiver->status.error_count++;
+            logger_warn(archiver->logger, "the archive can't be restored as it is; a new full copy is needed",
+                        "reason=\"%s\"", job->archive->text);
+        }
+        archiver->broken_backup = backup->first_file;
+        archiver->may_expire = false;
+        if (archiver->intact_backup > backup->first_file) return;
+        archiver->intact_backup = 0;
+        archiver_clear_safe_point(archiver, BACKUP_REPORT_UNRESTORABLE);
+        return;
+    case AUDIT_INTACT: {
+        uint64_t cost = job->maintenance.scrub_bytes / SCRUB_BYTES_PER_INTERVAL + job->maintenance.scrub_object_count;
+        archiver->scrub_at_ms = now_ms + MIN(archiver_intervals_ms(archiver, cost), SCRUB_PERIOD_MS_MAX);
+        archiver->intact_backup = MAX(archiver->intact_backup, backup->first_file);
+        archiver->broken_backup = 0;
+        break;
+    }
+    case AUDIT_LISTED:
+        break;
+    }
+
+    /* An audit doesn't update the head, so it replaces the periodic read-back only for the writer. */
+    if (job->maintenance.is_writer)
+        archiver->read_back_ms = MAX(archiver->read_back_ms, archiver->maintenance_slot.started_ms);
+    archiver->status.size_bytes = job->maintenance.size_bytes;
+    if (!job->maintenance.is_writer) return;
+    if (job->maintenance.missing_count > archiver->missing_count) {
+        logger_warn(archiver->logger, "older files are missing", "count=%" PRIu64, job->maintenance.missing_count);
+    }
+    archiver->missing_count = job->maintenance.missing_count;
+    archiver->boundary = job->maintenance.boundary;
+    archiver->may_expire = true;
+}
+
+static void finish_maintenance(struct archiver *archiver)
+{
+    struct job_slot *slot = &archiver->maintenance_slot;
+    const struct archive_job *job = &slot->job;
+    uint64_t now_ms = archiver->now.monotonic_ms, period_ms = archiver_intervals_ms(archiver, AUDIT_INTERVALS);
+    if (slot->generation != archiver->generation || archiver->status.state == ARCHIVER_OPENING) return;
+
+    /* Credentials without delete permission are a common precaution, so a permanent error here isn't fatal. */
+    if (job->error != ERR_OK) {
+        archiver_record_failure(archiver, &slot->retry, AUDIT_PERIOD_MS_MAX / 10,
+                                "the archive's maintenance failed, and is tried again", job->error, job->archive->text);
+    } else {
+        archiver_reset_retry(&slot->retry);
+        slot->retry.at_ms = now_ms + RETRY_PAUSE_MS;
+    }
+    uint64_t scaled_ms = period_ms + period_ms * job->maintenance.object_count / AUDIT_OBJECTS_PER_PERIOD;
+    period_ms = MIN(scaled_ms, AUDIT_PERIOD_MS_MAX);
+    if (job->maintenance.frees_space) period_ms = MIN(period_ms, RETRY_PAUSE_MS_MAX + period_ms / 10);
+    bool is_unfinished = job->maintenance.has_more_work || job->maintenance.audit == AUDIT_INCONCLUSIVE ||
+                         job->maintenance.audit == AUDIT_UNREADABLE;
+    archiver->audit_at_ms = MIN(archiver->audit_at_ms, is_unfinished ? 0 : now_ms + period_ms);
+    handle_audit_result(archiver, job);
+}
+
+static bool reap_job(struct job_slot *slot)
+{
+    if (!slot->is_running || !slot->job.is_done) return false;
+    slot->is_running = false;
+    return true;
+}
+
+void archiver_reap_jobs(struct archiver *archiver)
+{
+    if (reap_job(&archiver->maintenance_slot)) finish_maintenance(archiver);
+    if (reap_job(&archiver->backup_slot)) finish_base_backup(archiver);
+}

@@ -17,9 +17,9 @@ enum error api_check_state(const struct api *api, enum api_needs needs)
 
     if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
     if (api->kv == NULL) return ERR_NOT_READY;
-    const struct replog_current *moment = replog_current(api->replog);
-    if (moment->diverged) return ERR_DIVERGED;
-    return moment->leader == 0 ? ERR_NO_LEADER : ERR_NOT_READY;
+    const struct replog_current *state = replog_current(api->replog);
+    if (state->diverged) return ERR_DIVERGED;
+    return state->leader == 0 ? ERR_NO_LEADER : ERR_NOT_READY;
 }
 
 bool api_is_worth_waiting(const struct api *api, enum api_needs needs)
@@ -50,10 +50,10 @@ enum api_wait api_propose_change(struct awaited_request *awaited_request, const 
 bool api_txn_exceeds_limits(const struct api *api, const struct caller *caller, const struct txn *txn)
 {
     const struct store *store = kv_store(api->kv);
-    struct caller tries = *caller;
-    tries.quiet = true;
+    struct caller quiet_caller = *caller;
+    quiet_caller.quiet = true;
     const struct command command = {COMMAND_TXN, .txn = *txn};
-    return users_check(kv_users(api->kv), store, &tries, &command) == ERR_OK && txn_exceeds_limits(store, txn);
+    return users_check(kv_users(api->kv), store, &quiet_caller, &command) == ERR_OK && txn_exceeds_limits(store, txn);
 }
 
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait)
@@ -77,6 +77,6 @@ member_id api_new_member_id(struct api *api)
     member_id self;
     raft_term term;
     replog_identity(api->replog, &cluster_id, &self, &term);
-    uint64_t life = random_mix(self ^ random_mix(replog_incarnation(api->replog)));
-    return random_mix(life ^ random_mix(++api->host->member_ids)) | 1;
+    uint64_t seed = random_mix(self ^ random_mix(replog_incarnation(api->replog)));
+    return random_mix(seed ^ random_mix(++api->host->member_ids)) | 1;
 }

@@ -104,7 +104,7 @@ struct api_snapshot_kind {
     bool own_format;
     bool has_users; /* if false, users, roles and the hashes of passwords are left out */
 };
-struct snapshot_copy; /* a snapshot that is being read; defined by the host */
+struct snapshot_download; /* a snapshot that is being read; defined by the host */
 /* `left_bytes` is the number of bytes that follow, without the SHA-256. The number may be too high until the part with
    the users was read. It is 0 only at the end. */
 typedef void (*api_snapshot_reader)(void *user, enum error error, struct bytes data, uint64_t left_bytes);
@@ -113,9 +113,9 @@ struct api_snapshots {
        which is borrowed, or with an error. No more calls follow an error. Errors are ERR_NOT_READY if there is no good
        snapshot, and ERR_OVERLOADED. */
     enum error (*open)(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
-                       struct snapshot_copy **out);
-    void (*next)(struct snapshot_copy *copy);
-    void (*close)(struct snapshot_copy *copy);
+                       struct snapshot_download **out);
+    void (*next)(struct snapshot_download *copy);
+    void (*close)(struct snapshot_download *copy);
 };
 
 struct audit;
@@ -139,12 +139,12 @@ struct api {
     void *user;
     const struct api_snapshots *snapshots;
     void *snapshots_host;
-    /* Both are called with `user`, above. `entropy` fills `data` with random bytes. `make_token` makes a token for the
+    /* Both are called with `user`, above. `entropy` fills `data` with random bytes. `issue_auth_token` makes a token for the
        user with this number, and returns false if this member can only check tokens. */
     void (*entropy)(void *user, void *data, size_t size);
-    bool (*make_token)(void *user, uint64_t number, struct buffer *out);
-    struct largest_folders *largest_folders;  /* for /metrics (usage.h); NULL if the host scans none */
-    struct shares watch_shares;               /* bytes that watchers take, by owner (etcd/watch.h) */
+    bool (*issue_auth_token)(void *user, uint64_t number, struct buffer *out);
+    struct largest_prefixes *largest_prefixes; /* for /metrics (usage.h); NULL if the host scans none */
+    struct shares watch_shares;                /* bytes that watchers take, by owner (etcd/watch.h) */
     struct etcd_watch_message *watch_message; /* the message that is being made (etcd/watch.h); NULL if there is none */
 };
 
@@ -251,7 +251,7 @@ struct api_carrier {
     size_t (*waiting_bytes)(const void *user);
     /* Asks for one `drained` event once the waiting bytes have fallen to `bytes`. The event always comes later, even if
        they are that low already. */
-    void (*mark)(void *user, size_t bytes);
+    void (*await_drain)(void *user, size_t bytes);
     /* Reports the memory that the method holds, for the connection's account. */
     void (*report_memory)(void *user, size_t bytes);
     /* While `held` is true, further messages from the client wait. NULL for an HTTP response, because the whole request
@@ -263,17 +263,17 @@ struct etcd_text_stream;
 struct rest_write;
 
 /* The revision that a REST request requires a key to have, or not to have. */
-struct api_tag {
+struct api_etag {
     bool given;
     bool any; /* "*": any revision, if the key exists */
     store_revision revision;
 };
 struct api_condition {
-    struct api_tag match, none_match;
+    struct api_etag match, none_match;
 };
 
 /* The state that a REST request reads: that at a second (kv/revision_times.h), that of a revision, or the current one. */
-struct api_past {
+struct api_read_point {
     bool has_time;
     int64_t second;
     store_revision revision; /* 0 if none is given */
@@ -305,7 +305,7 @@ struct api_call {
     int status;
     const char *content_type;
     struct api_condition condition;
-    struct api_past past;
+    struct api_read_point past;
     struct rest_write *write; /* a write that takes more than one awaited request */
     struct usage_scan *usage; /* of GET /v1/usage */
     struct buffer key;        /* kept between calls on a connection, so that a get allocates nothing */

@@ -39,7 +39,7 @@ void backup_report_escape(struct bytes text, char out[static BACKUP_TARGET_BYTES
     buffer_free(&escaped);
 }
 
-static enum error read_old_report(const Coracle__AuthStatusExtension *extension, struct backup_report *out)
+static enum error decode_legacy_backup_report(const Coracle__AuthStatusExtension *extension, struct backup_report *out)
 {
     uint64_t age = extension->old_age;
     if (age == 0) return ERR_NOT_FOUND;
@@ -53,7 +53,7 @@ static enum error read_old_report(const Coracle__AuthStatusExtension *extension,
     return ERR_OK;
 }
 
-static enum error read_report(const Coracle__BackupReport *message, struct backup_report *out)
+static enum error decode_backup_report(const Coracle__BackupReport *message, struct backup_report *out)
 {
     uint64_t kind = message->kind;
     if (kind > BACKUP_REPORT_BACKUP_SAVED) return ERR_NOT_FOUND;
@@ -77,7 +77,8 @@ enum error backup_report_decode(struct bytes request, struct backup_report *out)
     if (protobuf_unpack(&coracle__auth_status_extension__descriptor, request, PROTOBUF_MEMORY_BYTES_MAX, &arena,
                         &unpacked, NULL) == PROTOBUF_GOOD) {
         const Coracle__AuthStatusExtension *extension = (const Coracle__AuthStatusExtension *)unpacked;
-        error = extension->report != NULL ? read_report(extension->report, out) : read_old_report(extension, out);
+        error = extension->report != NULL ? decode_backup_report(extension->report, out)
+                                          : decode_legacy_backup_report(extension, out);
     }
     arena_free(&arena);
     return error;

@@ -150,8 +150,8 @@ static uint64_t safe_age_of(const struct archive_record *record, const struct me
     return age_s != BACKUP_AGE_UNKNOWN ? age_s : age_of(record->safe_s, now_s);
 }
 
-void backup_status_make(const struct backup_registry *registry, const struct member_get_stats *reports,
-                        uint32_t report_count, time_ns wall_clock, struct backup_status *out)
+void backup_status_compute(const struct backup_registry *registry, const struct member_get_stats *reports,
+                           uint32_t report_count, time_ns wall_clock, struct backup_status *out)
 {
     uint64_t now_s = seconds_of(wall_clock);
     *out = (struct backup_status){.registry = registry, .backup_age_s = age_of(registry->backup_s, now_s)};
@@ -169,8 +169,8 @@ void backup_status_make(const struct backup_registry *registry, const struct mem
             archive->safe_age_s = safe_age_of(record, reports, report_count, now_s);
             archive->is_behind = archive->safe_age_s >= ARCHIVE_BEHIND_S + record->interval_s;
         } else if (record->state == ARCHIVE_UNVERIFIED) {
-            archive->is_behind =
-                archive->is_silent || record->error_count > 0 || age_of(record->first_s, now_s) >= ARCHIVE_FIRST_COPY_S;
+            archive->is_behind = archive->is_silent || record->error_count > 0 ||
+                                 age_of(record->first_s, now_s) >= ARCHIVE_FIRST_BASE_BACKUP_S;
         }
     }
 }

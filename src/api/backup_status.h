@@ -21,7 +21,7 @@
 #define BACKUP_HEARTBEAT_S 30u
 /* Added to the archiver's interval. An archiver that is restarted, or replaced by a standby, catches up sooner. */
 #define ARCHIVE_BEHIND_S 60u
-#define ARCHIVE_FIRST_COPY_S 3600u
+#define ARCHIVE_FIRST_BASE_BACKUP_S 3600u
 #define ARCHIVE_DRILL_OVERDUE_S (15 * 86400u)
 #define BACKUP_OVERDUE_S (2 * 86400u)
 #define BACKUP_AGE_UNKNOWN UINT64_MAX
@@ -71,7 +71,7 @@ struct backup_status {
 };
 
 /* `reports` are those of the members that can be reached, this one included. *out borrows the registry. */
-void backup_status_make(const struct backup_registry *registry, const struct member_get_stats *reports,
-                        uint32_t report_count, time_ns wall_clock, struct backup_status *out);
+void backup_status_compute(const struct backup_registry *registry, const struct member_get_stats *reports,
+                           uint32_t report_count, time_ns wall_clock, struct backup_status *out);
 
 #endif

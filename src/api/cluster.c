@@ -71,8 +71,8 @@ static void write_key_id(struct buffer *out, const struct api *api, const struct
     buffer_append_format(out, ",\"key_id\":\"%s\"", hex);
 }
 
-static void write_member(struct buffer *out, const struct api *api, const struct replog_status *status,
-                         const struct configured_member *member)
+static void write_member_json(struct buffer *out, const struct api *api, const struct replog_status *status,
+                              const struct configured_member *member)
 {
     static const struct member_urls nowhere;
     bool self = member->id == status->self, withheld = is_withheld(api, self);
@@ -121,7 +121,8 @@ void api_write_members(const struct api *api, struct buffer *out)
     json_append_format(out, ",'admission':{'policy':%s,'secret':%hhd},'members':[",
                        status->members->policy == ADMISSION_ADDRESSES ? "addresses" : "credentials",
                        (bool)!public_key_is_none(&status->members->secret_key));
-    for (uint32_t i = 0; i < status->members->count; i++) write_member(out, api, status, &status->members->items[i]);
+    for (uint32_t i = 0; i < status->members->count; i++)
+        write_member_json(out, api, status, &status->members->items[i]);
     buffer_append_byte(out, ']');
 }
 
@@ -136,7 +137,7 @@ static void write_leader(struct buffer *out, const struct replog_status *status)
 }
 
 /* Writes the cluster's alarms. Problems of this member's own disk and data are separate flags. */
-static void write_alarms(struct buffer *out, const struct alarms *alarms)
+static void write_alarms_json(struct buffer *out, const struct alarms *alarms)
 {
     buffer_append_string(out, ",\"alarms\":[");
     if (alarms_any(alarms, ALARM_NO_SPACE)) json_append_format(out, ",'NOSPACE'");
@@ -177,7 +178,7 @@ static void write_cluster(struct buffer *out, const struct api *api, const struc
     json_append_format(out, ",'recovering':%hhd,'diverged':%hhd,'disk_full':%hhd", raft->recovering, status->diverged,
                        status->disk_full);
     if (!api->caught_up) json_append_format(out, ",'catching_up':true");
-    if (!api->host->is_witness) write_alarms(out, kv_alarms(api->kv));
+    if (!api->host->is_witness) write_alarms_json(out, kv_alarms(api->kv));
     write_exposed_ports(out, api->host);
     api_write_members(api, out);
     buffer_append_byte(out, '}');

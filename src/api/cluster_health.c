@@ -30,7 +30,7 @@ static uint64_t certificate_days(const struct api_host *host)
     return first;
 }
 
-static uint64_t excess(uint64_t value, uint64_t over)
+static uint64_t saturating_excess(uint64_t value, uint64_t over)
 {
     return value > over ? value - over : 0;
 }
@@ -49,36 +49,36 @@ static uint64_t state_bytes_of(const struct api *api)
     return largest;
 }
 
-struct disk_room api_disk_room(const struct api *api)
+struct disk_headroom api_disk_headroom(const struct api *api)
 {
     const struct api_host *host = api->host;
     const struct disk_space *space = &host->disk_space;
-    if (!space->is_known) return (struct disk_room){0};
+    if (!space->is_known) return (struct disk_headroom){0};
     const struct member_config *config = host->member_config;
     uint64_t state_bytes = state_bytes_of(api);
     /* The log grows until a snapshot is due, keeps a tail for peers, and always needs room for the next segment. */
     uint64_t due_bytes = host->is_witness ? state_bytes : state_bytes / 100 * config->snapshot_state_percent;
     if (due_bytes < config->snapshot_log_bytes_min) due_bytes = config->snapshot_log_bytes_min;
-    uint64_t growth_bytes = excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
-    struct disk_room log = {space->log_free_bytes, growth_bytes + config->segment_bytes};
+    uint64_t growth_bytes = saturating_excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
+    struct disk_headroom log = {space->log_free_bytes, growth_bytes + config->segment_bytes};
     /* The old snapshot stays until the new one is complete. */
-    struct disk_room snapshots = {space->snapshot_free_bytes,
-                                  state_bytes + excess(state_bytes, host->member.snapshot_bytes)};
-    if (space->is_shared) return (struct disk_room){log.free_bytes, log.needed_bytes + snapshots.needed_bytes};
+    struct disk_headroom snapshots = {space->snapshot_free_bytes,
+                                      state_bytes + saturating_excess(state_bytes, host->member.snapshot_bytes)};
+    if (space->is_shared) return (struct disk_headroom){log.free_bytes, log.needed_bytes + snapshots.needed_bytes};
     return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
 }
 
 /* Both sides of each difference are taken at one moment, so the result means something also in a report that is old. */
-static void report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
+static void cluster_report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
 {
     const struct raft_status *raft = &host->log.raft;
-    out[0] =
-        (struct member_progress){.id = host->log.self, .entries_behind = excess(raft->commit, raft->durable_index)};
+    out[0] = (struct member_progress){.id = host->log.self,
+                                      .entries_behind = saturating_excess(raft->commit, raft->durable_index)};
     for (uint32_t i = 0; i < host->log_peer_count && i + 1 < MEMBERS_MAX; i++) {
         const struct raft_peer_status *status = &host->log_peers[i];
         const struct peer_stats *peer = api_find_peer(host, status->id);
         out[i + 1] = (struct member_progress){.id = status->id,
-                                              .entries_behind = excess(raft->commit, status->match),
+                                              .entries_behind = saturating_excess(raft->commit, status->match),
                                               .round_trip_us = peer != NULL ? (uint64_t)peer->round_trip / 1000 : 0};
     }
 }
@@ -94,13 +94,13 @@ static struct backup_clock clock_of(const struct api *api)
     return (struct backup_clock){.wall = api->host->wall_clock, .monotonic = replog_current(api->replog)->now};
 }
 
-static struct member_get_stats own_report(const struct api *api)
+static struct member_get_stats build_own_report(const struct api *api)
 {
     const struct api_host *host = api->host;
     const struct store *store = kv_store(api->kv);
     struct kv_status status;
     kv_status(api->kv, &status);
-    struct disk_room room = api_disk_room(api);
+    struct disk_headroom headroom = api_disk_headroom(api);
     struct audit_status audit =
         api->audit != NULL ? audit_status(api->audit) : (struct audit_status){.level = AUDIT_OFF};
     struct member_get_stats report = {
@@ -110,8 +110,8 @@ static struct member_get_stats own_report(const struct api *api)
         .data_bytes = host->is_witness ? 0 : store_memory_bytes(store),
         .quota_bytes = host->quota_bytes,
         .quota_used_bytes = store_memory_bytes(store) - store_history_bytes(store),
-        .disk_free_bytes = room.free_bytes,
-        .disk_needed_bytes = room.needed_bytes,
+        .disk_free_bytes = headroom.free_bytes,
+        .disk_needed_bytes = headroom.needed_bytes,
         .open_files = host->open_files,
         .open_files_max = host->open_files_max,
         .thread_room = host->thread_room,
@@ -131,7 +131,7 @@ static struct member_get_stats own_report(const struct api *api)
         .durable_index = host->log.raft.durable_index,
     };
     safe_points_report(&host->safe_points, clock_of(api), &report);
-    if (host->log.raft.role == RAFT_LEADER) report_progress(host, report.progress);
+    if (host->log.raft.role == RAFT_LEADER) cluster_report_progress(host, report.progress);
     return report;
 }
 
@@ -139,14 +139,14 @@ void api_report_member(struct api *api, struct buffer *out)
 {
     api->refresh_host(api->user);
     api->refresh_log(api->user);
-    struct member_get_stats report = own_report(api);
+    struct member_get_stats report = build_own_report(api);
     member_report_encode(&report, out);
 }
 
 bool api_find_report(const struct api *api, member_id id, struct member_get_stats *out)
 {
     if (id == api->host->log.self) {
-        *out = own_report(api);
+        *out = build_own_report(api);
         return true;
     }
     const struct peer_stats *peer = api_find_peer(api->host, id);
@@ -202,12 +202,12 @@ void api_backup_status(const struct api *api, struct backup_status *out)
     struct member_get_stats reports[MEMBERS_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < members->count; i++) count += api_find_report(api, members->items[i].id, &reports[count]);
-    backup_status_make(kv_backups(api->kv), reports, count, api->host->wall_clock, out);
+    backup_status_compute(kv_backups(api->kv), reports, count, api->host->wall_clock, out);
 }
 
 /* ---- GET /v1/findings ---- */
 
-static void describe(struct api *api, struct cluster_state *state, struct member_get_stats *reports)
+static void collect_cluster_state(struct api *api, struct cluster_state *state, struct member_get_stats *reports)
 {
     const struct replog_status *log = api_log(api);
     const struct alarms *alarms = kv_alarms(api->kv);
@@ -239,22 +239,22 @@ static void describe(struct api *api, struct cluster_state *state, struct member
     }
 }
 
-static void write_findings(const struct findings *findings, struct buffer *out)
+static void write_diagnostics_json(const struct diagnostics *diagnostics, struct buffer *out)
 {
-    json_append_format(out, "{'sentence':%s,'level':%s,'findings':[", findings->sentence,
-                       finding_level_name(findings->level));
-    for (uint32_t i = 0; i < findings->count; i++) {
-        const struct finding *finding = &findings->items[i];
+    json_append_format(out, "{'sentence':%s,'level':%s,'findings':[", diagnostics->sentence,
+                       diagnostic_level_name(diagnostics->level));
+    for (uint32_t i = 0; i < diagnostics->count; i++) {
+        const struct diagnostic *diagnostic = &diagnostics->items[i];
         if (i > 0) buffer_append_byte(out, ',');
-        json_append_format(out, "{'level':%s,'what':%s,'why':%s", finding_level_name(finding->level), finding->what,
-                           finding->why);
-        if (finding->command[0] != '\0') json_append_format(out, ",'command':%s", finding->command);
+        json_append_format(out, "{'level':%s,'what':%s,'why':%s", diagnostic_level_name(diagnostic->level),
+                           diagnostic->what, diagnostic->why);
+        if (diagnostic->command[0] != '\0') json_append_format(out, ",'command':%s", diagnostic->command);
         buffer_append_byte(out, '}');
     }
     buffer_append_string(out, "]}");
 }
 
-enum api_wait api_findings(struct api_call *call, const struct http1_request *request)
+enum api_wait api_diagnostics(struct api_call *call, const struct http1_request *request)
 {
     struct api *api = call->api;
     (void)request;
@@ -264,14 +264,14 @@ enum api_wait api_findings(struct api_call *call, const struct http1_request *re
     api->refresh_host(api->user);
     struct cluster_state state;
     struct member_get_stats reports[MEMBERS_MAX];
-    struct findings *findings = mem_alloc(sizeof *findings);
+    struct diagnostics *diagnostics = mem_alloc(sizeof *diagnostics);
     struct buffer body = {0};
-    describe(api, &state, reports);
-    findings_make(&state, findings);
+    collect_cluster_state(api, &state, reports);
+    diagnostics_evaluate(&state, diagnostics);
     /* A witness may be the only one that can say for whom the cluster waits. The rest is for users only. */
-    if (api->host->is_witness) findings->count = 0;
-    write_findings(findings, &body);
-    mem_free(findings);
+    if (api->host->is_witness) diagnostics->count = 0;
+    write_diagnostics_json(diagnostics, &body);
+    mem_free(diagnostics);
     work_add(body.size * WORK_JSON_BYTE);
     return api_reply_json(call, &body);
 }

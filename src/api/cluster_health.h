@@ -15,7 +15,7 @@ void api_report_member(struct api *api, struct buffer *out);
    `id` is this member. */
 const struct peer_stats *api_find_peer(const struct api_host *host, member_id id);
 
-struct disk_room {
+struct disk_headroom {
     uint64_t free_bytes;
     uint64_t
         needed_bytes; /* by which the member's files may still grow with its present state; 0 if nothing is known */
@@ -23,7 +23,7 @@ struct disk_room {
 
 /* Returns the room on this member's disk. If log and snapshots are on two disks, returns the one with less to spare.
    Call api.refresh_host before. */
-struct disk_room api_disk_room(const struct api *api);
+struct disk_headroom api_disk_headroom(const struct api *api);
 
 /* Finds the last report of a member, also of this one. Returns false if it is unknown or too old. Call
    api.refresh_host and api.refresh_log before. */

@@ -4,7 +4,7 @@
 #include "http/http1.h"
 
 /* Schemes are compared without regard to case (RFC 9110 §11.1). */
-static bool take_scheme(struct bytes *header, const char *scheme)
+static bool strip_auth_scheme(struct bytes *header, const char *scheme)
 {
     size_t size = strlen(scheme);
     if (header->size <= size || header->data[size] != ' ' || !http1_equals(bytes_of(header->data, size), scheme)) {
@@ -17,8 +17,8 @@ static bool take_scheme(struct bytes *header, const char *scheme)
 struct credentials credentials_of(struct bytes header)
 {
     if (header.size == 0) return (struct credentials){.kind = CREDENTIALS_NONE};
-    enum credentials_kind kind = take_scheme(&header, "basic") ? CREDENTIALS_PASSWORD : CREDENTIALS_TOKEN;
-    if (kind == CREDENTIALS_TOKEN) take_scheme(&header, "bearer");
+    enum credentials_kind kind = strip_auth_scheme(&header, "basic") ? CREDENTIALS_PASSWORD : CREDENTIALS_TOKEN;
+    if (kind == CREDENTIALS_TOKEN) strip_auth_scheme(&header, "bearer");
     return (struct credentials){.kind = kind, .text = header};
 }
 

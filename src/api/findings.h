@@ -13,26 +13,26 @@
 #include "base/bytes.h"
 #include "replog/running_member.h"
 
-enum finding_level {
-    FINDING_NOTE,    /* good to know; nobody has to do anything */
-    FINDING_WARNING, /* will cause trouble, or the cluster can't lose another member */
-    FINDING_BAD,     /* requests fail, or data are in danger */
+enum diagnostic_level {
+    DIAGNOSTIC_NOTE,    /* good to know; nobody has to do anything */
+    DIAGNOSTIC_WARNING, /* will cause trouble, or the cluster can't lose another member */
+    DIAGNOSTIC_BAD,     /* requests fail, or data are in danger */
 };
 
-struct finding {
-    enum finding_level level;
+struct diagnostic {
+    enum diagnostic_level level;
     char what[160];    /* a sentence without its full stop */
     char why[480];     /* what it means, and what to do */
     char command[160]; /* the command that helps; "" if there is none */
 };
 
-#define FINDINGS_MAX 64u
+#define DIAGNOSTICS_MAX 64u
 
-struct findings {
+struct diagnostics {
     char sentence[160]; /* the state in one or two sentences */
-    enum finding_level level;
+    enum diagnostic_level level;
     uint32_t count;
-    struct finding items[FINDINGS_MAX]; /* the worst first */
+    struct diagnostic items[DIAGNOSTICS_MAX]; /* the worst first */
 };
 
 /* One member, as the member that makes the list sees it. */
@@ -57,9 +57,9 @@ struct cluster_state {
     struct backup_status backups;
 };
 
-void findings_make(const struct cluster_state *state, struct findings *out);
+void diagnostics_evaluate(const struct cluster_state *state, struct diagnostics *out);
 
 /* Returns "good", "note", "warning" or "bad". */
-const char *finding_level_name(enum finding_level level);
+const char *diagnostic_level_name(enum diagnostic_level level);
 
 #endif

@@ -34,7 +34,7 @@ api_handler api_upgrade;                              /* the same for /v1/cluste
 api_handler api_snapshot;                             /* rest/snapshot.c */
 api_handler api_backups, api_backups_forget;          /* rest/backups.c */
 api_handler api_health, api_livez, api_readyz;        /* health.c */
-api_handler api_findings;                             /* cluster_health.c */
+api_handler api_diagnostics;                          /* cluster_health.c */
 api_handler api_usage;                                /* usage.c */
 api_handler api_console, api_root;                    /* console.c: /console/ and / */
 api_handler api_metrics;                              /* metrics.c */
@@ -54,6 +54,6 @@ const struct member_urls *api_client_urls(const struct api_host *host, const str
 
 /* A browser's EventSource gives up after an error status, but reconnects after a stream has ended. If the request is of
    this kind and `error` is temporary, responds with an empty stream that names the error, and returns true. */
-bool api_watch_send_away(const struct api_call *call, const struct http1_request *request, enum error error);
+bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error);
 
 #endif

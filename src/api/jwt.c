@@ -72,7 +72,7 @@ static bool read_count(const json_t *value, uint64_t *out)
 }
 
 /* Reads an optional NumericDate (RFC 7519 §2). A fraction is rounded down, and then `rounding_s` is added. */
-static bool read_time(const json_t *value, uint64_t rounding_s, uint64_t *out_s)
+static bool jwt_read_time(const json_t *value, uint64_t rounding_s, uint64_t *out_s)
 {
     if (value == NULL || read_count(value, out_s)) return true;
     const char *spelling = json_number_text(value);
@@ -89,8 +89,8 @@ static bool read_claims(const json_t *claims, struct jwt *out)
     if (user == NULL) return false;
     buffer_append_string(&out->user, user);
     return read_count(json_object_get(claims, "revision"), &out->revision) &&
-           read_time(json_object_get(claims, "exp"), 0, &out->expires_s) &&
-           read_time(json_object_get(claims, "nbf"), 1, &out->not_before_s);
+           jwt_read_time(json_object_get(claims, "exp"), 0, &out->expires_s) &&
+           jwt_read_time(json_object_get(claims, "nbf"), 1, &out->not_before_s);
 }
 
 bool jwt_read(struct bytes token, const char *algorithm, struct jwt *out)

@@ -55,7 +55,7 @@ void member_report_encode(const struct member_get_stats *from, struct buffer *ou
     protobuf_pack(&message.base, out);
 }
 
-static void read_report(const Coracle__MemberReport *from, struct member_get_stats *to)
+static void copy_member_report(const Coracle__MemberReport *from, struct member_get_stats *to)
 {
     NUMBERS(COPY)
     for (size_t i = 0; i < from->n_lags && i < MEMBER_REPORT_LAGS_MAX; i++) {
@@ -74,7 +74,7 @@ bool member_report_decode(struct bytes data, struct member_get_stats *out)
     *out = (struct member_get_stats){0};
     bool good = protobuf_unpack(&coracle__member_report__descriptor, data, PROTOBUF_MEMORY_BYTES_MAX, &arena, &message,
                                 NULL) == PROTOBUF_GOOD;
-    if (good) read_report((const Coracle__MemberReport *)message, out);
+    if (good) copy_member_report((const Coracle__MemberReport *)message, out);
     arena_free(&arena);
     return good;
 }

@@ -31,7 +31,7 @@ struct member_get_stats {
     uint64_t data_bytes;        /* of keys, values and history, in memory */
     uint64_t quota_bytes;       /* 0 means no limit */
     uint64_t quota_used_bytes;  /* of quota_bytes */
-    uint64_t disk_free_bytes;   /* see struct disk_room */
+    uint64_t disk_free_bytes;   /* see struct disk_headroom */
     uint64_t disk_needed_bytes; /* 0 if the free space is unknown */
     uint64_t open_files;        /* of the process */
     uint64_t open_files_max;    /* its limit */

@@ -15,26 +15,26 @@
 
 #define METRICS_TEXT "text/plain; version=0.0.4; charset=utf-8"
 
-static void describe(struct buffer *out, const char *name, const char *type, const char *help)
+static void metric_header(struct buffer *out, const char *name, const char *type, const char *help)
 {
     buffer_append_format(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-static void counter(struct buffer *out, const char *name, const char *help, uint64_t value)
+static void metric_counter(struct buffer *out, const char *name, const char *help, uint64_t value)
 {
-    describe(out, name, "counter", help);
+    metric_header(out, name, "counter", help);
     buffer_append_format(out, "%s %" PRIu64 "\n", name, value);
 }
 
-static void gauge(struct buffer *out, const char *name, const char *help, uint64_t value)
+static void metric_gauge(struct buffer *out, const char *name, const char *help, uint64_t value)
 {
-    describe(out, name, "gauge", help);
+    metric_header(out, name, "gauge", help);
     buffer_append_format(out, "%s %" PRIu64 "\n", name, value);
 }
 
-static void number(struct buffer *out, const char *name, const char *type, const char *help, double value)
+static void metric_double(struct buffer *out, const char *name, const char *type, const char *help, double value)
 {
-    describe(out, name, type, help);
+    metric_header(out, name, type, help);
     buffer_append_format(out, "%s %.9g\n", name, value);
 }
 
@@ -60,72 +60,81 @@ static void histogram_rows(struct buffer *out, const char *name, const char *lab
     }
 }
 
-static void histogram(struct buffer *out, const char *name, const char *help, const struct duration_histogram *values)
+static void metric_histogram(struct buffer *out, const char *name, const char *help,
+                             const struct duration_histogram *values)
 {
-    describe(out, name, "histogram", help);
+    metric_header(out, name, "histogram", help);
     histogram_rows(out, name, "", values);
 }
 
 static void write_has_leader(struct buffer *out, bool has_leader)
 {
-    gauge(out, "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.", has_leader);
+    metric_gauge(out, "etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.",
+                 has_leader);
 }
 
 static void write_consensus(struct buffer *out, const struct replog_status *status)
 {
     const struct raft_status *raft = &status->raft;
-    describe(out, "etcd_server_id", "gauge",
-             "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.");
+    metric_header(out, "etcd_server_id", "gauge",
+                  "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.");
     buffer_append_format(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", status->self);
-    describe(out, "etcd_server_version", "gauge",
-             "Which version is running. 1 for 'server_version' label with current version.");
+    metric_header(out, "etcd_server_version", "gauge",
+                  "Which version is running. 1 for 'server_version' label with current version.");
     buffer_append_string(out, "etcd_server_version{server_version=\"" ETCD_VERSION "\"} 1\n");
-    describe(out, "etcd_cluster_version", "gauge",
-             "Which version is running. 1 for 'cluster_version' label with current cluster version.");
+    metric_header(out, "etcd_cluster_version", "gauge",
+                  "Which version is running. 1 for 'cluster_version' label with current cluster version.");
     buffer_append_string(out, "etcd_cluster_version{cluster_version=\"" API_ETCD_CLUSTER_VERSION "\"} 1\n");
     write_has_leader(out, raft->leader != 0);
-    gauge(out, "etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.",
-          raft->role == RAFT_LEADER);
-    gauge(out, "etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.",
-          configuration_is_learner(status->members, status->self));
-    counter(out, "etcd_server_leader_changes_seen_total", "The number of leader changes seen.", status->leader_changes);
-    gauge(out, "etcd_server_proposals_committed_total", "The total number of consensus proposals committed.",
-          raft->commit);
-    gauge(out, "etcd_server_proposals_applied_total", "The total number of consensus proposals applied.",
-          raft->applied);
-    gauge(out, "etcd_server_proposals_pending", "The current number of pending proposals.", status->proposals_pending);
-    counter(out, "etcd_server_proposals_failed_total", "The total number of failed proposals seen.",
-            status->proposals_failed);
-    gauge(out, "coracle_raft_term", "The current term.", raft->term);
-    gauge(out, "coracle_raft_last_index", "Index of the last entry of the log.", raft->last_index);
-    gauge(out, "coracle_raft_last_term", "Term of the last entry of the log.", raft->last_term);
-    gauge(out, "coracle_raft_durable_index", "Index up to which this member's log is durable.", raft->durable_index);
-    gauge(out, "coracle_raft_first_index", "Index of the first entry that the log still has.", raft->first_index);
-    gauge(out, "coracle_raft_snapshot_index", "Index of this member's last snapshot.", status->snapshot_index);
-    gauge(out, "coracle_raft_unapplied_bytes", "Bytes of log entries that are not applied yet.", raft->unapplied_bytes);
-    gauge(out, "coracle_raft_cached_bytes", "Bytes of log entries kept in memory for peers.", raft->cached_bytes);
-    gauge(out, "coracle_raft_recovering",
-          "1 while this member doesn't count for a quorum, because its log was damaged or lost.", raft->recovering);
-    gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
-    gauge(out, "coracle_disk_full", "1 while this member refuses writes as the leader, because its disk is full.",
-          status->disk_full);
-    counter(out, "coracle_commands_applied_total", "Commands applied by this member since it started.",
-            status->proposals_applied);
-    counter(out, "coracle_log_entries_skipped_total",
-            "Unreadable log entries that this member has skipped since it started.", status->entries_skipped);
-    counter(out, "coracle_reads_total", "Linearizable reads served.", status->reads);
-    counter(out, "coracle_read_rounds_total", "Rounds of messages that confirmed leadership for these reads.",
-            status->read_rounds);
+    metric_gauge(out, "etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.",
+                 raft->role == RAFT_LEADER);
+    metric_gauge(out, "etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.",
+                 configuration_is_learner(status->members, status->self));
+    metric_counter(out, "etcd_server_leader_changes_seen_total", "The number of leader changes seen.",
+                   status->leader_changes);
+    metric_gauge(out, "etcd_server_proposals_committed_total", "The total number of consensus proposals committed.",
+                 raft->commit);
+    metric_gauge(out, "etcd_server_proposals_applied_total", "The total number of consensus proposals applied.",
+                 raft->applied);
+    metric_gauge(out, "etcd_server_proposals_pending", "The current number of pending proposals.",
+                 status->proposals_pending);
+    metric_counter(out, "etcd_server_proposals_failed_total", "The total number of failed proposals seen.",
+                   status->proposals_failed);
+    metric_gauge(out, "coracle_raft_term", "The current term.", raft->term);
+    metric_gauge(out, "coracle_raft_last_index", "Index of the last entry of the log.", raft->last_index);
+    metric_gauge(out, "coracle_raft_last_term", "Term of the last entry of the log.", raft->last_term);
+    metric_gauge(out, "coracle_raft_durable_index", "Index up to which this member's log is durable.",
+                 raft->durable_index);
+    metric_gauge(out, "coracle_raft_first_index", "Index of the first entry that the log still has.",
+                 raft->first_index);
+    metric_gauge(out, "coracle_raft_snapshot_index", "Index of this member's last snapshot.", status->snapshot_index);
+    metric_gauge(out, "coracle_raft_unapplied_bytes", "Bytes of log entries that are not applied yet.",
+                 raft->unapplied_bytes);
+    metric_gauge(out, "coracle_raft_cached_bytes", "Bytes of log entries kept in memory for peers.",
+                 raft->cached_bytes);
+    metric_gauge(out, "coracle_raft_recovering",
+                 "1 while this member doesn't count for a quorum, because its log was damaged or lost.",
+                 raft->recovering);
+    metric_gauge(out, "coracle_diverged", "1 when this member's state differs from the majority's.", status->diverged);
+    metric_gauge(out, "coracle_disk_full",
+                 "1 while this member refuses writes as the leader, because its disk is full.", status->disk_full);
+    metric_counter(out, "coracle_commands_applied_total", "Commands applied by this member since it started.",
+                   status->proposals_applied);
+    metric_counter(out, "coracle_log_entries_skipped_total",
+                   "Unreadable log entries that this member has skipped since it started.", status->entries_skipped);
+    metric_counter(out, "coracle_reads_total", "Linearizable reads served.", status->reads);
+    metric_counter(out, "coracle_read_rounds_total", "Rounds of messages that confirmed leadership for these reads.",
+                   status->read_rounds);
 }
 
 /* Writes the alarms that the cluster has raised, and the problems of this member's own disk and data. */
-static void write_alarms(struct buffer *out, const struct api *api)
+static void metrics_write_alarms(struct buffer *out, const struct api *api)
 {
     static const char name[] = "coracle_alarms";
     static const char *const types[] = {[ALARM_NO_SPACE] = "NOSPACE", [ALARM_CORRUPT] = "CORRUPT"};
     struct alarms alarms;
     api_alarms(api, &alarms);
-    describe(out, name, "gauge", "Members that have the alarm. NOSPACE refuses puts, CORRUPT all changes.");
+    metric_header(out, name, "gauge", "Members that have the alarm. NOSPACE refuses puts, CORRUPT all changes.");
     for (uint64_t type = ALARM_NO_SPACE; type < ARRAY_COUNT(types); type++) {
         unsigned count = 0;
         for (uint32_t i = 0; i < alarms.count; i++) count += alarms.items[i].type == type;
@@ -138,58 +147,62 @@ static void write_quota(struct buffer *out, uint64_t quota_bytes)
 {
     static const char name[] = "etcd_server_quota_backend_bytes";
     if (quota_bytes > 0) {
-        gauge(out, name, "Current backend storage quota size in bytes.", quota_bytes);
+        metric_gauge(out, name, "Current backend storage quota size in bytes.", quota_bytes);
     } else {
-        describe(out, name, "gauge", "Current backend storage quota size in bytes.");
+        metric_header(out, name, "gauge", "Current backend storage quota size in bytes.");
         buffer_append_format(out, "%s +Inf\n", name);
     }
 }
 
 static void write_store(struct buffer *out, const struct store *store)
 {
-    gauge(out, "etcd_mvcc_db_total_size_in_bytes", "Total size of the key space in bytes, in memory.",
-          store_memory_bytes(store));
-    gauge(out, "etcd_mvcc_db_total_size_in_use_in_bytes",
-          "Total size of live keys and history in bytes, without compacted versions that are still in memory.",
-          store_used_bytes(store));
-    gauge(out, "coracle_store_live_bytes", "Bytes of the keys and values that are live.", store_live_bytes(store));
-    counter(out, "etcd_mvcc_put_total", "Total number of puts seen by this member.", store_put_count(store));
-    counter(out, "etcd_mvcc_delete_total", "Total number of deletes seen by this member.", store_delete_count(store));
-    gauge(out, "etcd_debugging_mvcc_keys_total", "Total number of keys.", store_key_count(store));
-    gauge(out, "etcd_debugging_mvcc_current_revision", "The current revision of store.",
-          (uint64_t)store_current_revision(store));
-    gauge(out, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.",
-          (uint64_t)store_compacted_revision(store));
-    gauge(out, "coracle_store_history_bytes", "Bytes of superseded versions that a compaction would free.",
-          store_history_bytes(store));
+    metric_gauge(out, "etcd_mvcc_db_total_size_in_bytes", "Total size of the key space in bytes, in memory.",
+                 store_memory_bytes(store));
+    metric_gauge(out, "etcd_mvcc_db_total_size_in_use_in_bytes",
+                 "Total size of live keys and history in bytes, without compacted versions that are still in memory.",
+                 store_used_bytes(store));
+    metric_gauge(out, "coracle_store_live_bytes", "Bytes of the keys and values that are live.",
+                 store_live_bytes(store));
+    metric_counter(out, "etcd_mvcc_put_total", "Total number of puts seen by this member.", store_put_count(store));
+    metric_counter(out, "etcd_mvcc_delete_total", "Total number of deletes seen by this member.",
+                   store_delete_count(store));
+    metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Total number of keys.", store_key_count(store));
+    metric_gauge(out, "etcd_debugging_mvcc_current_revision", "The current revision of store.",
+                 (uint64_t)store_current_revision(store));
+    metric_gauge(out, "etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.",
+                 (uint64_t)store_compacted_revision(store));
+    metric_gauge(out, "coracle_store_history_bytes", "Bytes of superseded versions that a compaction would free.",
+                 store_history_bytes(store));
 }
 
 static void write_limits(struct buffer *out, const struct kv_status *status, const struct api_host *host)
 {
-    gauge(out, "coracle_history_budget_bytes",
-          "Limit for the history in bytes: the smallest one that any member offers. Part of the quota.",
-          status->history_bytes_budget);
-    counter(out, "coracle_history_early_compactions_total",
-            "Compactions that this member proposed early, as the leader, because the history took too much memory.",
-            status->early_compactions);
-    counter(out, "etcd_debugging_lease_renewed_total", "Leases that this member renewed as the leader.",
-            status->leases_renewed);
-    counter(out, "etcd_debugging_server_lease_expired_total", "Leases that ended while this member led.",
-            status->leases_expired);
-    gauge(out, "coracle_quota_lowered",
-          "1 if the configured quota doesn't fit into memory, so that a lower one is used.", host->quota_is_lowered);
+    metric_gauge(out, "coracle_history_budget_bytes",
+                 "Limit for the history in bytes: the smallest one that any member offers. Part of the quota.",
+                 status->history_bytes_budget);
+    metric_counter(
+        out, "coracle_history_early_compactions_total",
+        "Compactions that this member proposed early, as the leader, because the history took too much memory.",
+        status->early_compactions);
+    metric_counter(out, "etcd_debugging_lease_renewed_total", "Leases that this member renewed as the leader.",
+                   status->leases_renewed);
+    metric_counter(out, "etcd_debugging_server_lease_expired_total", "Leases that ended while this member led.",
+                   status->leases_expired);
+    metric_gauge(out, "coracle_quota_lowered",
+                 "1 if the configured quota doesn't fit into memory, so that a lower one is used.",
+                 host->quota_is_lowered);
 }
 
 static void write_watches(struct buffer *out, const struct api *api)
 {
     const struct watch_registry *registry = kv_watch_registry(api->kv);
-    gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.", api->host->watch_streams);
-    gauge(out, "etcd_debugging_mvcc_watcher_total", "Watchers.", watch_watcher_count(registry));
-    gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watchers that haven't received all events yet.",
-          watch_behind_count(registry));
-    counter(out, "etcd_debugging_mvcc_events_total", "Events sent to watchers. An event counts once for each watcher.",
-            api->host->watch_events);
-    gauge(out, "coracle_watch_bytes", "Memory that watchers take, estimated.", etcd_watch_memory_bytes(api));
+    metric_gauge(out, "etcd_debugging_mvcc_watch_stream_total", "Open streams of watches.", api->host->watch_streams);
+    metric_gauge(out, "etcd_debugging_mvcc_watcher_total", "Watchers.", watch_watcher_count(registry));
+    metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watchers that haven't received all events yet.",
+                 watch_behind_count(registry));
+    metric_counter(out, "etcd_debugging_mvcc_events_total",
+                   "Events sent to watchers. An event counts once for each watcher.", api->host->watch_events);
+    metric_gauge(out, "coracle_watch_bytes", "Memory that watchers take, estimated.", etcd_watch_memory_bytes(api));
 }
 
 static void write_disk(struct buffer *out, const struct api *api)
@@ -197,25 +210,26 @@ static void write_disk(struct buffer *out, const struct api *api)
     const struct api_host *host = api->host;
     /* A change only has to reach the log. So the time to write and sync the log corresponds to both of etcd's
        metrics. */
-    histogram(out, "etcd_disk_wal_fsync_duration_seconds", "How long it took to write and sync a batch of the log.",
-              &host->member.log_sync);
-    histogram(out, "etcd_disk_backend_commit_duration_seconds",
-              "How long it took to commit a batch to disk. The same as etcd_disk_wal_fsync_duration_seconds.",
-              &host->member.log_sync);
-    histogram(out, "coracle_state_sync_duration_seconds", "How long it took to make term and vote durable.",
-              &host->member.state_sync);
-    gauge(out, "coracle_log_bytes", "Bytes of the log's files.", host->member.log_bytes);
-    gauge(out, "coracle_snapshot_bytes", "Bytes of the last snapshot.", host->member.snapshot_bytes);
-    struct disk_room room = api_disk_room(api);
-    if (room.needed_bytes > 0) {
-        gauge(out, "coracle_disk_free_bytes", "Free bytes on the disk of log or snapshots that has less to spare.",
-              room.free_bytes);
-        gauge(out, "coracle_disk_needed_bytes", "Free bytes that the log and two snapshots need on that disk.",
-              room.needed_bytes);
+    metric_histogram(out, "etcd_disk_wal_fsync_duration_seconds",
+                     "How long it took to write and sync a batch of the log.", &host->member.log_sync);
+    metric_histogram(out, "etcd_disk_backend_commit_duration_seconds",
+                     "How long it took to commit a batch to disk. The same as etcd_disk_wal_fsync_duration_seconds.",
+                     &host->member.log_sync);
+    metric_histogram(out, "coracle_state_sync_duration_seconds", "How long it took to make term and vote durable.",
+                     &host->member.state_sync);
+    metric_gauge(out, "coracle_log_bytes", "Bytes of the log's files.", host->member.log_bytes);
+    metric_gauge(out, "coracle_snapshot_bytes", "Bytes of the last snapshot.", host->member.snapshot_bytes);
+    struct disk_headroom headroom = api_disk_headroom(api);
+    if (headroom.needed_bytes > 0) {
+        metric_gauge(out, "coracle_disk_free_bytes",
+                     "Free bytes on the disk of log or snapshots that has less to spare.", headroom.free_bytes);
+        metric_gauge(out, "coracle_disk_needed_bytes", "Free bytes that the log and two snapshots need on that disk.",
+                     headroom.needed_bytes);
     }
-    counter(out, "coracle_snapshots_made_total", "Snapshots that this member made.", host->member.snapshots_made);
-    counter(out, "coracle_snapshots_installed_total", "Snapshots of a leader that this member installed.",
-            host->member.snapshots_installed);
+    metric_counter(out, "coracle_snapshots_made_total", "Snapshots that this member made.",
+                   host->member.snapshots_made);
+    metric_counter(out, "coracle_snapshots_installed_total", "Snapshots of a leader that this member installed.",
+                   host->member.snapshots_installed);
 }
 
 static void write_corruption(struct buffer *out, const struct api_host *host)
@@ -223,26 +237,27 @@ static void write_corruption(struct buffer *out, const struct api_host *host)
     static const char found[] = "coracle_damage_found_total";
     static const char *const files[CORRUPT_FILE_COUNT] = {"state", "log_metadata", "snapshot_metadata", "log",
                                                           "snapshot"};
-    describe(out, found, "counter", "Slots, log segments and snapshots that were found damaged.");
+    metric_header(out, found, "counter", "Slots, log segments and snapshots that were found damaged.");
     for (uint32_t i = 0; i < CORRUPT_FILE_COUNT; i++) {
         buffer_append_format(out, "%s{file=\"%s\"} %" PRIu64 "\n", found, files[i], host->member.corruption.found[i]);
     }
-    counter(out, "coracle_damage_repaired_total", "Damaged slots, log segments and snapshots that were repaired.",
-            host->member.corruption.repaired);
-    counter(out, "coracle_scrub_passes_total", "Passes of the scrub over all files.", host->member.scrub_passes);
-    counter(out, "coracle_scrub_bytes_total", "Bytes that the scrub read.", host->member.scrub_bytes);
-    describe(out, "coracle_scrub_last_pass_timestamp_seconds", "gauge",
-             "Unix time in seconds when the last pass of the scrub ended. 0 if none has ended since the start.");
+    metric_counter(out, "coracle_damage_repaired_total",
+                   "Damaged slots, log segments and snapshots that were repaired.", host->member.corruption.repaired);
+    metric_counter(out, "coracle_scrub_passes_total", "Passes of the scrub over all files.", host->member.scrub_passes);
+    metric_counter(out, "coracle_scrub_bytes_total", "Bytes that the scrub read.", host->member.scrub_bytes);
+    metric_header(out, "coracle_scrub_last_pass_timestamp_seconds", "gauge",
+                  "Unix time in seconds when the last pass of the scrub ended. 0 if none has ended since the start.");
     buffer_append_format(out, "coracle_scrub_last_pass_timestamp_seconds %.3f\n",
                          (double)host->member.last_scrub / (double)TIME_NS_PER_S);
 }
 
 static void write_busy(struct buffer *out, const struct api_host *host)
 {
-    counter(out, "etcd_server_slow_apply_total", "How often applying entries took 100 ms or more in one turn.",
-            host->member.slow_applies);
-    counter(out, "etcd_server_heartbeat_send_failures_total",
-            "Heartbeats that this member, as the leader, sent late since it was busy.", host->member.late_heartbeats);
+    metric_counter(out, "etcd_server_slow_apply_total", "How often applying entries took 100 ms or more in one turn.",
+                   host->member.slow_applies);
+    metric_counter(out, "etcd_server_heartbeat_send_failures_total",
+                   "Heartbeats that this member, as the leader, sent late since it was busy.",
+                   host->member.late_heartbeats);
 }
 
 /* ---- peers ---- */
@@ -259,7 +274,7 @@ static void write_connections(struct buffer *out, member_id self, const struct m
                              *const helps[] = {"The members that this one knows.",
                                                "1 while there is a connection to the peer."};
     for (size_t name = 0; name < ARRAY_COUNT(names); name++) {
-        describe(out, names[name], "gauge", helps[name]);
+        metric_header(out, names[name], "gauge", helps[name]);
         for (uint32_t i = 0; i < member->peer_count; i++) {
             const struct peer_stats *peer = &member->peers[i];
             buffer_append_format(out, "%s{Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"} %d\n", names[name], self,
@@ -275,7 +290,7 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
     static const char sent[] = "etcd_network_peer_sent_bytes_total";
     static const char received[] = "etcd_network_peer_received_bytes_total";
     static const char failures[] = "etcd_network_peer_sent_failures_total";
-    describe(out, round_trips, "histogram", "Round-Trip-Time histogram between peers.");
+    metric_header(out, round_trips, "histogram", "Round-Trip-Time histogram between peers.");
     for (uint32_t i = 0; i < count; i++) {
         struct buffer label = {0};
         buffer_append_format(&label, "To=\"%" PRIx64 "\",", peers[i].id);
@@ -283,14 +298,14 @@ static void write_peers(struct buffer *out, const struct peer_stats *peers, uint
         histogram_rows(out, round_trips, (const char *)label.data, &peers[i].round_trips);
         buffer_free(&label);
     }
-    describe(out, reachable, "gauge", "1 while there is a connection to the peer.");
+    metric_header(out, reachable, "gauge", "1 while there is a connection to the peer.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, reachable, "To", peers[i].id, peers[i].reachable);
-    describe(out, sent, "counter", "The total number of bytes sent to peers.");
+    metric_header(out, sent, "counter", "The total number of bytes sent to peers.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, sent, "To", peers[i].id, peers[i].bytes_sent);
-    describe(out, received, "counter", "The total number of bytes received from peers.");
+    metric_header(out, received, "counter", "The total number of bytes received from peers.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, received, "From", peers[i].id, peers[i].bytes_received);
-    describe(out, failures, "counter",
-             "Seconds in which nothing could be sent to the peer, as there was no connection.");
+    metric_header(out, failures, "counter",
+                  "Seconds in which nothing could be sent to the peer, as there was no connection.");
     for (uint32_t i = 0; i < count; i++) peer_row(out, failures, "To", peers[i].id, peers[i].disconnected_s);
 }
 
@@ -331,7 +346,7 @@ static void write_calls(struct buffer *out, const struct api_method_calls *calls
     };
     for (size_t metric = 0; metric < ARRAY_COUNT(metrics); metric++) {
         const char *name = metrics[metric].name;
-        describe(out, name, metrics[metric].type, metrics[metric].help);
+        metric_header(out, name, metrics[metric].type, metrics[metric].help);
         const struct etcd_method *method;
         for (size_t i = 0; (method = etcd_method_at(i)) != NULL; i++) {
             struct buffer labels = {0};
@@ -360,7 +375,7 @@ static void write_budgets(struct buffer *out, const struct api_host *host)
     static const char name[] = "coracle_over_budget_total";
     static const char *const budgets[] = {"connections", "memory", "requests", "watches", "leases", "logins", "quota"};
     _Static_assert(ARRAY_COUNT(budgets) == API_BUDGET_COUNT, "each budget has a name");
-    describe(out, name, "counter", "Requests refused and connections ended because a client's share was used up.");
+    metric_header(out, name, "counter", "Requests refused and connections ended because a client's share was used up.");
     for (unsigned i = 0; i < API_BUDGET_COUNT; i++) {
         buffer_append_format(out, "%s{budget=\"%s\"} %" PRIu64 "\n", name, budgets[i], host->over_budget[i]);
     }
@@ -368,17 +383,17 @@ static void write_budgets(struct buffer *out, const struct api_host *host)
 
 static void write_clients(struct buffer *out, const struct api_host *host)
 {
-    counter(out, "etcd_mvcc_range_total", "Total number of ranges that this member was asked for.",
-            started_count(host, "/etcdserverpb.KV/Range"));
-    counter(out, "etcd_mvcc_txn_total", "Total number of transactions that this member was asked for.",
-            started_count(host, "/etcdserverpb.KV/Txn"));
-    counter(out, "etcd_network_client_grpc_sent_bytes_total", "The total number of bytes sent to clients.",
-            host->client_bytes_sent);
-    counter(out, "etcd_network_client_grpc_received_bytes_total", "The total number of bytes received from clients.",
-            host->client_bytes_received);
-    gauge(out, "coracle_client_connections", "Open connections of clients.", host->open_connections);
-    counter(out, "coracle_requests_total", "Requests of clients.", host->requests_total);
-    counter(out, "coracle_requests_failed_total", "Requests that ended with an error.", host->requests_failed);
+    metric_counter(out, "etcd_mvcc_range_total", "Total number of ranges that this member was asked for.",
+                   started_count(host, "/etcdserverpb.KV/Range"));
+    metric_counter(out, "etcd_mvcc_txn_total", "Total number of transactions that this member was asked for.",
+                   started_count(host, "/etcdserverpb.KV/Txn"));
+    metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "The total number of bytes sent to clients.",
+                   host->client_bytes_sent);
+    metric_counter(out, "etcd_network_client_grpc_received_bytes_total",
+                   "The total number of bytes received from clients.", host->client_bytes_received);
+    metric_gauge(out, "coracle_client_connections", "Open connections of clients.", host->open_connections);
+    metric_counter(out, "coracle_requests_total", "Requests of clients.", host->requests_total);
+    metric_counter(out, "coracle_requests_failed_total", "Requests that ended with an error.", host->requests_failed);
 }
 
 static void write_encryption(struct buffer *out, const struct api_host *host)
@@ -386,16 +401,16 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
     static const char *const ports[] = {[API_CLIENT_PORT] = "api_port", [API_MEMBER_PORT] = "rpc_port"};
     static const char exposed[] = "coracle_unencrypted_port", days[] = "coracle_certificate_days_left",
                       rejected[] = "coracle_certificates_refused_total";
-    describe(out, exposed, "gauge", "1 if other machines can connect to this port without TLS.");
+    metric_header(out, exposed, "gauge", "1 if other machines can connect to this port without TLS.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %d\n", exposed, ports[i], host->encryption[i].is_exposed);
     }
-    describe(out, days, "gauge", "Days until the certificate of this port expires. Negative if it has expired.");
+    metric_header(out, days, "gauge", "Days until the certificate of this port expires. Negative if it has expired.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         if (!host->encryption[i].has_certificate) continue;
         buffer_append_format(out, "%s{port=\"%s\"} %.9g\n", days, ports[i], host->encryption[i].certificate_days_left);
     }
-    describe(out, rejected, "counter", "Changed certificates that were refused, because they were invalid.");
+    metric_header(out, rejected, "counter", "Changed certificates that were refused, because they were invalid.");
     for (unsigned i = 0; i < API_PORT_COUNT; i++) {
         buffer_append_format(out, "%s{port=\"%s\"} %" PRIu64 "\n", rejected, ports[i],
                              host->encryption[i].certificates_rejected);
@@ -404,37 +419,39 @@ static void write_encryption(struct buffer *out, const struct api_host *host)
 
 static void write_process(struct buffer *out, const struct api_host *host)
 {
-    gauge(out, "process_resident_memory_bytes", "Resident memory size in bytes.", host->resident_bytes);
-    number(out, "process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.",
-           host->cpu_seconds);
-    gauge(out, "process_virtual_memory_bytes", "Virtual memory size in bytes.", host->virtual_bytes);
-    gauge(out, "process_open_fds", "Number of open file descriptors.", host->open_files);
-    gauge(out, "process_max_fds", "Maximum number of open file descriptors.", host->open_files_max);
-    gauge(out, "os_fd_used", "The number of used file descriptors.", host->open_files);
-    gauge(out, "os_fd_limit", "The file descriptor limit.", host->open_files_max);
-    describe(out, "process_start_time_seconds", "gauge", "Start time of the process since unix epoch in seconds.");
+    metric_gauge(out, "process_resident_memory_bytes", "Resident memory size in bytes.", host->resident_bytes);
+    metric_double(out, "process_cpu_seconds_total", "counter", "Total user and system CPU time spent in seconds.",
+                  host->cpu_seconds);
+    metric_gauge(out, "process_virtual_memory_bytes", "Virtual memory size in bytes.", host->virtual_bytes);
+    metric_gauge(out, "process_open_fds", "Number of open file descriptors.", host->open_files);
+    metric_gauge(out, "process_max_fds", "Maximum number of open file descriptors.", host->open_files_max);
+    metric_gauge(out, "os_fd_used", "The number of used file descriptors.", host->open_files);
+    metric_gauge(out, "os_fd_limit", "The file descriptor limit.", host->open_files_max);
+    metric_header(out, "process_start_time_seconds", "gauge", "Start time of the process since unix epoch in seconds.");
     buffer_append_format(out, "process_start_time_seconds %.3f\n",
                          (double)host->wall_clock_start / (double)TIME_NS_PER_S);
-    describe(out, "coracle_build_info", "gauge", "1, with the version as a label.");
+    metric_header(out, "coracle_build_info", "gauge", "1, with the version as a label.");
     buffer_append_format(out, "coracle_build_info{version=\"%s\"} 1\n", host->version);
 }
 
 static void write_audit(struct buffer *body, const struct audit *audit)
 {
     struct audit_status status = audit_status(audit);
-    counter(body, "coracle_audit_lines_total", "Lines that were written to the audit log.", status.sink.lines_written);
-    counter(body, "coracle_audit_lines_missing_total",
-            "Lines that the audit log lost, because its disk was slow or failed.", status.sink.lines_missing);
-    counter(body, "coracle_audit_gaps_total",
-            "Gaps of unknown size in the audit log: its file was deleted, moved or truncated, or the node crashed.",
-            status.sink.gap_count);
-    counter(body, "coracle_audit_refusals_left_out_total",
-            "Refused requests that the audit log only counted, because their sender made too many.",
-            status.rejections_left_out);
+    metric_counter(body, "coracle_audit_lines_total", "Lines that were written to the audit log.",
+                   status.sink.lines_written);
+    metric_counter(body, "coracle_audit_lines_missing_total",
+                   "Lines that the audit log lost, because its disk was slow or failed.", status.sink.lines_missing);
+    metric_counter(
+        body, "coracle_audit_gaps_total",
+        "Gaps of unknown size in the audit log: its file was deleted, moved or truncated, or the node crashed.",
+        status.sink.gap_count);
+    metric_counter(body, "coracle_audit_refusals_left_out_total",
+                   "Refused requests that the audit log only counted, because their sender made too many.",
+                   status.rejections_left_out);
 }
 
 /* An unknown age exceeds every limit of an alert. */
-static void append_value(struct buffer *out, uint64_t value)
+static void metrics_append_value(struct buffer *out, uint64_t value)
 {
     if (value == BACKUP_AGE_UNKNOWN) {
         buffer_append_string(out, " +Inf\n");
@@ -459,7 +476,7 @@ static void write_archives(struct buffer *out, const struct backup_status *statu
         {"coracle_archive_drill_timestamp_seconds", "When the last restore drill ran."},
     };
     for (size_t metric = 0; metric < ARRAY_COUNT(metrics); metric++) {
-        describe(out, metrics[metric].name, "gauge", metrics[metric].help);
+        metric_header(out, metrics[metric].name, "gauge", metrics[metric].help);
         for (uint32_t i = 0; i < status->registry->count; i++) {
             const struct archive_status *archive = &status->archives[i];
             const struct archive_record *record = archive->record;
@@ -486,7 +503,7 @@ static void write_archives(struct buffer *out, const struct backup_status *statu
                 buffer_append_byte(out, (uint8_t)*at);
             }
             buffer_append_string(out, "\"}");
-            append_value(out, samples[metric].value);
+            metrics_append_value(out, samples[metric].value);
         }
     }
 }
@@ -496,15 +513,15 @@ static void write_backups(struct buffer *out, const struct api *api)
     struct backup_status status;
     api_backup_status(api, &status);
     write_archives(out, &status, (uint64_t)(api->host->wall_clock / TIME_NS_PER_S));
-    gauge(out, "coracle_archive_targets_overflowed", "1 if an archive isn't monitored, since there are too many.",
-          status.registry->has_overflowed);
+    metric_gauge(out, "coracle_archive_targets_overflowed",
+                 "1 if an archive isn't monitored, since there are too many.", status.registry->has_overflowed);
     if (status.registry->backup_s == 0) return;
 
-    gauge(out, "coracle_backup_timestamp_seconds", "When a client last fetched a complete snapshot.",
-          status.registry->backup_s);
-    describe(out, "coracle_backup_age_seconds", "gauge", "Time since a client last fetched a complete snapshot.");
+    metric_gauge(out, "coracle_backup_timestamp_seconds", "When a client last fetched a complete snapshot.",
+                 status.registry->backup_s);
+    metric_header(out, "coracle_backup_age_seconds", "gauge", "Time since a client last fetched a complete snapshot.");
     buffer_append_string(out, "coracle_backup_age_seconds");
-    append_value(out, status.backup_age_s);
+    metrics_append_value(out, status.backup_age_s);
 }
 
 enum api_wait api_metrics(struct api_call *call, const struct http1_request *request)
@@ -515,15 +532,15 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     if (api->kv != NULL && api->host->is_witness) {
         write_consensus(&body, api_log(api));
     } else if (api->kv != NULL) {
-        enum error error = api_write_folder_metrics(call, request, &body);
+        enum error error = api_write_prefix_metrics(call, request, &body);
         if (error != ERR_OK) return api_fail(call, error, NULL);
         write_consensus(&body, api_log(api));
-        write_alarms(&body, api);
+        metrics_write_alarms(&body, api);
         write_store(&body, kv_store(api->kv));
-        gauge(&body, "etcd_debugging_auth_revision", "Number of changes of users, roles and authentication, plus 1.",
-              kv_users(api->kv)->revision);
-        counter(&body, "coracle_logins_refused_total", "Logins with a wrong password or an unknown user.",
-                api->host->logins_rejected);
+        metric_gauge(&body, "etcd_debugging_auth_revision",
+                     "Number of changes of users, roles and authentication, plus 1.", kv_users(api->kv)->revision);
+        metric_counter(&body, "coracle_logins_refused_total", "Logins with a wrong password or an unknown user.",
+                       api->host->logins_rejected);
         struct kv_status kv;
         kv_status(api->kv, &kv);
         write_limits(&body, &kv, api->host);
@@ -532,8 +549,8 @@ enum api_wait api_metrics(struct api_call *call, const struct http1_request *req
     } else {
         write_has_leader(&body, false);
     }
-    gauge(&body, "coracle_is_witness", "1 if this member is a witness, which has no metrics of data.",
-          api->host->is_witness);
+    metric_gauge(&body, "coracle_is_witness", "1 if this member is a witness, which has no metrics of data.",
+                 api->host->is_witness);
     if (api->audit != NULL) write_audit(&body, api->audit);
     write_disk(&body, api);
     write_corruption(&body, api->host);

@@ -71,7 +71,8 @@ static const char *advice_of(enum error error)
     }
 }
 
-static enum api_wait fail(const struct api_call *call, enum error error, const char *allow, struct buffer *why)
+static enum api_wait write_error_response(const struct api_call *call, enum error error, const char *allow,
+                                          struct buffer *why)
 {
     audit_rejected(call->awaited_request.caller.audit, error);
     int status = error_http_status(error);
@@ -98,17 +99,17 @@ static enum api_wait fail(const struct api_call *call, enum error error, const c
 enum api_wait api_fail(const struct api_call *call, enum error error, struct buffer *why)
 {
     struct buffer text = {0};
-    if (why != NULL && why->size > 0) return fail(call, error, NULL, why);
+    if (why != NULL && why->size > 0) return write_error_response(call, error, NULL, why);
     buffer_append_string(&text, error_text(error));
     buffer_append_string(&text, advice_of(error));
-    return fail(call, error, NULL, &text);
+    return write_error_response(call, error, NULL, &text);
 }
 
 enum api_wait api_fail_method(const struct api_call *call, const char *allow)
 {
     struct buffer why = {0};
     buffer_append_format(&why, "this path does not support this method; it supports %s", allow);
-    return fail(call, ERR_BAD_METHOD, allow, &why);
+    return write_error_response(call, ERR_BAD_METHOD, allow, &why);
 }
 
 /* ---- keys and values ---- */

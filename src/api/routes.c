@@ -53,7 +53,7 @@ static const struct route {
     {"/v1/backups", READS, api_backups, MAY_WAIT, {NULL}},
     {"/v1/backups", METHOD(HTTP1_DELETE), api_backups_forget, MAY_WAIT, {"target", "last_backup"}},
     {"/v1/cluster", READS, api_cluster, IS_STATUS, {NULL}},
-    {"/v1/findings", READS, api_findings, IS_STATUS, {NULL}},
+    {"/v1/findings", READS, api_diagnostics, IS_STATUS, {NULL}},
     {"/v1/cluster/upgrade", METHOD(HTTP1_POST), api_upgrade, 0, {NULL}},
     {"/v1/cluster/members", READS, api_members, 0, {NULL}},
     {"/v1/cluster/members", METHOD(HTTP1_POST), api_member_add, 0, {NULL}},
@@ -158,7 +158,7 @@ bool api_is_status(const struct http1_request *request)
 static enum api_wait reject_for_state(struct api_call *call, const struct route *route,
                                       const struct http1_request *request, enum error error)
 {
-    if (route->handler == api_watch && api_watch_send_away(call, request, error)) return API_DONE;
+    if (route->handler == api_watch && api_watch_ask_to_reconnect(call, request, error)) return API_DONE;
     struct buffer why = {0};
     if (call->api->kv != NULL && api_is_worth_waiting(call->api, API_NEEDS_CATCH_UP)) {
         buffer_append_format(&why,
@@ -229,9 +229,9 @@ enum api_wait api_finish(struct api_call *call, const struct kv_result *result, 
 {
     call->out = out;
     api_drop_awaited_request(&call->awaited_request); /* needed if the host refused the call before it was proposed */
-    struct kv_result told = *result;
-    told.error = users_error_for(&call->awaited_request.caller, result->error);
-    enum api_wait wait = call->finish(call, &told);
+    struct kv_result adjusted = *result;
+    adjusted.error = users_error_for(&call->awaited_request.caller, result->error);
+    enum api_wait wait = call->finish(call, &adjusted);
     if (wait != API_DONE && wait != API_STREAM) return wait;
     call->finish = NULL;
     rest_write_free(call->write);

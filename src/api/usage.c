@@ -11,7 +11,7 @@
 #define LIMIT_MAX 1000
 #define RECENT_S 300
 
-#define METRICS_FOLDERS 10
+#define METRICS_PREFIXES 10
 #define METRICS_DEPTH_MAX 4
 /* Folders with longer names get no metrics. */
 #define METRICS_NAME_BYTES_MAX 256
@@ -104,12 +104,12 @@ void api_usage_end(struct api_call *call)
 
 static void begin_level(struct api *api, struct bytes prefix)
 {
-    struct largest_folders *folders = api->largest_folders;
-    folders->depth++;
-    folders->running = (struct usage_scan){.limit = METRICS_FOLDERS, .only_prefixes = true};
-    find_recent(api, &folders->running.since);
-    if (prefix.size > 0) buffer_append(&folders->running.prefix, prefix.data, prefix.size);
-    buffer_append_byte(&folders->running.separator, '/');
+    struct largest_prefixes *prefixes = api->largest_prefixes;
+    prefixes->depth++;
+    prefixes->running = (struct usage_scan){.limit = METRICS_PREFIXES, .only_prefixes = true};
+    find_recent(api, &prefixes->running.since);
+    if (prefix.size > 0) buffer_append(&prefixes->running.prefix, prefix.data, prefix.size);
+    buffer_append_byte(&prefixes->running.separator, '/');
 }
 
 static void move_scan(struct usage_scan *from, struct usage_scan *to)
@@ -122,36 +122,36 @@ static void move_scan(struct usage_scan *from, struct usage_scan *to)
 /* Goes on in the largest folder if it holds nine tenths of everything. A level without folders isn't shown. */
 static void end_level(struct api *api)
 {
-    struct largest_folders *folders = api->largest_folders;
-    const struct usage_scan *level = &folders->above;
-    if (folders->running.largest_count > 0) {
-        move_scan(&folders->running, &folders->above);
+    struct largest_prefixes *prefixes = api->largest_prefixes;
+    const struct usage_scan *level = &prefixes->above;
+    if (prefixes->running.largest_count > 0) {
+        move_scan(&prefixes->running, &prefixes->above);
         const struct usage_counts *largest = &level->largest[0].usage;
         bool holds_most =
             largest->bytes + largest->history_bytes > (level->total.bytes + level->total.history_bytes) * 9 / 10;
-        if (holds_most && folders->depth < METRICS_DEPTH_MAX) {
+        if (holds_most && prefixes->depth < METRICS_DEPTH_MAX) {
             begin_level(api, buffer_bytes(&level->largest[0].name));
             return;
         }
     }
-    usage_scan_free(&folders->running);
-    move_scan(&folders->above, &folders->shown);
-    folders->depth = 0;
-    folders->ended = api->host->wall_clock;
+    usage_scan_free(&prefixes->running);
+    move_scan(&prefixes->above, &prefixes->shown);
+    prefixes->depth = 0;
+    prefixes->ended = api->host->wall_clock;
 }
 
-bool api_scan_folders(struct api *api)
+bool api_scan_prefixes(struct api *api)
 {
-    struct largest_folders *folders = api->largest_folders;
+    struct largest_prefixes *prefixes = api->largest_prefixes;
     uint64_t begun = work_done();
-    while (folders->depth > 0 && work_done() - begun < WORK_STEP_MAX) {
-        if (usage_scan_step(&folders->running, kv_store(api->kv))) end_level(api);
+    while (prefixes->depth > 0 && work_done() - begun < WORK_STEP_MAX) {
+        if (usage_scan_step(&prefixes->running, kv_store(api->kv))) end_level(api);
     }
-    folders->work += work_done() - begun;
-    return folders->depth > 0;
+    prefixes->work += work_done() - begun;
+    return prefixes->depth > 0;
 }
 
-bool api_asks_for_folders(const struct http1_request *request)
+bool api_wants_prefix_metrics(const struct http1_request *request)
 {
     return bytes_equal(request->path, bytes_of_string("/metrics")) &&
            http1_query_parameter(request->query, "folders").data != NULL;
@@ -180,23 +180,23 @@ static void write_metric(const struct usage_scan *scan, const char *name, size_t
     }
 }
 
-enum error api_write_folder_metrics(const struct api_call *call, const struct http1_request *request,
+enum error api_write_prefix_metrics(const struct api_call *call, const struct http1_request *request,
                                     struct buffer *out)
 {
     struct api *api = call->api;
-    struct largest_folders *folders = api->largest_folders;
+    struct largest_prefixes *prefixes = api->largest_prefixes;
     /* The names of folders are data. The other metrics are still served, since they matter most without a quorum. */
-    if (folders == NULL || api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK) return ERR_OK;
-    enum error error = check_metrics(call, api_asks_for_folders(request));
-    if (error != ERR_OK) return api_asks_for_folders(request) ? error : ERR_OK;
-    time_ns age = api->host->wall_clock - folders->ended;
-    bool is_old = age < 0 || age >= METRICS_PAUSE + (time_ns)folders->work * METRICS_PAUSE_FACTOR;
-    if (folders->depth == 0 && is_old) {
-        folders->work = 0;
+    if (prefixes == NULL || api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK) return ERR_OK;
+    enum error error = check_metrics(call, api_wants_prefix_metrics(request));
+    if (error != ERR_OK) return api_wants_prefix_metrics(request) ? error : ERR_OK;
+    time_ns age = api->host->wall_clock - prefixes->ended;
+    bool is_old = age < 0 || age >= METRICS_PAUSE + (time_ns)prefixes->work * METRICS_PAUSE_FACTOR;
+    if (prefixes->depth == 0 && is_old) {
+        prefixes->work = 0;
         begin_level(api, bytes_of(NULL, 0));
-        api_scan_folders(api);
+        api_scan_prefixes(api);
     }
-    const struct usage_scan *scan = &folders->shown;
+    const struct usage_scan *scan = &prefixes->shown;
     write_metric(scan, "coracle_folder_keys", offsetof(struct usage_counts, keys),
                  "Keys in each of the largest folders.", out);
     write_metric(scan, "coracle_folder_bytes", offsetof(struct usage_counts, bytes),
@@ -208,9 +208,9 @@ enum error api_write_folder_metrics(const struct api_call *call, const struct ht
     return ERR_OK;
 }
 
-void largest_folders_free(struct largest_folders *folders)
+void largest_prefixes_free(struct largest_prefixes *prefixes)
 {
-    usage_scan_free(&folders->shown);
-    usage_scan_free(&folders->above);
-    usage_scan_free(&folders->running);
+    usage_scan_free(&prefixes->shown);
+    usage_scan_free(&prefixes->above);
+    usage_scan_free(&prefixes->running);
 }

@@ -17,7 +17,7 @@
 #define USAGE_METRICS "coracle_folder_"
 
 /* All zero at the start. */
-struct largest_folders {
+struct largest_prefixes {
     struct usage_scan shown; /* complete */
     struct usage_scan above; /* complete; the level above `running` */
     struct usage_scan running;
@@ -28,14 +28,14 @@ struct largest_folders {
 
 /* Returns true for /metrics?folders. The host looks at the credentials of no other request for metrics, since that may
    take a quorum. */
-bool api_asks_for_folders(const struct http1_request *request);
+bool api_wants_prefix_metrics(const struct http1_request *request);
 /* Appends the metrics if the caller may read all keys, since the names of folders are parts of keys. Otherwise appends
    nothing, and returns an error of kv/users.h if the request asks for them. */
-enum error api_write_folder_metrics(const struct api_call *call, const struct http1_request *request,
+enum error api_write_prefix_metrics(const struct api_call *call, const struct http1_request *request,
                                     struct buffer *out);
 /* Does a slice of the metrics' scan, if one is under way. Returns true if there is more to do. */
-bool api_scan_folders(struct api *api);
-void largest_folders_free(struct largest_folders *folders);
+bool api_scan_prefixes(struct api *api);
+void largest_prefixes_free(struct largest_prefixes *prefixes);
 
 /* Frees call->usage, which may be NULL. */
 void api_usage_end(struct api_call *call);

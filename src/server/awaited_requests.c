@@ -39,7 +39,7 @@ void awaited_requests_init(struct awaited_requests *requests, struct api *api, a
 
 /* ---- numbers ---- */
 
-static void grow(struct awaited_requests *requests)
+static void grow_request_slots(struct awaited_requests *requests)
 {
     uint32_t old = requests->capacity, capacity = old == 0 ? 64 : 2 * old;
     CHECK(capacity <= SLOT_MASK);
@@ -51,9 +51,9 @@ static void grow(struct awaited_requests *requests)
     requests->first_free = old;
 }
 
-static uint64_t take_number(struct awaited_requests *requests, struct pending *pending)
+static uint64_t allocate_request_number(struct awaited_requests *requests, struct pending *pending)
 {
-    if (requests->count == requests->capacity) grow(requests);
+    if (requests->count == requests->capacity) grow_request_slots(requests);
     uint32_t number = requests->first_free;
     struct request_slot *slot = &requests->slots[number];
     requests->first_free = slot->next_free;
@@ -63,7 +63,7 @@ static uint64_t take_number(struct awaited_requests *requests, struct pending *p
     return slot->generation << SLOT_BITS | number;
 }
 
-void awaited_requests_forget(struct awaited_requests *requests, struct pending *pending)
+void awaited_requests_cancel(struct awaited_requests *requests, struct pending *pending)
 {
     if (pending->number == 0) return;
     uint32_t number = (uint32_t)(pending->number & SLOT_MASK);
@@ -76,7 +76,7 @@ void awaited_requests_forget(struct awaited_requests *requests, struct pending *
     pending->number = 0;
 }
 
-static struct pending *find(const struct awaited_requests *requests, uint64_t number)
+static struct pending *find_pending_request(const struct awaited_requests *requests, uint64_t number)
 {
     uint32_t slot = (uint32_t)(number & SLOT_MASK);
     struct pending *pending = slot < requests->capacity ? requests->slots[slot].pending : NULL;
@@ -87,12 +87,12 @@ static struct pending *find(const struct awaited_requests *requests, uint64_t nu
 
 /* Checks whether the caller may make this request, unless that is checked where the answer is made. Replaces
    request->command with one that names the caller. `tries` means that a denial isn't logged. */
-static enum error authorize(const struct api *api, struct awaited_request *request, bool tries)
+static enum error authorize_request(const struct api *api, struct awaited_request *request, bool quiet)
 {
     if (api->kv == NULL) return ERR_OK;
     struct users *users = kv_users(api->kv);
     struct caller caller = request->caller;
-    caller.quiet = tries;
+    caller.quiet = quiet;
     switch (request->wait) {
     case API_PROPOSE:
         return kv_admit(api->kv, &caller, &request->command, &request->work);
@@ -125,8 +125,8 @@ static struct awaited_request end_recheck(struct awaited_requests *requests, str
     return request;
 }
 
-static enum error reject(const struct awaited_requests *requests, const struct awaited_request *request,
-                         enum error error)
+static enum error reject_awaited_request(const struct awaited_requests *requests, const struct awaited_request *request,
+                                         enum error error)
 {
     if (error == ERR_TOO_MANY_LEASES) requests->api->host->over_budget[API_BUDGET_LEASES]++;
     if (error == ERR_QUOTA) requests->api->host->over_budget[API_BUDGET_QUOTA]++;
@@ -146,7 +146,7 @@ static enum error begin_recheck(struct awaited_requests *requests, uint64_t numb
     enum error error = requests->submit(requests->user, number | RECHECK_BIT, &barrier);
     if (error == ERR_OK) return ERR_OK;
     end_recheck(requests, recheck);
-    return reject(requests, request, error);
+    return reject_awaited_request(requests, request, error);
 }
 
 /* Takes the result of a barrier. Returns false if the request that waited for it is under way now. */
@@ -159,9 +159,9 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
     }
     CHECK(recheck != NULL);
     struct awaited_request request = end_recheck(requests, recheck);
-    if (result->error == ERR_OK) result->error = authorize(requests->api, &request, false);
+    if (result->error == ERR_OK) result->error = authorize_request(requests->api, &request, false);
     if (result->error != ERR_OK) {
-        reject(requests, &request, result->error);
+        reject_awaited_request(requests, &request, result->error);
     } else {
         result->error = requests->submit(requests->user, result->request, &request);
     }
@@ -175,22 +175,22 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
 static enum error check_and_submit(struct awaited_requests *requests, uint64_t number, struct awaited_request *request)
 {
     bool is_carried_out_here = request->wait == API_SNAPSHOT || request->wait == API_MOVE_LEADER;
-    enum error error = authorize(requests->api, request, true);
+    enum error error = authorize_request(requests->api, request, true);
     if (error == ERR_OK && !is_carried_out_here) return requests->submit(requests->user, number, request);
     uint64_t owner = caller_owner(&request->caller);
     if (error == ERR_OK ||
         (error == ERR_DENIED && shares_allow(&requests->recheck_shares, owner, 0, RECHECK_BYTES_MAX))) {
         return begin_recheck(requests, number, request);
     }
-    return reject(requests, request, error); /* an unknown caller causes no more work than this */
+    return reject_awaited_request(requests, request, error); /* an unknown caller causes no more work than this */
 }
 
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
                              const struct awaited_request *request)
 {
-    CHECK(pending->number == 0 && pending->answered != NULL);
+    CHECK(pending->number == 0 && pending->on_result != NULL);
     CHECK(request->wait != API_DONE && request->wait != API_STREAM);
-    uint64_t number = pending->number = take_number(requests, pending);
+    uint64_t number = pending->number = allocate_request_number(requests, pending);
     pending->key = request->key;
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
@@ -210,41 +210,42 @@ void awaited_requests_prefetch(const struct awaited_requests *requests, const st
     unsigned key_count = 0;
     CHECK(count <= STORE_PREFETCH_MAX);
     for (uint32_t i = 0; i < count; i++) {
-        const struct pending *pending = find(requests, results[i].request);
+        const struct pending *pending = find_pending_request(requests, results[i].request);
         if (pending != NULL && pending->key.size > 0) keys[key_count++] = pending->key;
     }
     if (key_count > 1) store_prefetch(kv_store(requests->api->kv), keys, key_count);
 }
 
-static void response(struct awaited_requests *requests, struct pending *pending, const struct kv_result *result)
+static void deliver_pending_result(struct awaited_requests *requests, struct pending *pending,
+                                   const struct kv_result *result)
 {
     struct flow *flow = pending->flow;
     uint64_t begun = scheduler_work(&requests->scheduler);
     work_add(WORK_REQUEST);
-    awaited_requests_forget(requests, pending);
-    pending->answered(pending, result);
+    awaited_requests_cancel(requests, pending);
+    pending->on_result(pending, result);
     scheduler_charge(&requests->scheduler, flow, begun);
 }
 
-void awaited_requests_answer(struct awaited_requests *requests, struct kv_result *result)
+void awaited_requests_complete(struct awaited_requests *requests, struct kv_result *result)
 {
     if (result->request & RECHECK_BIT && !finish_recheck(requests, result)) return;
-    struct pending *pending = find(requests, result->request);
+    struct pending *pending = find_pending_request(requests, result->request);
     if (pending == NULL) return;
     if (scheduler_budget(&requests->scheduler, pending->flow) == 0) {
         scheduler_postpone(&requests->scheduler, pending->flow, result);
     } else {
-        response(requests, pending, result);
+        deliver_pending_result(requests, pending, result);
     }
 }
 
-bool awaited_requests_answer_postponed(struct awaited_requests *requests)
+bool awaited_requests_complete_postponed(struct awaited_requests *requests)
 {
     struct flow *flow;
     struct kv_result result;
     if (!scheduler_next(&requests->scheduler, &flow, &result)) return false;
-    struct pending *pending = find(requests, result.request);
-    if (pending != NULL) response(requests, pending, &result);
+    struct pending *pending = find_pending_request(requests, result.request);
+    if (pending != NULL) deliver_pending_result(requests, pending, &result);
     kv_outcome_free(result.outcome);
     return true;
 }
@@ -275,19 +276,19 @@ static void leave_group(struct grouped_request *grouped)
     mem_free(grouped);
 }
 
-static void awaited_requests_on_answered(struct pending *pending, const struct kv_result *result)
+static void request_group_on_result(struct pending *pending, const struct kv_result *result)
 {
     struct grouped_request *grouped = CONTAINER_OF(pending, struct grouped_request, pending);
     struct request_group *group = grouped->group;
     uint64_t tag = grouped->tag;
     leave_group(grouped);
-    group->answered(group->user, tag, result); /* this may free the group */
+    group->on_result(group->user, tag, result); /* this may free the group */
 }
 
 void request_group_submit(struct request_group *group, const struct awaited_request *request)
 {
     struct grouped_request *grouped = mem_alloc_zero(sizeof *grouped);
-    grouped->pending.answered = awaited_requests_on_answered;
+    grouped->pending.on_result = request_group_on_result;
     grouped->pending.flow = group->flow;
     grouped->group = group;
     grouped->tag = request->tag;
@@ -295,11 +296,11 @@ void request_group_submit(struct request_group *group, const struct awaited_requ
     awaited_requests_submit(group->requests, &grouped->pending, request);
 }
 
-void request_group_forget(struct request_group *group)
+void request_group_cancel(struct request_group *group)
 {
     while (!LIST_EMPTY(&group->in_flight)) {
         struct grouped_request *grouped = LIST_FIRST(&group->in_flight);
-        awaited_requests_forget(group->requests, &grouped->pending);
+        awaited_requests_cancel(group->requests, &grouped->pending);
         leave_group(grouped);
     }
 }

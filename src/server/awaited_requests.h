@@ -30,7 +30,7 @@ struct pending {
     struct bytes key; /* from awaited_request */
     struct flow *flow;
     /* Called once, unless the request was forgotten. The function may submit another one. */
-    void (*answered)(struct pending *pending, const struct kv_result *result);
+    void (*on_result)(struct pending *pending, const struct kv_result *result);
 };
 
 struct request_slot;
@@ -57,18 +57,18 @@ void awaited_requests_free(struct awaited_requests *requests);
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
                              const struct awaited_request *request);
 /* Drops the result that is still to come. Does nothing if no request is under way. */
-void awaited_requests_forget(struct awaited_requests *requests, struct pending *pending);
+void awaited_requests_cancel(struct awaited_requests *requests, struct pending *pending);
 /* Takes the result for the number that the handler got. Passes it on if somebody still waits for it. The outcome may be
    taken. */
-void awaited_requests_answer(struct awaited_requests *requests, struct kv_result *result);
+void awaited_requests_complete(struct awaited_requests *requests, struct kv_result *result);
 /* Makes the CPU fetch the keys with which these answers begin (store_prefetch). These must be the next answers, at most
    STORE_PREFETCH_MAX. */
 void awaited_requests_prefetch(const struct awaited_requests *requests, const struct kv_result *results,
                                uint32_t count);
-/* Called at the end of a turn, between scheduler_end_begin and scheduler_end. Passes the next postponed result on. The
+/* Called at the end of a turn, between scheduler_begin_drain and scheduler_next_iteration. Passes the next postponed result on. The
    results of API_YIELD, and errors of the handler, come only from here. Returns false if nothing waits, or if the budget
    is used up. */
-bool awaited_requests_answer_postponed(struct awaited_requests *requests);
+bool awaited_requests_complete_postponed(struct awaited_requests *requests);
 
 /* ---- groups: any number of requests of one call ---- */
 
@@ -78,13 +78,13 @@ struct grouped_request;
 struct request_group {
     struct awaited_requests *requests;
     struct flow *flow;
-    void (*answered)(void *user, uint64_t tag, const struct kv_result *result);
+    void (*on_result)(void *user, uint64_t tag, const struct kv_result *result);
     void *user;
     LIST_HEAD(, grouped_request) in_flight;
 };
 
 void request_group_submit(struct request_group *group, const struct awaited_request *request);
 /* Forgets all requests of the group. */
-void request_group_forget(struct request_group *group);
+void request_group_cancel(struct request_group *group);
 
 #endif

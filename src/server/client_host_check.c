@@ -17,7 +17,7 @@ static bool is_loopback(const char *address)
     return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0 || strncmp(address, "[::1]", 5) == 0;
 }
 
-bool client_is_on_loopback(const struct client_listener *listener, const char *peer_address)
+bool host_check_is_loopback_listener(const struct client_listener *listener, const char *peer_address)
 {
     const char *host = listener->url->host;
     if (is_loopback(host) || strcasecmp(host, "localhost") == 0) return true;
@@ -27,13 +27,13 @@ bool client_is_on_loopback(const struct client_listener *listener, const char *p
 }
 
 /* Returns the host of "host", "host:port", "[v6]" or "[v6]:port". */
-static struct bytes without_port(struct bytes authority)
+static struct bytes without_port(struct bytes host_port)
 {
-    if (authority.size == 0) return bytes_of("", 0);
-    const uint8_t *bracket = authority.data[0] == '[' ? memchr(authority.data, ']', authority.size) : NULL;
-    if (bracket != NULL) return bytes_of(authority.data + 1, (size_t)(bracket - authority.data) - 1);
-    const uint8_t *colon = memchr(authority.data, ':', authority.size);
-    return colon != NULL ? bytes_of(authority.data, (size_t)(colon - authority.data)) : authority;
+    if (host_port.size == 0) return bytes_of("", 0);
+    const uint8_t *bracket = host_port.data[0] == '[' ? memchr(host_port.data, ']', host_port.size) : NULL;
+    if (bracket != NULL) return bytes_of(host_port.data + 1, (size_t)(bracket - host_port.data) - 1);
+    const uint8_t *colon = memchr(host_port.data, ':', host_port.size);
+    return colon != NULL ? bytes_of(host_port.data, (size_t)(colon - host_port.data)) : host_port;
 }
 
 static bool same_name(struct bytes a, struct bytes b)
@@ -81,7 +81,7 @@ static bool is_in_whitelist(const char *list, struct bytes host)
     return false;
 }
 
-bool client_allows_host(const struct client_connection *client, const struct http1_request *request)
+bool host_check_allows(const struct client_connection *client, const struct http1_request *request)
 {
     const struct server_config *config = client->clients->config;
     const struct member_url *url = client->listener->url;

@@ -65,10 +65,10 @@ static struct http2 *http2_of(const struct client_connection *client)
 
 static void notify_output(struct client_connection *client)
 {
-    if (!client->dead) client_has_answers(client);
+    if (!client->dead) connection_notify_output(client);
 }
 
-static struct buffer *scratch(struct clients *clients)
+static struct buffer *scratch_buffer(struct connections *clients)
 {
     if (clients->scratch.capacity > SCRATCH_BYTES_KEPT) buffer_free(&clients->scratch);
     buffer_clear(&clients->scratch);
@@ -77,7 +77,7 @@ static struct buffer *scratch(struct clients *clients)
 
 /* ---- waiting for the replog ---- */
 
-static bool waits_too_much(const struct client_connection *client, size_t more_bytes)
+static bool exceeds_waiting_limit(const struct client_connection *client, size_t more_bytes)
 {
     size_t waiting_bytes = client->http2->waiting_bytes;
     return waiting_bytes > 0 && waiting_bytes + more_bytes > WAITING_BYTES_MAX;
@@ -90,7 +90,7 @@ static void count_waiting(struct client_call *call, size_t bytes)
     call->waiting_bytes = bytes;
 }
 
-static void submit(struct client_call *call, const struct awaited_request *request, size_t waiting_bytes)
+static void call_submit_request(struct client_call *call, const struct awaited_request *request, size_t waiting_bytes)
 {
     struct awaited_request own = *request;
     own.deadline = call->deadline;
@@ -101,13 +101,13 @@ static void submit(struct client_call *call, const struct awaited_request *reque
 
 static void forget_request(struct client_call *call)
 {
-    awaited_requests_forget(&call->client->clients->awaited_requests, &call->pending);
+    awaited_requests_cancel(&call->client->clients->awaited_requests, &call->pending);
     count_waiting(call, 0);
 }
 
 /* ---- counting ---- */
 
-static void count_start(struct client_call *call)
+static void count_call_start(struct client_call *call)
 {
     call->is_counted = true;
     call->calls = &call->client->clients->api->host->calls[etcd_method_number(call->method)];
@@ -118,7 +118,7 @@ static void count_start(struct client_call *call)
    others. */
 static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_status status)
 {
-    struct clients *clients = call->client->clients;
+    struct connections *clients = call->client->clients;
     time_ns duration = now - call->began, slow = clients->config->slow_call;
     if (slow == 0 || call->method->stream != NULL) return;
     if (duration <= slow - TIME_NS_PER_MS) return; /* both in whole milliseconds, rounded up */
@@ -134,10 +134,10 @@ static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_s
 }
 
 /* Counts the end of a call, with the first status that ended it. */
-static void count_end(struct client_call *call, enum grpc_status status)
+static void count_call_end(struct client_call *call, enum grpc_status status)
 {
     if (!call->is_counted) return;
-    time_ns now = client_now(call->client);
+    time_ns now = connection_now(call->client);
     call->is_counted = false;
     call->calls->handled[status]++;
     duration_histogram_add(&call->calls->durations, now - call->began);
@@ -162,12 +162,12 @@ static void unlist_call(struct client_call *call)
     LIST_REMOVE(call, in_list);
 }
 
-static void client_http2_on_result(struct pending *pending, const struct kv_result *result);
-static void client_http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result);
+static void http2_on_result(struct pending *pending, const struct kv_result *result);
+static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result);
 
-static struct client_call *call_new(struct client_connection *client)
+static struct client_call *http2_call_new(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     client->http2->had_request = true;
     client->http2->calls_bytes += sizeof(struct client_call);
     struct client_call *call = LIST_FIRST(&clients->spares);
@@ -175,24 +175,24 @@ static struct client_call *call_new(struct client_connection *client)
         call = mem_alloc_zero(sizeof *call);
     } else {
         LIST_REMOVE(call, in_list);
-        if (--clients->spare_count < clients->spare_least) clients->spare_least = clients->spare_count;
+        if (--clients->spare_count < clients->spare_low_water) clients->spare_low_water = clients->spare_count;
     }
     call->client = client;
-    call->began = client_now(client);
-    call->pending.answered = client_http2_on_result;
+    call->began = connection_now(client);
+    call->pending.on_result = http2_on_result;
     call->pending.flow = &client->flow;
     call->requests = (struct request_group){.requests = &clients->awaited_requests,
                                             .flow = &client->flow,
-                                            .answered = client_http2_on_stream_result,
+                                            .on_result = http2_on_stream_result,
                                             .user = call};
     work_add(WORK_REQUEST);
     return call;
 }
 
 /* Keeps the memory of a call for the next call of any connection. `message` is the buffer of its request. */
-static void give_back(struct client_call *call, struct buffer message)
+static void recycle_call(struct client_call *call, struct buffer message)
 {
-    struct clients *clients = call->client->clients;
+    struct connections *clients = call->client->clients;
     if (message.capacity > SPARE_MESSAGE_BYTES_MAX) buffer_free(&message);
     buffer_clear(&message);
     memset(call, 0, sizeof *call);
@@ -201,7 +201,7 @@ static void give_back(struct client_call *call, struct buffer message)
     clients->spare_count++;
 }
 
-static void free_spares(struct clients *clients, uint32_t count)
+static void free_spares(struct connections *clients, uint32_t count)
 {
     for (; count > 0; count--) {
         struct client_call *call = LIST_FIRST(&clients->spares);
@@ -212,23 +212,23 @@ static void free_spares(struct clients *clients, uint32_t count)
     }
 }
 
-void client_http2_trim(struct clients *clients)
+void connection_http2_trim(struct connections *clients)
 {
-    free_spares(clients, clients->spare_least);
-    clients->spare_least = clients->spare_count;
+    free_spares(clients, clients->spare_low_water);
+    clients->spare_low_water = clients->spare_count;
 }
 
-void client_http2_free_spares(struct clients *clients)
+void connection_http2_free_spares(struct connections *clients)
 {
     free_spares(clients, clients->spare_count);
     buffer_free(&clients->scratch);
 }
 
-static void call_free(struct client_call *call)
+static void http2_call_free(struct client_call *call)
 {
     struct client_http2 *http2 = call->client->http2;
     /* The client cancelled the call, or the deadline has passed. */
-    count_end(call, client_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
+    count_call_end(call, connection_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
     unlist_call(call);
     forget_request(call);
     call->deadline = TIME_NS_NEVER; /* doesn't hold for the command by which a stream leaves a queue */
@@ -237,27 +237,27 @@ static void call_free(struct client_call *call)
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
-    request_group_forget(&call->requests);      /* also those that the method has just left */
+    request_group_cancel(&call->requests);      /* also those that the method has just left */
     struct buffer message = call->etcd.message; /* kept for the next call */
     call->etcd.message = (struct buffer){0};
     etcd_call_free(&call->etcd);
     audit_call_free(call->caller.audit);
     buffer_free(&call->token);
-    give_back(call, message);
+    recycle_call(call, message);
 }
 
 /* ---- answers in pieces ---- */
 
-static bool is_stream(const struct client_call *call)
+static bool is_streaming_call(const struct client_call *call)
 {
     return call->stream != NULL || (call->plain != NULL && call->plain->call.api.stream != NULL);
 }
 
-static void stop_stream(struct client_call *call)
+static void pause_call_stream(struct client_call *call)
 {
     if (call->stream != NULL) {
         etcd_stream_full(call->stream);
-    } else if (is_stream(call)) {
+    } else if (is_streaming_call(call)) {
         api_stream_full(&call->plain->call.api);
     }
 }
@@ -265,22 +265,22 @@ static void stop_stream(struct client_call *call)
 /*
  * Called when a call has sent something. If the connection has become full, all of its streams are stopped, because an
  * event may be on its way to each of them. Streams that are opened later stop after they have sent something. The
- * streams continue one after the other, as the client reads (client_http2_on_drained).
+ * streams continue one after the other, as the client reads (http2_on_drained).
  */
-static void sent(struct client_call *call)
+static void call_apply_backpressure(struct client_call *call)
 {
     struct client_connection *client = call->client;
     notify_output(client);
     if (!http2_is_full(http2_of(client))) return;
-    stop_stream(call);
+    pause_call_stream(call);
     uint64_t full_count = http2_full_count(http2_of(client));
     if (client->http2->stopped_at == full_count) return;
     client->http2->stopped_at = full_count;
     struct client_call *other;
-    LIST_FOREACH (other, &client->http2->listed, in_list) stop_stream(other);
+    LIST_FOREACH (other, &client->http2->listed, in_list) pause_call_stream(other);
 }
 
-static void client_http2_on_submit(void *user, const struct awaited_request *request)
+static void http2_on_submit(void *user, const struct awaited_request *request)
 {
     struct client_call *call = user;
     struct awaited_request own = *request;
@@ -288,7 +288,7 @@ static void client_http2_on_submit(void *user, const struct awaited_request *req
     request_group_submit(&call->requests, &own);
 }
 
-static void client_http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result)
+static void http2_on_stream_result(void *user, uint64_t tag, const struct kv_result *result)
 {
     struct client_call *call = user;
     if (call->stream != NULL) {
@@ -298,7 +298,7 @@ static void client_http2_on_stream_result(void *user, uint64_t tag, const struct
     }
 }
 
-static void client_http2_on_report_memory(void *user, size_t bytes)
+static void http2_on_report_memory(void *user, size_t bytes)
 {
     struct client_call *call = user;
     call->client->http2->kept_bytes += bytes - call->kept_bytes;
@@ -306,52 +306,52 @@ static void client_http2_on_report_memory(void *user, size_t bytes)
     notify_output(call->client);
 }
 
-static struct buffer *client_http2_on_begin_message(void *user)
+static struct buffer *http2_on_begin_message(void *user)
 {
     return grpc_message_begin(((struct client_call *)user)->http);
 }
 
-static void client_http2_on_message_sent(void *user)
+static void http2_on_message_sent(void *user)
 {
     struct client_call *call = user;
     call->calls->messages_sent++;
     grpc_message_end(call->http);
-    sent(call);
+    call_apply_backpressure(call);
 }
 
-static void client_http2_on_announce(void *user, uint64_t size_bytes)
+static void http2_on_announce(void *user, uint64_t size_bytes)
 {
     CHECK(size_bytes <= UINT32_MAX);
     grpc_begin_large_message(((struct client_call *)user)->http, (uint32_t)size_bytes);
 }
 
-static void finish(struct client_call *call, enum grpc_status status, struct bytes text)
+static void finish_grpc_call(struct client_call *call, enum grpc_status status, struct bytes text)
 {
     if (status != GRPC_OK) call->client->clients->failed++;
     if (status != GRPC_OK) audit_rejected_grpc(call->caller.audit, status, text);
-    count_end(call, status);
+    count_call_end(call, status);
     grpc_finish(call->http, status, text);
     notify_output(call->client);
 }
 
-static void client_http2_on_finish(void *user, int status, struct bytes text)
+static void http2_on_finish(void *user, int status, struct bytes text)
 {
-    finish(user, (enum grpc_status)status, text);
+    finish_grpc_call(user, (enum grpc_status)status, text);
 }
 
-static size_t client_http2_on_waiting_bytes(const void *user)
+static size_t http2_on_waiting_bytes(const void *user)
 {
     return http2_stream_waiting_bytes(((const struct client_call *)user)->http);
 }
 
-static void client_http2_on_mark(void *user, size_t bytes)
+static void http2_on_await_drain(void *user, size_t bytes)
 {
     struct client_call *call = user;
     http2_stream_set_low_water_mark(call->http, bytes);
     notify_output(call->client);
 }
 
-static void client_http2_on_hold(void *user, bool held)
+static void http2_on_hold(void *user, bool held)
 {
     struct http2_stream *http = ((struct client_call *)user)->http;
     if (held) {
@@ -361,17 +361,17 @@ static void client_http2_on_hold(void *user, bool held)
     }
 }
 
-static const struct api_carrier grpc_carrier = {.begin = client_http2_on_begin_message,
-                                                .sent = client_http2_on_message_sent,
-                                                .announce = client_http2_on_announce,
-                                                .report_memory = client_http2_on_report_memory,
-                                                .finish = client_http2_on_finish,
-                                                .submit = client_http2_on_submit,
-                                                .waiting_bytes = client_http2_on_waiting_bytes,
-                                                .mark = client_http2_on_mark,
-                                                .hold = client_http2_on_hold};
+static const struct api_carrier grpc_carrier = {.begin = http2_on_begin_message,
+                                                .sent = http2_on_message_sent,
+                                                .announce = http2_on_announce,
+                                                .report_memory = http2_on_report_memory,
+                                                .finish = http2_on_finish,
+                                                .submit = http2_on_submit,
+                                                .waiting_bytes = http2_on_waiting_bytes,
+                                                .await_drain = http2_on_await_drain,
+                                                .hold = http2_on_hold};
 
-static struct buffer *client_http2_on_begin_piece(void *user)
+static struct buffer *http2_on_begin_piece(void *user)
 {
     const struct client_call *call = user;
     const struct api_call *api = &call->plain->call.api;
@@ -382,14 +382,14 @@ static struct buffer *client_http2_on_begin_piece(void *user)
     return http2_send_buffer(call->http);
 }
 
-static void client_http2_on_piece_sent(void *user)
+static void http2_on_piece_sent(void *user)
 {
     struct client_call *call = user;
     http2_send_commit(call->http);
-    sent(call);
+    call_apply_backpressure(call);
 }
 
-static void client_http2_on_pieces_finished(void *user, int status, struct bytes text)
+static void http2_on_pieces_finished(void *user, int status, struct bytes text)
 {
     (void)text;
     struct client_call *call = user;
@@ -398,37 +398,37 @@ static void client_http2_on_pieces_finished(void *user, int status, struct bytes
     notify_output(call->client);
 }
 
-static const struct api_carrier body_carrier = {.begin = client_http2_on_begin_piece,
-                                                .sent = client_http2_on_piece_sent,
-                                                .report_memory = client_http2_on_report_memory,
-                                                .finish = client_http2_on_pieces_finished,
-                                                .submit = client_http2_on_submit,
-                                                .waiting_bytes = client_http2_on_waiting_bytes,
-                                                .mark = client_http2_on_mark};
+static const struct api_carrier body_carrier = {.begin = http2_on_begin_piece,
+                                                .sent = http2_on_piece_sent,
+                                                .report_memory = http2_on_report_memory,
+                                                .finish = http2_on_pieces_finished,
+                                                .submit = http2_on_submit,
+                                                .waiting_bytes = http2_on_waiting_bytes,
+                                                .await_drain = http2_on_await_drain};
 
 /* ---- gRPC calls ---- */
 
-static void fail(struct client_call *call, enum etcd_error error)
+static void fail_grpc_call(struct client_call *call, enum etcd_error error)
 {
-    finish(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
+    finish_grpc_call(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
 }
 
 /* Sends the answer to a unary call. */
-static void response(struct client_call *call, struct buffer *out)
+static void send_unary_response(struct client_call *call, struct buffer *out)
 {
     if (call->etcd.status != GRPC_OK) {
-        finish(call, call->etcd.status, bytes_of_string(call->etcd.text));
+        finish_grpc_call(call, call->etcd.status, bytes_of_string(call->etcd.text));
         return;
     }
-    audit_answered(call->caller.audit);
+    audit_responded(call->caller.audit);
     call->calls->messages_sent++;
-    count_end(call, GRPC_OK);
+    count_call_end(call, GRPC_OK);
     grpc_send(call->http, buffer_bytes(out));
     grpc_finish(call->http, GRPC_OK, (struct bytes){0});
     notify_output(call->client);
 }
 
-static void open_stream(struct client_call *call)
+static void open_grpc_stream(struct client_call *call)
 {
     etcd_stream_open(call->client->clients->api, call->method, &call->caller, &grpc_carrier, call, &call->stream);
     list_call(call);
@@ -437,7 +437,7 @@ static void open_stream(struct client_call *call)
 /* Returns true if calls that need a leader are refused. At the beginning of an election they aren't refused, because a
    client that has lost its member together with the leader connects to another member at once. A member that
    reaches no quorum can't expect an election, so its clients should try another member without delay. */
-static bool lacks_a_leader(const struct clients *clients)
+static bool lacks_a_leader(const struct connections *clients)
 {
     const struct api *api = clients->api;
     if (api->replog == NULL) return true;
@@ -445,10 +445,10 @@ static bool lacks_a_leader(const struct clients *clients)
     return clients->leader_is_away || (api->reaches_quorum != NULL && !api->reaches_quorum(api->user));
 }
 
-static void note_owner(const struct client_call *call)
+static void update_call_owner(const struct client_call *call)
 {
     if (etcd_is_check(call->method)) return;
-    identities_note_owner(call->client->clients->identities, &call->caller, &call->client->flow);
+    authenticator_set_owner(call->client->clients->authenticator, &call->caller, &call->client->flow);
 }
 
 /* Call this once, when the call's user is known, or won't be looked for. */
@@ -457,61 +457,61 @@ static void begin_audit(struct client_call *call, struct bytes token)
     struct audit *audit = call->client->clients->api->audit;
     call->caller.origin = call->client->flow.origin;
     if (audit == NULL || etcd_is_check(call->method)) return;
-    struct audit_client from = client_for_audit(call->client, token);
+    struct audit_client from = connection_for_audit(call->client, token);
     audit_begin_grpc(audit, &from, call->method->path, &call->caller);
 }
 
-/* Finds the call's user, and opens the stream if the method has one. `result` is for identities_find. Returns false if
+/* Finds the call's user, and opens the stream if the method has one. `result` is for authenticator_identify. Returns false if
    the call has to be held until the user is known. */
-static bool identify(struct client_call *call, struct bytes token, const struct kv_result *result)
+static bool authenticate_grpc_call(struct client_call *call, struct bytes token, const struct kv_result *result)
 {
     struct client_connection *client = call->client;
     struct credentials credentials = credentials_of(token);
     struct awaited_request request = {.wait = API_DONE};
-    call->identifying = !identities_find(client->clients->identities, &credentials, client_common_name(client), result,
-                                         &call->caller, &request);
+    call->identifying = !authenticator_identify(client->clients->authenticator, &credentials,
+                                                connection_common_name(client), result, &call->caller, &request);
     if (call->identifying) {
-        submit(call, &request, token.size);
+        call_submit_request(call, &request, token.size);
         return false;
     }
     begin_audit(call, token);
     enum error problem = call->caller.problem;
     if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* the user couldn't be found out */
-        fail(call, etcd_error_of(problem));
+        fail_grpc_call(call, etcd_error_of(problem));
         return true;
     }
     call->etcd.awaited_request.caller = call->caller;
     if (call->method->stream != NULL) {
-        open_stream(call);
+        open_grpc_stream(call);
     } else {
-        note_owner(call);
+        update_call_owner(call);
     }
     return true;
 }
 
 /* Begins a call, unless it can't be answered now. Returns the same value as `identify`. */
-static bool begin(struct client_call *call, struct bytes token)
+static bool begin_grpc_call(struct client_call *call, struct bytes token)
 {
-    const struct clients *clients = call->client->clients;
+    const struct connections *clients = call->client->clients;
     if (call->needs_leader && lacks_a_leader(clients)) {
         begin_audit(call, token);
-        fail(call, ETCD_ERROR_NO_LEADER);
+        fail_grpc_call(call, ETCD_ERROR_NO_LEADER);
         return true;
     }
     enum etcd_error rejection;
     if (etcd_rejects_for_state(clients->api, call->method, &rejection)) {
         begin_audit(call, token);
-        fail(call, rejection);
+        fail_grpc_call(call, rejection);
         return true;
     }
     if (call->method->stream != NULL && !call->method->one_response) grpc_begin(call->http);
-    return identify(call, token, NULL);
+    return authenticate_grpc_call(call, token, NULL);
 }
 
-/* Returns true if the call is held until the node can serve it (clients_serve). */
-static bool should_wait(const struct client_call *call, time_ns now)
+/* Returns true if the call is held until the node can serve it (connections_serve). */
+static bool should_hold_call(const struct client_call *call, time_ns now)
 {
-    const struct clients *clients = call->client->clients;
+    const struct connections *clients = call->client->clients;
     if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
     if (clients->api->kv == NULL) return true; /* the client hasn't been greeted, and is free to use another node */
     if (call->needs_leader && lacks_a_leader(clients)) return false;
@@ -534,11 +534,11 @@ static bool is_own_client(const struct http2_request *http)
     return false;
 }
 
-static void client_http2_on_call(void *user, struct http2_stream *http, const struct grpc_request *request)
+static void http2_on_call(void *user, struct http2_stream *http, const struct grpc_request *request)
 {
     struct client_connection *client = user;
-    struct clients *clients = client->clients;
-    struct client_call *call = call_new(client);
+    struct connections *clients = client->clients;
+    struct client_call *call = http2_call_new(client);
     clients->requests_total++;
     call->http = http;
     call->deadline = request->timeout > TIMEOUT_MAX ? TIME_NS_NEVER : call->began + request->timeout;
@@ -546,21 +546,21 @@ static void client_http2_on_call(void *user, struct http2_stream *http, const st
     call->method = etcd_method_of(request->path);
     http2_stream_set_user(http, call);
     if (call->method == NULL) {
-        client_audit_unreadable(client, ERR_NO_ROUTE);
+        connection_audit_unreadable(client, ERR_NO_ROUTE);
         struct buffer text = {0};
         etcd_describe_unknown(request->path, &text);
-        finish(call, GRPC_UNIMPLEMENTED, buffer_bytes(&text));
+        finish_grpc_call(call, GRPC_UNIMPLEMENTED, buffer_bytes(&text));
         buffer_free(&text);
         return;
     }
-    count_start(call);
+    count_call_start(call);
     if (clients->api->host->is_witness && !call->method->for_witnesses) {
         begin_audit(call, request->token);
-        fail(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
+        fail_grpc_call(call, is_own_client(request->http) ? ETCD_ERROR_WITNESS : ETCD_ERROR_LEARNER);
         return;
     }
-    call->waits_for_node = should_wait(call, call->began);
-    if (!call->waits_for_node && begin(call, request->token)) return;
+    call->waits_for_node = should_hold_call(call, call->began);
+    if (!call->waits_for_node && begin_grpc_call(call, request->token)) return;
     if (call->waits_for_node) {
         count_waiting(call, request->token.size);
         list_call(call);
@@ -570,39 +570,39 @@ static void client_http2_on_call(void *user, struct http2_stream *http, const st
 }
 
 /* Continues a call after etcd_begin or etcd_finish, which returned `wait`. `message` is the call's request. */
-static void go_on(struct client_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
+static void continue_unary_call(struct client_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
 {
     if (wait == API_DONE) {
-        response(call, out);
+        send_unary_response(call, out);
     } else if (wait == API_STREAM) { /* the answer is too large to be made at once */
-        open_stream(call);
+        open_grpc_stream(call);
         etcd_stream_message(call->stream, message);
-    } else if (waits_too_much(call->client, call->etcd.message.size)) {
-        fail(call, ETCD_ERROR_TOO_MANY_REQUESTS); /* etcd_call_free frees the call's command */
+    } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
+        fail_grpc_call(call, ETCD_ERROR_TOO_MANY_REQUESTS); /* etcd_call_free frees the call's command */
     } else {
         struct awaited_request request = api_take_awaited_request(&call->etcd.awaited_request, wait);
-        submit(call, &request, call->etcd.message.capacity);
+        call_submit_request(call, &request, call->etcd.message.capacity);
     }
 }
 
-static void client_http2_on_message(void *user, struct http2_stream *http, struct bytes message)
+static void http2_on_message(void *user, struct http2_stream *http, struct bytes message)
 {
     struct client_connection *client = user;
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     struct client_call *call = http2_stream_user(http);
     if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
     if (call->stream != NULL) {
-        note_owner(call); /* not before, because anybody can open a stream and send nothing */
+        update_call_owner(call); /* not before, because anybody can open a stream and send nothing */
         etcd_stream_message(call->stream, message);
         return;
     }
-    struct buffer *out = scratch(clients);
+    struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(client));
-    go_on(call, etcd_begin(clients->api, &call->etcd, call->method, message, out), message, out);
+    continue_unary_call(call, etcd_begin(clients->api, &call->etcd, call->method, message, out), message, out);
 }
 
-static void client_http2_on_half_closed(void *user, struct http2_stream *http)
+static void http2_on_half_closed(void *user, struct http2_stream *http)
 {
     (void)user;
     struct client_call *call = http2_stream_user(http);
@@ -611,10 +611,11 @@ static void client_http2_on_half_closed(void *user, struct http2_stream *http)
         return;
     }
     /* The client sent no message that could be answered. */
-    if (call->pending.number == 0 && !http2_stream_finished(http)) finish(call, GRPC_INTERNAL, bytes_of_string("EOF"));
+    if (call->pending.number == 0 && !http2_stream_finished(http))
+        finish_grpc_call(call, GRPC_INTERNAL, bytes_of_string("EOF"));
 }
 
-static void client_http2_on_drained(void *user, struct http2_stream *http)
+static void http2_on_drained(void *user, struct http2_stream *http)
 {
     (void)user;
     struct client_call *call = http2_stream_user(http);
@@ -625,32 +626,32 @@ static void client_http2_on_drained(void *user, struct http2_stream *http)
     }
 }
 
-static void client_http2_on_closed(void *user, struct http2_stream *http, uint32_t error)
+static void http2_on_closed(void *user, struct http2_stream *http, uint32_t error)
 {
     (void)user;
     (void)error;
     struct client_call *call = http2_stream_user(http);
     if (grpc_rejection(http) != ERR_OK) audit_rejected(call->caller.audit, grpc_rejection(http));
-    call_free(call);
+    http2_call_free(call);
 }
 
-static void client_http2_on_result(struct pending *pending, const struct kv_result *result)
+static void http2_on_result(struct pending *pending, const struct kv_result *result)
 {
     struct client_call *call = CONTAINER_OF(pending, struct client_call, pending);
-    struct clients *clients = call->client->clients;
+    struct connections *clients = call->client->clients;
     forget_request(call);
     if (call->plain != NULL) {
-        http_call_go_on(&call->plain->call, result);
+        http_call_continue(&call->plain->call, result);
         return;
     }
     if (call->identifying) {
-        if (identify(call, buffer_bytes(&call->token), result)) grpc_release(call->http);
+        if (authenticate_grpc_call(call, buffer_bytes(&call->token), result)) grpc_release(call->http);
         return;
     }
-    struct buffer *out = scratch(clients);
+    struct buffer *out = scratch_buffer(clients);
     call->etcd.small_only = http2_is_full(http2_of(call->client));
     enum api_wait wait = etcd_finish(&call->etcd, result, out);
-    go_on(call, wait, buffer_bytes(&call->etcd.message), out);
+    continue_unary_call(call, wait, buffer_bytes(&call->etcd.message), out);
 }
 
 /* ---- plain requests ---- */
@@ -660,12 +661,12 @@ static struct client_call *call_of(struct http_call *http_call)
     return CONTAINER_OF(http_call, struct plain_request, call)->owner;
 }
 
-static struct buffer *client_http2_on_out(struct http_call *http_call)
+static struct buffer *http2_on_out(struct http_call *http_call)
 {
-    return scratch(http_call->client->clients);
+    return scratch_buffer(http_call->client->clients);
 }
 
-static void client_http2_on_answer(struct http_call *http_call, struct buffer *body)
+static void http2_on_response(struct http_call *http_call, struct buffer *body)
 {
     struct plain_request *plain = CONTAINER_OF(http_call, struct plain_request, call);
     struct client_connection *client = http_call->client;
@@ -674,49 +675,49 @@ static void client_http2_on_answer(struct http_call *http_call, struct buffer *b
         api_reject(&http_call->api, ERR_OVERLOADED, body);
     }
     http2_respond(plain->owner->http, &plain->response, buffer_bytes(body));
-    client->http2->greeted = true;
+    client->http2->preface_sent = true;
     notify_output(client);
 }
 
-static void client_http2_on_open_stream(struct http_call *http_call)
+static void http2_on_open_stream(struct http_call *http_call)
 {
     struct client_call *call = call_of(http_call);
     call->deadline = TIME_NS_NEVER;
     list_call(call);
 }
 
-static void client_http2_on_wait(struct http_call *http_call, const struct awaited_request *request)
+static void http2_on_wait(struct http_call *http_call, const struct awaited_request *request)
 {
     struct client_call *call = call_of(http_call);
     size_t held_bytes = http_call->held != NULL ? call->waiting_bytes : 0;
-    submit(call, request, held_bytes + api_call_memory_bytes(&http_call->api));
+    call_submit_request(call, request, held_bytes + api_call_memory_bytes(&http_call->api));
 }
 
-static bool client_http2_on_hold_request(struct http_call *http_call, const struct http1_request *request)
+static bool http2_on_hold_request(struct http_call *http_call, const struct http1_request *request)
 {
-    if (waits_too_much(http_call->client, request->body.size)) return false;
+    if (exceeds_waiting_limit(http_call->client, request->body.size)) return false;
     http_call->held = http1_request_copy(request);
     count_waiting(call_of(http_call), sizeof *request + request->body.size);
     list_call(call_of(http_call));
     return true;
 }
 
-static const struct http_call_functions plain_functions = {.out = client_http2_on_out,
-                                                           .response = client_http2_on_answer,
-                                                           .open_stream = client_http2_on_open_stream,
-                                                           .submit = client_http2_on_wait,
-                                                           .hold = client_http2_on_hold_request};
+static const struct http_call_functions plain_functions = {.out = http2_on_out,
+                                                           .response = http2_on_response,
+                                                           .open_stream = http2_on_open_stream,
+                                                           .submit = http2_on_wait,
+                                                           .hold = http2_on_hold_request};
 
-static void client_http2_on_http_head(void *user, const struct http1_request *head)
+static void http2_on_http_head(void *user, const struct http1_request *head)
 {
     struct client_connection *client = user;
-    identities_note_sender(client->clients->identities, head, client_common_name(client), &client->flow);
+    authenticator_set_owner_early(client->clients->authenticator, head, connection_common_name(client), &client->flow);
 }
 
-static void client_http2_on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
+static void http2_on_http_request(void *user, struct http2_stream *stream, const struct http1_request *request)
 {
     struct client_connection *client = user;
-    struct client_call *call = call_new(client);
+    struct client_call *call = http2_call_new(client);
     struct plain_request *plain = call->plain = mem_alloc_zero(sizeof *plain);
     plain->owner = call;
     call->http = stream;
@@ -731,21 +732,21 @@ static void client_http2_on_http_request(void *user, struct http2_stream *stream
 
 /* ---- the connection ---- */
 
-static void client_http2_on_rejected(void *user, enum error error)
+static void http2_on_rejected(void *user, enum error error)
 {
-    client_audit_unreadable(user, error);
+    connection_audit_unreadable(user, error);
 }
 
-static const struct grpc_handler handler = {.call = client_http2_on_call,
-                                            .message = client_http2_on_message,
-                                            .half_closed = client_http2_on_half_closed,
-                                            .drained = client_http2_on_drained,
-                                            .closed = client_http2_on_closed,
-                                            .http_head = client_http2_on_http_head,
-                                            .http_request = client_http2_on_http_request,
-                                            .rejected = client_http2_on_rejected};
+static const struct grpc_handler handler = {.call = http2_on_call,
+                                            .message = http2_on_message,
+                                            .half_closed = http2_on_half_closed,
+                                            .drained = http2_on_drained,
+                                            .closed = http2_on_closed,
+                                            .http_head = http2_on_http_head,
+                                            .http_request = http2_on_http_request,
+                                            .rejected = http2_on_rejected};
 
-void client_http2_open(struct client_connection *client)
+void connection_http2_open(struct client_connection *client)
 {
     const struct server_config *config = client->clients->config;
     struct http2_limits limits = http2_limits_default();
@@ -759,55 +760,55 @@ void client_http2_open(struct client_connection *client)
         limits.buffered_bytes_max = 2 * limits.granted_bytes_max;
     }
     client->http2 = mem_alloc_zero(sizeof *client->http2);
-    client->http2->grpc = grpc_new(&limits, &handler, client, client_now(client));
+    client->http2->grpc = grpc_new(&limits, &handler, client, connection_now(client));
 }
 
-void client_http2_free(struct client_connection *client)
+void connection_http2_free(struct client_connection *client)
 {
     if (client->http2 == NULL) return;
     http2_free(client->http2->grpc); /* closes all calls */
     mem_free(client->http2);
 }
 
-size_t client_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end)
+size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end)
 {
-    size_t taken = http2_feed(http2_of(client), bytes, work_end, client_now(client));
+    size_t taken = http2_feed(http2_of(client), bytes, work_end, connection_now(client));
     notify_output(client); /* there are at least window updates to send */
-    if (!client->dead && client->http2->had_request) client_note_request(client);
+    if (!client->dead && client->http2->had_request) connection_touch(client);
     return taken;
 }
 
-void client_http2_flush(struct client_connection *client)
+void connection_http2_flush(struct client_connection *client)
 {
     struct client_http2 *http2 = client->http2;
     bool is_over = !http2_wants_in(http2_of(client));
-    if (!http2->greeted && !is_over && client->clients->api->kv == NULL) return;
-    http2->greeted = true;
-    bool more = http2_out(http2_of(client), &client->out, CLIENT_QUEUE_BYTES_MAX, client_now(client));
+    if (!http2->preface_sent && !is_over && client->clients->api->kv == NULL) return;
+    http2->preface_sent = true;
+    bool more = http2_out(http2_of(client), &client->out, CLIENT_QUEUE_BYTES_MAX, connection_now(client));
     if (client->dead) return;
-    if (more) client_mark_dirty(client);
+    if (more) connection_mark_dirty(client);
     if (http2_done(http2_of(client))) client->closing = true;
 }
 
 /* Begins a call that was held for the node's sake, if its wait is over. */
-static void end_wait(struct client_call *call, time_ns now)
+static void resume_held_call(struct client_call *call, time_ns now)
 {
     if (call->plain != NULL && http_call_wait_is_over(&call->plain->call, now)) {
         count_waiting(call, 0);
-        http_call_end_wait(&call->plain->call);
-    } else if (call->waits_for_node && !should_wait(call, now)) {
+        http_call_resume_held(&call->plain->call);
+    } else if (call->waits_for_node && !should_hold_call(call, now)) {
         call->waits_for_node = false;
         count_waiting(call, 0);
-        if (begin(call, buffer_bytes(&call->token))) grpc_release(call->http);
+        if (begin_grpc_call(call, buffer_bytes(&call->token))) grpc_release(call->http);
     }
 }
 
 static void sweep_call(struct client_call *call, time_ns now)
 {
-    const struct clients *clients = call->client->clients;
-    end_wait(call, now);
+    const struct connections *clients = call->client->clients;
+    resume_held_call(call, now);
     if (call->plain != NULL) {
-        if (is_stream(call)) api_stream_tick(&call->plain->call.api, now);
+        if (is_streaming_call(call)) api_stream_tick(&call->plain->call.api, now);
     } else if (call->stream == NULL) {
         return; /* still held, or a unary call */
     } else if (now >= call->deadline) {
@@ -819,7 +820,7 @@ static void sweep_call(struct client_call *call, time_ns now)
     }
 }
 
-void client_http2_sweep(struct client_connection *client, time_ns now)
+void connection_http2_sweep(struct client_connection *client, time_ns now)
 {
     struct client_call *call;
     LIST_FOREACH (call, &client->http2->listed, in_list) sweep_call(call, now);
@@ -827,22 +828,22 @@ void client_http2_sweep(struct client_connection *client, time_ns now)
     notify_output(client);
 }
 
-void client_http2_end_wait(struct client_connection *client)
+void connection_http2_resume_held(struct client_connection *client)
 {
     struct client_call *call;
-    LIST_FOREACH (call, &client->http2->listed, in_list) end_wait(call, client_now(client));
+    LIST_FOREACH (call, &client->http2->listed, in_list) resume_held_call(call, connection_now(client));
     notify_output(client);
 }
 
-void client_http2_stop(struct client_connection *client)
+void connection_http2_stop(struct client_connection *client)
 {
     struct client_http2 *http2 = client->http2;
     if (http2->shutting_down) return;
     http2->shutting_down = true;
-    client_http2_end_wait(client);
+    connection_http2_resume_held(client);
     struct client_call *call;
     LIST_FOREACH (call, &http2->listed, in_list) {
-        if (call->plain != NULL && is_stream(call)) api_stream_stop(&call->plain->call.api);
+        if (call->plain != NULL && is_streaming_call(call)) api_stream_stop(&call->plain->call.api);
         if (call->stream != NULL && !etcd_stream_ends(call->stream)) etcd_stream_fail(call->stream, ETCD_ERROR_STOPPED);
     }
     http2_shutdown(http2_of(client));

@@ -8,38 +8,38 @@
 /* If no more than this waits for a client, the memory isn't counted before the next flush. */
 #define COUNTED_LATER_BYTES_MAX (16u * 1024)
 
-/* Parsing this much JSON takes about FLOW_LITTLE_WORK. */
+/* Parsing this much JSON takes about FLOW_LIGHT_WORK_MAX. */
 #define LARGE_INPUT_BYTES (32u * 1024)
 
 /* A share (1/N) of connections and of memory that is left to guests, so that owners can always come in. */
 #define GUESTS_SHARE 16u
 
 /* How many guests are checked to find one that isn't being answered. */
-#define LOOKED_AT_MAX 1000u
+#define EVICTION_SCAN_MAX 1000u
 
 static struct client_queue *queue_of(struct client_connection *client)
 {
     return client->owner != 0 ? &client->clients->owned : &client->clients->guests;
 }
 
-void client_mark_dirty(struct client_connection *client)
+void connection_mark_dirty(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     if (client->dirty) return;
     client->dirty = true;
     MEM_GROW(clients->dirty, clients->dirty_count, clients->dirty_capacity);
     clients->dirty[clients->dirty_count++] = client;
 }
 
-void client_note_request(struct client_connection *client)
+void connection_touch(struct client_connection *client)
 {
     TAILQ_REMOVE(queue_of(client), client, in_queue);
     TAILQ_INSERT_TAIL(queue_of(client), client, in_queue);
 }
 
-void client_mark_dead(struct client_connection *client)
+void connection_mark_dead(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     if (client->dead) return;
     client->dead = true;
     client->stream = NULL;
@@ -49,20 +49,20 @@ void client_mark_dead(struct client_connection *client)
     clients->memory_bytes -= client->memory_bytes;
     if (client->http2 != NULL) http2_abandon(client->http2->grpc);
     buffer_free(&client->out);
-    client_mark_dirty(client);
+    connection_mark_dirty(client);
 }
 
-void client_drop(struct client_connection *client)
+void connection_drop(struct client_connection *client)
 {
     if (client->dead) return;
     net_abort(client->clients->ports->net, client->stream);
-    client_mark_dead(client);
+    connection_mark_dead(client);
 }
 
 /* ---- memory ---- */
 
 /* Returns the owner whose connections take the most memory. Returns 0 if guests take more than their share. */
-static uint64_t greediest_by_memory(const struct clients *clients)
+static uint64_t greediest_by_memory(const struct connections *clients)
 {
     struct shares shares = {.taken = 0};
     size_t guests_bytes = 0;
@@ -80,7 +80,7 @@ static uint64_t greediest_by_memory(const struct clients *clients)
 
 /* Drops the largest connection of those who use the most memory, so that one greedy client doesn't affect the
    others. */
-static void drop_largest(struct clients *clients)
+static void drop_largest(struct connections *clients)
 {
     uint64_t owner = greediest_by_memory(clients);
     struct client_connection *largest = NULL;
@@ -96,12 +96,12 @@ static void drop_largest(struct clients *clients)
     }
     clients->full_logged = true;
     clients->api->host->over_budget[API_BUDGET_MEMORY]++;
-    client_drop(largest);
+    connection_drop(largest);
 }
 
-void client_count_memory(struct client_connection *client)
+void connection_count_memory(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     if (client->dead) return;
     const struct client_http1 *http1 = client->http1;
     const struct client_http2 *http2 = client->http2;
@@ -120,13 +120,13 @@ void client_count_memory(struct client_connection *client)
     while (clients->memory_bytes > clients->config->connection_memory_max) drop_largest(clients);
 }
 
-void client_has_answers(struct client_connection *client)
+void connection_notify_output(struct client_connection *client)
 {
     const struct client_http2 *http2 = client->http2;
-    client_mark_dirty(client);
+    connection_mark_dirty(client);
     size_t bytes = client->out.size;
     if (http2 != NULL) bytes = http2_response_bytes(http2->grpc) + http2->waiting_bytes + http2->kept_bytes;
-    if (bytes > COUNTED_LATER_BYTES_MAX) client_count_memory(client);
+    if (bytes > COUNTED_LATER_BYTES_MAX) connection_count_memory(client);
 }
 
 /* ---- the number of connections ---- */
@@ -135,19 +135,19 @@ void client_has_answers(struct client_connection *client)
 static bool is_idle(const struct client_connection *client)
 {
     if (client->http2 != NULL) return http2_stream_count(client->http2->grpc) == 0;
-    return client->http1 == NULL || !client_http1_is_waiting(client);
+    return client->http1 == NULL || !connection_http1_is_waiting(client);
 }
 
 /* Returns true if the client waits for an answer that will come soon, such as that to a login. */
-static bool is_being_answered(const struct client_connection *client)
+static bool awaits_response(const struct client_connection *client)
 {
     if (client->http2 != NULL) return client->http2->waiting_bytes > 0;
     return client->http1 != NULL && client->http1->pending.number != 0;
 }
 
-static void end_for_others(struct client_connection *client)
+static void evict_connection(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     if (!clients->full_logged) {
         logger_warn(clients->ports->logger, "connections_max is reached, closing connections for new ones", "max=%u",
                     clients->config->connections_max);
@@ -156,46 +156,46 @@ static void end_for_others(struct client_connection *client)
     clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
     if (client->owner != 0 && is_idle(client)) {
         net_close(clients->ports->net, client->stream); /* the last answer may still be on its way */
-        client_mark_dead(client);
+        connection_mark_dead(client);
     } else {
-        client_drop(client);
+        connection_drop(client);
     }
 }
 
 /* Ends the guest that has been there for the longest time without a request. Guests that are being answered stay, unless
    there are very many. */
-static void end_guest(struct clients *clients)
+static void evict_guest(struct connections *clients)
 {
     struct client_connection *client = TAILQ_FIRST(&clients->guests);
-    for (uint32_t i = 0; i < LOOKED_AT_MAX && client != NULL && is_being_answered(client); i++) {
+    for (uint32_t i = 0; i < EVICTION_SCAN_MAX && client != NULL && awaits_response(client); i++) {
         client = TAILQ_NEXT(client, in_queue);
     }
-    end_for_others(client != NULL ? client : TAILQ_FIRST(&clients->guests));
+    evict_connection(client != NULL ? client : TAILQ_FIRST(&clients->guests));
 }
 
 /* Ends a connection of the owner that has the most: an idle one if there is one among the oldest, and the oldest one
    otherwise. Returns false if that owner has only busy ones, and no more than `newcomer`, who needs the room. */
-static bool end_owned(struct clients *clients, uint64_t newcomer)
+static bool evict_owned(struct connections *clients, uint64_t new_owner)
 {
     uint64_t greediest = shares_greediest(&clients->owners);
     struct client_connection *oldest = NULL, *client;
-    uint32_t looked_at = 0;
+    uint32_t scanned = 0;
     TAILQ_FOREACH (client, &clients->owned, in_queue) {
-        if (oldest != NULL && looked_at++ == LOOKED_AT_MAX) client = NULL;
+        if (oldest != NULL && scanned++ == EVICTION_SCAN_MAX) client = NULL;
         if (client == NULL) break;
         if (client->owner != greediest) continue;
         if (oldest == NULL) oldest = client;
         if (is_idle(client)) break;
     }
-    bool has_more = shares_of(&clients->owners, greediest) > shares_of(&clients->owners, newcomer) + 1;
+    bool has_more = shares_of(&clients->owners, greediest) > shares_of(&clients->owners, new_owner) + 1;
     if (client == NULL && has_more) client = oldest;
-    if (client != NULL) end_for_others(client);
+    if (client != NULL) evict_connection(client);
     return client != NULL;
 }
 
-void client_note_owner(struct client_connection *client)
+void connection_update_owner(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     if (client->dead || client->owner == client->flow.owner) return;
     TAILQ_REMOVE(queue_of(client), client, in_queue);
     if (client->owner != 0) shares_give_back(&clients->owners, client->owner, 1);
@@ -203,43 +203,44 @@ void client_note_owner(struct client_connection *client)
     if (client->owner != 0) shares_take(&clients->owners, client->owner, 1);
     TAILQ_INSERT_TAIL(queue_of(client), client, in_queue);
     uint32_t max = clients->config->connections_max;
-    if (clients->owners.taken > max - max / GUESTS_SHARE && !end_owned(clients, client->owner)) end_for_others(client);
+    if (clients->owners.taken > max - max / GUESTS_SHARE && !evict_owned(clients, client->owner))
+        evict_connection(client);
 }
 
-bool clients_make_room(struct clients *clients, uint64_t origin)
+bool connections_evict_one(struct connections *clients, uint64_t origin)
 {
-    if (TAILQ_EMPTY(&clients->guests)) return end_owned(clients, origin);
-    end_guest(clients);
+    if (TAILQ_EMPTY(&clients->guests)) return evict_owned(clients, origin);
+    evict_guest(clients);
     return true;
 }
 
 /* ---- the work of a turn ---- */
 
-void client_pause(struct client_connection *client, bool paused)
+void connection_pause(struct client_connection *client, bool paused)
 {
     if (client->dead || client->paused == paused) return;
     client->paused = paused;
     net_pause(client->clients->ports->net, client->stream, paused);
 }
 
-void client_yield(struct client_connection *client)
+void connection_yield(struct client_connection *client)
 {
     if (client->resume.number != 0) return;
     awaited_requests_submit(&client->clients->awaited_requests, &client->resume,
                             &(struct awaited_request){.wait = API_YIELD});
 }
 
-bool client_has_large_input(const struct client_connection *client)
+bool connection_has_large_input(const struct client_connection *client)
 {
     if (client->http2 != NULL) return http2_buffered_bytes(client->http2->grpc) > LARGE_INPUT_BYTES;
     return client->http1 != NULL && http1_parser_memory_bytes(client->http1->parser) > LARGE_INPUT_BYTES;
 }
 
-uint64_t client_budget(struct client_connection *client)
+uint64_t connection_budget(struct client_connection *client)
 {
     /* Work is charged after it is done. So each new connection would be preferred until its large body is parsed. */
-    if (!flow_is_busy(&client->flow) && client_has_large_input(client))
-        client->flow.recent_work += FLOW_LITTLE_WORK + 1;
+    if (!flow_is_busy(&client->flow) && connection_has_large_input(client))
+        client->flow.recent_work += FLOW_LIGHT_WORK_MAX + 1;
 
     const struct scheduler *scheduler = &client->clients->awaited_requests.scheduler;
     uint64_t budget = scheduler_budget(scheduler, &client->flow);
@@ -248,6 +249,6 @@ uint64_t client_budget(struct client_connection *client)
         budget = now < client->quantum_end ? client->quantum_end - now : 0;
     }
     if (client->resume.number != 0) return 0;
-    if (budget == 0) client_yield(client);
+    if (budget == 0) connection_yield(client);
     return budget;
 }

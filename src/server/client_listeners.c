@@ -1,7 +1,8 @@
 /* client_listeners.c - opens, logs and closes the addresses where clients connect. */
 #include "server/client.h"
+#include "server/clients.h"
 
-enum error client_listeners_open(struct clients *clients, const struct net_listener_handler *handler)
+enum error connection_listeners_open(struct connections *clients, const struct net_listener_handler *handler)
 {
     const struct server_ports *ports = clients->ports;
     const struct member_urls *all[] = {&clients->config->listen, &clients->config->listen_checks};
@@ -23,7 +24,7 @@ enum error client_listeners_open(struct clients *clients, const struct net_liste
     return ERR_OK;
 }
 
-void client_listeners_log(const struct clients *clients)
+void connections_log_addresses(const struct connections *clients)
 {
     for (size_t i = 0; i < ARRAY_COUNT(clients->listeners); i++) {
         const struct client_listener *listener = &clients->listeners[i];
@@ -37,7 +38,7 @@ void client_listeners_log(const struct clients *clients)
     }
 }
 
-void client_listeners_close(struct clients *clients)
+void connection_listeners_close(struct connections *clients)
 {
     for (size_t i = 0; i < ARRAY_COUNT(clients->listeners); i++) {
         struct client_listener *listener = &clients->listeners[i];

@@ -6,7 +6,7 @@
 /* A connection keeps a buffer up to this size, and may be idle for long. */
 #define SPARE_BYTES_MAX 4096u
 /* If a connection was sent more than this in a turn, the rest waits for the next turn. */
-#define TURN_BYTES_MAX (1024u * 1024)
+#define ITERATION_BYTES_MAX (1024u * 1024)
 /* The work that flushes may take in a turn (base/work.h). Clients that ask for little are flushed even after that. */
 #define FLUSH_WORK_MAX (4u * WORK_STEP_MAX)
 /* About how much work is done for a client that had to wait, before the next one comes (scheduler.h). */
@@ -20,14 +20,15 @@
 #define REQUEST_TIME_MAX (10 * TIME_NS_PER_S)
 #define SWEEP_INTERVAL (1 * TIME_NS_PER_S)
 
-struct clients *clients_new(const struct server_config *config, const struct server_ports *ports, struct api *api,
-                            struct identities *identities, awaited_requests_handler submit, void *user)
+struct connections *connections_new(const struct server_config *config, const struct server_ports *ports,
+                                    struct api *api, struct authenticator *authenticator,
+                                    awaited_requests_handler submit, void *user)
 {
-    struct clients *clients = mem_alloc_zero(sizeof *clients);
+    struct connections *clients = mem_alloc_zero(sizeof *clients);
     clients->config = config;
     clients->ports = ports;
     clients->api = api;
-    clients->identities = identities;
+    clients->authenticator = authenticator;
     awaited_requests_init(&clients->awaited_requests, api, submit, user);
     TAILQ_INIT(&clients->guests);
     TAILQ_INIT(&clients->owned);
@@ -37,13 +38,13 @@ struct clients *clients_new(const struct server_config *config, const struct ser
 }
 
 /* Frees a client whose stream is gone. */
-static void release(struct client_connection *client)
+static void free_connection(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     LIST_REMOVE(client, in_all);
-    awaited_requests_forget(&clients->awaited_requests, &client->resume);
-    client_http1_free(client);
-    client_http2_free(client);
+    awaited_requests_cancel(&clients->awaited_requests, &client->resume);
+    connection_http1_free(client);
+    connection_http2_free(client);
     scheduler_remove(&clients->awaited_requests.scheduler, &client->flow);
     buffer_free(&client->held);
     buffer_free(&client->out);
@@ -52,10 +53,10 @@ static void release(struct client_connection *client)
 }
 
 /* Flushes if many answers have been collected. Call this only where no client is in use. */
-static void flush_if_much_gathered(struct clients *clients)
+static void flush_if_over_threshold(struct connections *clients)
 {
     if (clients->memory_bytes < clients->flushed_bytes) clients->flushed_bytes = clients->memory_bytes;
-    if (clients->memory_bytes - clients->flushed_bytes > GATHERED_BYTES_MAX) clients_flush(clients);
+    if (clients->memory_bytes - clients->flushed_bytes > GATHERED_BYTES_MAX) connections_flush(clients);
 }
 
 /* ---- received bytes ---- */
@@ -68,14 +69,14 @@ static bool detect_protocol(struct client_connection *client, struct bytes *byte
         client->first[client->first_bytes++] = bytes->data[0];
         *bytes = bytes_of(bytes->data + 1, bytes->size - 1);
         if (client->only_checks || memcmp(client->first, HTTP2_PREFACE, client->first_bytes) != 0) {
-            client_http1_open(client);
+            connection_http1_open(client);
             http1_parser_feed(client->http1->parser, bytes_of(client->first, client->first_bytes));
             return true;
         }
     }
     if (client->first_bytes < HTTP2_PREFACE_BYTES) return false;
-    client_http2_open(client);
-    client_http2_receive(client, bytes_of(client->first, client->first_bytes), UINT64_MAX);
+    connection_http2_open(client);
+    connection_http2_receive(client, bytes_of(client->first, client->first_bytes), UINT64_MAX);
     return true;
 }
 
@@ -83,12 +84,12 @@ static bool detect_protocol(struct client_connection *client, struct bytes *byte
    network has read already still arrive. */
 static void receive_http2(struct client_connection *client, struct bytes bytes)
 {
-    uint64_t budget = client_budget(client);
-    size_t taken = budget > 0 ? client_http2_receive(client, bytes, work_done() + budget) : 0;
+    uint64_t budget = connection_budget(client);
+    size_t taken = budget > 0 ? connection_http2_receive(client, bytes, work_done() + budget) : 0;
     if (client->dead || taken == bytes.size) return;
     buffer_append(&client->held, bytes.data + taken, bytes.size - taken);
-    client_yield(client);
-    client_pause(client, true);
+    connection_yield(client);
+    connection_pause(client, true);
 }
 
 /* Returns true if reading must pause. A request that waits for the scheduler hasn't shown its credentials yet. If its
@@ -96,15 +97,15 @@ static void receive_http2(struct client_connection *client, struct bytes bytes)
 static bool has_enough_http1_input(const struct client_connection *client)
 {
     bool is_unidentified = client->resume.number != 0 && client->flow.owner == 0;
-    return http1_parser_full(client->http1->parser) || (is_unidentified && client_has_large_input(client));
+    return http1_parser_full(client->http1->parser) || (is_unidentified && connection_has_large_input(client));
 }
 
-static void receive(struct client_connection *client, struct bytes bytes)
+static void process_received_bytes(struct client_connection *client, struct bytes bytes)
 {
     client->clients->bytes_received += bytes.size;
     if (client->closing) return; /* no more requests are answered */
     if (client->http1 == NULL && client->http2 == NULL && !detect_protocol(client, &bytes)) {
-        if (!client->receiving) client->active = client_now(client);
+        if (!client->receiving) client->active = connection_now(client);
         client->receiving = true;
         return;
     }
@@ -112,21 +113,21 @@ static void receive(struct client_connection *client, struct bytes bytes)
         if (bytes.size > 0) receive_http2(client, bytes);
     } else {
         if (bytes.size > 0) http1_parser_feed(client->http1->parser, bytes);
-        client_http1_go_on(client);
+        connection_http1_process(client);
         if (client->dead) return;
-        if (has_enough_http1_input(client)) client_pause(client, true);
+        if (has_enough_http1_input(client)) connection_pause(client, true);
     }
-    client_count_memory(client);
+    connection_count_memory(client);
 }
 
-static void clients_on_received(void *user, struct bytes bytes)
+static void connections_on_received(void *user, struct bytes bytes)
 {
     struct client_connection *client = user;
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     uint64_t begun = scheduler_work(&clients->awaited_requests.scheduler);
-    receive(client, bytes);
+    process_received_bytes(client, bytes);
     scheduler_charge(&clients->awaited_requests.scheduler, &client->flow, begun);
-    flush_if_much_gathered(clients);
+    flush_if_over_threshold(clients);
 }
 
 static void resume_if_possible(struct client_connection *client)
@@ -134,16 +135,16 @@ static void resume_if_possible(struct client_connection *client)
     const struct client_http1 *http1 = client->http1;
     if (!client->paused || client->dead || client->held.size > 0 || client->resume.number != 0) return;
     if (net_queued_bytes(client->clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) return;
-    if (http1 != NULL && client_http1_is_waiting(client) && http1_parser_full(http1->parser)) return;
-    client_pause(client, false);
-    if (client->http2 != NULL) client_mark_dirty(client);
+    if (http1 != NULL && connection_http1_is_waiting(client) && http1_parser_full(http1->parser)) return;
+    connection_pause(client, false);
+    if (client->http2 != NULL) connection_mark_dirty(client);
     if (http1 == NULL) return;
-    client_http1_go_on(client);
-    if (!client->dead && has_enough_http1_input(client)) client_pause(client, true);
+    connection_http1_process(client);
+    if (!client->dead && has_enough_http1_input(client)) connection_pause(client, true);
 }
 
 /* Continues with what the client sent, after it had to wait for other clients. */
-static void clients_on_resume(struct pending *pending, const struct kv_result *result)
+static void connections_on_resume(struct pending *pending, const struct kv_result *result)
 {
     (void)result;
     struct client_connection *client = CONTAINER_OF(pending, struct client_connection, resume);
@@ -157,68 +158,68 @@ static void clients_on_resume(struct pending *pending, const struct kv_result *r
         if (client->ended && client->held.size == 0) client->closing = true;
     }
     resume_if_possible(client); /* while the client is paused, no request is taken from its parser */
-    if (client->http1 != NULL) client_http1_go_on(client);
+    if (client->http1 != NULL) connection_http1_process(client);
     client->quantum_end = 0;
-    client_count_memory(client);
+    connection_count_memory(client);
 }
 
-static void clients_on_drained(void *user)
+static void connections_on_drained(void *user)
 {
     struct client_connection *client = user;
-    bool has_more = client->http2 != NULL || (client->http1 != NULL && client->http1->body.under_way);
-    if ((has_more || client->closing) && !client->dead) client_mark_dirty(client);
+    bool has_more = client->http2 != NULL || (client->http1 != NULL && client->http1->body.in_progress);
+    if ((has_more || client->closing) && !client->dead) connection_mark_dirty(client);
     resume_if_possible(client);
 }
 
 /* The client sends nothing more, but may still wait for answers. */
-static void clients_on_ended(void *user)
+static void connections_on_ended(void *user)
 {
     struct client_connection *client = user;
     client->ended = true;
-    if (client->http1 != NULL && client_http1_is_endless(client)) {
-        client_drop(client); /* no other event tells that nobody reads the answer */
+    if (client->http1 != NULL && connection_http1_is_endless(client)) {
+        connection_drop(client); /* no other event tells that nobody reads the answer */
         return;
     }
     /* Without a request, the connection is over. HTTP/2 clients don't read any more answers either, but the requests
        that they sent are still carried out. */
     if (client->http1 == NULL && client->held.size == 0) client->closing = true;
-    if (client->closing) client_mark_dirty(client);
-    client_pause(client, false); /* no more bytes will come that could wake the client */
-    if (client->http1 != NULL) client_http1_go_on(client);
+    if (client->closing) connection_mark_dirty(client);
+    connection_pause(client, false); /* no more bytes will come that could wake the client */
+    if (client->http1 != NULL) connection_http1_process(client);
 }
 
-static void clients_on_closed(void *user, enum net_close_reason reason)
+static void connections_on_closed(void *user, enum net_close_reason reason)
 {
     (void)reason;
     struct client_connection *client = user;
-    client_mark_dead(client);
+    connection_mark_dead(client);
 }
 
-static void clients_on_never_connected(void *user)
+static void connections_on_never_connected(void *user)
 {
     (void)user; /* all of these streams are incoming */
 }
 
-static const struct net_stream_handler stream_handler = {.connected = clients_on_never_connected,
-                                                         .received = clients_on_received,
-                                                         .drained = clients_on_drained,
-                                                         .ended = clients_on_ended,
-                                                         .closed = clients_on_closed};
+static const struct net_stream_handler stream_handler = {.connected = connections_on_never_connected,
+                                                         .received = connections_on_received,
+                                                         .drained = connections_on_drained,
+                                                         .ended = connections_on_ended,
+                                                         .closed = connections_on_closed};
 
 /* Returns the time between two sweeps. Progress notifications of watches may be due more often than other checks. */
-static time_ns sweep_interval(const struct clients *clients)
+static time_ns sweep_interval(const struct connections *clients)
 {
     time_ns interval = clients->stopped ? CLIENTS_STOP_INTERVAL : SWEEP_INTERVAL;
     time_ns progress = clients->config->watch_progress_interval;
     return progress > 0 && progress < interval ? progress : interval;
 }
 
-static void clients_on_accepted(void *user, struct net_stream *stream, const char *address)
+static void connections_on_accepted(void *user, struct net_stream *stream, const char *address)
 {
     const struct client_listener *listener = user;
-    struct clients *clients = listener->clients;
+    struct connections *clients = listener->clients;
     uint64_t origin = address_origin(address) | CALLER_ORIGIN_BIT;
-    if (clients->open_count >= clients->config->connections_max && !clients_make_room(clients, origin)) {
+    if (clients->open_count >= clients->config->connections_max && !connections_evict_one(clients, origin)) {
         if (!clients->full_logged) {
             logger_warn(clients->ports->logger, "more busy clients than connections_max, refusing new ones", "max=%u",
                         clients->config->connections_max);
@@ -234,9 +235,9 @@ static void clients_on_accepted(void *user, struct net_stream *stream, const cha
     flow_init(&client->flow);
     client->flow.origin = origin;
     if (clients->api->audit != NULL) client->address = mem_copy_string(address);
-    client->resume = (struct pending){.flow = &client->flow, .answered = clients_on_resume};
+    client->resume = (struct pending){.flow = &client->flow, .on_result = connections_on_resume};
     client->listener = listener;
-    client->is_on_loopback = client_is_on_loopback(listener, address);
+    client->is_on_loopback = host_check_is_loopback_listener(listener, address);
     client->only_checks = listener->only_checks;
     TAILQ_INSERT_TAIL(&clients->guests, client, in_queue);
     LIST_INSERT_HEAD(&clients->all, client, in_all);
@@ -250,11 +251,11 @@ static void clients_on_accepted(void *user, struct net_stream *stream, const cha
 }
 
 static const struct net_listener_handler listener_handler = {
-    .accepted = clients_on_accepted, .reserved_fds = OTHER_FILES_COUNT, .drains_backlog = true};
+    .accepted = connections_on_accepted, .reserved_fds = OTHER_FILES_COUNT, .drains_backlog = true};
 
-enum error clients_start(struct clients *clients)
+enum error connections_start(struct connections *clients)
 {
-    return client_listeners_open(clients, &listener_handler);
+    return connection_listeners_open(clients, &listener_handler);
 }
 
 /* ---- sending ---- */
@@ -263,26 +264,26 @@ enum error clients_start(struct clients *clients)
    stops, waits until all bytes are sent, because the process ends soon. */
 static void close_when_sent(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     size_t may_wait = clients->stopped ? 0 : NET_DRAINED_BYTES_MIN;
     if (net_queued_bytes(clients->ports->net, client->stream) > may_wait) {
-        client_pause(client, true);
-        client_count_memory(client);
+        connection_pause(client, true);
+        connection_count_memory(client);
         return;
     }
     net_close(clients->ports->net, client->stream);
-    client_mark_dead(client);
+    connection_mark_dead(client);
 }
 
-static void send_answers(struct client_connection *client)
+static void send_responses(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     if (client->out.size == 0) return;
     struct bytes part = buffer_bytes(&client->out);
     clients->bytes_sent += part.size;
-    if (client->turn != clients->turn) client->turn_bytes = 0;
-    client->turn = clients->turn;
-    client->turn_bytes += part.size;
+    if (client->iteration != clients->iteration) client->iteration_bytes = 0;
+    client->iteration = clients->iteration;
+    client->iteration_bytes += part.size;
     client->written_bytes += part.size;
     net_write(clients->ports->net, client->stream, &part, 1);
     work_add(WORK_REQUEST);
@@ -293,44 +294,44 @@ static void send_answers(struct client_connection *client)
 
 static void flush_client(struct client_connection *client)
 {
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     const struct client_http1 *http1 = client->http1;
-    if (http1 != NULL) client_http1_flush(client);
+    if (http1 != NULL) connection_http1_flush(client);
     if (client->dead) return;
     size_t queued = net_queued_bytes(clients->ports->net, client->stream);
-    if (client->http2 != NULL && queued <= CLIENT_QUEUE_BYTES_MAX) client_http2_flush(client);
+    if (client->http2 != NULL && queued <= CLIENT_QUEUE_BYTES_MAX) connection_http2_flush(client);
     if (client->dead) return;
-    send_answers(client);
-    client_note_owner(client);
+    send_responses(client);
+    connection_update_owner(client);
     if (client->dead) return;
-    if (client->closing && (http1 == NULL || !client_http1_is_waiting(client))) {
+    if (client->closing && (http1 == NULL || !connection_http1_is_waiting(client))) {
         close_when_sent(client);
         return;
     }
     /* If the system takes the bytes at once, there is no `drained` event. So a method that waits for it continues in
        this flush. */
-    if (http1 != NULL && client_http1_is_drained(client)) client_mark_dirty(client);
-    if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) client_pause(client, true);
+    if (http1 != NULL && connection_http1_is_drained(client)) connection_mark_dirty(client);
+    if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) connection_pause(client, true);
     resume_if_possible(client);
-    client_count_memory(client);
+    connection_count_memory(client);
     /* Requests may have waited because many answers had been collected. */
-    if (http1 != NULL && !client->dead && !client->paused) client_http1_go_on(client);
+    if (http1 != NULL && !client->dead && !client->paused) connection_http1_process(client);
 }
 
-/* Returns true if the client has to wait for the next turn: because it was sent TURN_BYTES_MAX in this one, or
+/* Returns true if the client has to wait for the next turn: because it was sent ITERATION_BYTES_MAX in this one, or
    because the budget for flushes is used up and the client had a lot of work lately. */
-static bool has_to_wait(const struct client_connection *client)
+static bool must_defer_flush(const struct client_connection *client)
 {
     if (client->clients->flush_left == 0 && flow_is_busy(&client->flow)) return true;
-    return client->turn == client->clients->turn && client->turn_bytes > TURN_BYTES_MAX;
+    return client->iteration == client->clients->iteration && client->iteration_bytes > ITERATION_BYTES_MAX;
 }
 
-void clients_flush(struct clients *clients)
+void connections_flush(struct connections *clients)
 {
     /* The list may grow during the loop, because a resumed client may have its next answer at once. */
     for (uint32_t i = 0; i < clients->dirty_count; i++) {
         struct client_connection *client = clients->dirty[i];
-        if (client->dead || has_to_wait(client)) continue;
+        if (client->dead || must_defer_flush(client)) continue;
         client->dirty = false;
         clients->dirty[i] = NULL;
         uint64_t begun = scheduler_work(&clients->awaited_requests.scheduler);
@@ -344,7 +345,7 @@ void clients_flush(struct clients *clients)
         struct client_connection *client = clients->dirty[i];
         if (client == NULL) continue;
         if (client->dead) {
-            release(client);
+            free_connection(client);
         } else {
             clients->dirty[clients->dirty_count++] = client;
         }
@@ -354,7 +355,7 @@ void clients_flush(struct clients *clients)
 
 /* ---- functions for the server ---- */
 
-void clients_answer(struct clients *clients, const struct kv_results *results)
+void connections_deliver_results(struct connections *clients, const struct kv_results *results)
 {
     for (uint32_t i = 0; i < results->count; i++) {
         struct kv_result *result = &results->items[i];
@@ -363,78 +364,73 @@ void clients_answer(struct clients *clients, const struct kv_results *results)
             awaited_requests_prefetch(&clients->awaited_requests, result,
                                       left < STORE_PREFETCH_MAX ? left : STORE_PREFETCH_MAX);
         }
-        awaited_requests_answer(&clients->awaited_requests, result);
-        flush_if_much_gathered(clients);
+        awaited_requests_complete(&clients->awaited_requests, result);
+        flush_if_over_threshold(clients);
     }
 }
 
-void clients_go_on(struct clients *clients)
+void connections_resume_postponed(struct connections *clients)
 {
-    scheduler_end_begin(&clients->awaited_requests.scheduler);
-    while (awaited_requests_answer_postponed(&clients->awaited_requests)) flush_if_much_gathered(clients);
+    scheduler_begin_drain(&clients->awaited_requests.scheduler);
+    while (awaited_requests_complete_postponed(&clients->awaited_requests)) flush_if_over_threshold(clients);
 }
 
-void clients_worked(struct clients *clients, uint64_t work)
+void connections_charge_work(struct connections *clients, uint64_t work)
 {
     scheduler_charge_common(&clients->awaited_requests.scheduler, work);
 }
 
-bool clients_turn_end(struct clients *clients)
+bool connections_iteration_end(struct connections *clients)
 {
-    clients->turn++;
+    clients->iteration++;
     clients->flush_left = FLUSH_WORK_MAX;
-    bool more = scheduler_end(&clients->awaited_requests.scheduler);
+    bool more = scheduler_next_iteration(&clients->awaited_requests.scheduler);
     return more || clients->dirty_count > 0;
 }
 
-void clients_stop(struct clients *clients)
+void connections_stop(struct connections *clients)
 {
     clients->stopped = true;
-    client_listeners_close(clients);
+    connection_listeners_close(clients);
     time_ns now = loop_now(clients->ports->loop);
     clients->idle_until = now + CLIENTS_STOP_IDLE_TIME;
     if (clients->open_count > 0) clients->next_sweep = now + CLIENTS_STOP_INTERVAL;
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         if (client->dead) continue;
-        if (client->http2 != NULL && !client->http2->greeted) client_drop(client);
-        if (client->http2 != NULL && !client->dead) client_http2_stop(client);
-        if (client->http1 != NULL) client_http1_stop(client);
+        if (client->http2 != NULL && !client->http2->preface_sent) connection_drop(client);
+        if (client->http2 != NULL && !client->dead) connection_http2_stop(client);
+        if (client->http1 != NULL) connection_http1_stop(client);
     }
 }
 
-void clients_serve(struct clients *clients)
+void connections_serve(struct connections *clients)
 {
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) {
         if (client->dead) continue;
-        if (client->http1 != NULL && http_call_wait_is_over(&client->http1->call, client_now(client)))
-            http_call_end_wait(&client->http1->call);
-        if (client->http2 != NULL) client_http2_end_wait(client);
+        if (client->http1 != NULL && http_call_wait_is_over(&client->http1->call, connection_now(client)))
+            http_call_resume_held(&client->http1->call);
+        if (client->http2 != NULL) connection_http2_resume_held(client);
     }
 }
 
-void clients_log_addresses(const struct clients *clients)
-{
-    client_listeners_log(clients);
-}
-
-bool clients_idle(const struct clients *clients)
+bool connections_idle(const struct connections *clients)
 {
     return clients->open_count == 0 && clients->dirty_count == 0;
 }
 
-void clients_free(struct clients *clients)
+void connections_free(struct connections *clients)
 {
     if (clients == NULL) return;
-    client_listeners_close(clients);
+    connection_listeners_close(clients);
     while (!LIST_EMPTY(&clients->all)) {
         struct client_connection *client = LIST_FIRST(&clients->all);
         if (!client->dead) net_abort(clients->ports->net, client->stream);
-        release(client);
+        free_connection(client);
     }
     awaited_requests_free(&clients->awaited_requests);
-    client_http2_free_spares(clients);
+    connection_http2_free_spares(clients);
     shares_free(&clients->owners);
     mem_free(clients->dirty);
     mem_free(clients);
@@ -443,7 +439,7 @@ void clients_free(struct clients *clients)
 /* ---- time ---- */
 
 /* As in etcd, a leader counts as away after one election timeout without it, and streams end after three. */
-static void look_for_leader(struct clients *clients, time_ns now)
+static void update_leader_absence(struct connections *clients, time_ns now)
 {
     const struct replog *replog = clients->api->replog;
     if (replog == NULL || replog_current(replog)->leader != 0) clients->leader_seen = now;
@@ -454,7 +450,7 @@ static void look_for_leader(struct clients *clients, time_ns now)
 
 static bool is_idle_too_long(const struct client_connection *client, time_ns now)
 {
-    const struct clients *clients = client->clients;
+    const struct connections *clients = client->clients;
     if (clients->stopped && !client->receiving && now >= clients->idle_until) return true;
     return now >= client->active + clients->config->idle_timeout;
 }
@@ -479,56 +475,57 @@ static time_ns request_time_max(const struct client_connection *client)
 /* Ends requests and connections that take too long. */
 static void sweep_client(struct client_connection *client, time_ns now)
 {
-    const struct clients *clients = client->clients;
+    const struct connections *clients = client->clients;
     if (client->dead) return;
     client->flow.recent_work = 0;
     /* Authentication was switched on after the client's last request. */
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;
-    client_note_owner(client);
+    connection_update_owner(client);
     if (client->dead) return;
     if (is_stalled(client, now)) {
-        client_drop(client);
+        connection_drop(client);
         return;
     }
-    if (client->paused) client_count_memory(client); /* the network may have kept more bytes since the last time */
+    if (client->paused) connection_count_memory(client); /* the network may have kept more bytes since the last time */
     if (client->dead) return;
     if (client->http1 != NULL) {
-        client_http1_sweep(client, now);
-        if (client->dead || client_http1_is_waiting(client)) return;
+        connection_http1_sweep(client, now);
+        if (client->dead || connection_http1_is_waiting(client)) return;
     }
     if (client->http2 != NULL && !client->closing) {
-        client_http2_sweep(client, now);
+        connection_http2_sweep(client, now);
     } else if (client->closing || client->paused) {
-        client_mark_dirty(client); /* the last bytes may have been sent */
+        connection_mark_dirty(client); /* the last bytes may have been sent */
         /* The client doesn't read its answers. */
-        if (now >= client->active + clients->config->idle_timeout) client_drop(client);
+        if (now >= client->active + clients->config->idle_timeout) connection_drop(client);
     } else if (client->receiving && now >= client->active + request_time_max(client)) {
-        if (client->http1 == NULL) client_http1_open(client); /* the client sent the first bytes of HTTP/2's preface */
-        client_http1_reject(client, ERR_SLOW_CLIENT);
+        if (client->http1 == NULL)
+            connection_http1_open(client); /* the client sent the first bytes of HTTP/2's preface */
+        connection_http1_reject(client, ERR_SLOW_CLIENT);
     } else if (is_idle_too_long(client, now)) {
         client->closing = true;
-        client_mark_dirty(client);
+        connection_mark_dirty(client);
     }
 }
 
-void clients_tick(struct clients *clients, time_ns now)
+void connections_tick(struct connections *clients, time_ns now)
 {
     if (now < clients->next_sweep) return;
-    look_for_leader(clients, now);
+    update_leader_absence(clients, now);
     struct client_connection *client;
     LIST_FOREACH (client, &clients->all, in_all) sweep_client(client, now);
     clients->full_logged = false;
-    client_http2_trim(clients);
+    connection_http2_trim(clients);
     clients->next_sweep = clients->open_count > 0 ? now + sweep_interval(clients) : TIME_NS_NEVER;
 }
 
-time_ns clients_deadline(const struct clients *clients)
+time_ns connections_deadline(const struct connections *clients)
 {
     return clients->next_sweep;
 }
 
-void clients_report(const struct clients *clients, struct api_host *host)
+void connections_report(const struct connections *clients, struct api_host *host)
 {
     host->open_connections = clients->open_count;
     host->client_bytes_sent = clients->bytes_sent;

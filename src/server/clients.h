@@ -1,7 +1,7 @@
 /*
  * clients.h - the connections of clients to api_port, and their requests under way. (APIServer's connections)
  *
- * Answers are collected until clients_flush, which does one write for each connection in a turn. A client that reads
+ * Answers are collected until connections_flush, which does one write for each connection in a turn. A client that reads
  * slowly is paused. A request that arrives too slowly is answered with 408. An idle connection is closed. A connection
  * is reset if the client's system takes none of the bytes that wait for it.
  *
@@ -35,16 +35,17 @@
 /* After the stop, how often the server checks whether a client's last bytes were sent. No event tells this. */
 #define CLIENTS_STOP_INTERVAL (10 * TIME_NS_PER_MS)
 
-struct clients;
+struct connections;
 
 /* `api` and `identities` are borrowed. */
-struct clients *clients_new(const struct server_config *config, const struct server_ports *ports, struct api *api,
-                            struct identities *identities, awaited_requests_handler submit, void *user);
-void clients_free(struct clients *clients);
+struct connections *connections_new(const struct server_config *config, const struct server_ports *ports,
+                                    struct api *api, struct authenticator *authenticator,
+                                    awaited_requests_handler submit, void *user);
+void connections_free(struct connections *clients);
 
-enum error clients_start(struct clients *clients);
+enum error connections_start(struct connections *clients);
 /* Logs a line for each address, in etcd's form. */
-void clients_log_addresses(const struct clients *clients);
+void connections_log_addresses(const struct connections *clients);
 
 /*
  * Begins the held requests that the node can serve now. Called when the API gets a replog, and when it has caught up.
@@ -53,28 +54,28 @@ void clients_log_addresses(const struct clients *clients);
  * usually takes one round trip, and etcd's clients don't retry a write that was rejected. Without a replog, connections
  * that speak HTTP/2 aren't even greeted, as in etcd: their clients ask other members meanwhile, or wait.
  */
-void clients_serve(struct clients *clients);
+void connections_serve(struct connections *clients);
 
 /* Passes on the results of awaited requests. The outcomes may be taken. If a call is gone, its result is dropped. */
-void clients_answer(struct clients *clients, const struct kv_results *results);
-void clients_flush(struct clients *clients);
+void connections_deliver_results(struct connections *clients, const struct kv_results *results);
+void connections_flush(struct connections *clients);
 /* Called at the end of a turn, before its effects are carried out. Continues the work that had to wait, as far as
    the budget allows. */
-void clients_go_on(struct clients *clients);
+void connections_resume_postponed(struct connections *clients);
 /* Counts the replog's work as a part of the turn. */
-void clients_worked(struct clients *clients, uint64_t work);
+void connections_charge_work(struct connections *clients, uint64_t work);
 /* Called last in a turn. Returns true if the next turn should come at once, because some clients have more work than
    fits into one turn. */
-bool clients_turn_end(struct clients *clients);
+bool connections_iteration_end(struct connections *clients);
 
 /* Refuses new connections. The others close after their next answer, or after a short idle time. Answers that don't end
    by themselves are ended. */
-void clients_stop(struct clients *clients);
+void connections_stop(struct connections *clients);
 /* Returns true if no request is under way, and the system has taken all answers. */
-bool clients_idle(const struct clients *clients);
+bool connections_idle(const struct connections *clients);
 
-void clients_tick(struct clients *clients, time_ns now);
-time_ns clients_deadline(const struct clients *clients);
-void clients_report(const struct clients *clients, struct api_host *host);
+void connections_tick(struct connections *clients, time_ns now);
+time_ns connections_deadline(const struct connections *clients);
+void connections_report(const struct connections *clients, struct api_host *host);
 
 #endif

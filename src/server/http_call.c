@@ -13,10 +13,10 @@ static void end_audit(struct http_call *call)
 }
 
 /* Does what api_begin or api_finish returned. */
-static void proceed(struct http_call *call, enum api_wait wait, struct buffer *out)
+static void http_call_dispatch(struct http_call *call, enum api_wait wait, struct buffer *out)
 {
     if (wait == API_DONE) {
-        audit_answered(call->api.awaited_request.caller.audit);
+        audit_responded(call->api.awaited_request.caller.audit);
         end_audit(call);
         call->functions->response(call, out);
     } else if (wait == API_STREAM) {
@@ -31,18 +31,19 @@ static void proceed(struct http_call *call, enum api_wait wait, struct buffer *o
 static bool is_audited(const struct http1_request *request)
 {
     bool is_rest = request->path.size >= 4 && memcmp(request->path.data, "/v1/", 4) == 0;
-    return is_rest || etcd_is_json_path(request->path) || api_asks_for_folders(request);
+    return is_rest || etcd_is_json_path(request->path) || api_wants_prefix_metrics(request);
 }
 
-/* `result` is for identities_find. */
-static void begin(struct http_call *call, const struct http1_request *request, const struct kv_result *result)
+/* `result` is for authenticator_identify. */
+static void authenticate_and_begin(struct http_call *call, const struct http1_request *request,
+                                   const struct kv_result *result)
 {
     struct client_connection *client = call->client;
-    struct clients *clients = client->clients;
+    struct connections *clients = client->clients;
     struct caller *caller = &call->api.awaited_request.caller;
     struct awaited_request awaited_request = {.wait = API_DONE};
-    bool is_known = identities_find_by_http(clients->identities, request, client_common_name(client), result, caller,
-                                            &awaited_request);
+    bool is_known = authenticator_identify_http(clients->authenticator, request, connection_common_name(client), result,
+                                                caller, &awaited_request);
     if (!is_known) {
         if (call->functions->hold(call, request)) {
             call->functions->submit(call, &awaited_request);
@@ -50,59 +51,59 @@ static void begin(struct http_call *call, const struct http1_request *request, c
         }
         *caller = (struct caller){.problem = ERR_OVERLOADED};
     }
-    if (!api_is_check(request->path)) identities_note_owner(clients->identities, caller, &client->flow);
+    if (!api_is_check(request->path)) authenticator_set_owner(clients->authenticator, caller, &client->flow);
     caller->origin = client->flow.origin;
     if (clients->api->audit != NULL && is_audited(request)) {
-        struct audit_client from = client_for_audit(client, http1_request_header(request, "authorization"));
+        struct audit_client from = connection_for_audit(client, http1_request_header(request, "authorization"));
         audit_begin_http(clients->api->audit, &from, request, caller);
     }
     struct buffer *out = call->functions->out(call);
-    enum api_wait wait = client_allows_host(client, request) ? api_begin(clients->api, &call->api, request, out)
-                                                             : api_reject_host(clients->api, &call->api, request, out);
-    proceed(call, wait, out);
+    enum api_wait wait = host_check_allows(client, request) ? api_begin(clients->api, &call->api, request, out)
+                                                            : api_reject_host(clients->api, &call->api, request, out);
+    http_call_dispatch(call, wait, out);
 }
 
 static void begin_held(struct http_call *call, const struct kv_result *result)
 {
     struct http1_request *held = call->held;
     call->held = NULL;
-    begin(call, held, result);
+    authenticate_and_begin(call, held, result);
     mem_free(held);
 }
 
 void http_call_begin(struct http_call *call, const struct http1_request *request)
 {
-    struct clients *clients = call->client->clients;
+    struct connections *clients = call->client->clients;
     clients->requests_total++;
     end_audit(call); /* of an answer in pieces before this request */
-    call->began = client_now(call->client);
+    call->began = connection_now(call->client);
     call->waits_for_node = api_should_wait(clients->api, request) && call->functions->hold(call, request);
-    if (!call->waits_for_node) begin(call, request, NULL);
+    if (!call->waits_for_node) authenticate_and_begin(call, request, NULL);
 }
 
-void http_call_go_on(struct http_call *call, const struct kv_result *result)
+void http_call_continue(struct http_call *call, const struct kv_result *result)
 {
-    struct clients *clients = call->client->clients;
+    struct connections *clients = call->client->clients;
     if (call->held != NULL) {
-        time_ns took = client_now(call->client) - call->began;
-        begin_held(call, identities_in_time(result, took, clients->config->api_timeout));
+        time_ns took = connection_now(call->client) - call->began;
+        begin_held(call, authenticator_check_deadline(result, took, clients->config->api_timeout));
         return;
     }
     struct buffer *out = call->functions->out(call);
     enum api_wait wait = api_finish(&call->api, result, out);
     if (wait == API_DONE && result->error != ERR_OK) clients->failed++;
-    proceed(call, wait, out);
+    http_call_dispatch(call, wait, out);
 }
 
 bool http_call_wait_is_over(const struct http_call *call, time_ns now)
 {
-    const struct clients *clients = call->client->clients;
+    const struct connections *clients = call->client->clients;
     if (!call->waits_for_node) return false;
     return clients->stopped || now >= call->began + clients->config->api_timeout ||
            !api_should_wait(clients->api, call->held);
 }
 
-void http_call_end_wait(struct http_call *call)
+void http_call_resume_held(struct http_call *call)
 {
     if (!call->waits_for_node) return;
     call->waits_for_node = false;

@@ -14,68 +14,70 @@
 /* The bytes of a signature that a token has, as hexadecimal digits. The rest is cut off. */
 #define SIGNATURE_BYTES 16u
 #define TOKEN_BYTES_MAX 128u
-/* How many users or programs are remembered; a power of two. Each may take one of SEEN_WAYS places. */
-#define SEEN_COUNT 8192u
-#define SEEN_WAYS 4u
+/* How many users or programs are remembered; a power of two. Each may take one of CACHE_WAYS places. */
+#define CACHE_ENTRIES 8192u
+#define CACHE_WAYS 4u
 
 /* Credentials that were checked not long ago. All zero if the place is free. */
-struct seen {
-    uint64_t mark; /* a part of the signature, which clients can't choose */
+struct cached_credential {
+    uint64_t cache_key; /* a part of the signature, which clients can't choose */
     uint64_t user;
     time_ns used;
     uint64_t revision; /* for a token of a signer: the revision that it names, and when it is valid */
     uint64_t not_before_s, expires_s;
 };
 
-struct identities {
+struct authenticator {
     const struct api *api;
     struct loop *loop;
     struct signer *signer; /* NULL if there is none */
     struct hmac *hmac;
     time_ns token_ttl;
-    struct seen *seen;     /* a hash table by mark */
-    struct buffer decoded; /* the name and password */
+    struct cached_credential *seen; /* a hash table by mark */
+    struct buffer decoded;          /* the name and password */
 };
 
-struct identities *identities_new(const struct api *api, struct loop *loop, struct signer *signer, time_ns token_ttl)
+struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
+                                        time_ns token_ttl)
 {
-    struct identities *identities = mem_alloc_zero(sizeof *identities);
-    identities->api = api;
-    identities->loop = loop;
-    identities->signer = signer;
-    identities->hmac = hmac_new();
-    identities->token_ttl = token_ttl;
-    return identities;
+    struct authenticator *authenticator = mem_alloc_zero(sizeof *authenticator);
+    authenticator->api = api;
+    authenticator->loop = loop;
+    authenticator->signer = signer;
+    authenticator->hmac = hmac_new();
+    authenticator->token_ttl = token_ttl;
+    return authenticator;
 }
 
-void identities_free(struct identities *identities)
+void authenticator_free(struct authenticator *authenticator)
 {
-    if (identities == NULL) return;
-    hmac_free(identities->hmac);
-    mem_free(identities->seen);
-    buffer_free(&identities->decoded);
-    mem_free(identities);
+    if (authenticator == NULL) return;
+    hmac_free(authenticator->hmac);
+    mem_free(authenticator->seen);
+    buffer_free(&authenticator->decoded);
+    mem_free(authenticator);
 }
 
 /* ---- signatures ---- */
 
 /* Signs a text with the cluster's secret. The cluster's id is signed, too, because a cluster that was restored from a
    member's files has the same secret. If there is no secret yet, the signature only serves as a mark. */
-static void sign(const struct identities *identities, const char *what, struct bytes text, uint8_t out[SIGNATURE_BYTES])
+static void sign_with_cluster_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
+                                     uint8_t out[SIGNATURE_BYTES])
 {
-    const struct users *users = kv_users(identities->api->kv);
+    const struct users *users = kv_users(authenticator->api->kv);
     uint64_t cluster;
     member_id self;
     raft_term term;
-    replog_identity(identities->api->replog, &cluster, &self, &term);
+    replog_identity(authenticator->api->replog, &cluster, &self, &term);
 
     struct bytes parts[] = {bytes_of(&cluster, sizeof cluster), bytes_of_string(what), text};
     uint8_t mac[SHA256_BYTES];
-    hmac_compute(identities->hmac, buffer_bytes(&users->secret), parts, ARRAY_COUNT(parts), mac);
+    hmac_compute(authenticator->hmac, buffer_bytes(&users->secret), parts, ARRAY_COUNT(parts), mac);
     memcpy(out, mac, SIGNATURE_BYTES);
 }
 
-static uint64_t mark_of(const uint8_t signature[SIGNATURE_BYTES])
+static uint64_t cache_key_of(const uint8_t signature[SIGNATURE_BYTES])
 {
     return get_u64(signature) | 1; /* 0 means that there is no mark */
 }
@@ -83,73 +85,75 @@ static uint64_t mark_of(const uint8_t signature[SIGNATURE_BYTES])
 /* ---- credentials that were seen before ---- */
 
 /* Returns the places where credentials with this mark may be. */
-static struct seen *set_of(struct identities *identities, uint64_t mark)
+static struct cached_credential *cache_set_of(struct authenticator *authenticator, uint64_t cache_key)
 {
-    if (identities->seen == NULL) identities->seen = mem_alloc_zero(SEEN_COUNT * sizeof identities->seen[0]);
-    return &identities->seen[(mark >> 1) % (SEEN_COUNT / SEEN_WAYS) * SEEN_WAYS];
+    if (authenticator->seen == NULL)
+        authenticator->seen = mem_alloc_zero(CACHE_ENTRIES * sizeof authenticator->seen[0]);
+    return &authenticator->seen[(cache_key >> 1) % (CACHE_ENTRIES / CACHE_WAYS) * CACHE_WAYS];
 }
 
 /* Returns NULL if there are no such credentials, or if they weren't used within the time to live. */
-static struct seen *find_seen(struct identities *identities, uint64_t mark)
+static struct cached_credential *auth_cache_find(struct authenticator *authenticator, uint64_t cache_key)
 {
-    struct seen *set = set_of(identities, mark);
-    for (size_t i = 0; i < SEEN_WAYS; i++) {
-        bool is_old = loop_now(identities->loop) - set[i].used >= identities->token_ttl;
-        if (set[i].mark == mark) return is_old ? NULL : &set[i];
+    struct cached_credential *set = cache_set_of(authenticator, cache_key);
+    for (size_t i = 0; i < CACHE_WAYS; i++) {
+        bool is_old = loop_now(authenticator->loop) - set[i].used >= authenticator->token_ttl;
+        if (set[i].cache_key == cache_key) return is_old ? NULL : &set[i];
     }
     return NULL;
 }
 
 /* Returns how many places of the set this user has. */
-static unsigned count_places(const struct seen *set, uint64_t user)
+static unsigned count_user_slots(const struct cached_credential *set, uint64_t user)
 {
     unsigned count = 0;
-    for (size_t i = 0; i < SEEN_WAYS; i++) count += set[i].user == user;
+    for (size_t i = 0; i < CACHE_WAYS; i++) count += set[i].user == user;
     return count;
 }
 
 /* Remembers the credentials. They take their old place, or one that is free or out of use. Otherwise the user who has
    the most places, with the new one, loses the least recently used of them. */
-static void note(struct identities *identities, const struct seen *new)
+static void auth_cache_insert(struct authenticator *authenticator, const struct cached_credential *new)
 {
-    struct seen *set = set_of(identities, new->mark), *place = NULL;
+    struct cached_credential *set = cache_set_of(authenticator, new->cache_key), *victim = NULL;
     unsigned most = 0;
-    for (size_t i = 0; i < SEEN_WAYS; i++) {
-        bool is_free = set[i].mark == 0 || new->used - set[i].used >= identities->token_ttl;
-        unsigned count = is_free ? SEEN_WAYS + 1 : count_places(set, set[i].user) + (set[i].user == new->user);
-        if (set[i].mark == new->mark) count = SEEN_WAYS + 2;
-        if (count < most || (count == most && set[i].used >= place->used)) continue;
+    for (size_t i = 0; i < CACHE_WAYS; i++) {
+        bool is_free = set[i].cache_key == 0 || new->used - set[i].used >= authenticator->token_ttl;
+        unsigned count = is_free ? CACHE_WAYS + 1 : count_user_slots(set, set[i].user) + (set[i].user == new->user);
+        if (set[i].cache_key == new->cache_key) count = CACHE_WAYS + 2;
+        if (count < most || (count == most && set[i].used >= victim->used)) continue;
         most = count;
-        place = &set[i];
+        victim = &set[i];
     }
-    *place = *new;
+    *victim = *new;
 }
 
-static void note_user(struct identities *identities, uint64_t mark, uint64_t user)
+static void auth_cache_insert_user(struct authenticator *authenticator, uint64_t cache_key, uint64_t user)
 {
-    note(identities, &(struct seen){.mark = mark, .user = user, .used = loop_now(identities->loop)});
+    auth_cache_insert(authenticator, &(struct cached_credential){
+                                         .cache_key = cache_key, .user = user, .used = loop_now(authenticator->loop)});
 }
 
 /* Returns the user for whom the credentials were used within the time to live, or 0. */
-static uint64_t find_user(struct identities *identities, uint64_t mark)
+static uint64_t auth_cache_find_user(struct authenticator *authenticator, uint64_t cache_key)
 {
-    const struct seen *seen = find_seen(identities, mark);
+    const struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
     return seen != NULL ? seen->user : 0;
 }
 
 /* ---- tokens ---- */
 
-static time_ns wall_clock_s(const struct identities *identities)
+static time_ns wall_clock_s(const struct authenticator *authenticator)
 {
-    return loop_wall_clock(identities->loop) / TIME_NS_PER_S;
+    return loop_wall_clock(authenticator->loop) / TIME_NS_PER_S;
 }
 
-static bool make_jwt(struct identities *identities, uint64_t number, struct buffer *out)
+static bool issue_jwt(struct authenticator *authenticator, uint64_t number, struct buffer *out)
 {
-    const struct users *users = kv_users(identities->api->kv);
+    const struct users *users = kv_users(authenticator->api->kv);
     const struct user *user = users_find_id(users, number);
-    struct signer *signer = identities->signer;
-    uint64_t expires_s = (uint64_t)(wall_clock_s(identities) + signer->token_ttl / TIME_NS_PER_S);
+    struct signer *signer = authenticator->signer;
+    uint64_t expires_s = (uint64_t)(wall_clock_s(authenticator) + signer->token_ttl / TIME_NS_PER_S);
     struct buffer signature = {0};
     jwt_write(signer->algorithm, buffer_bytes(&user->name), users->revision, expires_s, out);
     bool good = signer_sign(signer, buffer_bytes(out), &signature);
@@ -160,13 +164,13 @@ static bool make_jwt(struct identities *identities, uint64_t number, struct buff
 
 /* Makes a token like "5.66a1b2c3.0123456789abcdef0123456789abcdef": the user's number, the seconds since 1970, and the
    signature of both. */
-bool identities_make_token(struct identities *identities, uint64_t number, struct buffer *out)
+bool authenticator_issue_token(struct authenticator *authenticator, uint64_t number, struct buffer *out)
 {
-    if (identities->signer != NULL) return make_jwt(identities, number, out);
+    if (authenticator->signer != NULL) return issue_jwt(authenticator, number, out);
     size_t begin = out->size;
-    buffer_append_format(out, "%" PRIx64 ".%" PRIx64, number, (uint64_t)wall_clock_s(identities));
+    buffer_append_format(out, "%" PRIx64 ".%" PRIx64, number, (uint64_t)wall_clock_s(authenticator));
     uint8_t signature[SIGNATURE_BYTES];
-    sign(identities, "token ", bytes_of(out->data + begin, out->size - begin), signature);
+    sign_with_cluster_secret(authenticator, "token ", bytes_of(out->data + begin, out->size - begin), signature);
     char hex[HEX_TEXT_BYTES(SIGNATURE_BYTES)];
     hex_encode(bytes_of(signature, sizeof signature), hex);
     buffer_append_format(out, ".%s", hex);
@@ -174,7 +178,7 @@ bool identities_make_token(struct identities *identities, uint64_t number, struc
 }
 
 /* Reads hexadecimal digits up to a dot. Returns false if there is no such number. */
-static bool read_number(struct reader *reader, uint64_t *out)
+static bool parse_token_number(struct reader *reader, uint64_t *out)
 {
     const uint8_t *dot = reader_left(reader) > 0 ? memchr(reader->at, '.', reader_left(reader)) : NULL;
     if (dot == NULL) return false;
@@ -184,35 +188,36 @@ static bool read_number(struct reader *reader, uint64_t *out)
 }
 
 /* Returns true if the rest of the token is the signature of the part before it. */
-static bool is_signed(const struct identities *identities, struct bytes token, const struct reader *rest,
-                      uint64_t *mark)
+static bool verify_token_signature(const struct authenticator *authenticator, struct bytes token,
+                                   const struct reader *rest, uint64_t *cache_key)
 {
     uint8_t signature[SIGNATURE_BYTES], given[SIGNATURE_BYTES];
     size_t left = reader_left(rest);
     if (!hex_decode(bytes_of(rest->at, left), given, sizeof given)) return false;
-    sign(identities, "token ", bytes_of(token.data, token.size - left - 1), signature);
-    *mark = mark_of(signature);
+    sign_with_cluster_secret(authenticator, "token ", bytes_of(token.data, token.size - left - 1), signature);
+    *cache_key = cache_key_of(signature);
     return hmac_equal(signature, given, SIGNATURE_BYTES);
 }
 
-static bool find_by_token(struct identities *identities, struct bytes token, const struct kv_result *result,
-                          struct caller *out, struct awaited_request *awaited_request)
+static bool authenticate_token(struct authenticator *authenticator, struct bytes token, const struct kv_result *result,
+                               struct caller *out, struct awaited_request *awaited_request)
 {
-    const struct users *users = kv_users(identities->api->kv);
+    const struct users *users = kv_users(authenticator->api->kv);
     struct reader reader = reader_of(token);
-    uint64_t number, made_s, mark;
+    uint64_t number, made_s, cache_key;
     out->problem = ERR_BAD_TOKEN;
-    if (token.size > TOKEN_BYTES_MAX || !read_number(&reader, &number) || !read_number(&reader, &made_s)) return true;
+    if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
+        return true;
     /* Another member made the token, and may know a user, a password or a secret that this member doesn't know yet. */
     if ((number > users->revision || users->secret.size == 0) && result == NULL) {
         awaited_request->wait = API_READ;
         return false;
     }
-    bool is_good = users->secret.size > 0 && is_signed(identities, token, &reader, &mark);
+    bool is_good = users->secret.size > 0 && verify_token_signature(authenticator, token, &reader, &cache_key);
     if (!is_good || users_find_id(users, number) == NULL) return true;
-    bool is_new = wall_clock_s(identities) <= (time_ns)made_s + identities->token_ttl / TIME_NS_PER_S;
-    if (!is_new && find_user(identities, mark) != number) return true;
-    note_user(identities, mark, number);
+    bool is_new = wall_clock_s(authenticator) <= (time_ns)made_s + authenticator->token_ttl / TIME_NS_PER_S;
+    if (!is_new && auth_cache_find_user(authenticator, cache_key) != number) return true;
+    auth_cache_insert_user(authenticator, cache_key, number);
     *out = (struct caller){.user = number};
     return true;
 }
@@ -221,48 +226,50 @@ static bool find_by_token(struct identities *identities, struct bytes token, con
 
 /* Reads a token's contents, either from those seen before, or after checking its signature. Returns false if the token
    isn't valid. */
-static bool read_jwt(struct identities *identities, struct bytes token, struct seen *out)
+static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes token, struct cached_credential *out)
 {
-    const struct users *users = kv_users(identities->api->kv);
+    const struct users *users = kv_users(authenticator->api->kv);
     uint8_t signature[SIGNATURE_BYTES];
     work_add(token.size * WORK_JSON_BYTE); /* to hash it takes as long as to parse it */
-    sign(identities, "jwt ", token, signature);
-    uint64_t mark = mark_of(signature);
-    struct seen *seen = find_seen(identities, mark);
+    sign_with_cluster_secret(authenticator, "jwt ", token, signature);
+    uint64_t cache_key = cache_key_of(signature);
+    struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
     /* A user with a new password has a new number. */
     if (seen == NULL || users_find_id(users, seen->user) == NULL) {
         struct jwt jwt;
-        bool good = jwt_read(token, identities->signer->algorithm, &jwt) &&
-                    signer_verify(identities->signer, jwt.signed_part, buffer_bytes(&jwt.signature));
+        bool good = jwt_read(token, authenticator->signer->algorithm, &jwt) &&
+                    signer_verify(authenticator->signer, jwt.signed_part, buffer_bytes(&jwt.signature));
         const struct user *user = good ? users_find(users, buffer_bytes(&jwt.user)) : NULL;
-        *out = (struct seen){
-            .mark = mark, .revision = jwt.revision, .not_before_s = jwt.not_before_s, .expires_s = jwt.expires_s};
-        out->used = loop_now(identities->loop);
+        *out = (struct cached_credential){.cache_key = cache_key,
+                                          .revision = jwt.revision,
+                                          .not_before_s = jwt.not_before_s,
+                                          .expires_s = jwt.expires_s};
+        out->used = loop_now(authenticator->loop);
         if (user != NULL) out->user = user->id;
         jwt_free(&jwt);
         if (!good) return false;
-        if (out->user != 0) note(identities, out); /* else this member may not know the user yet */
+        if (out->user != 0) auth_cache_insert(authenticator, out); /* else this member may not know the user yet */
     } else {
-        seen->used = loop_now(identities->loop);
+        seen->used = loop_now(authenticator->loop);
         *out = *seen;
     }
-    uint64_t now_s = (uint64_t)wall_clock_s(identities);
+    uint64_t now_s = (uint64_t)wall_clock_s(authenticator);
     return out->not_before_s <= now_s && now_s < out->expires_s;
 }
 
-static bool find_by_jwt(struct identities *identities, struct bytes token, const struct kv_result *result,
-                        struct caller *out, struct awaited_request *awaited_request)
+static bool authenticate_jwt(struct authenticator *authenticator, struct bytes token, const struct kv_result *result,
+                             struct caller *out, struct awaited_request *awaited_request)
 {
-    const struct users *users = kv_users(identities->api->kv);
-    struct seen said;
+    const struct users *users = kv_users(authenticator->api->kv);
+    struct cached_credential claims;
     out->problem = ERR_BAD_TOKEN;
-    if (token.size > JWT_BYTES_MAX || !read_jwt(identities, token, &said)) return true;
-    if (said.revision > users->revision && result == NULL) {
+    if (token.size > JWT_BYTES_MAX || !verify_jwt_cached(authenticator, token, &claims)) return true;
+    if (claims.revision > users->revision && result == NULL) {
         awaited_request->wait = API_READ;
         return false;
     }
-    *out = said.user != 0 ? (struct caller){.user = said.user} : (struct caller){.problem = ERR_DENIED};
-    out->token_revision = said.revision > 0 ? said.revision : 1; /* 1 is the revision before any change of users */
+    *out = claims.user != 0 ? (struct caller){.user = claims.user} : (struct caller){.problem = ERR_DENIED};
+    out->token_revision = claims.revision > 0 ? claims.revision : 1; /* 1 is the revision before any change of users */
     return true;
 }
 
@@ -270,13 +277,13 @@ static bool find_by_jwt(struct identities *identities, struct bytes token, const
 
 /* Has the password compared with the hash of the user that it names, whose number is put into out->user. Returns false
    if the credentials are malformed. */
-static bool begin_comparison(struct identities *identities, struct bytes text, struct caller *out,
-                             struct awaited_request *awaited_request)
+static bool begin_password_check(struct authenticator *authenticator, struct bytes text, struct caller *out,
+                                 struct awaited_request *awaited_request)
 {
     struct bytes name, password;
-    buffer_clear(&identities->decoded);
-    if (!credentials_decode(text, &identities->decoded, &name, &password)) return false;
-    const struct user *user = users_find(kv_users(identities->api->kv), name);
+    buffer_clear(&authenticator->decoded);
+    if (!credentials_decode(text, &authenticator->decoded, &name, &password)) return false;
+    const struct user *user = users_find(kv_users(authenticator->api->kv), name);
     out->user = user != NULL ? user->id : 0;
     awaited_request->wait = API_CHECK_PASSWORD;
     awaited_request->password = password;
@@ -286,17 +293,18 @@ static bool begin_comparison(struct identities *identities, struct bytes text, s
 
 /* Finds the user in two steps. First this member has to learn of the latest changes of users, and then the password is
    hashed. Between the calls, out->problem says which step is under way. */
-static bool find_by_password(struct identities *identities, struct bytes text, const struct kv_result *result,
-                             struct caller *out, struct awaited_request *awaited_request)
+static bool authenticate_password(struct authenticator *authenticator, struct bytes text,
+                                  const struct kv_result *result, struct caller *out,
+                                  struct awaited_request *awaited_request)
 {
-    const struct users *users = kv_users(identities->api->kv);
+    const struct users *users = kv_users(authenticator->api->kv);
     uint8_t signature[SIGNATURE_BYTES];
-    sign(identities, "password ", text, signature);
-    uint64_t mark = mark_of(signature);
+    sign_with_cluster_secret(authenticator, "password ", text, signature);
+    uint64_t cache_key = cache_key_of(signature);
     bool was_compared = result != NULL && out->problem == ERR_BAD_PASSWORD;
-    uint64_t number = was_compared ? out->user : find_user(identities, mark);
+    uint64_t number = was_compared ? out->user : auth_cache_find_user(authenticator, cache_key);
     if (number != 0 && users_find_id(users, number) != NULL) {
-        note_user(identities, mark, number);
+        auth_cache_insert_user(authenticator, cache_key, number);
         *out = (struct caller){.user = number};
         return true;
     }
@@ -306,29 +314,30 @@ static bool find_by_password(struct identities *identities, struct bytes text, c
         return false;
     }
     *out = (struct caller){.problem = ERR_BAD_PASSWORD};
-    return was_compared || !begin_comparison(identities, text, out, awaited_request);
+    return was_compared || !begin_password_check(authenticator, text, out, awaited_request);
 }
 
 /* Finds the user of a status request by the last passwords that this member has applied, if it can't learn of newer
    ones now. The password may have been changed since, so a match isn't remembered for other requests, and a mismatch
    doesn't prove it wrong. Between the calls, out->problem is ERR_NO_LEADER. */
-static bool find_by_last_password(struct identities *identities, struct bytes text, const struct kv_result *result,
-                                  struct caller *out, struct awaited_request *awaited_request)
+static bool authenticate_password_locally(struct authenticator *authenticator, struct bytes text,
+                                          const struct kv_result *result, struct caller *out,
+                                          struct awaited_request *awaited_request)
 {
     if (result != NULL) {
         bool matches = result->error == ERR_OK && out->user != 0;
         *out = matches ? (struct caller){.user = out->user} : (struct caller){.problem = ERR_NO_LEADER};
         return true;
     }
-    if (find_by_password(identities, text, NULL, out, awaited_request)) return true; /* it was remembered */
+    if (authenticate_password(authenticator, text, NULL, out, awaited_request)) return true; /* it was remembered */
     *out = (struct caller){.problem = ERR_NO_LEADER};
-    return !begin_comparison(identities, text, out, awaited_request);
+    return !begin_password_check(authenticator, text, out, awaited_request);
 }
 
 /* ---- all credentials ---- */
 
-static bool find_by_name(const struct users *users, const char *name, const struct kv_result *result,
-                         struct caller *out, struct awaited_request *awaited_request)
+static bool authenticate_common_name(const struct users *users, const char *name, const struct kv_result *result,
+                                     struct caller *out, struct awaited_request *awaited_request)
 {
     const struct user *user = users_find(users, bytes_of_string(name));
     if (user == NULL && result == NULL) { /* this member may not know the user yet */
@@ -339,17 +348,18 @@ static bool find_by_name(const struct users *users, const char *name, const stru
     return true;
 }
 
-const struct kv_result *identities_in_time(const struct kv_result *result, time_ns took, time_ns limit)
+const struct kv_result *authenticator_check_deadline(const struct kv_result *result, time_ns took, time_ns limit)
 {
     static const struct kv_result too_late = {.error = ERR_OVERLOADED};
     return took < limit ? result : &too_late;
 }
 
-bool identities_find(struct identities *identities, const struct credentials *credentials, const char *common_name,
-                     const struct kv_result *result, struct caller *out, struct awaited_request *awaited_request)
+bool authenticator_identify(struct authenticator *authenticator, const struct credentials *credentials,
+                            const char *common_name, const struct kv_result *result, struct caller *out,
+                            struct awaited_request *awaited_request)
 {
     if (result == NULL) *out = (struct caller){.user = 0};
-    const struct kv *kv = identities->api->kv;
+    const struct kv *kv = authenticator->api->kv;
     if (kv == NULL || !kv_users(kv)->enabled) {
         *out = (struct caller){.unchecked = credentials->kind != CREDENTIALS_NONE || common_name != NULL};
         /* Tokens are made only while authentication is on. So this member may not know yet that it is on. */
@@ -363,14 +373,15 @@ bool identities_find(struct identities *identities, const struct credentials *cr
     }
     switch (credentials->kind) {
     case CREDENTIALS_TOKEN:
-        if (identities->signer != NULL) return find_by_jwt(identities, credentials->text, result, out, awaited_request);
-        return find_by_token(identities, credentials->text, result, out, awaited_request);
+        if (authenticator->signer != NULL)
+            return authenticate_jwt(authenticator, credentials->text, result, out, awaited_request);
+        return authenticate_token(authenticator, credentials->text, result, out, awaited_request);
     case CREDENTIALS_PASSWORD:
-        return find_by_password(identities, credentials->text, result, out, awaited_request);
+        return authenticate_password(authenticator, credentials->text, result, out, awaited_request);
     case CREDENTIALS_NONE:
         break;
     }
-    return common_name == NULL || find_by_name(kv_users(kv), common_name, result, out, awaited_request);
+    return common_name == NULL || authenticate_common_name(kv_users(kv), common_name, result, out, awaited_request);
 }
 
 static bool is_status_without_quorum(const struct api *api, const struct http1_request *request)
@@ -379,12 +390,12 @@ static bool is_status_without_quorum(const struct api *api, const struct http1_r
     return replog_current(api->replog)->leader == 0 && api_is_status(request);
 }
 
-bool identities_find_by_http(struct identities *identities, const struct http1_request *request,
-                             const char *common_name, const struct kv_result *result, struct caller *out,
-                             struct awaited_request *awaited_request)
+bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
+                                 const char *common_name, const struct kv_result *result, struct caller *out,
+                                 struct awaited_request *awaited_request)
 {
-    if (api_is_check(request->path) && !api_asks_for_folders(request)) return true;
-    const struct api *api = identities->api;
+    if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) return true;
+    const struct api *api = authenticator->api;
     enum error rejection = api->caught_up ? ERR_OK : api_check_state(api, api_needs_of(request));
     if (rejection != ERR_OK) { /* api_begin rejects the request, whoever has sent it */
         *out = (struct caller){.problem = rejection};
@@ -394,27 +405,27 @@ bool identities_find_by_http(struct identities *identities, const struct http1_r
     struct credentials credentials = credentials_of(http1_request_header(request, "authorization"));
     if (credentials.kind == CREDENTIALS_PASSWORD &&
         (result == NULL ? is_status_without_quorum(api, request) : out->problem == ERR_NO_LEADER)) {
-        return find_by_last_password(identities, credentials.text, result, out, awaited_request);
+        return authenticate_password_locally(authenticator, credentials.text, result, out, awaited_request);
     }
     /* The gateway ignores certificates, as in etcd, whose gateway would show a certificate of its own. */
     if (etcd_is_json_path(request->path)) common_name = NULL;
-    return identities_find(identities, &credentials, common_name, result, out, awaited_request);
+    return authenticator_identify(authenticator, &credentials, common_name, result, out, awaited_request);
 }
 
-void identities_note_owner(const struct identities *identities, const struct caller *caller, struct flow *flow)
+void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow)
 {
-    const struct kv *kv = identities->api->kv;
+    const struct kv *kv = authenticator->api->kv;
     uint64_t owner = caller->user != 0 ? caller->user : flow->origin;
     if (flow->owner == owner || kv == NULL) return;
     if (users_identify(kv_users(kv), caller) == ERR_OK) flow->owner = owner;
 }
 
-void identities_note_sender(struct identities *identities, const struct http1_request *head, const char *common_name,
-                            struct flow *flow)
+void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
+                                   const char *common_name, struct flow *flow)
 {
     struct caller caller;
     struct awaited_request awaited_request;
     if (flow->owner != 0 || api_is_check(head->path)) return;
-    if (!identities_find_by_http(identities, head, common_name, NULL, &caller, &awaited_request)) return;
-    identities_note_owner(identities, &caller, flow);
+    if (!authenticator_identify_http(authenticator, head, common_name, NULL, &caller, &awaited_request)) return;
+    authenticator_set_owner(authenticator, &caller, flow);
 }

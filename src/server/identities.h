@@ -20,14 +20,15 @@
 #include "port/loop.h"
 #include "server/scheduler.h"
 
-#define IDENTITIES_TOKEN_TTL_DEFAULT (300 * TIME_NS_PER_S)
+#define AUTH_TOKEN_TTL_DEFAULT (300 * TIME_NS_PER_S)
 
-struct identities;
+struct authenticator;
 
 /* All arguments are borrowed. With a signer, tokens are JSON Web Tokens (api/jwt.h), which have their own expiry time.
    After a change of users or roles, requests for keys with an older token are refused, as in etcd. */
-struct identities *identities_new(const struct api *api, struct loop *loop, struct signer *signer, time_ns token_ttl);
-void identities_free(struct identities *identities);
+struct authenticator *authenticator_new(const struct api *api, struct loop *loop, struct signer *signer,
+                                        time_ns token_ttl);
+void authenticator_free(struct authenticator *authenticator);
 
 /*
  * Finds the user that a request comes from. Returns true if *out has the user, or the reason why the user isn't known.
@@ -36,27 +37,28 @@ void identities_free(struct identities *identities);
  * next call of any function here. `common_name` is that of a certificate, or NULL, and is used only if there are no
  * credentials.
  */
-bool identities_find(struct identities *identities, const struct credentials *credentials, const char *common_name,
-                     const struct kv_result *result, struct caller *out, struct awaited_request *awaited_request);
+bool authenticator_identify(struct authenticator *authenticator, const struct credentials *credentials,
+                            const char *common_name, const struct kv_result *result, struct caller *out,
+                            struct awaited_request *awaited_request);
 
 /* Does the same for an HTTP request. Anybody may ask for a check (api_is_check), so no user is looked for then. If
    the member knows no leader, the password of a status request (api_is_status) is checked without a read barrier. */
-bool identities_find_by_http(struct identities *identities, const struct http1_request *request,
-                             const char *common_name, const struct kv_result *result, struct caller *out,
-                             struct awaited_request *awaited_request);
+bool authenticator_identify_http(struct authenticator *authenticator, const struct http1_request *request,
+                                 const char *common_name, const struct kv_result *result, struct caller *out,
+                                 struct awaited_request *awaited_request);
 /* Notes that the flow's connection belongs to the caller (flow.owner), unless authentication is on and the caller has
    no valid credentials. */
-void identities_note_owner(const struct identities *identities, const struct caller *caller, struct flow *flow);
+void authenticator_set_owner(const struct authenticator *authenticator, const struct caller *caller, struct flow *flow);
 /* Does this for a request whose body is still arriving, if its user can be found at once. */
-void identities_note_sender(struct identities *identities, const struct http1_request *head, const char *common_name,
-                            struct flow *flow);
+void authenticator_set_owner_early(struct authenticator *authenticator, const struct http1_request *head,
+                                   const char *common_name, struct flow *flow);
 
-/* Returns the result to pass to identities_find: `result` itself, or ERR_OVERLOADED if the awaited request `took` as
+/* Returns the result to pass to authenticator_identify: `result` itself, or ERR_OVERLOADED if the awaited request `took` as
    long as `limit`. The check of a password may take so long that nobody waits for the request any more. Then the
    request mustn't change anything. */
-const struct kv_result *identities_in_time(const struct kv_result *result, time_ns took, time_ns limit);
+const struct kv_result *authenticator_check_deadline(const struct kv_result *result, time_ns took, time_ns limit);
 
 /* Appends a new token. There must be a secret. Returns false if the signer can only check tokens. */
-bool identities_make_token(struct identities *identities, uint64_t number, struct buffer *out);
+bool authenticator_issue_token(struct authenticator *authenticator, uint64_t number, struct buffer *out);
 
 #endif

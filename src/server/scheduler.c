@@ -14,64 +14,64 @@ struct postponed_result {
 
 void scheduler_init(struct scheduler *scheduler)
 {
-    *scheduler = (struct scheduler){.work_left = TURN_WORK_MAX, .little_left = TURN_LITTLE_WORK_MAX};
-    TAILQ_INIT(&scheduler->little);
+    *scheduler = (struct scheduler){.work_left = ITERATION_WORK_MAX, .light_left = ITERATION_LIGHT_WORK_MAX};
+    TAILQ_INIT(&scheduler->light);
     TAILQ_INIT(&scheduler->busy);
     TAILQ_INIT(&scheduler->next);
 }
 
 void flow_init(struct flow *flow)
 {
-    *flow = (struct flow){.place = FLOW_IDLE};
+    *flow = (struct flow){.queue = FLOW_IDLE};
     STAILQ_INIT(&flow->postponed);
 }
 
-static struct flow_list *list_of(struct scheduler *scheduler, enum flow_place place)
+static struct flow_list *scheduler_list_of(struct scheduler *scheduler, enum flow_queue queue)
 {
-    CHECK(place != FLOW_IDLE);
-    return place == FLOW_HAD_LITTLE ? &scheduler->little : place == FLOW_IS_BUSY ? &scheduler->busy : &scheduler->next;
+    CHECK(queue != FLOW_IDLE);
+    return queue == FLOW_IS_LIGHT ? &scheduler->light : queue == FLOW_IS_BUSY ? &scheduler->busy : &scheduler->next;
 }
 
-static void stand_back(struct scheduler *scheduler, struct flow *flow)
+static void dequeue_flow(struct scheduler *scheduler, struct flow *flow)
 {
-    if (flow->place != FLOW_IDLE) TAILQ_REMOVE(list_of(scheduler, flow->place), flow, in_turn);
-    flow->place = FLOW_IDLE;
+    if (flow->queue != FLOW_IDLE) TAILQ_REMOVE(scheduler_list_of(scheduler, flow->queue), flow, in_queue);
+    flow->queue = FLOW_IDLE;
 }
 
 /* Puts the flow at the end of its queue, if anything of it is waiting. */
-static void stand_in_line(struct scheduler *scheduler, struct flow *flow)
+static void requeue_flow(struct scheduler *scheduler, struct flow *flow)
 {
-    stand_back(scheduler, flow);
+    dequeue_flow(scheduler, flow);
     if (STAILQ_EMPTY(&flow->postponed)) return;
     bool is_due = STAILQ_FIRST(&flow->postponed)->due <= scheduler->number;
-    flow->place = !is_due ? FLOW_IS_NEXT : flow_is_busy(flow) ? FLOW_IS_BUSY : FLOW_HAD_LITTLE;
-    TAILQ_INSERT_TAIL(list_of(scheduler, flow->place), flow, in_turn);
+    flow->queue = !is_due ? FLOW_IS_NEXT : flow_is_busy(flow) ? FLOW_IS_BUSY : FLOW_IS_LIGHT;
+    TAILQ_INSERT_TAIL(scheduler_list_of(scheduler, flow->queue), flow, in_queue);
 }
 
-static struct kv_result take_first(struct flow *flow)
+static struct kv_result pop_postponed_result(struct flow *flow)
 {
-    struct postponed_result *response = STAILQ_FIRST(&flow->postponed);
-    struct kv_result result = response->result;
+    struct postponed_result *postponed = STAILQ_FIRST(&flow->postponed);
+    struct kv_result result = postponed->result;
     STAILQ_REMOVE_HEAD(&flow->postponed, next);
-    mem_free(response);
+    mem_free(postponed);
     return result;
 }
 
 void scheduler_remove(struct scheduler *scheduler, struct flow *flow)
 {
-    while (!STAILQ_EMPTY(&flow->postponed)) kv_outcome_free(take_first(flow).outcome);
-    stand_back(scheduler, flow);
+    while (!STAILQ_EMPTY(&flow->postponed)) kv_outcome_free(pop_postponed_result(flow).outcome);
+    dequeue_flow(scheduler, flow);
 }
 
-static void reduce(uint64_t *left, uint64_t work)
+static void reduce_budget(uint64_t *left, uint64_t work)
 {
     *left -= work < *left ? work : *left;
 }
 
-static void spend(struct scheduler *scheduler, uint64_t work)
+static void spend_work_budget(struct scheduler *scheduler, uint64_t work)
 {
-    reduce(scheduler->work_left > 0 ? &scheduler->work_left : &scheduler->little_left, work);
-    if (scheduler->is_ending) reduce(&scheduler->postponed_left, work);
+    reduce_budget(scheduler->work_left > 0 ? &scheduler->work_left : &scheduler->light_left, work);
+    if (scheduler->is_draining) reduce_budget(&scheduler->postponed_left, work);
 }
 
 uint64_t scheduler_work(const struct scheduler *scheduler)
@@ -83,10 +83,10 @@ uint64_t scheduler_charge(struct scheduler *scheduler, struct flow *flow, uint64
 {
     uint64_t work = scheduler_work(scheduler) - begun;
     flow->recent_work += work;
-    spend(scheduler, work);
+    spend_work_budget(scheduler, work);
     if (work > FLOW_OVERRUN_WORK) {
         scheduler->overran = true;
-        scheduler->work_left = scheduler->little_left = 0;
+        scheduler->work_left = scheduler->light_left = 0;
     }
     return work;
 }
@@ -94,53 +94,53 @@ uint64_t scheduler_charge(struct scheduler *scheduler, struct flow *flow, uint64
 void scheduler_charge_common(struct scheduler *scheduler, uint64_t work)
 {
     scheduler->common_work += work;
-    spend(scheduler, work);
+    spend_work_budget(scheduler, work);
 }
 
 uint64_t scheduler_budget(const struct scheduler *scheduler, const struct flow *flow)
 {
-    if (flow->place != FLOW_IDLE) return 0;
-    return scheduler->work_left > 0 || flow_is_busy(flow) ? scheduler->work_left : scheduler->little_left;
+    if (flow->queue != FLOW_IDLE) return 0;
+    return scheduler->work_left > 0 || flow_is_busy(flow) ? scheduler->work_left : scheduler->light_left;
 }
 
 void scheduler_postpone(struct scheduler *scheduler, struct flow *flow, struct kv_result *result)
 {
-    struct postponed_result *response = mem_alloc(sizeof *response);
-    *response = (struct postponed_result){.due = scheduler->number + scheduler->is_ending, .result = *result};
+    struct postponed_result *postponed = mem_alloc(sizeof *postponed);
+    *postponed = (struct postponed_result){.due = scheduler->number + scheduler->is_draining, .result = *result};
     result->outcome = NULL;
-    STAILQ_INSERT_TAIL(&flow->postponed, response, next);
-    if (flow->place == FLOW_IDLE) stand_in_line(scheduler, flow);
+    STAILQ_INSERT_TAIL(&flow->postponed, postponed, next);
+    if (flow->queue == FLOW_IDLE) requeue_flow(scheduler, flow);
 }
 
-void scheduler_end_begin(struct scheduler *scheduler)
+void scheduler_begin_drain(struct scheduler *scheduler)
 {
-    CHECK(!scheduler->is_ending);
-    scheduler->is_ending = true;
-    scheduler->answered = 0;
+    CHECK(!scheduler->is_draining);
+    scheduler->is_draining = true;
+    scheduler->delivered_count = 0;
     scheduler->postponed_left =
-        scheduler->work_left > TURN_POSTPONED_WORK_MIN ? scheduler->work_left : TURN_POSTPONED_WORK_MIN;
+        scheduler->work_left > ITERATION_POSTPONED_WORK_MIN ? scheduler->work_left : ITERATION_POSTPONED_WORK_MIN;
 }
 
 bool scheduler_next(struct scheduler *scheduler, struct flow **flow, struct kv_result *result)
 {
     if (scheduler->postponed_left == 0) return false;
-    struct flow *little = TAILQ_FIRST(&scheduler->little), *busy = TAILQ_FIRST(&scheduler->busy);
-    bool takes_busy = busy != NULL && (little == NULL || scheduler->answered % BUSY_SHARE == BUSY_SHARE - 1);
-    *flow = takes_busy ? busy : little;
+    struct flow *light = TAILQ_FIRST(&scheduler->light), *busy = TAILQ_FIRST(&scheduler->busy);
+    bool takes_busy = busy != NULL && (light == NULL || scheduler->delivered_count % BUSY_SHARE == BUSY_SHARE - 1);
+    *flow = takes_busy ? busy : light;
     if (*flow == NULL) return false;
-    scheduler->answered++;
-    *result = take_first(*flow);
-    stand_in_line(scheduler, *flow);
+    scheduler->delivered_count++;
+    *result = pop_postponed_result(*flow);
+    requeue_flow(scheduler, *flow);
     return true;
 }
 
-bool scheduler_end(struct scheduler *scheduler)
+bool scheduler_next_iteration(struct scheduler *scheduler)
 {
-    scheduler->is_ending = false;
+    scheduler->is_draining = false;
     scheduler->number++;
-    scheduler->work_left = scheduler->overran ? 0 : TURN_WORK_MAX;
-    scheduler->little_left = scheduler->overran ? 0 : TURN_LITTLE_WORK_MAX;
+    scheduler->work_left = scheduler->overran ? 0 : ITERATION_WORK_MAX;
+    scheduler->light_left = scheduler->overran ? 0 : ITERATION_LIGHT_WORK_MAX;
     scheduler->overran = false;
-    while (!TAILQ_EMPTY(&scheduler->next)) stand_in_line(scheduler, TAILQ_FIRST(&scheduler->next));
-    return !TAILQ_EMPTY(&scheduler->little) || !TAILQ_EMPTY(&scheduler->busy);
+    while (!TAILQ_EMPTY(&scheduler->next)) requeue_flow(scheduler, TAILQ_FIRST(&scheduler->next));
+    return !TAILQ_EMPTY(&scheduler->light) || !TAILQ_EMPTY(&scheduler->busy);
 }

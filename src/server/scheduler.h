@@ -23,39 +23,39 @@
 #include "kv/kv.h"
 
 /* The budget of a turn, about 8 ms. */
-#define TURN_WORK_MAX (8u * WORK_STEP_MAX)
+#define ITERATION_WORK_MAX (8u * WORK_STEP_MAX)
 /* An additional budget for flows that had little work lately. */
-#define TURN_LITTLE_WORK_MAX (2u * WORK_STEP_MAX)
+#define ITERATION_LIGHT_WORK_MAX (2u * WORK_STEP_MAX)
 /* The least work that is done for postponed results at the end of a turn, even if the budget was used up before. */
-#define TURN_POSTPONED_WORK_MIN (2u * WORK_STEP_MAX)
+#define ITERATION_POSTPONED_WORK_MIN (2u * WORK_STEP_MAX)
 /* A flow that had more work than this within a second counts as busy. */
-#define FLOW_LITTLE_WORK WORK_STEP_MAX
+#define FLOW_LIGHT_WORK_MAX WORK_STEP_MAX
 /* Parsing a large JSON body can't be divided, and may exceed all budgets. After a step of this size, only postponed
    results get work until the next loop iteration has ended, so that heartbeats wait for one such step, not for three. */
-#define FLOW_OVERRUN_WORK (4u * TURN_WORK_MAX)
+#define FLOW_OVERRUN_WORK (4u * ITERATION_WORK_MAX)
 
 struct postponed_result;
 
 struct flow {
-    TAILQ_ENTRY(flow) in_turn;
+    TAILQ_ENTRY(flow) in_queue;
     STAILQ_HEAD(, postponed_result) postponed;
     uint64_t recent_work; /* in this second; the owner resets it */
     uint64_t origin;      /* set by the owner; see struct caller */
     /* Whose share of the node's connections and memory the connection takes up (caller_owner). 0 for a guest
        (clients.h). */
     uint64_t owner;
-    enum flow_place { FLOW_IDLE, FLOW_HAD_LITTLE, FLOW_IS_BUSY, FLOW_IS_NEXT } place;
+    enum flow_queue { FLOW_IDLE, FLOW_IS_LIGHT, FLOW_IS_BUSY, FLOW_IS_NEXT } queue;
 };
 
 struct scheduler {
     uint64_t common_work; /* work so far that was done for no particular flow */
-    uint64_t work_left, little_left;
-    uint64_t postponed_left; /* the budget for postponed results at the end of the turn */
-    uint64_t number;         /* counts ends of turns */
-    uint32_t answered;       /* postponed results that were passed on in this turn */
-    bool is_ending;
-    bool overran;                                   /* see FLOW_OVERRUN_WORK */
-    TAILQ_HEAD(flow_list, flow) little, busy, next; /* next: flows whose results are due in the next turn */
+    uint64_t work_left, light_left;
+    uint64_t postponed_left;  /* the budget for postponed results at the end of the turn */
+    uint64_t number;          /* counts ends of turns */
+    uint32_t delivered_count; /* postponed results that were passed on in this turn */
+    bool is_draining;
+    bool overran;                                  /* see FLOW_OVERRUN_WORK */
+    TAILQ_HEAD(flow_list, flow) light, busy, next; /* next: flows whose results are due in the next turn */
 };
 
 void scheduler_init(struct scheduler *scheduler);
@@ -66,7 +66,7 @@ void scheduler_remove(struct scheduler *scheduler, struct flow *flow);
 /* Returns true if the flow had more than a little work lately. */
 static inline bool flow_is_busy(const struct flow *flow)
 {
-    return flow->recent_work > FLOW_LITTLE_WORK;
+    return flow->recent_work > FLOW_LIGHT_WORK_MAX;
 }
 
 /* Counts the work for a flow since `begun`, which is an earlier result of scheduler_work. Returns the amount. */
@@ -80,11 +80,11 @@ uint64_t scheduler_budget(const struct scheduler *scheduler, const struct flow *
 /* Puts off a result to a later time. Its outcome is moved. */
 void scheduler_postpone(struct scheduler *scheduler, struct flow *flow, struct kv_result *result);
 
-/* For the end of a turn: call scheduler_end_begin, then scheduler_next until it returns false. The caller owns the outcome of
+/* For the end of a turn: call scheduler_begin_drain, then scheduler_next until it returns false. The caller owns the outcome of
    *result. Flows may be removed between two calls. Results that are postponed meanwhile wait for the next turn. */
-void scheduler_end_begin(struct scheduler *scheduler);
+void scheduler_begin_drain(struct scheduler *scheduler);
 bool scheduler_next(struct scheduler *scheduler, struct flow **flow, struct kv_result *result);
 /* Begins the next turn. Returns true if results are waiting for it. */
-bool scheduler_end(struct scheduler *scheduler);
+bool scheduler_next_iteration(struct scheduler *scheduler);
 
 #endif

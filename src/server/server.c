@@ -3,8 +3,8 @@
  * the store's clients.
  *
  * The way of a write, from the client to the store and back: clients.c (bytes -> request -> api) -> awaited_requests.c
- * -> server_on_submit -> member_step -> server_on_turn_end -> member_flush -> ... -> the store applies it ->
- * clients_answer -> clients_flush.
+ * -> server_on_submit -> member_step -> server_on_iteration_end -> member_carry_out -> ... -> the store applies it ->
+ * connections_deliver_results -> connections_flush.
  */
 #include "server/server.h"
 
@@ -26,11 +26,11 @@
 
 /* How long a node that stops may take to hand over leadership and to answer requests. Requests that still wait after
    that are refused, and their clients have STOP_SENDING_TIME to receive this answer. */
-#define STOP_PATIENCE (5 * TIME_NS_PER_S)
+#define STOP_GRACE_PERIOD (5 * TIME_NS_PER_S)
 #define STOP_SENDING_TIME (1 * TIME_NS_PER_S)
 /* The most rounds in which a turn carries out effects. Without this limit, one busy connection could starve the
    others. */
-#define TURN_ROUNDS_MAX 64
+#define ITERATION_ROUNDS_MAX 64
 /* The work for watch events that is done before others have their turn (base/work.h). */
 #define EVENTS_WORK_MAX (4u * WORK_STEP_MAX)
 
@@ -41,7 +41,7 @@
 /* Denials are logged at most once in this time. The line names the last one, and has the number of all. */
 #define REJECTIONS_LOG_INTERVAL TIME_NS_PER_S
 
-/* The request number of the node's own read barrier (ask_for_read_index). */
+/* The request number of the node's own read barrier (request_startup_read). */
 #define CATCH_UP_REQUEST AWAITED_REQUESTS_UNUSED_NUMBER
 
 enum server_phase {
@@ -63,24 +63,24 @@ struct server {
     struct kv *kv;
     struct member *member; /* its log's machine is `kv` */
     struct kv_results results;
-    struct clients *clients;
-    struct identities *identities;
+    struct connections *clients;
+    struct authenticator *authenticator;
     time_ns refreshed;         /* when the figures of the operating system were last read */
     time_ns rejections_logged; /* when refusals were last logged */
     uint64_t logins_logged;    /* host.logins_rejected at that time */
     struct api api;
     struct api_host host;
-    struct largest_folders largest_folders;
+    struct largest_prefixes largest_prefixes;
     uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this turn */
     bool awaits_read_index; /* CATCH_UP_REQUEST is in flight */
 
     time_ns stop_deadline;
-    bool hands_over;      /* this member led when the stop began */
-    time_ns hand_over_at; /* when to try again to hand over leadership */
-    bool rejects;         /* the requests that were left are refused */
-    bool announced;       /* the log says that the node serves */
-    bool told_waiting;    /* the owner knows that the node waits for others */
-    time_ns stuck_since;  /* since when it has been unable to catch up */
+    bool was_leader;          /* this member led when the stop began */
+    time_ns next_transfer_at; /* when to try again to hand over leadership */
+    bool rejects;             /* the requests that were left are refused */
+    bool announced;           /* the log says that the node serves */
+    bool announced_waiting;   /* the owner knows that the node waits for others */
+    time_ns stuck_since;      /* since when it has been unable to catch up */
 };
 
 static time_ns now_of(const struct server *server)
@@ -108,7 +108,7 @@ static void server_on_password(void *user, uint64_t number, enum error error, co
     size_t size = strlen(hash);
     outcome->response.kind = TXN_NESTED;
     outcome->text = bytes_of(memcpy(arena_alloc(&outcome->arena, size), hash, size), size);
-    clients_answer(server->clients, &(struct kv_results){.items = &result, .count = 1});
+    connections_deliver_results(server->clients, &(struct kv_results){.items = &result, .count = 1});
     kv_outcome_free(result.outcome);
 }
 
@@ -170,31 +170,31 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
 /* A node has caught up once a linearizable read of its own succeeds. A read that times out is replaced by a new one, so
    the rules under which the node begins to serve are at most one request timeout old, however long it took to get
    there. */
-static void ask_for_read_index(struct server *server)
+static void request_startup_read(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
     server->awaits_read_index = true;
     member_step(server->member, &(struct replog_event){REPLOG_READ, .request = {.id = CATCH_UP_REQUEST}});
 }
 
-static void take_read_index(struct server *server, enum error error)
+static void on_startup_read(struct server *server, enum error error)
 {
     server->awaits_read_index = false;
     if (error != ERR_OK) return;
     server->api.caught_up = true;
-    clients_serve(server->clients);
+    connections_serve(server->clients);
 }
 
 /* Passes the results of the log's steps to the calls that wait for them. */
-static void answer_clients(struct server *server)
+static void deliver_kv_results(struct server *server)
 {
     kv_drain_results(server->kv, &server->results);
     for (uint32_t i = 0; i < server->results.count; i++) {
         const struct kv_result *result = &server->results.items[i];
         if (result->error == ERR_OVERLOADED) server->host.over_budget[API_BUDGET_REQUESTS]++;
-        if (result->request == CATCH_UP_REQUEST) take_read_index(server, result->error);
+        if (result->request == CATCH_UP_REQUEST) on_startup_read(server, result->error);
     }
-    clients_answer(server->clients, &server->results);
+    connections_deliver_results(server->clients, &server->results);
 }
 
 /* Sends clients the results of the log's steps: the watch events, and all answers that were written before them. Events
@@ -208,12 +208,12 @@ static void flush_clients(struct server *server)
         more = pumps && etcd_watch_pump(&server->api);
         uint64_t work = work_done() - begun;
         server->events_left -= work < server->events_left ? work : server->events_left;
-        clients_flush(server->clients);
+        connections_flush(server->clients);
     }
 }
 
 /* Sends missed events to watchers that are behind. */
-static void catch_up(struct server *server)
+static void catch_up_watchers(struct server *server)
 {
     if (server->api.kv == NULL || !watch_has_work(kv_watch_registry(server->kv))) return;
     watch_iteration_begin(kv_watch_registry(server->kv));
@@ -233,13 +233,13 @@ static void server_on_joined(void *user)
 {
     struct server *server = user;
     connect_api(server);
-    clients_serve(server->clients);
+    connections_serve(server->clients);
 }
 
 static void server_on_worked(void *user, uint64_t work)
 {
     struct server *server = user;
-    clients_worked(server->clients, work);
+    connections_charge_work(server->clients, work);
 }
 
 static bool server_has_users(void *user)
@@ -260,13 +260,13 @@ static const struct member_handler member_handler = {
 /* ---- stopping ---- */
 
 /* Hands leadership to the member with the longest log. Has no effect if this member doesn't lead. */
-static void hand_over(struct server *server)
+static void server_transfer_leadership(struct server *server)
 {
-    server->hand_over_at = now_of(server) + 2 * server->config.member.election_timeout;
+    server->next_transfer_at = now_of(server) + 2 * server->config.member.election_timeout;
     member_transfer_leadership(server->member);
 }
 
-static bool may_close(struct server *server)
+static bool server_may_close(struct server *server)
 {
     if (now_of(server) >= server->stop_deadline) {
         if (server->rejects || server->api.replog == NULL) return true;
@@ -276,7 +276,7 @@ static bool may_close(struct server *server)
         member_step(server->member, &stop);
         return false;
     }
-    if (!clients_idle(server->clients)) return false;
+    if (!connections_idle(server->clients)) return false;
     /* If no other member can take over, there is nothing to wait for. */
     if (server->api.replog == NULL || !member_can_transfer_leadership(server->member)) return true;
     struct replog_status status;
@@ -285,10 +285,10 @@ static bool may_close(struct server *server)
     if (status.raft.role == RAFT_LEADER || status.proposals_pending > 0) return false;
     if (member_was_removed(server->member)) return true; /* nobody tells this member any more who leads */
     /* The new leader may need this member's vote, if the third member is only just coming back. */
-    return !server->hands_over || status.raft.leader != 0;
+    return !server->was_leader || status.raft.leader != 0;
 }
 
-static void end(struct server *server, int exit_code, const char *text)
+static void server_exit(struct server *server, int exit_code, const char *text)
 {
     server->phase = SERVER_ENDED;
     loop_set_timer(server->ports.loop, TIME_NS_NEVER);
@@ -297,29 +297,29 @@ static void end(struct server *server, int exit_code, const char *text)
 
 /* ---- turns ---- */
 
-static void set_timer(struct server *server, bool at_once)
+static void server_set_timer(struct server *server, bool at_once)
 {
-    time_ns deadline = member_deadline(server->member), clients = clients_deadline(server->clients);
+    time_ns deadline = member_deadline(server->member), clients = connections_deadline(server->clients);
     if (clients < deadline) deadline = clients;
     if (server->phase == SERVER_STOPPING && server->stop_deadline < deadline) deadline = server->stop_deadline;
     loop_set_timer(server->ports.loop, at_once ? now_of(server) : deadline);
 }
 
 /* How long a node looks for a leader before its owner is told that others are missing, in election timeouts. */
-#define LEADER_PATIENCE 5
+#define LEADER_WAIT_TIMEOUTS 5
 
 /* Tells the owner once that the node has to wait for other members, or for an operator. Before that, somebody who starts machines one after
    the other, or restarts them, shouldn't go on to the next one. */
 static void announce_waiting(struct server *server)
 {
     const struct replog *replog = server->api.replog;
-    if (server->announced || server->told_waiting || server->phase != SERVER_RUNNING) return;
+    if (server->announced || server->announced_waiting || server->phase != SERVER_RUNNING) return;
     time_ns now = now_of(server);
-    const struct replog_current *moment = replog != NULL ? replog_current(replog) : NULL;
-    bool can_catch_up = moment != NULL && moment->leader != 0 && !moment->disk_full && !moment->diverged;
+    const struct replog_current *state = replog != NULL ? replog_current(replog) : NULL;
+    bool can_catch_up = state != NULL && state->leader != 0 && !state->disk_full && !state->diverged;
     if (server->stuck_since == 0 || can_catch_up || member_is_forcing(server->member)) server->stuck_since = now;
-    if (now < server->stuck_since + LEADER_PATIENCE * server->config.member.election_timeout) return;
-    server->told_waiting = true;
+    if (now < server->stuck_since + LEADER_WAIT_TIMEOUTS * server->config.member.election_timeout) return;
+    server->announced_waiting = true;
     if (server->handler->waits != NULL) server->handler->waits(server->user);
 }
 
@@ -344,7 +344,7 @@ static void announce_ready(struct server *server)
     address_format(peers, sizeof peers, config->member.listen.items[0].host, config->member.listen.items[0].port);
     logger_info(server->ports.logger, "ready to serve client requests", "node=%s clients=%s peers=%s state=%s",
                 config->member.node_id, clients, peers, config->member.raft_state_file);
-    clients_log_addresses(server->clients);
+    connections_log_addresses(server->clients);
     if (server->handler->ready != NULL) server->handler->ready(server->user);
 }
 
@@ -388,44 +388,44 @@ static void log_rejections(struct server *server)
 
 /* Writes to the log and to the other members, and sends clients their answers. Clients that pipeline may send their next
    requests then, so there are several rounds. */
-static void carry_out(struct server *server)
+static void server_run_effects(struct server *server)
 {
     bool more = true;
-    for (uint32_t round = 0; more && round <= TURN_ROUNDS_MAX; round++) {
-        more = round < TURN_ROUNDS_MAX && member_flush(server->member);
-        if (more) answer_clients(server);
+    for (uint32_t round = 0; more && round <= ITERATION_ROUNDS_MAX; round++) {
+        more = round < ITERATION_ROUNDS_MAX && member_flush(server->member);
+        if (more) deliver_kv_results(server);
         flush_clients(server);
     }
 }
 
 /* Takes the next step of an orderly stop. Returns true if the node has ended. */
-static bool go_on_stopping(struct server *server)
+static bool continue_shutdown(struct server *server)
 {
-    if (server->phase == SERVER_STOPPING && may_close(server)) {
+    if (server->phase == SERVER_STOPPING && server_may_close(server)) {
         server->phase = SERVER_CLOSING;
         member_close(server->member);
     }
-    if (server->phase != SERVER_CLOSING || !snapshot_copies_idle(server->api.snapshots_host)) return false;
+    if (server->phase != SERVER_CLOSING || !snapshot_downloads_idle(server->api.snapshots_host)) return false;
     if (!member_is_closed(server->member)) return false;
-    end(server, 0, member_was_removed(server->member) ? "removed from the cluster" : "stopped");
+    server_exit(server, 0, member_was_removed(server->member) ? "removed from the cluster" : "stopped");
     return true;
 }
 
 /* The order of these steps matters. */
-static void server_on_turn_end(void *user)
+static void server_on_iteration_end(void *user)
 {
     struct server *server = user;
     if (server->phase == SERVER_NEW || server->phase == SERVER_ENDED) return;
     /* First what may step the log, so that it shares this turn's write and messages. */
     if (server->phase == SERVER_RUNNING) {
         member_prepare(server->member);
-        ask_for_read_index(server);
+        request_startup_read(server);
     }
-    clients_go_on(server->clients);
-    carry_out(server);
+    connections_resume_postponed(server->clients);
+    server_run_effects(server);
     const char *failure = member_failure(server->member);
     if (failure != NULL) {
-        end(server, 1, failure);
+        server_exit(server, 1, failure);
         return;
     }
     /* Then what follows from it: the members, and the node's own state. */
@@ -434,17 +434,19 @@ static void server_on_turn_end(void *user)
     announce_ready(server);
     announce_waiting(server);
     if (server->api.kv != NULL) log_rejections(server);
-    bool is_due = server->api.audit != NULL && audit_turn_end(server->api.audit, server->api.replog, now_of(server));
+    bool is_due =
+        server->api.audit != NULL && audit_iteration_end(server->api.audit, server->api.replog, now_of(server));
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
     /* Watchers that are behind come last, because this may take milliseconds. */
-    catch_up(server);
-    if (go_on_stopping(server)) return;
+    catch_up_watchers(server);
+    if (continue_shutdown(server)) return;
     /* Work that reached this turn's limit continues in the next turn, which begins at once. */
     server->events_left = EVENTS_WORK_MAX;
-    bool clients_have_work = clients_turn_end(server->clients);
+    bool clients_have_work = connections_iteration_end(server->clients);
     bool watches_have_work = server->api.kv != NULL && watch_has_work(kv_watch_registry(server->kv));
-    bool scan_has_work = api_scan_folders(&server->api);
-    set_timer(server, member_was_stepped(server->member) || clients_have_work || watches_have_work || scan_has_work);
+    bool scan_has_work = api_scan_prefixes(&server->api);
+    server_set_timer(server,
+                     member_was_stepped(server->member) || clients_have_work || watches_have_work || scan_has_work);
 }
 
 static void server_on_timer(void *user)
@@ -453,13 +455,14 @@ static void server_on_timer(void *user)
     if (server->phase == SERVER_NEW || server->phase == SERVER_ENDED) return;
     time_ns now = now_of(server);
     kv_set_clock(server->kv, loop_wall_clock(server->ports.loop), now);
-    clients_tick(server->clients, now);
+    connections_tick(server->clients, now);
     member_tick(server->member);
     bool serves = server->api.replog != NULL && member_failure(server->member) == NULL;
-    if (serves && server->phase == SERVER_STOPPING && now >= server->hand_over_at) hand_over(server);
+    if (serves && server->phase == SERVER_STOPPING && now >= server->next_transfer_at)
+        server_transfer_leadership(server);
 }
 
-static const struct loop_handler loop_handler = {.timer = server_on_timer, .iteration_end = server_on_turn_end};
+static const struct loop_handler loop_handler = {.timer = server_on_timer, .iteration_end = server_on_iteration_end};
 
 /* ---- creation, start and stop ---- */
 
@@ -479,7 +482,7 @@ static void server_refresh_member(void *user)
 static void server_refresh_host(void *user)
 {
     struct server *server = user;
-    clients_report(server->clients, &server->host);
+    connections_report(server->clients, &server->host);
     server_refresh_member(server);
     if (server->ports.refresh_host == NULL || now_of(server) < server->refreshed + REFRESH_INTERVAL) return;
     server->refreshed = now_of(server);
@@ -491,9 +494,9 @@ static void server_entropy(void *user, void *data, size_t size)
     loop_entropy(((struct server *)user)->ports.loop, data, size);
 }
 
-static bool server_make_token(void *user, uint64_t number, struct buffer *out)
+static bool server_issue_auth_token(void *user, uint64_t number, struct buffer *out)
 {
-    return identities_make_token(((struct server *)user)->identities, number, out);
+    return authenticator_issue_token(((struct server *)user)->authenticator, number, out);
 }
 
 static void refresh_log(void *user)
@@ -548,21 +551,21 @@ struct server *server_new(const struct server_config *config, const struct serve
         member_new(&server->config.member, &member_ports, &kv_machine, server->kv, &member_handler, server);
     server->api = (struct api){
         .host = &server->host,
-        .largest_folders = &server->largest_folders,
+        .largest_prefixes = &server->largest_prefixes,
         .refresh_host = server_refresh_host,
         .refresh_member = server_refresh_member,
         .reaches_quorum = server_reaches_quorum,
         .refresh_log = refresh_log,
         .entropy = server_entropy,
-        .make_token = server_make_token,
+        .issue_auth_token = server_issue_auth_token,
         .user = server,
-        .snapshots = &snapshot_copies_functions,
-        .snapshots_host = snapshot_copies_new(member_snapshots(server->member), ports->disk_queue, ports->logger)};
+        .snapshots = &snapshot_downloads_functions,
+        .snapshots_host = snapshot_downloads_new(member_snapshots(server->member), ports->disk_queue, ports->logger)};
     if (ports->audit != NULL)
         server->api.audit = audit_new(ports->audit, server->kv, config->audits_reads, ports->logger);
-    server->identities = identities_new(&server->api, ports->loop, ports->signer, config->token_ttl);
-    server->clients =
-        clients_new(&server->config, &server->client_ports, &server->api, server->identities, server_on_submit, server);
+    server->authenticator = authenticator_new(&server->api, ports->loop, ports->signer, config->token_ttl);
+    server->clients = connections_new(&server->config, &server->client_ports, &server->api, server->authenticator,
+                                      server_on_submit, server);
     loop_attach(ports->loop, &loop_handler, server);
     return server;
 }
@@ -576,7 +579,7 @@ enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES
     error = member_listen(server->member);
     if (error == ERR_OK) {
         net = server->client_ports.net;
-        error = clients_start(server->clients);
+        error = connections_start(server->clients);
     }
     if (error != ERR_OK) {
         snprintf(text, ERROR_TEXT_BYTES, "%s", net->error_text);
@@ -592,13 +595,13 @@ void server_stop(struct server *server)
     if (server->phase == SERVER_NEW || server->phase >= SERVER_STOPPING) return;
     server->phase = SERVER_STOPPING;
     server->host.shutting_down = true;
-    server->stop_deadline = now_of(server) + STOP_PATIENCE;
-    clients_stop(server->clients);
+    server->stop_deadline = now_of(server) + STOP_GRACE_PERIOD;
+    connections_stop(server->clients);
     if (server->api.replog != NULL) {
         struct raft_status status;
         replog_consensus(server->api.replog, &status);
-        server->hands_over = status.role == RAFT_LEADER;
-        hand_over(server);
+        server->was_leader = status.role == RAFT_LEADER;
+        server_transfer_leadership(server);
     }
     loop_set_timer(server->ports.loop, now_of(server));
 }
@@ -609,11 +612,11 @@ void server_free(struct server *server)
     snapshot_handler_stop(
         member_snapshots(server->member)); /* clients that copied a snapshot may have been the last to need it */
     server->phase = SERVER_ENDED;
-    clients_free(server->clients);
-    identities_free(server->identities);
-    largest_folders_free(&server->largest_folders);
+    connections_free(server->clients);
+    authenticator_free(server->authenticator);
+    largest_prefixes_free(&server->largest_prefixes);
     etcd_watch_pump_free(&server->api);
-    snapshot_copies_free(server->api.snapshots_host);
+    snapshot_downloads_free(server->api.snapshots_host);
     member_free(server->member);
     audit_free(server->api.audit);
     kv_results_free(&server->results);

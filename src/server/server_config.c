@@ -22,7 +22,7 @@ void server_config_defaults(struct server_config *config)
         .idle_timeout = 600 * TIME_NS_PER_S,
         .watch_progress_interval = ETCD_WATCH_PROGRESS_INTERVAL_DEFAULT,
         .slow_call = 300 * TIME_NS_PER_MS, /* as in etcd */
-        .token_ttl = IDENTITIES_TOKEN_TTL_DEFAULT,
+        .token_ttl = AUTH_TOKEN_TTL_DEFAULT,
     };
     member_config_defaults(&config->member);
     config->member.apply_work_max = KV_APPLY_VISITS_MAX;

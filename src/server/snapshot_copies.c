@@ -9,17 +9,17 @@
 
 #include <sys/queue.h>
 
-struct snapshot_copies {
+struct snapshot_downloads {
     struct snapshot_handler *snapshots;
     struct disk_queue *queue;
     struct logger *logger;
-    LIST_HEAD(, snapshot_copy) open;
+    LIST_HEAD(, snapshot_download) open;
 };
 
-struct snapshot_copy {
+struct snapshot_download {
     struct disk_job job;
-    struct snapshot_copies *copies;
-    LIST_ENTRY(snapshot_copy) in_copies;
+    struct snapshot_downloads *downloads;
+    LIST_ENTRY(snapshot_download) in_downloads;
     struct snapshot_pin pin; /* keeps the file on the disk */
     api_snapshot_reader read;
     void *user;
@@ -32,179 +32,182 @@ struct snapshot_copy {
     bool has_users;
     struct buffer data;   /* the next part of the copy */
     uint64_t file_offset; /* how far the file was read */
-    struct buffer slice;
+    struct buffer input;
     struct snapshot_reader *reader;
     struct snapshot_writer writer;
     struct digest *sha;
     struct disk_outcome outcome;
 };
 
-static void copy_free(struct snapshot_copy *copy)
+static void download_free(struct snapshot_download *download)
 {
-    LIST_REMOVE(copy, in_copies);
-    snapshot_handler_unpin(copy->copies->snapshots, &copy->pin);
-    snapshot_reader_free(copy->reader);
-    mem_free(copy->path);
-    buffer_free(&copy->data);
-    buffer_free(&copy->slice);
-    etcd_db_writer_free(copy->etcd_db);
-    digest_free(copy->sha);
-    mem_free(copy);
+    LIST_REMOVE(download, in_downloads);
+    snapshot_handler_unpin(download->downloads->snapshots, &download->pin);
+    snapshot_reader_free(download->reader);
+    mem_free(download->path);
+    buffer_free(&download->data);
+    buffer_free(&download->input);
+    etcd_db_writer_free(download->etcd_db);
+    digest_free(download->sha);
+    mem_free(download);
 }
 
-static enum error corrupt(struct snapshot_copy *copy, const char *what)
+static enum error download_report_corruption(struct snapshot_download *download, const char *what)
 {
-    disk_text_format(copy->outcome.text, "%s: offset %llu: %s", copy->path, (unsigned long long)copy->file_offset,
-                     what);
+    disk_text_format(download->outcome.text, "%s: offset %llu: %s", download->path,
+                     (unsigned long long)download->file_offset, what);
     return ERR_CORRUPT_FILE;
 }
 
 /* Sets the size of a copy of the file, where `bytes` follow what was copied so far. */
-static void set_size(struct snapshot_copy *copy, uint64_t bytes)
+static void download_set_size(struct snapshot_download *download, uint64_t bytes)
 {
-    bytes += copy->offset + copy->data.size;
-    copy->size_bytes = (bytes + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
+    bytes += download->offset + download->data.size;
+    download->size_bytes = (bytes + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
 }
 
 /* Reads the next slice of the file. Copies the chunks that are complete now, and the zeros after the last one. */
-static enum error read_file(struct snapshot_copy *copy, struct disk *disk)
+static enum error download_read_file(struct snapshot_download *download, struct disk *disk)
 {
-    uint64_t left = copy->pin.snapshot.size_bytes - copy->file_offset;
-    size_t size = left < SNAPSHOT_COPY_SLICE_BYTES ? (size_t)left : SNAPSHOT_COPY_SLICE_BYTES;
+    uint64_t left = download->pin.snapshot.size_bytes - download->file_offset;
+    size_t size = left < SNAPSHOT_DOWNLOAD_READ_BYTES ? (size_t)left : SNAPSHOT_DOWNLOAD_READ_BYTES;
     size_t got = 0;
-    buffer_reserve(&copy->slice, SNAPSHOT_COPY_SLICE_BYTES);
-    enum error error = disk_read_file(disk, copy->path, copy->file_offset, copy->slice.data, size, &got);
-    if (error != ERR_OK) return disk_outcome_take(&copy->outcome, error, disk);
-    if (got != size) return corrupt(copy, "it ends early");
-    snapshot_reader_feed(copy->reader, bytes_of(copy->slice.data, size));
+    buffer_reserve(&download->input, SNAPSHOT_DOWNLOAD_READ_BYTES);
+    enum error error = disk_read_file(disk, download->path, download->file_offset, download->input.data, size, &got);
+    if (error != ERR_OK) return disk_outcome_take(&download->outcome, error, disk);
+    if (got != size) return download_report_corruption(download, "it ends early");
+    snapshot_reader_feed(download->reader, bytes_of(download->input.data, size));
     struct snapshot_chunk chunk;
-    while ((error = snapshot_reader_next(copy->reader, &chunk)) == ERR_OK) {
-        kv_snapshot_write_backup_chunk(&copy->writer, snapshot_reader_header(copy->reader), &chunk, copy->has_users,
-                                       &copy->data);
-        set_size(copy, copy->pin.snapshot.size_bytes - snapshot_reader_offset(copy->reader));
+    while ((error = snapshot_reader_next(download->reader, &chunk)) == ERR_OK) {
+        kv_snapshot_write_backup_chunk(&download->writer, snapshot_reader_header(download->reader), &chunk,
+                                       download->has_users, &download->data);
+        download_set_size(download, download->pin.snapshot.size_bytes - snapshot_reader_offset(download->reader));
     }
-    if (error != ERR_NOT_READY) return corrupt(copy, snapshot_reader_corruption(copy->reader));
-    copy->file_offset += size;
+    if (error != ERR_NOT_READY)
+        return download_report_corruption(download, snapshot_reader_corruption(download->reader));
+    download->file_offset += size;
     if (size < left) return ERR_OK;
-    if (!snapshot_reader_complete(copy->reader)) return corrupt(copy, "it ends early");
-    while (copy->offset + copy->data.size < copy->size_bytes) buffer_append_byte(&copy->data, 0);
+    if (!snapshot_reader_complete(download->reader)) return download_report_corruption(download, "it ends early");
+    while (download->offset + download->data.size < download->size_bytes) buffer_append_byte(&download->data, 0);
     return ERR_OK;
 }
 
-static void snapshot_copies_read_run(struct disk_job *job, struct disk *disk)
+static void snapshot_downloads_read_run(struct disk_job *job, struct disk *disk)
 {
-    struct snapshot_copy *copy = CONTAINER_OF(job, struct snapshot_copy, job);
-    buffer_clear(&copy->data);
-    if (copy->size_bytes > 0 && copy->offset == copy->size_bytes) {
+    struct snapshot_download *download = CONTAINER_OF(job, struct snapshot_download, job);
+    buffer_clear(&download->data);
+    if (download->size_bytes > 0 && download->offset == download->size_bytes) {
         uint8_t digest[SHA256_BYTES];
-        digest_get(copy->sha, digest, sizeof digest);
-        buffer_append(&copy->data, digest, sizeof digest);
+        digest_get(download->sha, digest, sizeof digest);
+        buffer_append(&download->data, digest, sizeof digest);
         return;
     }
-    if (copy->etcd_db != NULL) {
-        copy->outcome.error = etcd_db_writer_step(copy->etcd_db, disk, &copy->data, copy->outcome.text);
-        copy->size_bytes = etcd_db_writer_file_bytes(copy->etcd_db);
+    if (download->etcd_db != NULL) {
+        download->outcome.error = etcd_db_writer_step(download->etcd_db, disk, &download->data, download->outcome.text);
+        download->size_bytes = etcd_db_writer_file_bytes(download->etcd_db);
     } else {
-        copy->outcome.error = read_file(copy, disk);
+        download->outcome.error = download_read_file(download, disk);
     }
-    digest_add(copy->sha, buffer_bytes(&copy->data));
-    copy->offset += copy->data.size;
+    digest_add(download->sha, buffer_bytes(&download->data));
+    download->offset += download->data.size;
 }
 
-static void read_next(struct snapshot_copy *copy)
+static void download_read_next(struct snapshot_download *download)
 {
-    CHECK(!copy->reading && !copy->closed && copy->outcome.error == ERR_OK);
-    copy->reading = true;
-    disk_submit(copy->copies->queue, &copy->job);
+    CHECK(!download->reading && !download->closed && download->outcome.error == ERR_OK);
+    download->reading = true;
+    disk_submit(download->downloads->queue, &download->job);
 }
 
-static void snapshot_copies_read_done(struct disk_job *job)
+static void snapshot_downloads_read_done(struct disk_job *job)
 {
-    struct snapshot_copy *copy = CONTAINER_OF(job, struct snapshot_copy, job);
-    copy->reading = false;
-    if (copy->closed) {
-        copy_free(copy);
+    struct snapshot_download *download = CONTAINER_OF(job, struct snapshot_download, job);
+    download->reading = false;
+    if (download->closed) {
+        download_free(download);
         return;
     }
-    enum error error = copy->outcome.error;
-    if (error == ERR_OK && copy->data.size == 0) { /* no part is complete yet */
-        read_next(copy);
+    enum error error = download->outcome.error;
+    if (error == ERR_OK && download->data.size == 0) { /* no part is complete yet */
+        download_read_next(download);
         return;
     }
     if (error != ERR_OK) {
-        logger_error(copy->copies->logger, "snapshot can't be read for a client", "cause=\"%s\"", copy->outcome.text);
-        snapshot_handler_suspect(copy->copies->snapshots, copy->pin.snapshot.epoch);
+        logger_error(download->downloads->logger, "snapshot can't be read for a client", "cause=\"%s\"",
+                     download->outcome.text);
+        snapshot_handler_suspect(download->downloads->snapshots, download->pin.snapshot.epoch);
     }
-    copy->read(copy->user, error, error == ERR_OK ? buffer_bytes(&copy->data) : bytes_of(NULL, 0),
-               copy->size_bytes - copy->offset);
+    download->read(download->user, error, error == ERR_OK ? buffer_bytes(&download->data) : bytes_of(NULL, 0),
+                   download->size_bytes - download->offset);
 }
 
-static enum error open_copy(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
-                            struct snapshot_copy **out)
+static enum error download_open(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
+                                struct snapshot_download **out)
 {
-    struct snapshot_copies *copies = host;
+    struct snapshot_downloads *downloads = host;
     uint32_t count = 0, etcd_count = kind.own_format ? 0 : 1;
-    struct snapshot_copy *copy;
-    LIST_FOREACH (copy, &copies->open, in_copies) {
+    struct snapshot_download *download;
+    LIST_FOREACH (download, &downloads->open, in_downloads) {
         count++;
-        if (copy->etcd_db != NULL) etcd_count++;
+        if (download->etcd_db != NULL) etcd_count++;
     }
-    copy = mem_alloc_zero(sizeof *copy);
-    enum error error = snapshot_handler_pin(copies->snapshots, &copy->pin);
-    if (error == ERR_OK && (count >= SNAPSHOT_COPIES_MAX || etcd_count > SNAPSHOT_ETCD_COPIES_MAX)) {
-        snapshot_handler_unpin(copies->snapshots, &copy->pin);
+    download = mem_alloc_zero(sizeof *download);
+    enum error error = snapshot_handler_pin(downloads->snapshots, &download->pin);
+    if (error == ERR_OK && (count >= SNAPSHOT_DOWNLOADS_MAX || etcd_count > SNAPSHOT_ETCD_DOWNLOADS_MAX)) {
+        snapshot_handler_unpin(downloads->snapshots, &download->pin);
         error = ERR_OVERLOADED;
     }
     if (error != ERR_OK) {
-        mem_free(copy);
+        mem_free(download);
         return error;
     }
-    copy->job = (struct disk_job){.run = snapshot_copies_read_run, .done = snapshot_copies_read_done};
-    copy->copies = copies;
-    copy->read = read;
-    copy->user = user;
-    copy->path = snapshot_handler_current_path(copies->snapshots);
-    copy->has_users = kind.has_users;
+    download->job = (struct disk_job){.run = snapshot_downloads_read_run, .done = snapshot_downloads_read_done};
+    download->downloads = downloads;
+    download->read = read;
+    download->user = user;
+    download->path = snapshot_handler_current_path(downloads->snapshots);
+    download->has_users = kind.has_users;
     if (kind.own_format) {
-        set_size(copy, copy->pin.snapshot.size_bytes);
-        copy->reader = snapshot_reader_new();
+        download_set_size(download, download->pin.snapshot.size_bytes);
+        download->reader = snapshot_reader_new();
     } else {
-        copy->etcd_db = etcd_db_writer_new(copy->path, kind.has_users);
+        download->etcd_db = etcd_db_writer_new(download->path, kind.has_users);
     }
-    copy->sha = digest_new_sha256();
-    LIST_INSERT_HEAD(&copies->open, copy, in_copies);
-    *out = copy;
+    download->sha = digest_new_sha256();
+    LIST_INSERT_HEAD(&downloads->open, download, in_downloads);
+    *out = download;
     return ERR_OK;
 }
 
-static void close_copy(struct snapshot_copy *copy)
+static void download_close(struct snapshot_download *download)
 {
-    copy->closed = true;
-    if (!copy->reading) copy_free(copy); /* else the end of the job frees it */
+    download->closed = true;
+    if (!download->reading) download_free(download); /* else the end of the job frees it */
 }
 
-const struct api_snapshots snapshot_copies_functions = {.open = open_copy, .next = read_next, .close = close_copy};
+const struct api_snapshots snapshot_downloads_functions = {
+    .open = download_open, .next = download_read_next, .close = download_close};
 
-struct snapshot_copies *snapshot_copies_new(struct snapshot_handler *snapshots, struct disk_queue *queue,
-                                            struct logger *logger)
+struct snapshot_downloads *snapshot_downloads_new(struct snapshot_handler *snapshots, struct disk_queue *queue,
+                                                  struct logger *logger)
 {
-    struct snapshot_copies *copies = mem_alloc_zero(sizeof *copies);
-    *copies = (struct snapshot_copies){.snapshots = snapshots, .queue = queue, .logger = logger};
-    return copies;
+    struct snapshot_downloads *downloads = mem_alloc_zero(sizeof *downloads);
+    *downloads = (struct snapshot_downloads){.snapshots = snapshots, .queue = queue, .logger = logger};
+    return downloads;
 }
 
-void snapshot_copies_free(struct snapshot_copies *copies)
+void snapshot_downloads_free(struct snapshot_downloads *downloads)
 {
-    if (copies == NULL) return;
-    while (!LIST_EMPTY(&copies->open)) copy_free(LIST_FIRST(&copies->open));
-    mem_free(copies);
+    if (downloads == NULL) return;
+    while (!LIST_EMPTY(&downloads->open)) download_free(LIST_FIRST(&downloads->open));
+    mem_free(downloads);
 }
 
-bool snapshot_copies_idle(const struct snapshot_copies *copies)
+bool snapshot_downloads_idle(const struct snapshot_downloads *downloads)
 {
-    const struct snapshot_copy *copy;
-    LIST_FOREACH (copy, &copies->open, in_copies) {
-        if (copy->reading) return false;
+    const struct snapshot_download *download;
+    LIST_FOREACH (download, &downloads->open, in_downloads) {
+        if (download->reading) return false;
     }
     return true;
 }

@@ -11,22 +11,22 @@
 #include "api/api.h"
 #include "replog/snapshot/snapshot_handler.h"
 
-#define SNAPSHOT_COPY_SLICE_BYTES (128u * 1024)
+#define SNAPSHOT_DOWNLOAD_READ_BYTES (128u * 1024)
 /* The most copies at a time. Fewer copies may be in etcd's format, which needs memory for each version of a key
    (etcd_files/etcd_db.h). */
-#define SNAPSHOT_COPIES_MAX 8u
-#define SNAPSHOT_ETCD_COPIES_MAX 2u
+#define SNAPSHOT_DOWNLOADS_MAX 8u
+#define SNAPSHOT_ETCD_DOWNLOADS_MAX 2u
 
-struct snapshot_copies;
+struct snapshot_downloads;
 
 /* All arguments are borrowed, and must outlive the result. */
-struct snapshot_copies *snapshot_copies_new(struct snapshot_handler *snapshots, struct disk_queue *queue,
-                                            struct logger *logger);
-/* No job may be under way (see snapshot_copies_idle), unless the disk queue's thread is gone. */
-void snapshot_copies_free(struct snapshot_copies *copies);
-bool snapshot_copies_idle(const struct snapshot_copies *copies);
+struct snapshot_downloads *snapshot_downloads_new(struct snapshot_handler *snapshots, struct disk_queue *queue,
+                                                  struct logger *logger);
+/* No job may be under way (see snapshot_downloads_idle), unless the disk queue's thread is gone. */
+void snapshot_downloads_free(struct snapshot_downloads *downloads);
+bool snapshot_downloads_idle(const struct snapshot_downloads *downloads);
 
-/* For clients. `host` is a struct snapshot_copies. */
-extern const struct api_snapshots snapshot_copies_functions;
+/* For clients. `host` is a struct snapshot_downloads. */
+extern const struct api_snapshots snapshot_downloads_functions;
 
 #endif

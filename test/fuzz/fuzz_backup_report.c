@@ -54,6 +54,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct member_get_stats report = {0};
     struct backup_status status;
     safe_points_report(&points, now, &report);
-    backup_status_make(&loaded, &report, 1, now.wall, &status);
+    backup_status_compute(&loaded, &report, 1, now.wall, &status);
     return 0;
 }

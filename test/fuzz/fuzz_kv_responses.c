@@ -243,7 +243,7 @@ static void check_response(struct source *source)
     ProtobufCMessage *theirs = draw_response(source, header, 1, &ours);
 
     struct buffer out = {0}, part = {0};
-    etcd_append_answer(&out, &header, &ours);
+    etcd_append_response(&out, &header, &ours);
     check_bytes(buffer_bytes(&out), theirs);
     check_load(ours.kind, buffer_bytes(&out), theirs);
 

@@ -15,7 +15,7 @@
 /* Users share these budgets for refusals by a hash, and so do the machines of strangers. A stranger can't use up the
    budget of a user. */
 #define USER_BUDGETS 256u
-#define STRANGER_BUDGETS 32u
+#define ANONYMOUS_BUDGETS 32u
 #define BUDGET_BYTES_MAX (256u * 1024)
 #define BUDGET_BYTES_PER_SECOND 1024u
 
@@ -33,8 +33,8 @@ struct audit_call {
     struct audit_call *next_spare;
     enum call_state state;
     uint32_t budget;
-    bool is_stranger;   /* authentication is on, and the call has no user */
-    bool is_cut;        /* the subject lacks some of a transaction's keys */
+    bool is_anonymous;  /* authentication is on, and the call has no user */
+    bool is_truncated;  /* the subject lacks some of a transaction's keys */
     const char *action; /* of a call that is logged although it proposes nothing; NULL for a read */
     struct buffer who;  /* the fields from "user" to "method" */
     struct buffer subject;
@@ -43,9 +43,9 @@ struct audit_call {
 #define SPARE_CALLS_MAX 1024u
 #define SPARE_BYTES_MAX 1024u
 
-struct proposal {
+struct audited_proposal {
     struct hash_link in_proposals;
-    TAILQ_ENTRY(proposal) in_late;
+    TAILQ_ENTRY(audited_proposal) in_late;
     uint64_t request;               /* 0 once the proposal is late: its call was told that it timed out */
     struct entry_identity identity; /* of a late one */
     raft_term term;                 /* likewise */
@@ -66,22 +66,22 @@ struct audit {
     uint32_t spare_count;
     struct recent_writers writers;
 
-    struct hash_table proposals; /* by request; late ones by sequence */
-    TAILQ_HEAD(, proposal) late; /* the oldest first */
+    struct hash_table proposals;         /* by request; late ones by sequence */
+    TAILQ_HEAD(, audited_proposal) late; /* the oldest first */
     size_t late_bytes;
     uint64_t forgotten_sequence; /* the highest of those that were logged as unknown, but may still be applied */
 
-    uint32_t budget_used_bytes[USER_BUDGETS + STRANGER_BUDGETS];
-    uint64_t left_out, left_out_told;
+    uint32_t budget_used_bytes[USER_BUDGETS + ANONYMOUS_BUDGETS];
+    uint64_t left_out, left_out_logged;
     time_ns swept_at, warns_at;
-    uint64_t missing_told, gaps_told;
+    uint64_t missing_logged, gaps_logged;
     member_id unaudited[MEMBERS_MAX]; /* members that were logged as logging less than this one; 0 in a free slot */
 };
 
 /* ---- lines ---- */
 
 /* Begins a line with these fields. */
-static struct buffer *line_begin(struct audit *audit, const void *fields, size_t size)
+static struct buffer *audit_line_begin(struct audit *audit, const void *fields, size_t size)
 {
     buffer_clear(&audit->line);
     if (size > 0) buffer_append(&audit->line, fields, size);
@@ -100,30 +100,30 @@ static void write_ok(struct audit *audit, bool is_minor)
 }
 
 /* Returns false if the budget has no room for the line. */
-static bool spend(struct audit *audit, uint32_t budget)
+static bool charge_line_budget(struct audit *audit, uint32_t budget)
 {
     uint32_t *used = &audit->budget_used_bytes[budget];
-    bool has_room = *used < BUDGET_BYTES_MAX;
-    if (has_room) *used += (uint32_t)audit->line.size;
-    audit->left_out += !has_room;
-    return has_room;
+    bool fits = *used < BUDGET_BYTES_MAX;
+    if (fits) *used += (uint32_t)audit->line.size;
+    audit->left_out += !fits;
+    return fits;
 }
 
 static void write_rejected(struct audit *audit, uint32_t budget, const char *reason)
 {
     append_word(&audit->line, "outcome", "refused");
     append_word(&audit->line, "reason", reason);
-    if (spend(audit, budget)) audit->sink->write(audit->sink, buffer_bytes(&audit->line), true);
+    if (charge_line_budget(audit, budget)) audit->sink->write(audit->sink, buffer_bytes(&audit->line), true);
 }
 
-static void tell_left_out(struct audit *audit)
+static void log_suppressed_count(struct audit *audit)
 {
-    if (audit->left_out == audit->left_out_told) return;
-    struct buffer *line = line_begin(audit, NULL, 0);
+    if (audit->left_out == audit->left_out_logged) return;
+    struct buffer *line = audit_line_begin(audit, NULL, 0);
     append_word(line, "action", "refusals_left_out");
-    audit_append_number(line, "count", audit->left_out - audit->left_out_told);
+    audit_append_number(line, "count", audit->left_out - audit->left_out_logged);
     audit->sink->write(audit->sink, buffer_bytes(line), true);
-    audit->left_out_told = audit->left_out;
+    audit->left_out_logged = audit->left_out;
 }
 
 /* The lines that follow a line whose list of keys was cut. */
@@ -136,7 +136,7 @@ struct continuation {
 
 static struct buffer *continuation_begin(struct continuation *lines)
 {
-    struct buffer *line = line_begin(lines->audit, lines->who.data, lines->who.size);
+    struct buffer *line = audit_line_begin(lines->audit, lines->who.data, lines->who.size);
     append_word(line, "action", "continued");
     audit_append_number(line, "part", ++lines->part);
     return line;
@@ -170,7 +170,8 @@ static void append_claimed_user(struct buffer *out, const struct credentials *cr
     buffer_free(&decoded);
 }
 
-static struct audit_call *call_new(struct audit *audit, const struct audit_client *client, const struct caller *caller)
+static struct audit_call *audit_call_new(struct audit *audit, const struct audit_client *client,
+                                         const struct caller *caller)
 {
     struct audit_call *call = audit->spares;
     if (call != NULL) {
@@ -182,11 +183,11 @@ static struct audit_call *call_new(struct audit *audit, const struct audit_clien
     *call = (struct audit_call){.audit = audit, .who = call->who, .subject = call->subject};
     const struct users *users = kv_users(audit->kv);
     const struct user *user = caller->user != 0 ? users_find_id(users, caller->user) : NULL;
-    call->is_stranger = users->enabled && user == NULL;
+    call->is_anonymous = users->enabled && user == NULL;
     call->budget = (uint32_t)(user != NULL ? user->id % USER_BUDGETS
-                                           : USER_BUDGETS + random_mix(caller->origin) % STRANGER_BUDGETS);
+                                           : USER_BUDGETS + random_mix(caller->origin) % ANONYMOUS_BUDGETS);
     if (user != NULL) audit_append_text(&call->who, "user", buffer_bytes(&user->name));
-    if (call->is_stranger) append_claimed_user(&call->who, &client->credentials);
+    if (call->is_anonymous) append_claimed_user(&call->who, &client->credentials);
     if (client->common_name != NULL) append_word(&call->who, "certificate", client->common_name);
     append_word(&call->who, "address", client->address);
     return call;
@@ -215,14 +216,14 @@ static const char *action_at(struct bytes path)
 void audit_begin_http(struct audit *audit, const struct audit_client *client, const struct http1_request *request,
                       struct caller *caller)
 {
-    struct audit_call *call = caller->audit = call_new(audit, client, caller);
+    struct audit_call *call = caller->audit = audit_call_new(audit, client, caller);
     audit_append_http(&call->who, &call->subject, request);
     call->action = action_at(request->path);
 }
 
 void audit_begin_grpc(struct audit *audit, const struct audit_client *client, const char *path, struct caller *caller)
 {
-    struct audit_call *call = caller->audit = call_new(audit, client, caller);
+    struct audit_call *call = caller->audit = audit_call_new(audit, client, caller);
     append_word(&call->who, "method", path);
     call->action = action_at(bytes_of_string(path));
 }
@@ -239,11 +240,11 @@ void audit_call_free(struct audit_call *call)
     if (call == NULL) return;
     struct audit *audit = call->audit;
     if (call->state == CALL_BEGUN && call->action != NULL) {
-        struct buffer *line = line_begin(audit, call->who.data, call->who.size);
+        struct buffer *line = audit_line_begin(audit, call->who.data, call->who.size);
         append_word(line, "action", call->action);
         append_word(line, "outcome", "unknown");
         append_word(line, "reason", "canceled");
-        if (spend(audit, call->budget)) audit->sink->write(audit->sink, buffer_bytes(line), true);
+        if (charge_line_budget(audit, call->budget)) audit->sink->write(audit->sink, buffer_bytes(line), true);
     }
 
     if (audit->spare_count == SPARE_CALLS_MAX || call->who.capacity + call->subject.capacity > SPARE_BYTES_MAX) {
@@ -264,7 +265,7 @@ void audit_note_message(struct audit_call *call, const ProtobufCMessageDescripto
 
 void audit_note_txn(struct audit_call *call, const struct txn *txn)
 {
-    if (call != NULL && call->subject.size == 0) call->is_cut = !audit_append_txn(&call->subject, txn, NULL);
+    if (call != NULL && call->subject.size == 0) call->is_truncated = !audit_append_txn(&call->subject, txn, NULL);
 }
 
 /* Logs the call with its subject. `reason` is NULL unless it was refused. */
@@ -273,31 +274,31 @@ static void log_call(const struct audit_call *call, const char *action, const ch
     struct audit *audit = call->audit;
     bool is_minor = call->action == NULL;
     if (reason == NULL && is_minor && !audit->logs_reads) return;
-    struct buffer *line = line_begin(audit, call->who.data, call->who.size);
+    struct buffer *line = audit_line_begin(audit, call->who.data, call->who.size);
     if (action != NULL) append_word(line, "action", action);
     if (call->subject.size > 0) buffer_append(line, call->subject.data, call->subject.size);
     if (reason != NULL) {
         write_rejected(audit, call->budget, reason);
-    } else if (!call->is_stranger || spend(audit, call->budget)) {
+    } else if (!call->is_anonymous || charge_line_budget(audit, call->budget)) {
         write_ok(audit, is_minor);
     }
 }
 
-void audit_answered(struct audit_call *call)
+void audit_responded(struct audit_call *call)
 {
     if (call == NULL || call->state != CALL_BEGUN) return;
     call->state = CALL_RESPONDED;
     log_call(call, call->action != NULL ? call->action : "read", NULL);
 }
 
-void audit_answered_txn(struct audit_call *call, const struct txn *txn)
+void audit_responded_txn(struct audit_call *call, const struct txn *txn)
 {
     if (call == NULL || call->state != CALL_BEGUN) return;
-    audit_answered(call);
-    if (call->is_cut && call->audit->logs_reads) write_all_keys(call->audit, buffer_bytes(&call->who), txn, true);
+    audit_responded(call);
+    if (call->is_truncated && call->audit->logs_reads) write_all_keys(call->audit, buffer_bytes(&call->who), txn, true);
 }
 
-static void reject_call(struct audit_call *call, const char *reason, bool lacks_permissions)
+static void audit_reject_call(struct audit_call *call, const char *reason, bool lacks_permissions)
 {
     if (call->state == CALL_LOGGED || (call->state == CALL_RESPONDED && !lacks_permissions)) return;
     call->state = CALL_LOGGED;
@@ -308,15 +309,15 @@ void audit_rejected(struct audit_call *call, enum error error)
 {
     if (call == NULL) return;
     if (error == ERR_NOT_FOUND) { /* that a key doesn't exist is an answer */
-        audit_answered(call);
+        audit_responded(call);
         return;
     }
-    reject_call(call, error_code(error), error_http_status(error) == 401 || error_http_status(error) == 403);
+    audit_reject_call(call, error_code(error), error_http_status(error) == 401 || error_http_status(error) == 403);
 }
 
 void audit_unreadable(struct audit *audit, const struct audit_client *client, uint64_t origin, enum error error)
 {
-    struct audit_call *call = call_new(audit, client, &(struct caller){.origin = origin});
+    struct audit_call *call = audit_call_new(audit, client, &(struct caller){.origin = origin});
     audit_rejected(call, error);
     audit_call_free(call);
 }
@@ -335,7 +336,8 @@ void audit_rejected_grpc(struct audit_call *call, enum grpc_status status, struc
         audit_rejected(call, known[i]);
         return;
     }
-    reject_call(call, status == GRPC_INVALID_ARGUMENT ? error_code(ERR_BAD_REQUEST) : grpc_status_name(status), false);
+    audit_reject_call(call, status == GRPC_INVALID_ARGUMENT ? error_code(ERR_BAD_REQUEST) : grpc_status_name(status),
+                      false);
 }
 
 void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_end, enum error error)
@@ -350,30 +352,30 @@ void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_e
 /* ---- proposals ---- */
 
 /* This member draws both numbers, so the hash needs no seed. */
-static uint64_t hash_of(const struct hash_link *link, uint64_t seed)
+static uint64_t audit_hash_of(const struct hash_link *link, uint64_t seed)
 {
     (void)seed;
-    const struct proposal *proposal = CONTAINER_OF(link, struct proposal, in_proposals);
+    const struct audited_proposal *proposal = CONTAINER_OF(link, struct audited_proposal, in_proposals);
     return random_mix(proposal->request != 0 ? proposal->request : proposal->identity.sequence);
 }
 
-static struct proposal *find_awaited(struct audit *audit, uint64_t request)
+static struct audited_proposal *find_awaited(struct audit *audit, uint64_t request)
 {
     if (request == 0) return NULL;
     struct hash_link *link = hash_table_chain(&audit->proposals, random_mix(request));
     for (; link != NULL; link = link->next) {
-        struct proposal *proposal = CONTAINER_OF(link, struct proposal, in_proposals);
+        struct audited_proposal *proposal = CONTAINER_OF(link, struct audited_proposal, in_proposals);
         if (proposal->request == request) return proposal;
     }
     return NULL;
 }
 
-static struct proposal *find_late(struct audit *audit, const struct entry_identity *identity)
+static struct audited_proposal *find_late(struct audit *audit, const struct entry_identity *identity)
 {
     if (TAILQ_EMPTY(&audit->late)) return NULL;
     struct hash_link *link = hash_table_chain(&audit->proposals, random_mix(identity->sequence));
     for (; link != NULL; link = link->next) {
-        struct proposal *proposal = CONTAINER_OF(link, struct proposal, in_proposals);
+        struct audited_proposal *proposal = CONTAINER_OF(link, struct audited_proposal, in_proposals);
         const struct entry_identity *own = &proposal->identity;
         bool is_same = own->sequence == identity->sequence && own->incarnation == identity->incarnation;
         if (proposal->request == 0 && is_same) return proposal;
@@ -381,9 +383,9 @@ static struct proposal *find_late(struct audit *audit, const struct entry_identi
     return NULL;
 }
 
-static void forget(struct audit *audit, struct proposal *proposal)
+static void remove_proposal(struct audit *audit, struct audited_proposal *proposal)
 {
-    hash_table_remove(&audit->proposals, &proposal->in_proposals, hash_of(&proposal->in_proposals, 0));
+    hash_table_remove(&audit->proposals, &proposal->in_proposals, audit_hash_of(&proposal->in_proposals, 0));
     if (proposal->request == 0) {
         TAILQ_REMOVE(&audit->late, proposal, in_late);
         audit->late_bytes -= sizeof *proposal + proposal->size;
@@ -391,27 +393,27 @@ static void forget(struct audit *audit, struct proposal *proposal)
     mem_free(proposal);
 }
 
-static void end_rejected(struct audit *audit, struct proposal *proposal, enum error error)
+static void log_rejected_proposal(struct audit *audit, struct audited_proposal *proposal, enum error error)
 {
-    line_begin(audit, proposal->text, proposal->size);
+    audit_line_begin(audit, proposal->text, proposal->size);
     write_rejected(audit, proposal->budget, error_code(error));
-    forget(audit, proposal);
+    remove_proposal(audit, proposal);
 }
 
-static void end_unknown(struct audit *audit, struct proposal *proposal, const char *reason)
+static void log_unknown_proposal(struct audit *audit, struct audited_proposal *proposal, const char *reason)
 {
-    struct buffer *line = line_begin(audit, proposal->text, proposal->size);
+    struct buffer *line = audit_line_begin(audit, proposal->text, proposal->size);
     append_word(line, "outcome", "unknown");
     append_word(line, "reason", reason);
     audit->sink->write(audit->sink, buffer_bytes(line), false);
-    forget(audit, proposal);
+    remove_proposal(audit, proposal);
 }
 
 void audit_proposed(struct audit_call *call, uint64_t request, const struct entry *entry)
 {
     if (call == NULL) return;
     struct audit *audit = call->audit;
-    struct buffer *text = line_begin(audit, call->who.data, call->who.size);
+    struct buffer *text = audit_line_begin(audit, call->who.data, call->who.size);
     struct command command = {0};
     if (entry_type_of(entry) == ENTRY_COMMAND) {
         if (command_decode(entry, &audit->arena, &command) != ERR_OK || audit_action_of(&command) == NULL) return;
@@ -422,56 +424,56 @@ void audit_proposed(struct audit_call *call, uint64_t request, const struct entr
     }
     size_t command_end = text->size;
     if (command.kind == COMMAND_TXN) audit_append_txn(text, &command.txn, NULL);
-    struct proposal *proposal = mem_alloc(sizeof *proposal + text->size);
-    *proposal = (struct proposal){.request = request,
-                                  .budget = call->budget,
-                                  .who_end = (uint32_t)call->who.size,
-                                  .command_end = (uint32_t)command_end,
-                                  .size = (uint32_t)text->size};
+    struct audited_proposal *proposal = mem_alloc(sizeof *proposal + text->size);
+    *proposal = (struct audited_proposal){.request = request,
+                                          .budget = call->budget,
+                                          .who_end = (uint32_t)call->who.size,
+                                          .command_end = (uint32_t)command_end,
+                                          .size = (uint32_t)text->size};
     memcpy(proposal->text, text->data, text->size);
-    hash_table_insert(&audit->proposals, &proposal->in_proposals, hash_of, 0);
+    hash_table_insert(&audit->proposals, &proposal->in_proposals, audit_hash_of, 0);
     call->state = CALL_LOGGED;
 }
 
 void audit_not_proposed(struct audit *audit, uint64_t request, enum error error)
 {
-    struct proposal *proposal = audit != NULL ? find_awaited(audit, request) : NULL;
-    if (proposal != NULL) end_rejected(audit, proposal, error);
+    struct audited_proposal *proposal = audit != NULL ? find_awaited(audit, request) : NULL;
+    if (proposal != NULL) log_rejected_proposal(audit, proposal, error);
 }
 
 static void audit_on_failed(void *user, const struct replog_response *response)
 {
     struct audit *audit = user;
-    struct proposal *proposal = find_awaited(audit, response->request);
+    struct audited_proposal *proposal = find_awaited(audit, response->request);
     if (proposal == NULL) return;
     if (response->given_up.sequence == 0) {
-        end_rejected(audit, proposal, response->error);
+        log_rejected_proposal(audit, proposal, response->error);
         return;
     }
-    hash_table_remove(&audit->proposals, &proposal->in_proposals, hash_of(&proposal->in_proposals, 0));
+    hash_table_remove(&audit->proposals, &proposal->in_proposals, audit_hash_of(&proposal->in_proposals, 0));
     proposal->request = 0;
     proposal->identity = response->given_up;
     proposal->term = response->term;
-    hash_table_insert(&audit->proposals, &proposal->in_proposals, hash_of, 0);
+    hash_table_insert(&audit->proposals, &proposal->in_proposals, audit_hash_of, 0);
     TAILQ_INSERT_TAIL(&audit->late, proposal, in_late);
     audit->late_bytes += sizeof *proposal + proposal->size;
     while (audit->late_bytes > LATE_BYTES_MAX) {
-        struct proposal *oldest = TAILQ_FIRST(&audit->late);
+        struct audited_proposal *oldest = TAILQ_FIRST(&audit->late);
         if (oldest->identity.sequence > audit->forgotten_sequence)
             audit->forgotten_sequence = oldest->identity.sequence;
-        end_unknown(audit, oldest, error_code(ERR_TIMEOUT));
+        log_unknown_proposal(audit, oldest, error_code(ERR_TIMEOUT));
     }
 }
 
 /* Ends the late proposals that won't be seen when entries are applied. */
 static void sweep_late(struct audit *audit, const struct replog *log)
 {
-    for (struct proposal *proposal = TAILQ_FIRST(&audit->late), *next; proposal != NULL; proposal = next) {
+    for (struct audited_proposal *proposal = TAILQ_FIRST(&audit->late), *next; proposal != NULL; proposal = next) {
         next = TAILQ_NEXT(proposal, in_late);
         if (replog_may_have_applied(log, &proposal->identity)) {
-            end_unknown(audit, proposal, "not_seen");
+            log_unknown_proposal(audit, proposal, "not_seen");
         } else if (replog_current(log)->applied_term > proposal->term) { /* see replog/proposals.c */
-            end_rejected(audit, proposal, ERR_LEADER_CHANGED);
+            log_rejected_proposal(audit, proposal, ERR_LEADER_CHANGED);
         }
     }
 }
@@ -518,10 +520,10 @@ static void write_applied(struct audit *audit, const struct kv_applied *applied,
 }
 
 /* Logs an entry that this member has made without a request. */
-static void log_own(struct audit *audit, const struct kv_applied *applied)
+static void log_internal_entry(struct audit *audit, const struct kv_applied *applied)
 {
     const struct command *command = applied->command;
-    struct buffer *line = line_begin(audit, NULL, 0);
+    struct buffer *line = audit_line_begin(audit, NULL, 0);
     if (command == NULL) {
         const struct configuration *members = applied->entry->members;
         buffer_append_string(line, ",\"action\":\"members_change\",\"members\":[");
@@ -547,30 +549,30 @@ static void audit_on_applied(void *user, const struct kv_applied *applied)
 {
     struct audit *audit = user;
     const struct replog_entry *entry = applied->entry;
-    struct proposal *proposal = find_awaited(audit, entry->request);
+    struct audited_proposal *proposal = find_awaited(audit, entry->request);
     if (proposal == NULL) proposal = find_late(audit, &entry->identity);
     if (proposal == NULL) {
         if (applied->is_current_incarnation && entry->identity.sequence > audit->forgotten_sequence)
-            log_own(audit, applied);
+            log_internal_entry(audit, applied);
         return;
     }
     if (applied->error != ERR_OK) {
-        end_rejected(audit, proposal, applied->error);
+        log_rejected_proposal(audit, proposal, applied->error);
         return;
     }
     enum command_kind kind = applied->command != NULL ? applied->command->kind : 0;
     struct bytes who = bytes_of(proposal->text, proposal->who_end);
     if (applied->change_count > 0 || (kind != COMMAND_TXN && kind != COMMAND_DELETE)) {
-        line_begin(audit, proposal->text, proposal->command_end);
+        audit_line_begin(audit, proposal->text, proposal->command_end);
         write_applied(audit, applied, who.size, who);
     } else if (audit->logs_reads) {
-        struct buffer *line = line_begin(audit, proposal->text, proposal->command_end);
+        struct buffer *line = audit_line_begin(audit, proposal->text, proposal->command_end);
         audit_append_number(line, "count", 0);
         bool is_complete = kind != COMMAND_TXN || audit_append_txn(line, &applied->command->txn, NULL);
         write_ok(audit, true);
         if (!is_complete) write_all_keys(audit, who, &applied->command->txn, true);
     }
-    forget(audit, proposal);
+    remove_proposal(audit, proposal);
 }
 
 /* ---- the audit ---- */
@@ -592,10 +594,11 @@ void audit_free(struct audit *audit)
     if (audit == NULL) return;
     struct hash_cursor cursor = {0};
     for (struct hash_link *link; (link = hash_table_next(&audit->proposals, &cursor)) != NULL;) {
-        end_unknown(audit, CONTAINER_OF(link, struct proposal, in_proposals), error_code(ERR_SHUTTING_DOWN));
+        log_unknown_proposal(audit, CONTAINER_OF(link, struct audited_proposal, in_proposals),
+                             error_code(ERR_SHUTTING_DOWN));
     }
     hash_table_free(&audit->proposals);
-    tell_left_out(audit);
+    log_suppressed_count(audit);
     while (audit->spares != NULL) {
         struct audit_call *call = audit->spares;
         audit->spares = call->next_spare;
@@ -610,19 +613,19 @@ void audit_free(struct audit *audit)
 static void warn_of_missing(struct audit *audit, time_ns now)
 {
     struct audit_sink_state state = audit->sink->state(audit->sink);
-    if (state.gap_count != audit->gaps_told) {
+    if (state.gap_count != audit->gaps_logged) {
         logger_warn(audit->logger, "the audit log lacks an unknown number of lines", "reason=%s", state.gap_reason);
-        audit->gaps_told = state.gap_count;
+        audit->gaps_logged = state.gap_count;
     }
-    if ((state.lines_missing == audit->missing_told && state.problem[0] == '\0') || now < audit->warns_at) return;
+    if ((state.lines_missing == audit->missing_logged && state.problem[0] == '\0') || now < audit->warns_at) return;
     logger_warn(audit->logger, "the audit log can't follow, and loses lines", "missing=%llu cause=\"%s\"",
-                (unsigned long long)(state.lines_missing - audit->missing_told),
+                (unsigned long long)(state.lines_missing - audit->missing_logged),
                 state.problem[0] != '\0' ? state.problem : "writing is too slow");
-    audit->missing_told = state.lines_missing;
+    audit->missing_logged = state.lines_missing;
     audit->warns_at = now + WARNING_INTERVAL;
 }
 
-bool audit_turn_end(struct audit *audit, const struct replog *log, time_ns now)
+bool audit_iteration_end(struct audit *audit, const struct replog *log, time_ns now)
 {
     if (now < audit->swept_at + SWEEP_INTERVAL) return false;
     uint64_t earned = (uint64_t)((now - audit->swept_at) / TIME_NS_PER_S) * BUDGET_BYTES_PER_SECOND;
@@ -632,7 +635,7 @@ bool audit_turn_end(struct audit *audit, const struct replog *log, time_ns now)
         *used = *used > earned ? *used - (uint32_t)earned : 0;
     }
     if (log != NULL) sweep_late(audit, log);
-    tell_left_out(audit);
+    log_suppressed_count(audit);
     warn_of_missing(audit, now);
     return true;
 }
@@ -655,7 +658,7 @@ void audit_note_member(struct audit *audit, const struct configuration *members,
     *slot = logs_less ? member->id : 0;
 
     const char *setting = level == AUDIT_OFF ? "audit_log" : "audit_reads";
-    struct buffer *line = line_begin(audit, NULL, 0);
+    struct buffer *line = audit_line_begin(audit, NULL, 0);
     append_word(line, "action", logs_less ? "member_unaudited" : "member_audited");
     append_word(line, "name", member->node_id);
     if (logs_less) append_word(line, "lacks", setting);

@@ -32,7 +32,7 @@ struct audit *audit_new(struct audit_sink *sink, struct kv *kv, bool logs_reads,
 /* Logs the proposals whose fate is still unknown. No call may be left, and the log must not be stepped any more. */
 void audit_free(struct audit *audit); /* may be NULL */
 /* Call it at the end of each turn. `log` is NULL while the node has none. Returns true once a second. */
-bool audit_turn_end(struct audit *audit, const struct replog *log, time_ns now);
+bool audit_iteration_end(struct audit *audit, const struct replog *log, time_ns now);
 
 /* What a member logs. The numbers are sent in member reports. */
 enum audit_level { AUDIT_OFF = 0, AUDIT_CHANGES = 1, AUDIT_READS = 2 };
@@ -71,10 +71,10 @@ void audit_call_free(struct audit_call *call);
 /* These two note what the call is about: a request of the etcd interface, or a transaction that only reads. */
 void audit_note_message(struct audit_call *call, const ProtobufCMessageDescriptor *type, struct bytes message);
 void audit_note_txn(struct audit_call *call, const struct txn *txn);
-/* Like audit_answered, for a transaction that only reads. Logs all of its keys. */
-void audit_answered_txn(struct audit_call *call, const struct txn *txn);
+/* Like audit_responded, for a transaction that only reads. Logs all of its keys. */
+void audit_responded_txn(struct audit_call *call, const struct txn *txn);
 /* The call is answered, or gets a part of its answer. Only the first part counts. */
-void audit_answered(struct audit_call *call);
+void audit_responded(struct audit_call *call);
 /* The call ends with an error. Only the first one counts. After a part of the answer, only a lack of rights counts. */
 void audit_rejected(struct audit_call *call, enum error error);
 /* The same for an error of the etcd interface. Does nothing for GRPC_OK. */

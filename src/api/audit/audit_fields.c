@@ -11,7 +11,7 @@
 
 #define KEYS_ROOT "/v1/data/"
 
-static void append_name(struct buffer *out, const char *name, const char *suffix)
+static void audit_append_name(struct buffer *out, const char *name, const char *suffix)
 {
     bool is_first = out->size > 0 && out->data[out->size - 1] == '{';
     buffer_append_string(out, is_first ? "\"" : ",\"");
@@ -27,15 +27,15 @@ void audit_append_text(struct buffer *out, const char *name, struct bytes text)
         for (int i = 0; i < 3 && (text.data[shown.size] & 0xc0) == 0x80; i++) shown.size--; /* within a character */
     }
     if (utf8_valid(shown)) {
-        append_name(out, name, "\":");
+        audit_append_name(out, name, "\":");
         json_write_string(out, shown);
     } else {
-        append_name(out, name, "_base64\":\"");
+        audit_append_name(out, name, "_base64\":\"");
         base64_encode(shown, out);
         buffer_append_byte(out, '"');
     }
     if (shown.size == text.size) return;
-    append_name(out, name, "_bytes\":");
+    audit_append_name(out, name, "_bytes\":");
     buffer_append_decimal(out, text.size);
 }
 
@@ -47,7 +47,7 @@ void audit_append_range(struct buffer *out, struct bytes key, struct bytes range
 
 void audit_append_number(struct buffer *out, const char *name, uint64_t number)
 {
-    append_name(out, name, "\":");
+    audit_append_name(out, name, "\":");
     buffer_append_decimal(out, number);
 }
 
@@ -59,7 +59,7 @@ static void append_id(struct buffer *out, const char *name, uint64_t id)
 
 /* ---- requests ---- */
 
-static void append_encoded(struct buffer *out, const char *name, struct bytes encoded, bool plus_is_space)
+static void audit_append_encoded(struct buffer *out, const char *name, struct bytes encoded, bool plus_is_space)
 {
     struct buffer text = {0}, decoded = {0};
     if (encoded.data == NULL) return;
@@ -93,11 +93,11 @@ void audit_append_http(struct buffer *method, struct buffer *subject, const stru
     struct bytes path = request->path;
     size_t root = strlen(KEYS_ROOT);
     if (path.size >= root && memcmp(path.data, KEYS_ROOT, root) == 0) {
-        append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
+        audit_append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
         path.size = root - 1;
     } else if (defaults_to_all_keys(request)) { /* other paths ignore the query, so it could be a decoy */
-        append_encoded(subject, "key", http1_query_parameter(request->query, "key"), true);
-        append_encoded(subject, "prefix", http1_query_parameter(request->query, "prefix"), true);
+        audit_append_encoded(subject, "key", http1_query_parameter(request->query, "key"), true);
+        audit_append_encoded(subject, "prefix", http1_query_parameter(request->query, "prefix"), true);
         if (subject->size == 0) audit_append_text(subject, "prefix", bytes_of("", 0));
     }
     struct buffer text = {0};
@@ -108,13 +108,13 @@ void audit_append_http(struct buffer *method, struct buffer *subject, const stru
     buffer_free(&text);
 }
 
-static bool begins_with(const ProtobufCMessageDescriptor *type, const char *field_name)
+static bool audit_begins_with(const ProtobufCMessageDescriptor *type, const char *field_name)
 {
     return type->n_fields > 0 && strcmp(type->fields[0].name, field_name) == 0;
 }
 
 /* `field` is a string or bytes. */
-static struct bytes text_of(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
+static struct bytes audit_text_of(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
 {
     const void *at = (const char *)message + field->offset;
     if (field->type == PROTOBUF_C_TYPE_STRING) return bytes_of_string(*(char *const *)at);
@@ -125,8 +125,9 @@ static struct bytes text_of(const ProtobufCMessage *message, const ProtobufCFiel
 static void append_unpacked(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message)
 {
     bool is_lease = type == &etcdserverpb__lease_time_to_live_request__descriptor; /* its response may list keys */
-    bool has_key = begins_with(type, "key");
-    bool has_name = begins_with(type, "name") || begins_with(type, "user") || begins_with(type, "role");
+    bool has_key = audit_begins_with(type, "key");
+    bool has_name =
+        audit_begins_with(type, "name") || audit_begins_with(type, "user") || audit_begins_with(type, "role");
     if (!is_lease && !has_key && !has_name) return;
 
     struct arena arena = {0};
@@ -136,7 +137,7 @@ static void append_unpacked(struct buffer *out, const ProtobufCMessageDescriptor
         if (is_lease) {
             append_id(out, "lease", (uint64_t)((const Etcdserverpb__LeaseTimeToLiveRequest *)request)->id);
         } else {
-            audit_append_text(out, has_key ? "key" : "name", text_of(request, &type->fields[0]));
+            audit_append_text(out, has_key ? "key" : "name", audit_text_of(request, &type->fields[0]));
         }
     }
     arena_free(&arena);
@@ -258,12 +259,12 @@ struct key_list {
     const char *name;
     const struct audit_line_breaker *breaker; /* may be NULL */
     bool is_empty;                            /* on this line */
-    bool is_cut;
+    bool is_truncated;
 };
 
 static void list_begin(struct key_list *list)
 {
-    append_name(list->out, list->name, "\":[");
+    audit_append_name(list->out, list->name, "\":[");
     list->is_empty = true;
 }
 
@@ -272,8 +273,8 @@ static void list_add(struct key_list *list, const char *action, struct bytes key
     struct buffer *out = list->out;
     if (!list->is_empty && out->size >= AUDIT_LIST_BYTES_MAX) {
         buffer_append_string(out, "],\"more\":true");
-        list->is_cut = list->breaker == NULL;
-        if (list->is_cut) return;
+        list->is_truncated = list->breaker == NULL;
+        if (list->is_truncated) return;
         list->breaker->next_line(list->breaker->user);
         list_begin(list);
     }
@@ -288,20 +289,20 @@ static void list_add(struct key_list *list, const char *action, struct bytes key
 /* Returns true if the list is complete. */
 static bool list_end(const struct key_list *list)
 {
-    if (!list->is_cut) buffer_append_byte(list->out, ']');
-    return !list->is_cut;
+    if (!list->is_truncated) buffer_append_byte(list->out, ']');
+    return !list->is_truncated;
 }
 
 static void list_txn(struct key_list *list, const struct txn *txn)
 {
-    for (uint32_t i = 0; i < txn->success_count + txn->failure_count && !list->is_cut; i++) {
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count && !list->is_truncated; i++) {
         const struct txn_op *op = i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
         if (op->kind == TXN_RANGE) list_add(list, "read", op->range.key, op->range.range_end);
         if (op->kind == TXN_PUT) list_add(list, "put", op->put.key, bytes_of(NULL, 0));
         if (op->kind == TXN_DELETE) list_add(list, "delete", op->delete.key, op->delete.range_end);
         if (op->kind == TXN_NESTED) list_txn(list, &op->nested);
     }
-    for (uint32_t i = 0; i < txn->compare_count && !list->is_cut; i++) {
+    for (uint32_t i = 0; i < txn->compare_count && !list->is_truncated; i++) {
         list_add(list, "compare", txn->compares[i].key, txn->compares[i].range_end);
     }
 }
@@ -321,7 +322,7 @@ bool audit_append_changes(struct buffer *out, const struct store *store, store_r
     list_begin(&list);
     const struct store_record *record;
     uint64_t position = 0;
-    while (!list.is_cut && store_history_next(store, after, &position, &record, 1) == 1) {
+    while (!list.is_truncated && store_history_next(store, after, &position, &record, 1) == 1) {
         list_add(&list, store_record_is_tombstone(record) ? "delete" : "put", store_record_key(record),
                  bytes_of(NULL, 0));
     }

@@ -13,14 +13,14 @@ struct recent_writer {
     struct writer_text *text;
 };
 
-static struct recent_writer *at(const struct recent_writers *writers, uint32_t place)
+static struct recent_writer *recent_writers_at(const struct recent_writers *writers, uint32_t index)
 {
-    return &writers->ring[(writers->first + place) % RECENT_WRITERS_COUNT_MAX];
+    return &writers->ring[(writers->first + index) % RECENT_WRITERS_COUNT_MAX];
 }
 
 static void forget_oldest(struct recent_writers *writers)
 {
-    struct writer_text *text = at(writers, 0)->text;
+    struct writer_text *text = recent_writers_at(writers, 0)->text;
     writers->first = (writers->first + 1) % RECENT_WRITERS_COUNT_MAX;
     writers->count--;
     if (--text->refs > 0) return;
@@ -34,7 +34,7 @@ void recent_writers_add(struct recent_writers *writers, store_revision revision,
     while (writers->count == RECENT_WRITERS_COUNT_MAX || writers->bytes > RECENT_WRITERS_BYTES_MAX) {
         forget_oldest(writers);
     }
-    struct writer_text *text = writers->count > 0 ? at(writers, writers->count - 1)->text : NULL;
+    struct writer_text *text = writers->count > 0 ? recent_writers_at(writers, writers->count - 1)->text : NULL;
     if (text == NULL || !bytes_equal(bytes_of(text->data, text->size), fields)) {
         text = mem_alloc(sizeof *text + fields.size);
         *text = (struct writer_text){.size = (uint32_t)fields.size};
@@ -42,25 +42,26 @@ void recent_writers_add(struct recent_writers *writers, store_revision revision,
         writers->bytes += fields.size;
     }
     text->refs++;
-    *at(writers, writers->count++) = (struct recent_writer){revision, text};
+    *recent_writers_at(writers, writers->count++) = (struct recent_writer){revision, text};
 }
 
 void recent_writers_append(const struct recent_writers *writers, store_revision from, store_revision to,
                            struct buffer *out)
 {
-    uint32_t place = 0;
-    for (uint32_t high = writers->count; place < high;) {
-        uint32_t middle = place + (high - place) / 2;
-        if (at(writers, middle)->revision < from) {
-            place = middle + 1;
+    uint32_t index = 0;
+    for (uint32_t high = writers->count; index < high;) {
+        uint32_t middle = index + (high - index) / 2;
+        if (recent_writers_at(writers, middle)->revision < from) {
+            index = middle + 1;
         } else {
             high = middle;
         }
     }
     buffer_append_string(out, ",\"changes\":[");
-    for (size_t begin = out->size; place < writers->count && at(writers, place)->revision <= to; place++) {
-        const struct recent_writer *writer = at(writers, place);
-        if (out->size - begin >= RECENT_WRITERS_ANSWER_BYTES) {
+    for (size_t begin = out->size; index < writers->count && recent_writers_at(writers, index)->revision <= to;
+         index++) {
+        const struct recent_writer *writer = recent_writers_at(writers, index);
+        if (out->size - begin >= RECENT_WRITERS_RESPONSE_BYTES) {
             buffer_append_format(out, "],\"next_revision\":%lld", (long long)writer->revision);
             return;
         }

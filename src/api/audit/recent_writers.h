@@ -12,7 +12,7 @@
 #define RECENT_WRITERS_COUNT_MAX 65536u
 #define RECENT_WRITERS_BYTES_MAX (8u * 1024 * 1024)
 /* The size at which an answer ends, and says where to go on. */
-#define RECENT_WRITERS_ANSWER_BYTES (1024u * 1024)
+#define RECENT_WRITERS_RESPONSE_BYTES (1024u * 1024)
 
 struct recent_writer;
 

@@ -28,7 +28,7 @@ static void keep_password(struct etcd_call *call, struct bytes password)
 
 /* ---- changes ---- */
 
-static struct bytes text(const char *string)
+static struct bytes string_bytes(const char *string)
 {
     return bytes_of_string(string);
 }
@@ -44,7 +44,7 @@ static bool read_permission(const Authpb__Permission *permission, struct permiss
 
 /* Reads the change that the request asks for. Sets *password if the change has one, which must be hashed first. Returns
    false if the permission is missing. */
-static bool read_change(const ProtobufCMessage *message, struct users_change *out, struct bytes *password)
+static bool auth_read_change(const ProtobufCMessage *message, struct users_change *out, struct bytes *password)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
     *out = (struct users_change){.kind = USERS_DISABLE};
@@ -54,49 +54,51 @@ static bool read_change(const ProtobufCMessage *message, struct users_change *ou
     } else if (type == &etcdserverpb__auth_user_add_request__descriptor) {
         const Etcdserverpb__AuthUserAddRequest *request = (const Etcdserverpb__AuthUserAddRequest *)message;
         out->kind = USER_ADD;
-        out->name = text(request->name);
+        out->name = string_bytes(request->name);
         out->no_password = request->options != NULL && request->options->no_password;
-        if (!out->no_password) *password = text(request->password);
+        if (!out->no_password) *password = string_bytes(request->password);
     } else if (type == &etcdserverpb__auth_user_delete_request__descriptor) {
         out->kind = USER_DELETE;
-        out->name = text(((const Etcdserverpb__AuthUserDeleteRequest *)message)->name);
+        out->name = string_bytes(((const Etcdserverpb__AuthUserDeleteRequest *)message)->name);
     } else if (type == &etcdserverpb__auth_user_change_password_request__descriptor) {
         const Etcdserverpb__AuthUserChangePasswordRequest *request =
             (const Etcdserverpb__AuthUserChangePasswordRequest *)message;
         out->kind = USER_PASSWORD;
-        out->name = text(request->name);
-        if (request->password[0] != 0) *password = text(request->password);
+        out->name = string_bytes(request->name);
+        if (request->password[0] != 0) *password = string_bytes(request->password);
     } else if (type == &etcdserverpb__auth_user_grant_role_request__descriptor) {
         const Etcdserverpb__AuthUserGrantRoleRequest *request = (const Etcdserverpb__AuthUserGrantRoleRequest *)message;
-        *out = (struct users_change){USER_GRANT, .name = text(request->user), .role = text(request->role)};
+        *out =
+            (struct users_change){USER_GRANT, .name = string_bytes(request->user), .role = string_bytes(request->role)};
     } else if (type == &etcdserverpb__auth_user_revoke_role_request__descriptor) {
         const Etcdserverpb__AuthUserRevokeRoleRequest *request =
             (const Etcdserverpb__AuthUserRevokeRoleRequest *)message;
-        *out = (struct users_change){USER_REVOKE, .name = text(request->name), .role = text(request->role)};
+        *out = (struct users_change){USER_REVOKE, .name = string_bytes(request->name),
+                                     .role = string_bytes(request->role)};
     } else if (type == &etcdserverpb__auth_role_add_request__descriptor) {
         out->kind = ROLE_ADD;
-        out->name = text(((const Etcdserverpb__AuthRoleAddRequest *)message)->name);
+        out->name = string_bytes(((const Etcdserverpb__AuthRoleAddRequest *)message)->name);
     } else if (type == &etcdserverpb__auth_role_delete_request__descriptor) {
         out->kind = ROLE_DELETE;
-        out->name = text(((const Etcdserverpb__AuthRoleDeleteRequest *)message)->role);
+        out->name = string_bytes(((const Etcdserverpb__AuthRoleDeleteRequest *)message)->role);
     } else if (type == &etcdserverpb__auth_role_grant_permission_request__descriptor) {
         const Etcdserverpb__AuthRoleGrantPermissionRequest *request =
             (const Etcdserverpb__AuthRoleGrantPermissionRequest *)message;
         out->kind = ROLE_GRANT;
-        out->name = text(request->name);
+        out->name = string_bytes(request->name);
         return read_permission(request->perm, &out->permission);
     } else if (type == &etcdserverpb__auth_role_revoke_permission_request__descriptor) {
         const Etcdserverpb__AuthRoleRevokePermissionRequest *request =
             (const Etcdserverpb__AuthRoleRevokePermissionRequest *)message;
         out->kind = ROLE_REVOKE;
-        out->name = text(request->role);
+        out->name = string_bytes(request->role);
         out->permission.key = bytes_of(request->key.data, request->key.len);
         out->permission.range_end = bytes_of(request->range_end.data, request->range_end.len);
     }
     return true;
 }
 
-static enum api_wait propose(struct etcd_call *call, const struct users_change *change)
+static enum api_wait propose_users_change(struct etcd_call *call, const struct users_change *change)
 {
     struct command command = {COMMAND_USERS, .users = *change};
     bool too_large =
@@ -112,8 +114,8 @@ static enum api_wait begin_change(struct etcd_call *call)
     struct users_change change;
     struct bytes password;
     if (!etcd_unpack(call, buffer_bytes(&call->message), &unpacked)) return API_DONE;
-    if (!read_change(unpacked, &change, &password)) return etcd_fail(call, ETCD_ERROR_PERMISSION_NOT_GIVEN);
-    if (password.data == NULL) return propose(call, &change);
+    if (!auth_read_change(unpacked, &change, &password)) return etcd_fail(call, ETCD_ERROR_PERMISSION_NOT_GIVEN);
+    if (password.data == NULL) return propose_users_change(call, &change);
     if (password.size > PASSWORD_BYTES_MAX) {
         return etcd_fail_with(call, GRPC_UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     }
@@ -160,9 +162,9 @@ static void change_finish(struct etcd_call *call, const struct kv_result *result
     struct users_change change;
     struct bytes password;
     if (!etcd_unpack(call, buffer_bytes(&call->message), &unpacked)) return;
-    read_change(unpacked, &change, &password);
+    auth_read_change(unpacked, &change, &password);
     change.secret = result->outcome->text;
-    call->next = propose(call, &change);
+    call->next = propose_users_change(call, &change);
 }
 
 /* ---- tokens ---- */
@@ -174,14 +176,14 @@ static void check_password(struct etcd_call *call)
     const Etcdserverpb__AuthenticateRequest *request = unpacked;
 
     const struct users *users = kv_users(call->api->kv);
-    const struct user *user = users_find(users, text(request->name));
+    const struct user *user = users_find(users, string_bytes(request->name));
     if (!users->enabled) {
         etcd_fail(call, ETCD_ERROR_AUTH_NOT_ENABLED);
     } else if (user != NULL && user->no_password) {
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: authentication failed, password was given for no password user");
     } else {
         call->number = user != NULL ? (int64_t)user->id : 0;
-        keep_password(call, text(request->password));
+        keep_password(call, string_bytes(request->password));
         call->awaited_request.hash = user_password_hash(user);
         call->next = API_CHECK_PASSWORD;
     }
@@ -191,7 +193,8 @@ static enum api_wait propose_secret(struct etcd_call *call)
 {
     uint8_t secret[USERS_SECRET_BYTES];
     call->api->entropy(call->api->user, secret, sizeof secret);
-    return propose(call, &(struct users_change){.kind = USERS_SECRET, .secret = bytes_of(secret, sizeof secret)});
+    return propose_users_change(
+        call, &(struct users_change){.kind = USERS_SECRET, .secret = bytes_of(secret, sizeof secret)});
 }
 
 static void authenticate_finish(struct etcd_call *call, const struct kv_result *result)
@@ -212,7 +215,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
         return;
     }
     struct buffer token = {0};
-    if (!api->make_token(api->user, user->id, &token)) {
+    if (!api->issue_auth_token(api->user, user->id, &token)) {
         buffer_free(&token);
         etcd_fail_with(call, GRPC_UNKNOWN, "auth: token signing attempted with verify-only key");
         return;
@@ -234,7 +237,7 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
  * An archiver repeats its report, and needs the response also if the cluster can't write. A drill reports once, so its
  * call succeeds only if the result is durable.
  */
-static bool take_backup_report(struct etcd_call *call, enum error proposal_error)
+static bool record_backup_report(struct etcd_call *call, enum error proposal_error)
 {
     struct api *api = call->api;
     struct backup_report report;
@@ -277,7 +280,7 @@ static void auth_status_finish(struct etcd_call *call, const struct kv_result *r
         etcd_fail(call, etcd_error_of(problem));
         return;
     }
-    if (!take_backup_report(call, result->error)) return;
+    if (!record_backup_report(call, result->error)) return;
 
     Etcdserverpb__AuthStatusResponse response = ETCDSERVERPB__AUTH_STATUS_RESPONSE__INIT;
     response.enabled = users->enabled;
@@ -297,7 +300,7 @@ static void respond_with_names(struct etcd_call *call, const struct users_names 
 }
 
 /* Lists the names, for root only. */
-static void list_names(struct etcd_call *call, const struct users_names *names)
+static void auth_list_names(struct etcd_call *call, const struct users_names *names)
 {
     enum error rejected = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
     if (rejected != ERR_OK) {
@@ -310,13 +313,13 @@ static void list_names(struct etcd_call *call, const struct users_names *names)
 static void user_list_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
-    list_names(call, &kv_users(call->api->kv)->users);
+    auth_list_names(call, &kv_users(call->api->kv)->users);
 }
 
 static void role_list_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
-    list_names(call, &kv_users(call->api->kv)->roles);
+    auth_list_names(call, &kv_users(call->api->kv)->roles);
 }
 
 /* Users see themselves and their own roles; root sees all. */
@@ -337,7 +340,7 @@ static void user_get_finish(struct etcd_call *call, const struct kv_result *resu
     (void)result;
     void *request;
     if (!etcd_unpack(call, buffer_bytes(&call->message), &request)) return;
-    struct bytes name = text(((const Etcdserverpb__AuthUserGetRequest *)request)->name);
+    struct bytes name = string_bytes(((const Etcdserverpb__AuthUserGetRequest *)request)->name);
     if (!may_see(api, call, name, false)) return;
     const struct user *user = users_find(kv_users(api->kv), name);
     if (user == NULL) {
@@ -368,12 +371,12 @@ static void role_get_finish(struct etcd_call *call, const struct kv_result *resu
     (void)result;
     void *request;
     if (!etcd_unpack(call, buffer_bytes(&call->message), &request)) return;
-    struct bytes name = text(((const Etcdserverpb__AuthRoleGetRequest *)request)->role);
+    struct bytes name = string_bytes(((const Etcdserverpb__AuthRoleGetRequest *)request)->role);
     if (!may_see(call->api, call, name, true)) return;
     const struct role *role = users_find_role(kv_users(call->api->kv), name);
     if (role == NULL) {
         etcd_fail(call, ETCD_ERROR_ROLE_NOT_FOUND);
-    } else if (bytes_equal(name, text(USERS_ROOT))) {
+    } else if (bytes_equal(name, string_bytes(USERS_ROOT))) {
         struct permission everything = {.type = PERMISSION_READ_WRITE, .range_end = bytes_of("", 1)};
         respond_with_permissions(call, &everything, 1);
     } else {
@@ -387,7 +390,7 @@ static void role_get_finish(struct etcd_call *call, const struct kv_result *resu
    once. */
 #define CHANGE(rpc, json, name)                                                                                        \
     {                                                                                                                  \
-        ETCD_METHOD(etcdserverpb, "Auth/" rpc, "auth/" json, name), .reads_itself = true, .begin = change_begin,       \
+        ETCD_METHOD(etcdserverpb, "Auth/" rpc, "auth/" json, name), .decodes_by_hand = true, .begin = change_begin,    \
                                                                     .finish = change_finish                            \
     }
 #define READ(rpc, json, name, finished)                                                                                \

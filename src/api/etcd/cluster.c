@@ -73,7 +73,7 @@ static struct bytes without_spaces(const char *text)
     return bytes_of(text, size);
 }
 
-static bool read_urls(const struct api *api, size_t count, char *const *texts, struct member_urls *out)
+static bool cluster_read_urls(const struct api *api, size_t count, char *const *texts, struct member_urls *out)
 {
     if (count == 0 || count > MEMBER_URLS_MAX) return false;
     for (size_t i = 0; i < count; i++) {
@@ -113,7 +113,7 @@ static enum api_wait member_add_begin(struct etcd_call *call)
     struct member_change change = {
         .kind = MEMBER_ADD,
         .member = {.id = api_new_member_id(call->api), .role = request->islearner ? MEMBER_LEARNER : MEMBER_JOINING}};
-    if (!read_urls(call->api, request->n_peerurls, request->peerurls, &change.member.peer_urls))
+    if (!cluster_read_urls(call->api, request->n_peerurls, request->peerurls, &change.member.peer_urls))
         return etcd_fail(call, ETCD_ERROR_BAD_MEMBER_URLS);
     sort_urls(&change.member.peer_urls);
     return api_propose_change(&call->awaited_request, &change);
@@ -132,7 +132,7 @@ static void member_add_finish(struct etcd_call *call, const struct kv_result *re
 }
 
 /* Proposes a change of a member. No member has the id 0, and the log can't represent it. */
-static enum api_wait propose(struct etcd_call *call, const struct member_change *change)
+static enum api_wait propose_by_member_id(struct etcd_call *call, const struct member_change *change)
 {
     if (change->member.id == 0) return etcd_fail(call, ETCD_ERROR_MEMBER_NOT_FOUND);
     return api_propose_change(&call->awaited_request, change);
@@ -142,23 +142,23 @@ static enum api_wait member_remove_begin(struct etcd_call *call)
 {
     struct member_change change = {.kind = MEMBER_REMOVE,
                                    .member.id = ((const Etcdserverpb__MemberRemoveRequest *)call->request)->id};
-    return propose(call, &change);
+    return propose_by_member_id(call, &change);
 }
 
 static enum api_wait member_update_begin(struct etcd_call *call)
 {
     const Etcdserverpb__MemberUpdateRequest *request = call->request;
     struct member_change change = {.kind = MEMBER_UPDATE, .member.id = request->id};
-    if (!read_urls(call->api, request->n_peerurls, request->peerurls, &change.member.peer_urls))
+    if (!cluster_read_urls(call->api, request->n_peerurls, request->peerurls, &change.member.peer_urls))
         return etcd_fail(call, ETCD_ERROR_BAD_MEMBER_URLS);
-    return propose(call, &change);
+    return propose_by_member_id(call, &change);
 }
 
 static enum api_wait member_promote_begin(struct etcd_call *call)
 {
     struct member_change change = {.kind = MEMBER_PROMOTE,
                                    .member.id = ((const Etcdserverpb__MemberPromoteRequest *)call->request)->id};
-    return propose(call, &change);
+    return propose_by_member_id(call, &change);
 }
 
 /* ---- the service ---- */

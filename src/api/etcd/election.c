@@ -21,7 +21,7 @@ static enum api_wait unlock_begin(struct etcd_call *call)
 
 /* ---- the leader's methods; they have no effect if the caller no longer leads ---- */
 
-static enum api_wait change_place(struct etcd_call *call, const V3electionpb__LeaderKey *leader, struct txn_op *op)
+static enum api_wait propose_if_leader(struct etcd_call *call, const V3electionpb__LeaderKey *leader, struct txn_op *op)
 {
     struct bytes key = bytes_of(leader->key.data, leader->key.len);
     if (key.size == 0) return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_EMPTY_KEY));
@@ -29,7 +29,7 @@ static enum api_wait change_place(struct etcd_call *call, const V3electionpb__Le
     if (key.size > STORE_KEY_BYTES_MAX || value_bytes > call->api->host->value_bytes_max) {
         return etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(ETCD_ERROR_REQUEST_TOO_LARGE));
     }
-    call->awaited_request.command = etcd_place_change(key, leader->rev, op);
+    call->awaited_request.command = wait_queue_change(key, leader->rev, op);
     return API_PROPOSE;
 }
 
@@ -48,7 +48,7 @@ static enum api_wait proclaim_begin(struct etcd_call *call)
                                  .value = bytes_of(request->value.data, request->value.len),
                                  .lease = (uint64_t)leader->lease,
                                  .keep_lease = leader->lease == 0}};
-    return change_place(call, leader, &put);
+    return propose_if_leader(call, leader, &put);
 }
 
 static void proclaim_finish(struct etcd_call *call, const struct kv_result *result)
@@ -65,7 +65,7 @@ static enum api_wait resign_begin(struct etcd_call *call)
     const V3electionpb__LeaderKey *leader = ((const V3electionpb__ResignRequest *)call->request)->leader;
     if (leader == NULL) return fail_without_leader(call);
     struct txn_op delete = {.kind = TXN_DELETE, .delete = {.key = bytes_of(leader->key.data, leader->key.len)}};
-    return change_place(call, leader, &delete);
+    return propose_if_leader(call, leader, &delete);
 }
 
 /* ---- leader ---- */
@@ -74,19 +74,19 @@ static enum api_wait leader_begin(struct etcd_call *call)
 {
     const ProtobufCBinaryData *name = &((const V3electionpb__LeaderRequest *)call->request)->name;
     buffer_clear(&call->message);
-    etcd_place_prefix(bytes_of(name->data, name->len), &call->message);
+    wait_queue_prefix(bytes_of(name->data, name->len), &call->message);
     return API_READ;
 }
 
 static void leader_finish(struct etcd_call *call, const struct kv_result *result)
 {
     (void)result;
-    enum error rejected = etcd_place_check(call->api, &call->awaited_request.caller, buffer_bytes(&call->message));
+    enum error rejected = wait_queue_check(call->api, &call->awaited_request.caller, buffer_bytes(&call->message));
     if (rejected != ERR_OK) {
         etcd_fail_with(call, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(rejected)));
         return;
     }
-    const struct store_record *leader = etcd_place_first(kv_store(call->api->kv), buffer_bytes(&call->message));
+    const struct store_record *leader = wait_queue_first(kv_store(call->api->kv), buffer_bytes(&call->message));
     if (leader == NULL) {
         etcd_fail_with(call, GRPC_UNKNOWN, "election: no leader");
         return;

@@ -87,18 +87,18 @@ static uint32_t response_field(enum txn_op_kind kind)
 }
 _Static_assert(TXN_RANGE == 1 && TXN_PUT == 2 && TXN_DELETE == 3 && TXN_NESTED == 4, "as ResponseOp numbers them");
 
-static size_t answer_size(const struct etcd_header *header, const struct txn_response *response);
+static size_t kv_response_size(const struct etcd_header *header, const struct txn_response *response);
 
 /* Returns the size of an answer in a list of responses, as a ResponseOp. Sets *inner to the size of the message in
    it. */
 static size_t response_op_size(const struct txn_response *response, size_t *inner)
 {
     struct etcd_header header = inner_header(response);
-    *inner = answer_size(&header, response);
+    *inner = kv_response_size(&header, response);
     return protobuf_size_message(response_field(response->kind), *inner);
 }
 
-static size_t answer_size(const struct etcd_header *header, const struct txn_response *response)
+static size_t kv_response_size(const struct etcd_header *header, const struct txn_response *response)
 {
     size_t size = etcd_header_size(header);
     for (uint32_t i = 0; i < response->record_count; i++) {
@@ -124,7 +124,7 @@ static size_t answer_size(const struct etcd_header *header, const struct txn_res
     return size;
 }
 
-static uint8_t *put_answer(uint8_t *at, const struct etcd_header *header, const struct txn_response *response);
+static uint8_t *put_kv_response(uint8_t *at, const struct etcd_header *header, const struct txn_response *response);
 
 static uint8_t *put_responses(uint8_t *at, const struct txn_response *response)
 {
@@ -134,12 +134,12 @@ static uint8_t *put_responses(uint8_t *at, const struct txn_response *response)
         at = protobuf_put_message_head(at, 3, size);
         at = protobuf_put_message_head(at, response_field(child->kind), inner);
         struct etcd_header header = inner_header(child);
-        at = put_answer(at, &header, child);
+        at = put_kv_response(at, &header, child);
     }
     return at;
 }
 
-static uint8_t *put_answer(uint8_t *at, const struct etcd_header *header, const struct txn_response *response)
+static uint8_t *put_kv_response(uint8_t *at, const struct etcd_header *header, const struct txn_response *response)
 {
     at = put_header(at, header);
     if (response->kind == TXN_DELETE) at = protobuf_put_number(at, 2, response->count);
@@ -157,18 +157,18 @@ static uint8_t *put_answer(uint8_t *at, const struct etcd_header *header, const 
     return at;
 }
 
-void etcd_append_answer(struct buffer *out, const struct etcd_header *header, const struct txn_response *response)
+void etcd_append_response(struct buffer *out, const struct etcd_header *header, const struct txn_response *response)
 {
-    etcd_append_small_answer(out, header, response, SIZE_MAX);
+    etcd_append_small_response(out, header, response, SIZE_MAX);
 }
 
-bool etcd_append_small_answer(struct buffer *out, const struct etcd_header *header, const struct txn_response *response,
-                              size_t bytes_max)
+bool etcd_append_small_response(struct buffer *out, const struct etcd_header *header,
+                                const struct txn_response *response, size_t bytes_max)
 {
-    size_t size = answer_size(header, response);
+    size_t size = kv_response_size(header, response);
     if (size > bytes_max) return false;
     buffer_reserve(out, size);
-    uint8_t *end = put_answer(out->data + out->size, header, response);
+    uint8_t *end = put_kv_response(out->data + out->size, header, response);
     CHECK((size_t)(end - out->data) == out->size + size);
     out->size += size;
     return true;

@@ -30,10 +30,10 @@ void etcd_append_header(struct buffer *out, const struct etcd_header *header);
 
 /* Appends a RangeResponse, PutResponse, DeleteRangeResponse or TxnResponse, depending on the answer's kind. The
    answer's records must still exist. */
-void etcd_append_answer(struct buffer *out, const struct etcd_header *header, const struct txn_response *response);
+void etcd_append_response(struct buffer *out, const struct etcd_header *header, const struct txn_response *response);
 /* Returns false and appends nothing if the answer has more than `bytes_max`. */
-bool etcd_append_small_answer(struct buffer *out, const struct etcd_header *header, const struct txn_response *response,
-                              size_t bytes_max);
+bool etcd_append_small_response(struct buffer *out, const struct etcd_header *header,
+                                const struct txn_response *response, size_t bytes_max);
 /* Begins a RangeStreamResponse. The caller appends a RangeResponse of `response_bytes` next. */
 void etcd_append_range_part_head(struct buffer *out, size_t response_bytes);
 

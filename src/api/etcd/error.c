@@ -3,13 +3,13 @@
 #include "base/check.h"
 #include "codec/json.h"
 
-struct row {
+struct etcd_error_row {
     enum grpc_status status;
     const char *text;
 };
 
 #define ROW(name, code, text) [ETCD_ERROR_##name] = {(enum grpc_status)(code), text},
-static const struct row rows[ETCD_ERROR_COUNT] = {[ETCD_ERROR_NONE] = {GRPC_OK, ""}, ETCD_ERRORS(ROW)};
+static const struct etcd_error_row rows[ETCD_ERROR_COUNT] = {[ETCD_ERROR_NONE] = {GRPC_OK, ""}, ETCD_ERRORS(ROW)};
 #undef ROW
 
 enum grpc_status etcd_error_status(enum etcd_error error)

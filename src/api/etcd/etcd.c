@@ -140,30 +140,30 @@ void etcd_finish_with_header(struct etcd_call *call, const struct kv_result *res
     etcd_append_header_at(call, result->revision);
 }
 
-static void tidy(struct etcd_call *call)
+static void trim_call_buffers(struct etcd_call *call)
 {
     arena_reset(&call->arena);
     if (call->password.capacity > 0) buffer_free(&call->password);
     if (call->message.capacity > KEPT_BYTES) buffer_free(&call->message);
 }
 
-bool etcd_may_be_behind(const struct api *api, const struct etcd_method *method, const struct caller *caller)
+bool etcd_needs_auth_recheck(const struct api *api, const struct etcd_method *method, const struct caller *caller)
 {
     if (method->callers < ETCD_FOR_READERS_OF_ALL) return false; /* changes of the users can't matter */
-    struct caller tries = *caller;
-    tries.quiet = true;
-    return etcd_check_caller(api, method, &tries) == ERR_DENIED;
+    struct caller quiet_caller = *caller;
+    quiet_caller.quiet = true;
+    return etcd_check_caller(api, method, &quiet_caller) == ERR_DENIED;
 }
 
 static enum api_wait begin_method(struct etcd_call *call)
 {
     enum error rejected = etcd_check_caller(call->api, call->method, &call->awaited_request.caller);
     if (rejected != ERR_OK) return etcd_fail(call, etcd_error_of(rejected));
-    bool good = call->method->reads_itself || etcd_unpack(call, call->received, &call->request);
+    bool good = call->method->decodes_by_hand || etcd_unpack(call, call->received, &call->request);
     enum api_wait wait = good ? call->method->begin(call) : API_DONE;
     call->awaited_request.wait = wait;
     if (wait == API_DONE) {
-        tidy(call);
+        trim_call_buffers(call);
     } else {
         arena_free(&call->arena); /* many calls may wait, and an unpacked request may be much larger than its message */
     }
@@ -188,20 +188,20 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     enum etcd_error rejection;
     if (etcd_rejects_for_state(api, method, &rejection)) return etcd_fail(call, rejection);
     if (!method->for_learners && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
-    call->begins_late = etcd_may_be_behind(api, method, &call->awaited_request.caller);
-    if (!call->begins_late) return begin_method(call);
+    call->awaits_recheck = etcd_needs_auth_recheck(api, method, &call->awaited_request.caller);
+    if (!call->awaits_recheck) return begin_method(call);
     etcd_keep_message(call);
     call->awaited_request.wait = API_READ;
     return API_READ;
 }
 
 /* Begins a call that the caller may not have been permitted before the read barrier. */
-static enum api_wait begin_late(struct etcd_call *call)
+static enum api_wait begin_after_barrier(struct etcd_call *call)
 {
     struct buffer message = call->message;
     call->message = (struct buffer){0};
     call->received = buffer_bytes(&message);
-    call->begins_late = false;
+    call->awaits_recheck = false;
     enum api_wait wait = begin_method(call);
     buffer_free(&message);
     return wait;
@@ -211,7 +211,7 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
 {
     const struct etcd_method *method = call->method;
     call->out = out;
-    if (call->begins_late) return begin_late(call);
+    if (call->awaits_recheck) return begin_after_barrier(call);
     call->next = API_DONE;
     bool good = result->error == ERR_OK || call->ignores_error ||
                 (method->finish_missing_lease && result->error == ERR_LEASE_NOT_FOUND);
@@ -233,7 +233,7 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
     }
     api_drop_awaited_request(&call->awaited_request);
     if (call->too_large) return API_STREAM;
-    tidy(call);
+    trim_call_buffers(call);
     return API_DONE;
 }
 

@@ -43,7 +43,7 @@ struct etcd_method {
     enum etcd_callers callers;
     bool errors_unknown; /* errors of the replog have the status UNKNOWN, because etcd is a client of itself here */
     const ProtobufCMessageDescriptor *request, *response; /* the types of the messages, for JSON */
-    bool reads_itself;                                    /* `begin` reads call->received, rather than call->request */
+    bool decodes_by_hand;                                 /* `begin` reads call->received, rather than call->request */
     /* Begins the answer in call->out, and returns what the call waits for. Only for methods without a `stream`. */
     enum api_wait (*begin)(struct etcd_call *call);
     /* Called with the result. NULL if the method never waits, or if its answer is empty. */
@@ -83,7 +83,7 @@ struct etcd_call {
     /* Set by the host if enough answers wait for the client: larger answers are then sent in parts, if possible. */
     bool small_only;
     bool ignores_error;      /* `finish` is called also if what the call waits for has failed */
-    bool begins_late;        /* waits for a read barrier, and begins then */
+    bool awaits_recheck;     /* waits for a read barrier, and begins then */
     bool too_large;          /* the answer is too large to be made at once */
     enum grpc_status status; /* the answer's status; the message in `out` is valid only with GRPC_OK */
     const char *text;        /* the error's text; static, or in `problem` */
@@ -93,9 +93,9 @@ struct etcd_call {
 /* An answer of this size is sent at once, even if enough answers wait for the client. */
 #define ETCD_SMALL_BYTES_MAX 4096u
 /* The limits for an answer that is made at once. A single larger value is allowed. */
-#define ETCD_AT_ONCE_BYTES_MAX (1024u * 1024)
-#define ETCD_AT_ONCE_KEYS_MAX 4096u
-#define ETCD_AT_ONCE_WORK_MAX (ETCD_AT_ONCE_KEYS_MAX * WORK_KEY_VISIT)
+#define ETCD_INLINE_BYTES_MAX (1024u * 1024)
+#define ETCD_INLINE_KEYS_MAX 4096u
+#define ETCD_INLINE_WORK_MAX (ETCD_INLINE_KEYS_MAX * WORK_KEY_VISIT)
 
 /*
  * Begins a call. Returns API_DONE if the status, the text and the answer are ready, or else what the call waits for.
@@ -132,7 +132,7 @@ enum api_wait etcd_fail_at_apply(struct etcd_call *call, enum command_kind kind,
 enum error etcd_check_caller(const struct api *api, const struct etcd_method *method, const struct caller *caller);
 /* Returns true if the caller lacks the permission for the method, as far as this member knows. The member may have missed
    a change of the users, so the caller is judged again after a read barrier. */
-bool etcd_may_be_behind(const struct api *api, const struct etcd_method *method, const struct caller *caller);
+bool etcd_needs_auth_recheck(const struct api *api, const struct etcd_method *method, const struct caller *caller);
 /* Returns true if this member is a learner. */
 bool etcd_is_learner(const struct api *api);
 /* Returns true if this member is a learner that wasn't told to serve clients. It refuses most methods, as in etcd. */

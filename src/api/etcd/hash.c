@@ -10,11 +10,11 @@
 #include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The limits for one turn. A turn reads at most SLICES_IN_TURN slices of SLICE_RECORDS keys, and ends after TURN_BYTES.
+/* The limits for one turn. A turn reads at most HASH_BATCHES_PER_STEP slices of HASH_BATCH_RECORDS keys, and ends after HASH_STEP_BYTES.
    One value may be larger. */
-#define SLICES_IN_TURN 16u
-#define SLICE_RECORDS 256u
-#define TURN_BYTES (1024u * 1024)
+#define HASH_BATCHES_PER_STEP 16u
+#define HASH_BATCH_RECORDS 256u
+#define HASH_STEP_BYTES (1024u * 1024)
 /* The hash before the first key. */
 #define HASH_OF_NOTHING 0x6b6579u
 
@@ -24,13 +24,13 @@ struct hash_call {
     Etcdserverpb__HashKVResponse response; /* without its last two fields, it is a HashResponse */
     struct kv_view view;
     struct store_cursor cursor;
-    bool is_open;                                      /* the view and the cursor are open */
-    const struct store_record *records[SLICE_RECORDS]; /* the next records from the cursor */
+    bool is_open;                                           /* the view and the cursor are open */
+    const struct store_record *records[HASH_BATCH_RECORDS]; /* the next records from the cursor */
     size_t at, record_count;
     uint32_t hash;
 };
 
-static size_t add(struct hash_call *call, const struct store_record *record)
+static size_t hash_record(struct hash_call *call, const struct store_record *record)
 {
     uint64_t numbers[] = {(uint64_t)store_record_create_revision(record), (uint64_t)record->mod_revision,
                           (uint64_t)store_record_version(record), store_record_lease(record), record->key_bytes};
@@ -43,16 +43,17 @@ static size_t add(struct hash_call *call, const struct store_record *record)
 }
 
 /* Adds some records to the hash. Returns true if all records are added. */
-static bool add_some(struct hash_call *call, const struct store *store)
+static bool hash_next_batch(struct hash_call *call, const struct store *store)
 {
     size_t bytes = 0;
-    for (unsigned i = 0; i < SLICES_IN_TURN && bytes < TURN_BYTES; i++) {
+    for (unsigned i = 0; i < HASH_BATCHES_PER_STEP && bytes < HASH_STEP_BYTES; i++) {
         if (call->at == call->record_count) {
             if (call->cursor.done) return true;
-            call->record_count = store_cursor_next(store, &call->cursor, call->records, SLICE_RECORDS);
+            call->record_count = store_cursor_next(store, &call->cursor, call->records, HASH_BATCH_RECORDS);
             call->at = 0;
         }
-        while (call->at < call->record_count && bytes < TURN_BYTES) bytes += add(call, call->records[call->at++]);
+        while (call->at < call->record_count && bytes < HASH_STEP_BYTES)
+            bytes += hash_record(call, call->records[call->at++]);
     }
     return call->cursor.done && call->at == call->record_count;
 }
@@ -66,14 +67,14 @@ static void close_view(struct hash_call *call)
     kv_view_close(call->stream.api->kv, &call->view);
 }
 
-static void go_on(struct hash_call *call)
+static void continue_hash(struct hash_call *call)
 {
     struct etcd_stream *stream = &call->stream;
     const struct store *store = kv_view_store(stream->api->kv, &call->view);
     if (store == NULL) {
         close_view(call);
         etcd_stream_fail(stream, ETCD_ERROR_COMPACTED);
-    } else if (!add_some(call, store)) {
+    } else if (!hash_next_batch(call, store)) {
         etcd_stream_submit(stream, &(struct awaited_request){.wait = API_YIELD});
     } else {
         close_view(call);
@@ -86,17 +87,17 @@ static void go_on(struct hash_call *call)
     }
 }
 
-static void begin(struct hash_call *call, store_revision asked)
+static void begin_hash(struct hash_call *call, store_revision requested)
 {
     struct etcd_stream *stream = &call->stream;
     struct kv *kv = stream->api->kv;
     const struct store *store = kv_store(kv);
     store_revision compacted = store_compacted_revision(store), current = store_current_revision(store);
-    if (asked > 0 && asked < compacted) {
+    if (requested > 0 && requested < compacted) {
         etcd_stream_fail(stream, ETCD_ERROR_COMPACTED);
         return;
     }
-    if (asked > current) {
+    if (requested > current) {
         etcd_stream_fail(stream, ETCD_ERROR_FUTURE_REVISION);
         return;
     }
@@ -106,27 +107,27 @@ static void begin(struct hash_call *call, store_revision asked)
     if (stream->kind == &etcd_hash_kv) {
         call->response.compact_revision = compacted > 0 ? compacted : -1;
         /* As in etcd, a revision below 0 is returned unchanged. */
-        call->response.hash_revision = asked == 0 ? current : asked;
+        call->response.hash_revision = requested == 0 ? current : requested;
     }
-    store_revision revision = asked > 0 ? asked : current;
+    store_revision revision = requested > 0 ? requested : current;
     kv_view_open(kv, revision, &call->view);
     store_cursor_open(&call->cursor, bytes_of(NULL, 0), bytes_of(NULL, 0), revision);
     call->is_open = true;
-    go_on(call);
+    continue_hash(call);
 }
 
 static void hash_on_request(struct etcd_stream *stream, const void *request)
 {
     bool names_one = stream->kind == &etcd_hash_kv;
-    begin(CONTAINER_OF(stream, struct hash_call, stream),
-          names_one ? ((const Etcdserverpb__HashKVRequest *)request)->revision : 0);
+    begin_hash(CONTAINER_OF(stream, struct hash_call, stream),
+               names_one ? ((const Etcdserverpb__HashKVRequest *)request)->revision : 0);
 }
 
 static void hash_on_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result)
 {
     (void)tag;
     (void)result; /* the result of a turn, which can't fail */
-    go_on(CONTAINER_OF(stream, struct hash_call, stream));
+    continue_hash(CONTAINER_OF(stream, struct hash_call, stream));
 }
 
 static void hash_on_close(struct etcd_stream *stream)

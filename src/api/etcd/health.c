@@ -60,29 +60,30 @@ static enum api_wait health_list_begin(struct etcd_call *call)
 
 struct health_watch {
     struct etcd_stream stream;
-    serving_status told; /* the last status that was sent; 0 if there is none */
+    serving_status last_sent; /* the last status that was sent; 0 if there is none */
 };
 
-static void tell(struct health_watch *watch, serving_status status)
+static void send_health_status(struct health_watch *watch, serving_status status)
 {
-    if (watch->told == status) return;
-    watch->told = status;
+    if (watch->last_sent == status) return;
+    watch->last_sent = status;
     append_status(etcd_stream_begin(&watch->stream), status);
     etcd_stream_sent(&watch->stream);
 }
 
 static void health_on_request(struct etcd_stream *stream, const void *request)
 {
-    tell(CONTAINER_OF(stream, struct health_watch, stream),
-         names_a_service(request) ? SERVICE_UNKNOWN : status_now(stream->api));
+    send_health_status(CONTAINER_OF(stream, struct health_watch, stream),
+                       names_a_service(request) ? SERVICE_UNKNOWN : status_now(stream->api));
 }
 
 static void health_on_tick(struct etcd_stream *stream, time_ns now)
 {
     (void)now;
     struct health_watch *watch = CONTAINER_OF(stream, struct health_watch, stream);
-    if (watch->told == 0 || watch->told == SERVICE_UNKNOWN) return;
-    if (etcd_stream_waiting_bytes(stream) <= ETCD_STREAM_WAITING_BYTES_MAX) tell(watch, status_now(stream->api));
+    if (watch->last_sent == 0 || watch->last_sent == SERVICE_UNKNOWN) return;
+    if (etcd_stream_waiting_bytes(stream) <= ETCD_STREAM_WAITING_BYTES_MAX)
+        send_health_status(watch, status_now(stream->api));
 }
 
 const struct etcd_stream_kind etcd_health_watch = {

@@ -29,7 +29,7 @@ void etcd_json_reject(struct api_call *call, enum error error)
 }
 
 /* Counts the call as gRPC would, with one message and one answer. The duration isn't known here. */
-static void count(struct api *api, const struct etcd_method *method, enum grpc_status status)
+static void gateway_count_call(struct api *api, const struct etcd_method *method, enum grpc_status status)
 {
     struct api_method_calls *calls = &api->host->calls[etcd_method_number(method)];
     calls->started++;
@@ -38,10 +38,10 @@ static void count(struct api *api, const struct etcd_method *method, enum grpc_s
     if (status == GRPC_OK) calls->messages_sent++;
 }
 
-static void reply(struct api_call *call, const struct buffer *message)
+static void gateway_reply(struct api_call *call, const struct buffer *message)
 {
     const struct etcd_call *etcd = call->etcd;
-    count(call->api, etcd->method, etcd->status);
+    gateway_count_call(call->api, etcd->method, etcd->status);
     if (etcd->status != GRPC_OK) {
         reply_error(call, etcd->status, bytes_of_string(etcd->text));
         return;
@@ -59,19 +59,19 @@ static void reply(struct api_call *call, const struct buffer *message)
 /* Answers `message` in parts, because the answer is too large to be made at once. */
 static void reply_in_parts(struct api_call *call, const struct etcd_method *method, struct bytes message)
 {
-    count(call->api, method, GRPC_OK);
+    gateway_count_call(call->api, method, GRPC_OK);
     etcd_text_stream_open(call, method, &etcd_json_object);
     etcd_text_stream_request(call, message);
 }
 
-static enum api_wait finish(struct api_call *call, const struct kv_result *result)
+static enum api_wait gateway_finish(struct api_call *call, const struct kv_result *result)
 {
     struct buffer response = {0};
     enum api_wait wait = etcd_finish(call->etcd, result, &response);
     if (wait == API_STREAM) {
         reply_in_parts(call, call->etcd->method, buffer_bytes(&call->etcd->message));
     } else if (wait == API_DONE) {
-        reply(call, &response);
+        gateway_reply(call, &response);
     }
     call->awaited_request = api_take_awaited_request(&call->etcd->awaited_request, wait);
     buffer_free(&response);
@@ -99,7 +99,7 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
         return etcd_text_stream_begin(call, method, format, request->body);
     }
     if (call->etcd == NULL) call->etcd = mem_alloc_zero(sizeof *call->etcd);
-    call->finish = finish;
+    call->finish = gateway_finish;
     struct buffer message = {0}, problem = {0}, response = {0};
     size_t used;
     enum api_wait wait = API_DONE;
@@ -108,7 +108,7 @@ enum api_wait etcd_json_begin(struct api_call *call, const struct http1_request 
         reply_error(call, GRPC_INVALID_ARGUMENT, buffer_bytes(&problem));
     } else {
         wait = etcd_begin(call->api, call->etcd, method, buffer_bytes(&message), &response);
-        if (wait == API_DONE) reply(call, &response);
+        if (wait == API_DONE) gateway_reply(call, &response);
         if (wait == API_STREAM) reply_in_parts(call, method, buffer_bytes(&message));
     }
     call->awaited_request = api_take_awaited_request(&call->etcd->awaited_request, wait);

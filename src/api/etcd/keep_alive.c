@@ -35,7 +35,7 @@ static struct renewal *renewal_of(struct keep_alive *keep_alive, uint64_t number
     return &keep_alive->renewals[number % RENEWALS_MAX];
 }
 
-static void hold_or_release(struct keep_alive *keep_alive)
+static void keep_alive_hold_or_release(struct keep_alive *keep_alive)
 {
     bool held = keep_alive->full || keep_alive->next - keep_alive->first == RENEWALS_MAX;
     if (held == keep_alive->held) return;
@@ -57,11 +57,11 @@ static void keep_alive_on_request(struct etcd_stream *stream, const void *reques
     uint64_t number = keep_alive->next++;
     *renewal_of(keep_alive, number) =
         (struct renewal){.lease = lease, .revision = store_current_revision(kv_store(stream->api->kv))};
-    hold_or_release(keep_alive);
+    keep_alive_hold_or_release(keep_alive);
     etcd_stream_submit(stream, &(struct awaited_request){.wait = API_LEASE_RENEW, .lease = lease, .tag = number});
 }
 
-static void response(struct etcd_stream *stream, const struct renewal *renewal)
+static void send_renewal(struct etcd_stream *stream, const struct renewal *renewal)
 {
     Etcdserverpb__LeaseKeepAliveResponse response = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
     response.id = (int64_t)renewal->lease;
@@ -80,15 +80,15 @@ static void keep_alive_on_full(struct etcd_stream *stream)
     struct keep_alive *keep_alive = CONTAINER_OF(stream, struct keep_alive, stream);
     if (keep_alive->full) return;
     keep_alive->full = true;
-    etcd_stream_mark(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
-    hold_or_release(keep_alive);
+    etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    keep_alive_hold_or_release(keep_alive);
 }
 
 static void keep_alive_on_drained(struct etcd_stream *stream)
 {
     struct keep_alive *keep_alive = CONTAINER_OF(stream, struct keep_alive, stream);
     keep_alive->full = false;
-    hold_or_release(keep_alive);
+    keep_alive_hold_or_release(keep_alive);
 }
 
 static void keep_alive_on_result(struct etcd_stream *stream, uint64_t number, const struct kv_result *result)
@@ -102,10 +102,10 @@ static void keep_alive_on_result(struct etcd_stream *stream, uint64_t number, co
     renewal->ttl_s = result->error == ERR_OK ? result->ttl_s : 0;
     renewal->done = true;
     while (keep_alive->first < keep_alive->next && renewal_of(keep_alive, keep_alive->first)->done) {
-        response(stream, renewal_of(keep_alive, keep_alive->first++));
+        send_renewal(stream, renewal_of(keep_alive, keep_alive->first++));
     }
     finish_if_done(keep_alive);
-    hold_or_release(keep_alive);
+    keep_alive_hold_or_release(keep_alive);
 }
 
 static void keep_alive_on_half_closed(struct etcd_stream *stream)

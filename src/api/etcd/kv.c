@@ -35,7 +35,7 @@ static bool is_too_large(const struct etcd_call *call, const struct command *com
            !is_conditional_write(&command->txn, call->received.size, host->value_bytes_max);
 }
 
-static enum api_wait reject_too_much(struct etcd_call *call)
+static enum api_wait reject_over_limits(struct etcd_call *call)
 {
     return etcd_fail_with(
         call, GRPC_RESOURCE_EXHAUSTED,
@@ -45,30 +45,30 @@ static enum api_wait reject_too_much(struct etcd_call *call)
 
 /* Checks the transaction before it is proposed, because it can't be refused afterwards. Keys that others add meanwhile
    aren't counted. */
-static bool takes_too_much(struct etcd_call *call, const struct txn *txn)
+static bool reject_if_over_limits(struct etcd_call *call, const struct txn *txn)
 {
     if (!api_txn_exceeds_limits(call->api, &call->awaited_request.caller, txn)) return false;
-    reject_too_much(call);
+    reject_over_limits(call);
     return true;
 }
 
 /* Returns true if several transactions of this size shouldn't be executed in one turn, because others would have to
    wait. */
-static bool takes_long(const struct api *api, const struct txn *txn)
+static bool is_expensive_txn(const struct api *api, const struct txn *txn)
 {
-    return txn_visits(kv_store(api->kv), txn) > ETCD_AT_ONCE_KEYS_MAX;
+    return txn_visits(kv_store(api->kv), txn) > ETCD_INLINE_KEYS_MAX;
 }
 
 /* ---- range ---- */
 
-static void answer_range(struct etcd_call *call, const struct range_request *request)
+static void respond_to_range(struct etcd_call *call, const struct range_request *request)
 {
     struct api *api = call->api;
     struct range_result found;
     const struct store *store = kv_store(api->kv);
     enum error error =
         users_check_read(kv_users(api->kv), &call->awaited_request.caller, request->key, request->range_end);
-    if (error == ERR_OK) error = range_collect_limited(store, request, ETCD_AT_ONCE_WORK_MAX, &found);
+    if (error == ERR_OK) error = range_collect_limited(store, request, ETCD_INLINE_WORK_MAX, &found);
     if (error == ERR_TOO_LARGE) {
         call->too_large = true;
         return;
@@ -79,9 +79,9 @@ static void answer_range(struct etcd_call *call, const struct range_request *req
     }
     struct txn_response response = txn_response_of_range(request, &found);
     struct etcd_header header = etcd_header_now(api);
-    size_t bytes_max = found.record_count > 1 ? ETCD_AT_ONCE_BYTES_MAX : SIZE_MAX;
+    size_t bytes_max = found.record_count > 1 ? ETCD_INLINE_BYTES_MAX : SIZE_MAX;
     if (call->small_only) bytes_max = ETCD_SMALL_BYTES_MAX;
-    call->too_large = !etcd_append_small_answer(call->out, &header, &response, bytes_max);
+    call->too_large = !etcd_append_small_response(call->out, &header, &response, bytes_max);
     range_result_free(&found);
 }
 
@@ -93,7 +93,7 @@ static enum api_wait range_begin(struct etcd_call *call)
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
     if (!request.serializable && etcd_rejects_as_learner(api)) return etcd_fail(call, ETCD_ERROR_LEARNER);
     if (request.serializable && etcd_may_read_locally(api, request.revision)) {
-        answer_range(call, &request);
+        respond_to_range(call, &request);
         return call->too_large ? API_STREAM : API_DONE;
     }
     etcd_keep_message(call);
@@ -107,7 +107,7 @@ static void range_finish(struct etcd_call *call, const struct kv_result *result)
     (void)result;
     struct range_request request;
     CHECK(etcd_read_range(buffer_bytes(&call->message), &request) == ETCD_ERROR_NONE);
-    answer_range(call, &request);
+    respond_to_range(call, &request);
 }
 
 /* ---- put, delete ---- */
@@ -122,7 +122,7 @@ static enum api_wait put_begin(struct etcd_call *call)
     return api_propose(&call->awaited_request, &command);
 }
 
-static void answer_outcome(struct etcd_call *call, enum txn_op_kind kind, const struct kv_result *result)
+static void respond_with_outcome(struct etcd_call *call, enum txn_op_kind kind, const struct kv_result *result)
 {
     if (result->outcome != NULL && result->outcome->response.too_large) {
         etcd_fail_with(call, GRPC_UNKNOWN,
@@ -131,18 +131,18 @@ static void answer_outcome(struct etcd_call *call, enum txn_op_kind kind, const 
     }
     struct txn_response plain = {.kind = kind, .count = result->count};
     struct etcd_header header = etcd_header_at(call->api, result->revision);
-    etcd_append_answer(call->out, &header, result->outcome != NULL ? &result->outcome->response : &plain);
+    etcd_append_response(call->out, &header, result->outcome != NULL ? &result->outcome->response : &plain);
 }
 
 static void put_finish(struct etcd_call *call, const struct kv_result *result)
 {
-    answer_outcome(call, TXN_PUT, result);
+    respond_with_outcome(call, TXN_PUT, result);
 }
 
 static enum api_wait delete_range(struct etcd_call *call, const struct delete_request *request)
 {
     struct txn_op op = {.kind = TXN_DELETE, .delete = *request};
-    if (takes_too_much(call, &(struct txn){.success = &op, .success_count = 1})) return API_DONE;
+    if (reject_if_over_limits(call, &(struct txn){.success = &op, .success_count = 1})) return API_DONE;
     return api_propose(&call->awaited_request, &(struct command){COMMAND_DELETE, .delete = *request});
 }
 
@@ -156,7 +156,7 @@ static enum api_wait delete_range_begin(struct etcd_call *call)
         return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     }
     struct txn_op op = {.kind = TXN_DELETE, .delete = request};
-    if (!request.want_previous || !takes_long(api, &(struct txn){.success = &op, .success_count = 1})) {
+    if (!request.want_previous || !is_expensive_txn(api, &(struct txn){.success = &op, .success_count = 1})) {
         return delete_range(call, &request);
     }
     etcd_keep_message(call);
@@ -166,7 +166,7 @@ static enum api_wait delete_range_begin(struct etcd_call *call)
 static void delete_range_finish(struct etcd_call *call, const struct kv_result *result)
 {
     if (call->awaited_request.wait == API_PROPOSE) {
-        answer_outcome(call, TXN_DELETE, result);
+        respond_with_outcome(call, TXN_DELETE, result);
         return;
     }
     struct delete_request request;
@@ -176,7 +176,7 @@ static void delete_range_finish(struct etcd_call *call, const struct kv_result *
 
 /* ---- txn ---- */
 
-static enum etcd_error read_txn(struct etcd_call *call, struct bytes message, struct txn *txn)
+static enum etcd_error decode_call_txn(struct etcd_call *call, struct bytes message, struct txn *txn)
 {
     arena_reset(&call->arena);
     return etcd_read_txn(message, call->api->host->txn_ops_max, &call->arena, txn);
@@ -192,7 +192,7 @@ static bool has_nested(const struct txn_op *ops, uint32_t count)
 
 /* Answers a transaction that only reads, without the log. Returns API_READ if the answer has to wait for a read
    barrier. `confirmed` means that the barrier was passed. */
-static enum api_wait answer_read_only(struct etcd_call *call, const struct txn *txn, bool confirmed)
+static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn *txn, bool confirmed)
 {
     struct api *api = call->api;
     audit_note_txn(call->awaited_request.caller.audit, txn);
@@ -208,10 +208,10 @@ static enum api_wait answer_read_only(struct etcd_call *call, const struct txn *
     if (error == ERR_OK) error = txn_read(store, txn, &call->arena, &response);
     if (error == ERR_FUTURE_REVISION && !confirmed) return API_READ;
     if (error != ERR_OK) return etcd_fail(call, etcd_error_of(error));
-    if (response.too_large) return reject_too_much(call);
-    audit_answered_txn(call->awaited_request.caller.audit, txn);
+    if (response.too_large) return reject_over_limits(call);
+    audit_responded_txn(call->awaited_request.caller.audit, txn);
     struct etcd_header header = etcd_header_now(api);
-    etcd_append_answer(call->out, &header, &response);
+    etcd_append_response(call->out, &header, &response);
     return API_DONE;
 }
 
@@ -220,14 +220,14 @@ static enum api_wait answer_read_only(struct etcd_call *call, const struct txn *
 #define TXN_IS_CONFIRMED 2 /* this member has all changes that were made before the request */
 
 /* Executes the transaction, even if that takes long. */
-static enum api_wait do_txn(struct etcd_call *call, const struct txn *txn)
+static enum api_wait run_txn(struct etcd_call *call, const struct txn *txn)
 {
     bool confirmed = call->number & TXN_IS_CONFIRMED;
     if (call->number & TXN_ONLY_READS) {
         bool is_local = etcd_txn_is_serializable(txn) && etcd_may_read_locally(call->api, 0);
-        return confirmed || is_local ? answer_read_only(call, txn, confirmed) : API_READ;
+        return confirmed || is_local ? run_read_only_txn(call, txn, confirmed) : API_READ;
     }
-    if (takes_too_much(call, txn)) return API_DONE;
+    if (reject_if_over_limits(call, txn)) return API_DONE;
     return api_propose(&call->awaited_request, &(struct command){COMMAND_TXN, .txn = *txn});
 }
 
@@ -235,15 +235,15 @@ static enum api_wait txn_begin(struct etcd_call *call)
 {
     struct api *api = call->api;
     struct txn txn;
-    enum etcd_error error = read_txn(call, call->received, &txn);
+    enum etcd_error error = decode_call_txn(call, call->received, &txn);
     if (error != ETCD_ERROR_NONE) return etcd_fail(call, error);
     call->number = txn_is_read_only(&txn) ? TXN_ONLY_READS : 0;
     if (call->number == 0 && is_too_large(call, &(struct command){COMMAND_TXN, .txn = txn})) {
         return etcd_fail(call, ETCD_ERROR_REQUEST_TOO_LARGE);
     }
     bool reads_later = call->number == TXN_ONLY_READS && !etcd_txn_is_serializable(&txn);
-    bool may_begin = reads_later || !takes_long(api, &txn);
-    enum api_wait wait = may_begin ? do_txn(call, &txn) : API_YIELD;
+    bool may_begin = reads_later || !is_expensive_txn(api, &txn);
+    enum api_wait wait = may_begin ? run_txn(call, &txn) : API_YIELD;
     if (wait == API_READ || wait == API_YIELD) etcd_keep_message(call);
     return wait;
 }
@@ -252,14 +252,14 @@ static void txn_finish(struct etcd_call *call, const struct kv_result *result)
 {
     struct api *api = call->api;
     if (call->awaited_request.wait == API_PROPOSE) {
-        answer_outcome(call, TXN_NESTED, result);
+        respond_with_outcome(call, TXN_NESTED, result);
         return;
     }
     struct txn txn;
-    CHECK(read_txn(call, buffer_bytes(&call->message), &txn) == ETCD_ERROR_NONE);
+    CHECK(decode_call_txn(call, buffer_bytes(&call->message), &txn) == ETCD_ERROR_NONE);
     if (call->awaited_request.wait == API_READ) call->number |= TXN_IS_CONFIRMED;
-    bool may_begin = call->awaited_request.wait == API_YIELD || !takes_long(api, &txn);
-    call->next = may_begin ? do_txn(call, &txn) : API_YIELD;
+    bool may_begin = call->awaited_request.wait == API_YIELD || !is_expensive_txn(api, &txn);
+    call->next = may_begin ? run_txn(call, &txn) : API_YIELD;
 }
 
 /* ---- compact ---- */
@@ -288,13 +288,13 @@ static void compact_finish(struct etcd_call *call, const struct kv_result *resul
 /* ---- the service ---- */
 
 static const struct etcd_method methods[] = {
-    {ETCD_METHOD(etcdserverpb, "KV/Range", "kv/range", range), .for_learners = true, .reads_itself = true,
+    {ETCD_METHOD(etcdserverpb, "KV/Range", "kv/range", range), .for_learners = true, .decodes_by_hand = true,
      .begin = range_begin, .finish = range_finish, .large = &etcd_large_range, .one_request = true},
-    {ETCD_METHOD(etcdserverpb, "KV/Put", "kv/put", put), .reads_itself = true, .begin = put_begin,
+    {ETCD_METHOD(etcdserverpb, "KV/Put", "kv/put", put), .decodes_by_hand = true, .begin = put_begin,
      .finish = put_finish},
-    {ETCD_METHOD(etcdserverpb, "KV/DeleteRange", "kv/deleterange", delete_range), .reads_itself = true,
+    {ETCD_METHOD(etcdserverpb, "KV/DeleteRange", "kv/deleterange", delete_range), .decodes_by_hand = true,
      .begin = delete_range_begin, .finish = delete_range_finish},
-    {ETCD_METHOD(etcdserverpb, "KV/Txn", "kv/txn", txn), .reads_itself = true, .begin = txn_begin,
+    {ETCD_METHOD(etcdserverpb, "KV/Txn", "kv/txn", txn), .decodes_by_hand = true, .begin = txn_begin,
      .finish = txn_finish},
     {ETCD_METHOD(etcdserverpb, "KV/Compact", "kv/compaction", compaction), .callers = ETCD_FOR_ROOT,
      .begin = compact_begin, .finish = compact_finish},

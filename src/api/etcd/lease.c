@@ -60,7 +60,7 @@ static enum api_wait lease_time_to_live_begin(struct etcd_call *call)
 /* Adds the lease's keys. Returns false if there are too many keys, or too many bytes, to respond at once. */
 static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserverpb__LeaseTimeToLiveResponse *response)
 {
-    if (lease->key_count > ETCD_AT_ONCE_KEYS_MAX) return false;
+    if (lease->key_count > ETCD_INLINE_KEYS_MAX) return false;
     const struct store_record **records = arena_alloc(&call->arena, lease->key_count * sizeof records[0]);
     lease_first_keys(lease, lease->key_count, records);
     work_add_key_visits(lease->key_count);
@@ -68,7 +68,7 @@ static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserv
     response->n_keys = lease->key_count;
     response->keys = arena_alloc(&call->arena, lease->key_count * sizeof response->keys[0]);
     for (uint32_t i = 0; i < lease->key_count; i++) response->keys[i] = proto_binary(store_record_key(records[i]));
-    size_t bytes_max = call->small_only ? ETCD_SMALL_BYTES_MAX : ETCD_AT_ONCE_BYTES_MAX;
+    size_t bytes_max = call->small_only ? ETCD_SMALL_BYTES_MAX : ETCD_INLINE_BYTES_MAX;
     return protobuf_c_message_get_packed_size(&response->base) <= bytes_max;
 }
 
@@ -104,9 +104,9 @@ static enum error check_read_all_leases(const struct api *api, const struct call
 {
     struct users *users = kv_users(api->kv);
     const struct store *store = kv_store(api->kv);
-    struct caller tries = {
+    struct caller quiet_caller = {
         .user = caller->user, .problem = caller->problem, .quiet = true, .unchecked = caller->unchecked};
-    enum error error = users_check_admin(users, &tries);
+    enum error error = users_check_admin(users, &quiet_caller);
     if (error != ERR_DENIED) return error;
     error = ERR_OK;
     for (size_t i = 0; error == ERR_OK && i < store_lease_count(store); i++) {

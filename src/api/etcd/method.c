@@ -14,8 +14,8 @@ size_t etcd_method_number(const struct etcd_method *method)
     size_t first = 0;
     for (size_t i = 0; i < ARRAY_COUNT(services); i++) {
         /* If the method is before the service's table, the result is far too high. */
-        size_t place = ((uintptr_t)method - (uintptr_t)services[i]->methods) / sizeof *method;
-        if (place < services[i]->count) return first + place;
+        size_t index = ((uintptr_t)method - (uintptr_t)services[i]->methods) / sizeof *method;
+        if (index < services[i]->count) return first + index;
         first += services[i]->count;
     }
     CHECK(false);
@@ -30,8 +30,8 @@ const struct etcd_method *etcd_method_at(size_t number)
     return NULL;
 }
 
-static const struct etcd_method *find(bool (*is_meant)(const struct etcd_method *method, struct bytes path),
-                                      struct bytes path)
+static const struct etcd_method *find_etcd_method(bool (*is_meant)(const struct etcd_method *method, struct bytes path),
+                                                  struct bytes path)
 {
     for (size_t i = 0; i < ARRAY_COUNT(services); i++) {
         for (size_t j = 0; j < services[i]->count; j++) {
@@ -63,7 +63,7 @@ static bool has_path(const struct etcd_method *method, struct bytes path)
 
 const struct etcd_method *etcd_method_of(struct bytes path)
 {
-    return find(has_path, path);
+    return find_etcd_method(has_path, path);
 }
 
 static bool has_json_path(const struct etcd_method *method, struct bytes path)
@@ -76,7 +76,7 @@ const struct etcd_method *etcd_method_of_json(struct bytes path)
     for (size_t i = 0; i < ARRAY_COUNT(json_aliases); i++) {
         if (bytes_equal(path, bytes_of_string(json_aliases[i].path))) path = bytes_of_string(json_aliases[i].meant);
     }
-    return find(has_json_path, path);
+    return find_etcd_method(has_json_path, path);
 }
 
 /* Returns the position of the last slash in "/package.Service/Method", or 0 if there is only the first one. */
@@ -102,7 +102,7 @@ void etcd_describe_unknown(struct bytes path, struct buffer *out)
         return;
     }
     struct bytes service = bytes_of(path.data + 1, slash - 1);
-    if (find(is_in_service, bytes_of(path.data, slash)) != NULL) {
+    if (find_etcd_method(is_in_service, bytes_of(path.data, slash)) != NULL) {
         buffer_append_string(out, "unknown method ");
         buffer_append(out, path.data + slash + 1, path.size - slash - 1);
         buffer_append_string(out, " for service ");

@@ -12,24 +12,25 @@
 struct observation {
     struct etcd_stream stream;
     struct etcd_watch_owner owner;
-    struct watcher *watcher; /* NULL until the election was read */
-    bool has_leader;         /* there is a leader, and the watcher is on its key */
-    store_revision told;     /* the revision of this leader's last proclamation that was sent; 0 if there is none */
+    struct watcher *watcher;  /* NULL until the election was read */
+    bool has_leader;          /* there is a leader, and the watcher is on its key */
+    store_revision last_sent; /* the revision of this leader's last proclamation that was sent; 0 if there is none */
     struct buffer prefix;
 };
 
-static struct watch_registry *hub_of(const struct observation *observation)
+static struct watch_registry *observe_hub_of(const struct observation *observation)
 {
     return kv_watch_registry(observation->stream.api->kv);
 }
 
-static void watch(struct observation *observation, struct bytes key, struct bytes range_end, unsigned classes)
+static void observe_watch_range(struct observation *observation, struct bytes key, struct bytes range_end,
+                                unsigned classes)
 {
-    if (observation->watcher != NULL) watch_remove(hub_of(observation), observation->watcher);
+    if (observation->watcher != NULL) watch_remove(observe_hub_of(observation), observation->watcher);
     observation->watcher = NULL;
     struct watch_options options = {
         .key = key, .range_end = range_end, .classes = classes, .owner = &observation->owner.registry};
-    enum error error = watch_add(hub_of(observation), &options, &observation->watcher);
+    enum error error = watch_add(observe_hub_of(observation), &options, &observation->watcher);
     if (error != ERR_OK) {
         etcd_stream_finish(&observation->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
     }
@@ -40,14 +41,14 @@ static void observe_on_full(struct etcd_stream *stream)
     struct observation *observation = CONTAINER_OF(stream, struct observation, stream);
     if (observation->owner.registry.paused) return;
     watch_owner_pause(&observation->owner.registry);
-    etcd_stream_mark(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
 }
 
-static void tell(struct observation *observation, const struct store_record *record, store_revision revision)
+static void send_leader(struct observation *observation, const struct store_record *record, store_revision revision)
 {
     /* Was sent before, and read again because history was compacted. */
-    if (record->mod_revision == observation->told) return;
-    observation->told = record->mod_revision;
+    if (record->mod_revision == observation->last_sent) return;
+    observation->last_sent = record->mod_revision;
     struct buffer *out = etcd_stream_begin(&observation->stream);
     struct etcd_header header = etcd_header_at(observation->stream.api, revision);
     etcd_append_header(out, &header);
@@ -58,27 +59,27 @@ static void tell(struct observation *observation, const struct store_record *rec
     }
 }
 
-static void follow(struct observation *observation, const struct store_record *leader, store_revision revision)
+static void follow_leader(struct observation *observation, const struct store_record *leader, store_revision revision)
 {
     observation->has_leader = true;
-    watch(observation, store_record_key(leader), bytes_of(NULL, 0), 0);
-    if (!observation->stream.finished) tell(observation, leader, revision);
+    observe_watch_range(observation, store_record_key(leader), bytes_of(NULL, 0), 0);
+    if (!observation->stream.finished) send_leader(observation, leader, revision);
 }
 
 /* Reads the current leader, and watches from there on. */
-static void look(struct observation *observation)
+static void read_current_leader(struct observation *observation)
 {
     const struct store *store = kv_store(observation->stream.api->kv);
     struct bytes prefix = buffer_bytes(&observation->prefix);
-    const struct store_record *leader = etcd_place_first(store, prefix);
+    const struct store_record *leader = wait_queue_first(store, prefix);
     if (leader != NULL) {
-        follow(observation, leader, store_current_revision(store));
+        follow_leader(observation, leader, store_current_revision(store));
         return;
     }
     observation->has_leader = false;
     struct buffer end = {0};
-    etcd_place_end(prefix, &end);
-    watch(observation, prefix, buffer_bytes(&end), WATCH_NO_DELETE);
+    wait_queue_end(prefix, &end);
+    observe_watch_range(observation, prefix, buffer_bytes(&end), WATCH_NO_DELETE);
     buffer_free(&end);
 }
 
@@ -88,23 +89,23 @@ static void observe_on_event(struct etcd_watch_owner *owner, const struct watch_
     struct observation *observation = CONTAINER_OF(owner, struct observation, owner);
     const struct etcd_stream *stream = &observation->stream;
     if (stream->finished) return;
-    enum error rejected = etcd_place_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
+    enum error rejected = wait_queue_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
     if (rejected != ERR_OK) {
         etcd_stream_finish(&observation->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(rejected)));
         return;
     }
     if (!observation->has_leader || delivery->compact_revision != 0) {
-        look(observation);
+        read_current_leader(observation);
         return;
     }
     for (uint32_t i = 0; i < delivery->event_count; i++) {
         const struct store_record *record = watch_event(registry, delivery->events[i])->record;
         if (store_record_is_tombstone(record)) {
-            observation->told = 0;
-            look(observation); /* this reads the later changes, too */
+            observation->last_sent = 0;
+            read_current_leader(observation); /* this reads the later changes, too */
             return;
         }
-        tell(observation, record, record->mod_revision);
+        send_leader(observation, record, record->mod_revision);
     }
 }
 
@@ -112,7 +113,7 @@ static void observe_on_request(struct etcd_stream *stream, const void *request)
 {
     struct observation *observation = CONTAINER_OF(stream, struct observation, stream);
     const ProtobufCBinaryData *name = &((const V3electionpb__LeaderRequest *)request)->name;
-    etcd_place_prefix(bytes_of(name->data, name->len), &observation->prefix);
+    wait_queue_prefix(bytes_of(name->data, name->len), &observation->prefix);
     etcd_stream_report_memory(stream, observation->prefix.capacity);
     etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ});
 }
@@ -122,9 +123,9 @@ static void observe_on_result(struct etcd_stream *stream, uint64_t tag, const st
     (void)tag;
     struct observation *observation = CONTAINER_OF(stream, struct observation, stream);
     enum error error = result->error;
-    if (error == ERR_OK) error = etcd_place_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
+    if (error == ERR_OK) error = wait_queue_check(stream->api, &stream->caller, buffer_bytes(&observation->prefix));
     if (error == ERR_OK) {
-        look(observation);
+        read_current_leader(observation);
     } else {
         etcd_stream_finish(stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
     }
@@ -133,7 +134,7 @@ static void observe_on_result(struct etcd_stream *stream, uint64_t tag, const st
 static void observe_on_drained(struct etcd_stream *stream)
 {
     struct observation *observation = CONTAINER_OF(stream, struct observation, stream);
-    watch_owner_resume(hub_of(observation), &observation->owner.registry);
+    watch_owner_resume(observe_hub_of(observation), &observation->owner.registry);
 }
 
 static void observe_on_open(struct etcd_stream *stream)
@@ -146,7 +147,7 @@ static void observe_on_open(struct etcd_stream *stream)
 static void observe_on_close(struct etcd_stream *stream)
 {
     struct observation *observation = CONTAINER_OF(stream, struct observation, stream);
-    if (observation->watcher != NULL) watch_remove(hub_of(observation), observation->watcher);
+    if (observation->watcher != NULL) watch_remove(observe_hub_of(observation), observation->watcher);
     buffer_free(&observation->prefix);
 }
 

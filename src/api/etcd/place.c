@@ -4,30 +4,30 @@
 
 #include "base/hex.h"
 
-void etcd_place_prefix(struct bytes name, struct buffer *out)
+void wait_queue_prefix(struct bytes name, struct buffer *out)
 {
     if (name.size > 0) buffer_append(out, name.data, name.size);
     buffer_append_byte(out, '/');
 }
 
 /* Keys have the lease as a signed number. */
-void etcd_place_key(struct bytes prefix, uint64_t lease, struct buffer *out)
+void wait_queue_key(struct bytes prefix, uint64_t lease, struct buffer *out)
 {
     buffer_append(out, prefix.data, prefix.size);
     bool is_negative = (int64_t)lease < 0;
     buffer_append_format(out, "%s%" PRIx64, is_negative ? "-" : "", is_negative ? 0 - lease : lease);
 }
 
-void etcd_place_end(struct bytes prefix, struct buffer *out)
+void wait_queue_end(struct bytes prefix, struct buffer *out)
 {
     buffer_append(out, prefix.data, prefix.size);
     out->data[out->size - 1]++; /* the slash becomes the next character */
 }
 
-enum error etcd_place_check(const struct api *api, const struct caller *caller, struct bytes prefix)
+enum error wait_queue_check(const struct api *api, const struct caller *caller, struct bytes prefix)
 {
     struct buffer end = {0};
-    etcd_place_end(prefix, &end);
+    wait_queue_end(prefix, &end);
     enum error error = users_check_read(kv_users(api->kv), caller, prefix, buffer_bytes(&end));
     buffer_free(&end);
     return error;
@@ -35,8 +35,8 @@ enum error etcd_place_check(const struct api *api, const struct caller *caller, 
 
 /* ---- places among other keys ---- */
 
-/* Returns true if the text is a lease as etcd_place_key writes it. A place's key ends with such a text. */
-static bool is_lease(struct bytes text)
+/* Returns true if the text is a lease as wait_queue_key writes it. A place's key ends with such a text. */
+static bool is_lease_suffix(struct bytes text)
 {
     if (text.size > 0 && text.data[0] == '-') text = bytes_of(text.data + 1, text.size - 1);
     uint64_t lease;
@@ -44,23 +44,23 @@ static bool is_lease(struct bytes text)
 }
 
 /* Returns the first place or, if `before` isn't 0, the last one that was created before. Looks at all places. */
-static const struct store_record *find_place(const struct store *store, struct bytes prefix, store_revision before)
+static const struct store_record *find_waiter_key(const struct store *store, struct bytes prefix, store_revision before)
 {
     struct buffer end = {0};
-    etcd_place_end(prefix, &end);
+    wait_queue_end(prefix, &end);
     struct store_cursor cursor;
     store_cursor_open(&cursor, prefix, buffer_bytes(&end), 0);
     const struct store_record *best = NULL;
     while (!cursor.done) {
-        const struct store_record *slice[64];
-        size_t count = store_cursor_next(store, &cursor, slice, ARRAY_COUNT(slice));
+        const struct store_record *batch[64];
+        size_t count = store_cursor_next(store, &cursor, batch, ARRAY_COUNT(batch));
         for (size_t i = 0; i < count; i++) {
-            struct bytes key = store_record_key(slice[i]);
-            if (!is_lease(bytes_of(key.data + prefix.size, key.size - prefix.size))) continue;
-            store_revision created = store_record_create_revision(slice[i]);
+            struct bytes key = store_record_key(batch[i]);
+            if (!is_lease_suffix(bytes_of(key.data + prefix.size, key.size - prefix.size))) continue;
+            store_revision created = store_record_create_revision(batch[i]);
             store_revision chosen = best != NULL ? store_record_create_revision(best) : 0;
             bool is_better = before == 0 ? created < chosen : created < before && created > chosen;
-            if (is_better || (before == 0 && best == NULL)) best = slice[i];
+            if (is_better || (before == 0 && best == NULL)) best = batch[i];
         }
     }
     store_cursor_close(&cursor);
@@ -68,17 +68,17 @@ static const struct store_record *find_place(const struct store *store, struct b
     return best;
 }
 
-const struct store_record *etcd_place_first(const struct store *store, struct bytes prefix)
+const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix)
 {
-    return find_place(store, prefix, 0);
+    return find_waiter_key(store, prefix, 0);
 }
 
-const struct store_record *etcd_place_before(const struct store *store, struct bytes prefix, store_revision created)
+const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created)
 {
-    return find_place(store, prefix, created);
+    return find_waiter_key(store, prefix, created);
 }
 
-struct entry *etcd_place_change(struct bytes key, store_revision created, struct txn_op *op)
+struct entry *wait_queue_change(struct bytes key, store_revision created, struct txn_op *op)
 {
     struct txn_compare same = {.result = COMPARE_EQUAL, .target = COMPARE_CREATE, .key = key, .number = created};
     struct txn txn = {.compares = &same, .compare_count = 1, .success = op, .success_count = 1};

@@ -18,23 +18,23 @@
 #include "api/api.h"
 
 /* Appends "name/", which all places of the queue begin with. */
-void etcd_place_prefix(struct bytes name, struct buffer *out);
+void wait_queue_prefix(struct bytes name, struct buffer *out);
 /* Appends the key of a lease's place in the queue with this prefix. */
-void etcd_place_key(struct bytes prefix, uint64_t lease, struct buffer *out);
+void wait_queue_key(struct bytes prefix, uint64_t lease, struct buffer *out);
 /* Appends the end of the range of keys that begin with the prefix. */
-void etcd_place_end(struct bytes prefix, struct buffer *out);
+void wait_queue_end(struct bytes prefix, struct buffer *out);
 
 /* Returns ERR_OK if the caller may read all places of the queue, and so may wait in it. Else returns an error from
    kv/users.h. */
-enum error etcd_place_check(const struct api *api, const struct caller *caller, struct bytes prefix);
+enum error wait_queue_check(const struct api *api, const struct caller *caller, struct bytes prefix);
 
 /* Returns the first place, or NULL if there is none. Borrowed until the store changes, as is the next function's
    result. */
-const struct store_record *etcd_place_first(const struct store *store, struct bytes prefix);
+const struct store_record *wait_queue_first(const struct store *store, struct bytes prefix);
 /* Returns the last existing place that was created before `created`. */
-const struct store_record *etcd_place_before(const struct store *store, struct bytes prefix, store_revision created);
+const struct store_record *wait_queue_before(const struct store *store, struct bytes prefix, store_revision created);
 
 /* Returns the command that does `op` if the key is still the one that was created at revision `created`. */
-struct entry *etcd_place_change(struct bytes key, store_revision created, struct txn_op *op);
+struct entry *wait_queue_change(struct bytes key, store_revision created, struct txn_op *op);
 
 #endif

@@ -20,10 +20,10 @@
 /* The bytes that are written at a time. This is half of the bytes that may wait, so that the next part is made while
    the client reads this one. */
 #define PART_BYTES (ETCD_STREAM_WAITING_BYTES_MAX / 2)
-#define SLICE_RECORDS 256u
+#define BATCH_RECORDS 256u
 /* Slices that are measured in one turn, and slices that are searched for something to write. */
-#define MEASURED_SLICES_IN_TURN 64u
-#define SLICES_IN_TURN 16u
+#define MEASURED_BATCHES_PER_STEP 64u
+#define BATCHES_PER_STEP 16u
 /* gRPC's limit for a message, which applies to most clients and to etcd. */
 #define MESSAGE_BYTES_MAX INT32_MAX
 
@@ -42,13 +42,13 @@ struct range_call {
     bool is_open; /* the view and the scan are open */
     enum phase phase;
     uint64_t message_bytes;                            /* the size of the one message, as far as it was measured */
-    const struct store_record *records[SLICE_RECORDS]; /* the next records from the scan */
+    const struct store_record *records[BATCH_RECORDS]; /* the next records from the scan */
     uint32_t at, record_count;
 };
 
-static void go_on(struct range_call *call);
+static void range_call_prepare(struct range_call *call);
 
-static bool is_stream(const struct range_call *call)
+static bool range_call_is_stream(const struct range_call *call)
 {
     return call->stream.kind == &etcd_range_stream;
 }
@@ -76,7 +76,7 @@ static void open_lease(struct range_call *call, const struct lease *lease, const
     kv_view_open(api->kv, call->scan.request.revision, &call->view);
     call->is_open = true;
     call->header = etcd_header_now(api);
-    go_on(call);
+    range_call_prepare(call);
 }
 
 static void open_range(struct range_call *call)
@@ -94,7 +94,7 @@ static void open_range(struct range_call *call)
     kv_view_open(api->kv, call->scan.request.revision, &call->view);
     call->is_open = true;
     call->header = etcd_header_now(api);
-    go_on(call);
+    range_call_prepare(call);
 }
 
 /* Closes the view as soon as nothing more is read. The finished call may wait long for its client, and shouldn't hold
@@ -107,7 +107,7 @@ static void close_range(struct range_call *call)
     kv_view_close(call->stream.api->kv, &call->view);
 }
 
-static void finish(struct range_call *call, enum grpc_status status, const char *text)
+static void range_call_finish(struct range_call *call, enum grpc_status status, const char *text)
 {
     close_range(call);
     etcd_stream_report_memory(&call->stream, 0);
@@ -115,7 +115,7 @@ static void finish(struct range_call *call, enum grpc_status status, const char 
 }
 
 /* Checks whether the caller may still read these keys. An old token can't begin a call, but doesn't end one either. */
-static enum error check_again(const struct range_call *call)
+static enum error reauthorize_range(const struct range_call *call)
 {
     const struct kv *kv = call->stream.api->kv;
     struct caller caller = call->stream.caller;
@@ -125,17 +125,17 @@ static enum error check_again(const struct range_call *call)
 }
 
 /* Returns NULL if the client was too slow, or has lost its permission. The call is then finished. */
-static const struct store *store_of(struct range_call *call)
+static const struct store *range_call_store_of(struct range_call *call)
 {
     const struct store *store = kv_view_store(call->stream.api->kv, &call->view);
-    enum etcd_error error = store == NULL ? ETCD_ERROR_COMPACTED : etcd_error_of(check_again(call));
+    enum etcd_error error = store == NULL ? ETCD_ERROR_COMPACTED : etcd_error_of(reauthorize_range(call));
     if (error == ETCD_ERROR_NONE) return store;
-    finish(call, etcd_error_status(error), etcd_error_text(error));
+    range_call_finish(call, etcd_error_status(error), etcd_error_text(error));
     return NULL;
 }
 
 /* Returns true if the scan has no more records than those already read. */
-static bool is_read(const struct range_call *call)
+static bool is_scan_done(const struct range_call *call)
 {
     return range_scan_done(&call->scan);
 }
@@ -164,10 +164,10 @@ static uint8_t *put_record(const struct range_call *call, uint8_t *at, const str
 
 /* Selects the next records for a part: from `first` up to call->at. Reads more if none are left. Returns their size as
    fields of the answer. */
-static size_t next_slice(struct range_call *call, const struct store *store, uint32_t *first)
+static size_t select_next_batch(struct range_call *call, const struct store *store, uint32_t *first)
 {
     if (call->at == call->record_count) {
-        call->record_count = (uint32_t)range_scan_next(&call->scan, store, call->records, SLICE_RECORDS);
+        call->record_count = (uint32_t)range_scan_next(&call->scan, store, call->records, BATCH_RECORDS);
         call->at = 0;
     }
     *first = call->at;
@@ -199,7 +199,7 @@ static size_t head_size(const struct range_call *call)
     return etcd_header_size(&call->header) + protobuf_c_message_get_packed_size(&head.base);
 }
 
-static void append_head(const struct range_call *call, struct buffer *out)
+static void range_call_append_head(const struct range_call *call, struct buffer *out)
 {
     Etcdserverpb__LeaseTimeToLiveResponse head = head_of(call);
     etcd_append_header(out, &call->header);
@@ -260,27 +260,27 @@ static void send_part(struct range_call *call, uint32_t first, size_t bytes, boo
 
 /* Writes one part, if the slices of one turn have enough records for it. Then asks to continue: when there is room for
    more, or in another turn. */
-static void write(struct range_call *call, const struct store *store)
+static void range_call_write(struct range_call *call, const struct store *store)
 {
     size_t written = 0;
-    for (uint32_t i = 0; i < SLICES_IN_TURN && written < PART_BYTES; i++) {
+    for (uint32_t i = 0; i < BATCHES_PER_STEP && written < PART_BYTES; i++) {
         uint32_t first;
-        size_t bytes = next_slice(call, store, &first);
+        size_t bytes = select_next_batch(call, store, &first);
         written += bytes;
-        bool last = is_read(call) && call->at == call->record_count;
+        bool last = is_scan_done(call) && call->at == call->record_count;
         if (bytes == 0 && !last) continue;
-        if (is_stream(call)) {
+        if (range_call_is_stream(call)) {
             send_chunk(call, first, bytes, last);
         } else if (bytes > 0 || tail_size(call) > 0) { /* an empty part would begin another message */
             send_part(call, first, bytes, last);
         }
         if (last) {
-            finish(call, GRPC_OK, "");
+            range_call_finish(call, GRPC_OK, "");
             return;
         }
     }
     if (written > 0) {
-        etcd_stream_mark(&call->stream, PART_BYTES);
+        etcd_stream_await_drain(&call->stream, PART_BYTES);
     } else {
         etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_YIELD, .tag = TAG_YIELD});
     }
@@ -290,16 +290,16 @@ static void write(struct range_call *call, const struct store *store)
 
 /* The connection decides when the first part is written, as for all other parts, because many calls of one connection
    may get here at the same time. */
-static void begin_writing(struct range_call *call)
+static void range_call_begin_writing(struct range_call *call)
 {
     call->phase = WRITING;
-    if (!is_stream(call)) {
+    if (!range_call_is_stream(call)) {
         etcd_stream_announce(&call->stream, call->message_bytes);
-        append_head(call, etcd_stream_begin(&call->stream));
+        range_call_append_head(call, etcd_stream_begin(&call->stream));
         etcd_stream_sent(&call->stream);
         range_scan_rewind(&call->scan);
     }
-    etcd_stream_mark(&call->stream, PART_BYTES);
+    etcd_stream_await_drain(&call->stream, PART_BYTES);
 }
 
 static void reject_size(struct range_call *call)
@@ -308,49 +308,49 @@ static void reject_size(struct range_call *call)
     buffer_append_format(&text, "grpc: trying to send message larger than max (%llu vs. %d)",
                          (unsigned long long)call->message_bytes, MESSAGE_BYTES_MAX);
     buffer_append_byte(&text, 0);
-    finish(call, GRPC_RESOURCE_EXHAUSTED, (const char *)text.data);
+    range_call_finish(call, GRPC_RESOURCE_EXHAUSTED, (const char *)text.data);
     buffer_free(&text);
 }
 
 /* Measures some of the records. Returns true if all are measured. */
-static bool measure(struct range_call *call, const struct store *store)
+static bool range_call_measure(struct range_call *call, const struct store *store)
 {
-    for (uint32_t i = 0; i < MEASURED_SLICES_IN_TURN && !is_read(call); i++) {
-        size_t count = range_scan_next(&call->scan, store, call->records, SLICE_RECORDS);
+    for (uint32_t i = 0; i < MEASURED_BATCHES_PER_STEP && !is_scan_done(call); i++) {
+        size_t count = range_scan_next(&call->scan, store, call->records, BATCH_RECORDS);
         for (size_t j = 0; j < count; j++) call->message_bytes += record_size(call, call->records[j]);
         work_add_key_visits(count);
     }
-    if (!is_read(call)) return false;
+    if (!is_scan_done(call)) return false;
     call->message_bytes += head_size(call) + tail_size(call);
     return true;
 }
 
-static void go_on(struct range_call *call)
+static void range_call_prepare(struct range_call *call)
 {
-    const struct store *store = store_of(call);
+    const struct store *store = range_call_store_of(call);
     if (store == NULL) return;
     if (call->phase == PREPARING && range_scan_prepare(&call->scan, store)) call->phase = MEASURING;
     etcd_stream_report_memory(&call->stream, range_scan_memory_bytes(&call->scan));
-    bool ready = call->phase == MEASURING && (is_stream(call) || measure(call, store));
+    bool ready = call->phase == MEASURING && (range_call_is_stream(call) || range_call_measure(call, store));
     if (!ready) {
         etcd_stream_submit(&call->stream, &(struct awaited_request){.wait = API_YIELD, .tag = TAG_YIELD});
-    } else if (!is_stream(call) && call->message_bytes > MESSAGE_BYTES_MAX) {
+    } else if (!range_call_is_stream(call) && call->message_bytes > MESSAGE_BYTES_MAX) {
         reject_size(call);
     } else {
-        begin_writing(call);
+        range_call_begin_writing(call);
     }
 }
 
 /* ---- events ---- */
 
 /* Answers that there is no such lease, like the unary method. */
-static void answer_no_lease(struct range_call *call)
+static void respond_lease_not_found(struct range_call *call)
 {
     call->header = etcd_header_now(call->stream.api);
     call->ttl_s = -1;
-    append_head(call, etcd_stream_begin(&call->stream));
+    range_call_append_head(call, etcd_stream_begin(&call->stream));
     etcd_stream_sent(&call->stream);
-    finish(call, GRPC_OK, "");
+    range_call_finish(call, GRPC_OK, "");
 }
 
 static void range_stream_on_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result)
@@ -359,34 +359,34 @@ static void range_stream_on_result(struct etcd_stream *stream, uint64_t tag, con
     const struct lease *lease = NULL;
     if (tag == TAG_LEASE) lease = store_lease_find(kv_store(stream->api->kv), call->lease);
     if (tag == TAG_LEASE && (result->error == ERR_LEASE_NOT_FOUND || (result->error == ERR_OK && lease == NULL))) {
-        answer_no_lease(call);
+        respond_lease_not_found(call);
     } else if (result->error != ERR_OK) {
         enum etcd_error error = etcd_error_of(result->error);
-        finish(call, etcd_error_status(error), etcd_error_text(error));
+        range_call_finish(call, etcd_error_status(error), etcd_error_text(error));
     } else if (tag == TAG_LEASE) {
         open_lease(call, lease, result);
     } else if (tag == TAG_READ) {
         open_range(call);
     } else if (call->phase != WRITING) {
-        go_on(call);
+        range_call_prepare(call);
     } else {
-        const struct store *store = store_of(call);
-        if (store != NULL) write(call, store);
+        const struct store *store = range_call_store_of(call);
+        if (store != NULL) range_call_write(call, store);
     }
 }
 
 static void range_stream_on_drained(struct etcd_stream *stream)
 {
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);
-    const struct store *store = store_of(call);
-    if (store != NULL) write(call, store);
+    const struct store *store = range_call_store_of(call);
+    if (store != NULL) range_call_write(call, store);
 }
 
 static void range_stream_on_tick(struct etcd_stream *stream, time_ns now)
 {
     (void)now;
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);
-    if (call->is_open) store_of(call);
+    if (call->is_open) range_call_store_of(call);
 }
 
 static void range_stream_on_close(struct etcd_stream *stream)
@@ -396,7 +396,7 @@ static void range_stream_on_close(struct etcd_stream *stream)
     buffer_free(&call->request);
 }
 
-static bool read_request(struct range_call *call, struct bytes message)
+static bool range_call_read_request(struct range_call *call, struct bytes message)
 {
     buffer_append(&call->request, message.data, message.size);
     enum etcd_error error = etcd_read_range(buffer_bytes(&call->request), &call->range);
@@ -408,7 +408,7 @@ static bool read_request(struct range_call *call, struct bytes message)
 static void range_stream_on_large_message(struct etcd_stream *stream, struct bytes message)
 {
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);
-    if (read_request(call, message)) open_range(call);
+    if (range_call_read_request(call, message)) open_range(call);
 }
 
 static void range_stream_on_lease_request(struct etcd_stream *stream, const void *request)
@@ -423,7 +423,7 @@ static void range_stream_on_stream_message(struct etcd_stream *stream, struct by
 {
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);
     struct range_request *range = &call->range;
-    if (!read_request(call, message)) return;
+    if (!range_call_read_request(call, message)) return;
     if (range->order == RANGE_DESCENDING || (range->order == RANGE_ASCENDING && range->target != RANGE_BY_KEY)) {
         etcd_stream_finish(stream, GRPC_UNIMPLEMENTED, "RangeStream does not support custom sort orders");
     } else if (range_has_bounds(range)) {

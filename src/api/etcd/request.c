@@ -9,45 +9,45 @@
 /* ---- checks ---- */
 
 /* Refuses keys that the log's format doesn't allow, because every member must always be able to read the log. */
-static enum etcd_error check_key(struct bytes key)
+static enum etcd_error validate_key(struct bytes key)
 {
     if (key.size == 0) return ETCD_ERROR_EMPTY_KEY;
     return key.size <= STORE_KEY_BYTES_MAX ? ETCD_ERROR_NONE : ETCD_ERROR_REQUEST_TOO_LARGE;
 }
 
-static enum etcd_error check_range(const struct range_request *range)
+static enum etcd_error validate_range(const struct range_request *range)
 {
     if (range->key.size == 0) return ETCD_ERROR_EMPTY_KEY;
     bool is_known = (unsigned)range->order <= RANGE_DESCENDING && (unsigned)range->target <= RANGE_BY_VALUE;
     return is_known ? ETCD_ERROR_NONE : ETCD_ERROR_INVALID_SORT_OPTION;
 }
 
-static enum etcd_error check_put(const struct put_request *put)
+static enum etcd_error validate_put(const struct put_request *put)
 {
-    enum etcd_error error = check_key(put->key);
+    enum etcd_error error = validate_key(put->key);
     if (error != ETCD_ERROR_NONE) return error;
     if (put->keep_value && put->value.size != 0) return ETCD_ERROR_VALUE_PROVIDED;
     return put->keep_lease && put->lease != 0 ? ETCD_ERROR_LEASE_PROVIDED : ETCD_ERROR_NONE;
 }
 
-static enum etcd_error check_txn(const struct txn *txn, size_t ops_max, uint32_t depth);
+static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint32_t depth);
 
 /* `ops_max` is for a nested transaction. */
-static enum etcd_error check_op(const struct txn_op *op, size_t ops_max, uint32_t depth)
+static enum etcd_error validate_op(const struct txn_op *op, size_t ops_max, uint32_t depth)
 {
     enum etcd_error error;
     switch (op->kind) {
     case TXN_RANGE:
-        error = check_range(&op->range);
-        return error != ETCD_ERROR_NONE ? error : check_key(op->range.key);
+        error = validate_range(&op->range);
+        return error != ETCD_ERROR_NONE ? error : validate_key(op->range.key);
     case TXN_PUT:
-        return check_put(&op->put);
+        return validate_put(&op->put);
     case TXN_DELETE:
-        return check_key(op->delete.key);
+        return validate_key(op->delete.key);
     case TXN_NESTED:
         /* Each level takes one of the operations, so this limit matters only if more operations than etcd's default are
            allowed. */
-        return depth + 1 < TXN_DEPTH_MAX ? check_txn(&op->nested, ops_max, depth + 1) : ETCD_ERROR_TOO_MANY_OPS;
+        return depth + 1 < TXN_DEPTH_MAX ? validate_txn(&op->nested, ops_max, depth + 1) : ETCD_ERROR_TOO_MANY_OPS;
     default:
         return ETCD_ERROR_KEY_NOT_FOUND;
     }
@@ -55,7 +55,7 @@ static enum etcd_error check_op(const struct txn_op *op, size_t ops_max, uint32_
 
 /* A nested transaction may have as many operations as its parent's largest list has left over. Errors are checked in
    etcd's order, so that a request with several errors gets the same answer. */
-static enum etcd_error check_txn(const struct txn *txn, size_t ops_max, uint32_t depth)
+static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint32_t depth)
 {
     size_t largest = txn->compare_count;
     if (txn->success_count > largest) largest = txn->success_count;
@@ -63,13 +63,13 @@ static enum etcd_error check_txn(const struct txn *txn, size_t ops_max, uint32_t
     if (largest > ops_max) return ETCD_ERROR_TOO_MANY_OPS;
     enum etcd_error error = ETCD_ERROR_NONE;
     for (uint32_t i = 0; i < txn->compare_count && error == ETCD_ERROR_NONE; i++) {
-        error = check_key(txn->compares[i].key);
+        error = validate_key(txn->compares[i].key);
     }
     for (uint32_t i = 0; i < txn->success_count && error == ETCD_ERROR_NONE; i++) {
-        error = check_op(&txn->success[i], ops_max - largest, depth);
+        error = validate_op(&txn->success[i], ops_max - largest, depth);
     }
     for (uint32_t i = 0; i < txn->failure_count && error == ETCD_ERROR_NONE; i++) {
-        error = check_op(&txn->failure[i], ops_max - largest, depth);
+        error = validate_op(&txn->failure[i], ops_max - largest, depth);
     }
     return error;
 }
@@ -77,67 +77,67 @@ static enum etcd_error check_txn(const struct txn *txn, size_t ops_max, uint32_t
 /* ---- fields ---- */
 
 /* The place of a message's field in a struct. */
-struct place {
-    enum { PLACE_NONE, PLACE_BYTES, PLACE_NUMBER, PLACE_ENUM, PLACE_FLAG } kind;
+struct field_slot {
+    enum { FIELD_NONE, FIELD_BYTES, FIELD_NUMBER, FIELD_ENUM, FIELD_FLAG } kind;
     size_t offset;
 };
 
 /* These tables are indexed by the fields' numbers. */
-static const struct place range_places[] = {
-    [1] = {PLACE_BYTES, offsetof(struct range_request, key)},
-    [2] = {PLACE_BYTES, offsetof(struct range_request, range_end)},
-    [3] = {PLACE_NUMBER, offsetof(struct range_request, limit)},
-    [4] = {PLACE_NUMBER, offsetof(struct range_request, revision)},
-    [5] = {PLACE_ENUM, offsetof(struct range_request, order)},
-    [6] = {PLACE_ENUM, offsetof(struct range_request, target)},
-    [7] = {PLACE_FLAG, offsetof(struct range_request, serializable)},
-    [8] = {PLACE_FLAG, offsetof(struct range_request, keys_only)},
-    [9] = {PLACE_FLAG, offsetof(struct range_request, count_only)},
-    [10] = {PLACE_NUMBER, offsetof(struct range_request, mod_min)},
-    [11] = {PLACE_NUMBER, offsetof(struct range_request, mod_max)},
-    [12] = {PLACE_NUMBER, offsetof(struct range_request, create_min)},
-    [13] = {PLACE_NUMBER, offsetof(struct range_request, create_max)},
+static const struct field_slot range_slots[] = {
+    [1] = {FIELD_BYTES, offsetof(struct range_request, key)},
+    [2] = {FIELD_BYTES, offsetof(struct range_request, range_end)},
+    [3] = {FIELD_NUMBER, offsetof(struct range_request, limit)},
+    [4] = {FIELD_NUMBER, offsetof(struct range_request, revision)},
+    [5] = {FIELD_ENUM, offsetof(struct range_request, order)},
+    [6] = {FIELD_ENUM, offsetof(struct range_request, target)},
+    [7] = {FIELD_FLAG, offsetof(struct range_request, serializable)},
+    [8] = {FIELD_FLAG, offsetof(struct range_request, keys_only)},
+    [9] = {FIELD_FLAG, offsetof(struct range_request, count_only)},
+    [10] = {FIELD_NUMBER, offsetof(struct range_request, mod_min)},
+    [11] = {FIELD_NUMBER, offsetof(struct range_request, mod_max)},
+    [12] = {FIELD_NUMBER, offsetof(struct range_request, create_min)},
+    [13] = {FIELD_NUMBER, offsetof(struct range_request, create_max)},
 };
 
-static const struct place put_places[] = {
-    [1] = {PLACE_BYTES, offsetof(struct put_request, key)},
-    [2] = {PLACE_BYTES, offsetof(struct put_request, value)},
-    [3] = {PLACE_NUMBER, offsetof(struct put_request, lease)},
-    [4] = {PLACE_FLAG, offsetof(struct put_request, want_previous)},
-    [5] = {PLACE_FLAG, offsetof(struct put_request, keep_value)},
-    [6] = {PLACE_FLAG, offsetof(struct put_request, keep_lease)},
+static const struct field_slot put_slots[] = {
+    [1] = {FIELD_BYTES, offsetof(struct put_request, key)},
+    [2] = {FIELD_BYTES, offsetof(struct put_request, value)},
+    [3] = {FIELD_NUMBER, offsetof(struct put_request, lease)},
+    [4] = {FIELD_FLAG, offsetof(struct put_request, want_previous)},
+    [5] = {FIELD_FLAG, offsetof(struct put_request, keep_value)},
+    [6] = {FIELD_FLAG, offsetof(struct put_request, keep_lease)},
 };
 
-static const struct place delete_places[] = {
-    [1] = {PLACE_BYTES, offsetof(struct delete_request, key)},
-    [2] = {PLACE_BYTES, offsetof(struct delete_request, range_end)},
-    [3] = {PLACE_FLAG, offsetof(struct delete_request, want_previous)},
+static const struct field_slot delete_slots[] = {
+    [1] = {FIELD_BYTES, offsetof(struct delete_request, key)},
+    [2] = {FIELD_BYTES, offsetof(struct delete_request, range_end)},
+    [3] = {FIELD_FLAG, offsetof(struct delete_request, want_previous)},
 };
 
 /* Sets the fields that the message has. Returns false if it is malformed. */
-static bool read_fields(struct bytes message, const struct place *places, size_t count, void *out)
+static bool decode_fields(struct bytes message, const struct field_slot *slots, size_t count, void *out)
 {
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field field;
     while (protobuf_next(&reader, &field)) {
         uint32_t number = protobuf_field_number(&field);
-        const struct place *place = &places[number < count ? number : 0];
-        enum protobuf_wire_type expected = place->kind == PLACE_BYTES ? PROTOBUF_BYTES : PROTOBUF_VARINT;
+        const struct field_slot *slot = &slots[number < count ? number : 0];
+        enum protobuf_wire_type expected = slot->kind == FIELD_BYTES ? PROTOBUF_BYTES : PROTOBUF_VARINT;
         if (protobuf_field_type(&field) != expected) continue;
-        void *to = (char *)out + place->offset;
-        switch (place->kind) {
-        case PLACE_NONE:
+        void *to = (char *)out + slot->offset;
+        switch (slot->kind) {
+        case FIELD_NONE:
             break;
-        case PLACE_BYTES:
+        case FIELD_BYTES:
             *(struct bytes *)to = field.bytes;
             break;
-        case PLACE_NUMBER:
+        case FIELD_NUMBER:
             *(uint64_t *)to = field.value;
             break;
-        case PLACE_ENUM:
+        case FIELD_ENUM:
             *(uint32_t *)to = (uint32_t)field.value;
             break;
-        case PLACE_FLAG:
+        case FIELD_FLAG:
             *(bool *)to = field.value != 0;
             break;
         }
@@ -145,37 +145,37 @@ static bool read_fields(struct bytes message, const struct place *places, size_t
     return !reader.failed;
 }
 
-static bool read_range(struct bytes message, struct range_request *out)
+static bool decode_range(struct bytes message, struct range_request *out)
 {
     *out = (struct range_request){.limit = 0};
-    return read_fields(message, range_places, ARRAY_COUNT(range_places), out);
+    return decode_fields(message, range_slots, ARRAY_COUNT(range_slots), out);
 }
 
-static bool read_put(struct bytes message, struct put_request *out)
+static bool decode_put(struct bytes message, struct put_request *out)
 {
     *out = (struct put_request){.lease = 0};
-    return read_fields(message, put_places, ARRAY_COUNT(put_places), out);
+    return decode_fields(message, put_slots, ARRAY_COUNT(put_slots), out);
 }
 
-static bool read_delete(struct bytes message, struct delete_request *out)
+static bool decode_delete(struct bytes message, struct delete_request *out)
 {
     *out = (struct delete_request){.want_previous = false};
-    return read_fields(message, delete_places, ARRAY_COUNT(delete_places), out);
+    return decode_fields(message, delete_slots, ARRAY_COUNT(delete_slots), out);
 }
 
 enum etcd_error etcd_read_range(struct bytes message, struct range_request *out)
 {
-    return read_range(message, out) ? check_range(out) : ETCD_ERROR_MALFORMED;
+    return decode_range(message, out) ? validate_range(out) : ETCD_ERROR_MALFORMED;
 }
 
 enum etcd_error etcd_read_put(struct bytes message, struct put_request *out)
 {
-    return read_put(message, out) ? check_put(out) : ETCD_ERROR_MALFORMED;
+    return decode_put(message, out) ? validate_put(out) : ETCD_ERROR_MALFORMED;
 }
 
 enum etcd_error etcd_read_delete(struct bytes message, struct delete_request *out)
 {
-    return read_delete(message, out) ? check_key(out->key) : ETCD_ERROR_MALFORMED;
+    return decode_delete(message, out) ? validate_key(out->key) : ETCD_ERROR_MALFORMED;
 }
 
 /* ---- transactions ---- */
@@ -204,7 +204,7 @@ static void replace_unknown(struct txn_compare *compare)
 enum { COMPARE_FIELD_RESULT = 1, COMPARE_FIELD_TARGET = 2, COMPARE_FIELD_KEY = 3, COMPARE_FIELD_RANGE_END = 64 };
 enum { FIRST_OPERAND = 4, VALUE_OPERAND = FIRST_OPERAND + COMPARE_VALUE, LAST_OPERAND = FIRST_OPERAND + COMPARE_LEASE };
 
-static bool read_compare(struct bytes message, struct txn_compare *out)
+static bool decode_compare(struct bytes message, struct txn_compare *out)
 {
     *out = (struct txn_compare){.number = 0};
     struct protobuf_field field, operand = {.tag = 0};
@@ -230,15 +230,15 @@ static bool read_compare(struct bytes message, struct txn_compare *out)
 }
 
 /* A transaction that is being read. Nothing is checked yet, because a malformed message is refused first. */
-struct reading {
+struct txn_decoder {
     struct arena *arena;
     uint32_t ops_max;
     uint32_t depth;
 };
 
-static bool read_txn(struct reading *reading, struct bytes message, struct txn *out);
+static bool decode_txn(struct txn_decoder *decoder, struct bytes message, struct txn *out);
 
-static bool read_op(struct reading *reading, struct bytes message, struct txn_op *out)
+static bool decode_op(struct txn_decoder *decoder, struct bytes message, struct txn_op *out)
 {
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field field;
@@ -254,16 +254,16 @@ static bool read_op(struct reading *reading, struct bytes message, struct txn_op
     if (reader.failed) return false;
     switch (out->kind) {
     case TXN_RANGE:
-        return read_range(request, &out->range);
+        return decode_range(request, &out->range);
     case TXN_PUT:
-        return read_put(request, &out->put);
+        return decode_put(request, &out->put);
     case TXN_DELETE:
-        return read_delete(request, &out->delete);
+        return decode_delete(request, &out->delete);
     case TXN_NESTED:
-        if (reading->depth + 1 == TXN_DEPTH_MAX) return true; /* check_op refuses it */
-        reading->depth++;
-        bool good = read_txn(reading, request, &out->nested);
-        reading->depth--;
+        if (decoder->depth + 1 == TXN_DEPTH_MAX) return true; /* validate_op refuses it */
+        decoder->depth++;
+        bool good = decode_txn(decoder, request, &out->nested);
+        decoder->depth--;
         return good;
     }
     return true;
@@ -272,12 +272,12 @@ static bool read_op(struct reading *reading, struct bytes message, struct txn_op
 /* The fields of a TxnRequest. */
 enum { TXN_COMPARE = 1, TXN_SUCCESS = 2, TXN_FAILURE = 3 };
 
-static void *allocate(const struct reading *reading, uint32_t count, size_t item_bytes)
+static void *decode_allocate(const struct txn_decoder *decoder, uint32_t count, size_t item_bytes)
 {
-    return count > 0 ? arena_alloc(reading->arena, count * item_bytes) : NULL;
+    return count > 0 ? arena_alloc(decoder->arena, count * item_bytes) : NULL;
 }
 
-static bool read_txn(struct reading *reading, struct bytes message, struct txn *out)
+static bool decode_txn(struct txn_decoder *decoder, struct bytes message, struct txn *out)
 {
     struct protobuf_reader reader = protobuf_reader_of(message);
     struct protobuf_field field;
@@ -288,27 +288,27 @@ static bool read_txn(struct reading *reading, struct bytes message, struct txn *
         out->failure_count += field.tag == PROTOBUF_TAG(TXN_FAILURE, PROTOBUF_BYTES);
     }
     if (reader.failed) return false;
-    uint32_t max = reading->ops_max;
+    uint32_t max = decoder->ops_max;
     if (out->compare_count > max || out->success_count > max || out->failure_count > max) return true; /* likewise */
-    struct txn_compare *compare = out->compares = allocate(reading, out->compare_count, sizeof *compare);
-    struct txn_op *success = out->success = allocate(reading, out->success_count, sizeof *success);
-    struct txn_op *failure = out->failure = allocate(reading, out->failure_count, sizeof *failure);
+    struct txn_compare *compare = out->compares = decode_allocate(decoder, out->compare_count, sizeof *compare);
+    struct txn_op *success = out->success = decode_allocate(decoder, out->success_count, sizeof *success);
+    struct txn_op *failure = out->failure = decode_allocate(decoder, out->failure_count, sizeof *failure);
     reader = protobuf_reader_of(message);
     bool good = true;
     while (good && protobuf_next(&reader, &field)) {
-        if (field.tag == PROTOBUF_TAG(TXN_COMPARE, PROTOBUF_BYTES)) good = read_compare(field.bytes, compare++);
-        if (field.tag == PROTOBUF_TAG(TXN_SUCCESS, PROTOBUF_BYTES)) good = read_op(reading, field.bytes, success++);
-        if (field.tag == PROTOBUF_TAG(TXN_FAILURE, PROTOBUF_BYTES)) good = read_op(reading, field.bytes, failure++);
+        if (field.tag == PROTOBUF_TAG(TXN_COMPARE, PROTOBUF_BYTES)) good = decode_compare(field.bytes, compare++);
+        if (field.tag == PROTOBUF_TAG(TXN_SUCCESS, PROTOBUF_BYTES)) good = decode_op(decoder, field.bytes, success++);
+        if (field.tag == PROTOBUF_TAG(TXN_FAILURE, PROTOBUF_BYTES)) good = decode_op(decoder, field.bytes, failure++);
     }
     return good;
 }
 
 enum etcd_error etcd_read_txn(struct bytes message, uint32_t ops_max, struct arena *arena, struct txn *out)
 {
-    struct reading reading = {.arena = arena, .ops_max = ops_max};
+    struct txn_decoder decoder = {.arena = arena, .ops_max = ops_max};
     work_add(message.size * WORK_PROTOBUF_BYTE);
-    if (!read_txn(&reading, message, out)) return ETCD_ERROR_MALFORMED;
-    enum etcd_error error = check_txn(out, ops_max, 0);
+    if (!decode_txn(&decoder, message, out)) return ETCD_ERROR_MALFORMED;
+    enum etcd_error error = validate_txn(out, ops_max, 0);
     if (error != ETCD_ERROR_NONE) return error;
     enum etcd_txn_keys keys = etcd_txn_keys(out, arena);
     if (keys == ETCD_TXN_KEYS_DISTINCT) return ETCD_ERROR_NONE;

@@ -22,9 +22,9 @@
 
 struct snapshot_call {
     struct etcd_stream stream;
-    struct snapshot_copy *copy;
+    struct snapshot_download *download;
     struct api_snapshot_kind kind;
-    bool is_whole;       /* only the SHA-256 is left */
+    bool is_complete;    /* only the SHA-256 is left */
     bool client_reports; /* the client reports the backup once its file is durable (backup_report.h) */
     uint64_t sent_bytes;
     time_ns began; /* 0 if the speed wasn't checked yet */
@@ -68,7 +68,7 @@ static void snapshot_on_read(void *user, enum error error, struct bytes data, ui
                            "coracle: the snapshot can't be read; the node is making another one");
         return;
     }
-    if (call->is_whole) {
+    if (call->is_complete) {
         send_piece(call, data, 0);
         if (!call->client_reports) record_backup(stream);
         etcd_stream_finish(stream, GRPC_OK, "");
@@ -79,8 +79,8 @@ static void snapshot_on_read(void *user, enum error error, struct bytes data, ui
         send_piece(call, bytes_of(data.data + at, size), left_bytes + (data.size - at - size));
     }
     call->sent_bytes += data.size;
-    call->is_whole = left_bytes == 0;
-    etcd_stream_mark(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    call->is_complete = left_bytes == 0;
+    etcd_stream_await_drain(stream, ETCD_STREAM_WAITING_BYTES_MAX / 2);
 }
 
 static bool may_see_users(const struct etcd_stream *stream)
@@ -96,7 +96,7 @@ static void snapshot_on_drained(struct etcd_stream *stream)
     if (call->kind.has_users && !may_see_users(stream)) {
         etcd_stream_fail(stream, ETCD_ERROR_PERMISSION_DENIED);
     } else {
-        stream->api->snapshots->next(call->copy);
+        stream->api->snapshots->next(call->download);
     }
 }
 
@@ -108,9 +108,9 @@ static void snapshot_on_result(struct etcd_stream *stream, uint64_t tag, const s
     enum error error = result->error;
     call->kind.has_users = may_see_users(stream);
     if (error == ERR_OK)
-        error = api->snapshots->open(api->snapshots_host, call->kind, snapshot_on_read, call, &call->copy);
+        error = api->snapshots->open(api->snapshots_host, call->kind, snapshot_on_read, call, &call->download);
     if (error == ERR_OK) {
-        api->snapshots->next(call->copy);
+        api->snapshots->next(call->download);
     } else {
         etcd_stream_fail(stream, etcd_error_of(error));
     }
@@ -120,14 +120,14 @@ static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)
 {
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
     size_t waiting = etcd_stream_waiting_bytes(stream);
-    if (call->copy == NULL || waiting == 0) return; /* the call waits for the disk */
+    if (call->download == NULL || waiting == 0) return; /* the call waits for the disk */
     if (call->began == 0) call->began = now;
     uint64_t taken = call->sent_bytes > waiting ? call->sent_bytes - waiting : 0;
     time_ns time_max = SLOW_TIME_MAX + (time_ns)(taken / TAKEN_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
     if (now - call->began < time_max) return;
     /* The copy is closed now, because the call isn't closed before the client has read what waits for it. */
-    stream->api->snapshots->close(call->copy);
-    call->copy = NULL;
+    stream->api->snapshots->close(call->download);
+    call->download = NULL;
     etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,
                        "coracle: the snapshot was read too slowly; read at least 128 KiB per second");
 }
@@ -135,7 +135,7 @@ static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)
 static void snapshot_on_close(struct etcd_stream *stream)
 {
     struct snapshot_call *call = CONTAINER_OF(stream, struct snapshot_call, stream);
-    if (call->copy != NULL) stream->api->snapshots->close(call->copy);
+    if (call->download != NULL) stream->api->snapshots->close(call->download);
 }
 
 const struct etcd_stream_kind etcd_snapshot = {.bytes = sizeof(struct snapshot_call),

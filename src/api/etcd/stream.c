@@ -43,7 +43,7 @@ bool etcd_stream_ends(const struct etcd_stream *stream)
 /* ---- events ---- */
 
 /* Returns false if the method has finished. Also finishes a method that the caller may no longer use. */
-static bool may_go_on(struct etcd_stream *stream)
+static bool reauthorize_stream(struct etcd_stream *stream)
 {
     if (stream->finished) return false;
     enum error rejected = etcd_check_caller(stream->api, stream->method, &stream->caller);
@@ -52,9 +52,9 @@ static bool may_go_on(struct etcd_stream *stream)
 }
 
 /* Passes a message on to the method. */
-static void deliver(struct etcd_stream *stream, struct bytes message)
+static void deliver_stream_message(struct etcd_stream *stream, struct bytes message)
 {
-    if (!may_go_on(stream)) return;
+    if (!reauthorize_stream(stream)) return;
     if (stream->kind->message != NULL) {
         stream->kind->message(stream, message);
         return;
@@ -77,21 +77,21 @@ void etcd_stream_message(struct etcd_stream *stream, struct bytes message)
     if (stream->finished || (stream->has_request && one_request)) return;
     stream->has_request = true;
     audit_note_message(stream->caller.audit, stream->method->request, message);
-    stream->begins_late = one_request && etcd_may_be_behind(stream->api, stream->method, &stream->caller);
-    if (stream->begins_late) {
+    stream->awaits_recheck = one_request && etcd_needs_auth_recheck(stream->api, stream->method, &stream->caller);
+    if (stream->awaits_recheck) {
         if (message.size > 0) buffer_append(&stream->message, message.data, message.size);
         etcd_stream_report_memory(stream, stream->message.capacity);
         etcd_stream_submit(stream, &(struct awaited_request){.wait = API_READ});
     } else {
-        deliver(stream, message);
+        deliver_stream_message(stream, message);
     }
 }
 
-static void begin_late(struct etcd_stream *stream)
+static void deliver_after_barrier(struct etcd_stream *stream)
 {
-    stream->begins_late = false;
+    stream->awaits_recheck = false;
     etcd_stream_report_memory(stream, 0);
-    deliver(stream, buffer_bytes(&stream->message));
+    deliver_stream_message(stream, buffer_bytes(&stream->message));
     buffer_free(&stream->message);
 }
 
@@ -107,16 +107,16 @@ void etcd_stream_half_closed(struct etcd_stream *stream)
 
 void etcd_stream_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result)
 {
-    if (stream->begins_late) {
-        begin_late(stream);
-    } else if (stream->kind->result != NULL && may_go_on(stream)) {
+    if (stream->awaits_recheck) {
+        deliver_after_barrier(stream);
+    } else if (stream->kind->result != NULL && reauthorize_stream(stream)) {
         stream->kind->result(stream, tag, result);
     }
 }
 
 void etcd_stream_drained(struct etcd_stream *stream)
 {
-    if (stream->kind->drained != NULL && may_go_on(stream)) stream->kind->drained(stream);
+    if (stream->kind->drained != NULL && reauthorize_stream(stream)) stream->kind->drained(stream);
 }
 
 void etcd_stream_full(struct etcd_stream *stream)
@@ -139,7 +139,7 @@ struct buffer *etcd_stream_begin(struct etcd_stream *stream)
 
 void etcd_stream_sent(struct etcd_stream *stream)
 {
-    audit_answered(stream->caller.audit);
+    audit_responded(stream->caller.audit);
     stream->carrier->sent(stream->carrier_user);
 }
 
@@ -187,9 +187,9 @@ size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream)
     return stream->carrier->waiting_bytes(stream->carrier_user);
 }
 
-void etcd_stream_mark(struct etcd_stream *stream, size_t bytes)
+void etcd_stream_await_drain(struct etcd_stream *stream, size_t bytes)
 {
-    stream->carrier->mark(stream->carrier_user, bytes);
+    stream->carrier->await_drain(stream->carrier_user, bytes);
 }
 
 void etcd_stream_hold(struct etcd_stream *stream, bool held)

@@ -10,7 +10,7 @@
  *     replog  ── etcd_stream_result ─────────────────▶ └────────────┘ ──▶ etcd_stream_submit ─────────────────▶ replog
  *
  * Each method has to limit what it sends. No more than ETCD_STREAM_WAITING_BYTES_MAX may wait for a slow client;
- * etcd_stream_mark brings an event when the client has read enough. If a client sends requests faster than it is
+ * etcd_stream_await_drain brings an event when the client has read enough. If a client sends requests faster than it is
  * answered, it is held (etcd_stream_hold). Long work also starts with such an event. A connection has many calls, and
  * sends the event to one after the other, as long as the connection itself isn't full.
  */
@@ -37,7 +37,7 @@ struct etcd_stream_kind {
     void (*result)(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result);
     void (*drained)(struct etcd_stream *stream);
     /* All calls of the connection together hold as much as they may. A method that sends by itself must stop, call
-       etcd_stream_mark, and continue with `drained`. */
+       etcd_stream_await_drain, and continue with `drained`. */
     void (*full)(struct etcd_stream *stream);
     /* Called about once a second. */
     void (*tick)(struct etcd_stream *stream, time_ns now);
@@ -54,7 +54,7 @@ struct etcd_stream {
     void *carrier_user;
     struct caller caller;  /* the user that called the method */
     bool has_request;      /* a message has arrived */
-    bool begins_late;      /* the method gets `message` after a read barrier */
+    bool awaits_recheck;   /* the method gets `message` after a read barrier */
     struct buffer message; /* the one that waits for the barrier */
     struct bytes received; /* within `request`: the message as it came */
     bool finished;         /* nothing more may be sent, and only `close` follows */
@@ -106,7 +106,7 @@ void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *comm
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream);
 /* Asks for one `drained` event once the waiting bytes have fallen to `bytes`. The event always comes later, even if
    they are that low already. */
-void etcd_stream_mark(struct etcd_stream *stream, size_t bytes);
+void etcd_stream_await_drain(struct etcd_stream *stream, size_t bytes);
 /* While held, the method gets no messages, and the client can send only a little more. When the call is released, the
    messages that waited arrive before this function returns. */
 void etcd_stream_hold(struct etcd_stream *stream, bool held);

@@ -51,7 +51,7 @@ static struct buffer *begin_piece(struct etcd_text_stream *text, int status)
     return call->carrier->begin(call->carrier_user);
 }
 
-static void finish(struct etcd_text_stream *text, enum grpc_status status, struct bytes problem)
+static void text_stream_finish(struct etcd_text_stream *text, enum grpc_status status, struct bytes problem)
 {
     struct api_call *call = text->call;
     if (status == GRPC_OK && text->in_parts) {
@@ -89,7 +89,7 @@ static void text_stream_on_announce(void *user, uint64_t size_bytes)
 
 static void text_stream_on_finish(void *user, int status, struct bytes problem)
 {
-    finish(user, (enum grpc_status)status, problem);
+    text_stream_finish(user, (enum grpc_status)status, problem);
 }
 
 static void text_stream_on_submit(void *user, const struct awaited_request *awaited_request)
@@ -104,23 +104,23 @@ static size_t text_stream_on_waiting_bytes(const void *user)
     return call->carrier->waiting_bytes(call->carrier_user);
 }
 
-static void text_stream_on_mark(void *user, size_t bytes)
+static void text_stream_on_await_drain(void *user, size_t bytes)
 {
     struct api_call *call = ((struct etcd_text_stream *)user)->call;
-    call->carrier->mark(call->carrier_user, bytes);
+    call->carrier->await_drain(call->carrier_user, bytes);
 }
 
-static void count_memory(const struct etcd_text_stream *text)
+static void text_stream_count_memory(const struct etcd_text_stream *text)
 {
     const struct api_call *call = text->call;
     call->carrier->report_memory(call->carrier_user, sizeof *text + text->requests.capacity + text->kept_bytes);
 }
 
-static void text_stream_on_keep(void *user, size_t bytes)
+static void text_stream_on_report_memory(void *user, size_t bytes)
 {
     struct etcd_text_stream *text = user;
     text->kept_bytes = bytes;
-    count_memory(text);
+    text_stream_count_memory(text);
 }
 
 /* ---- the client's requests ---- */
@@ -150,12 +150,12 @@ static void read_requests(struct etcd_text_stream *text)
     }
     buffer_free(&message);
     text->reading = false;
-    count_memory(text);
+    text_stream_count_memory(text);
 }
 
 /* Reads the single object for a method that takes one request. Malformed JSON is refused as in etcd/json.c. An empty body
    counts as {}. */
-static void read_request(struct etcd_text_stream *text, struct bytes body)
+static void text_stream_read_request(struct etcd_text_stream *text, struct bytes body)
 {
     struct buffer message = {0}, problem = {0};
     size_t used;
@@ -181,11 +181,11 @@ static void text_stream_on_hold(void *user, bool held)
 static const struct api_carrier to_text = {.begin = text_stream_on_begin,
                                            .sent = text_stream_on_sent,
                                            .announce = text_stream_on_announce,
-                                           .report_memory = text_stream_on_keep,
+                                           .report_memory = text_stream_on_report_memory,
                                            .finish = text_stream_on_finish,
                                            .submit = text_stream_on_submit,
                                            .waiting_bytes = text_stream_on_waiting_bytes,
-                                           .mark = text_stream_on_mark,
+                                           .await_drain = text_stream_on_await_drain,
                                            .hold = text_stream_on_hold};
 
 void etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
@@ -211,7 +211,7 @@ enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_me
     etcd_text_stream_open(call, method, format);
     struct etcd_text_stream *text = call->stream;
     if (method->one_request) {
-        read_request(text, body);
+        text_stream_read_request(text, body);
     } else if (json_count_values(body) > JSON_REQUEST_VALUES_MAX) { /* all requests are parsed in one go */
         etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: the JSON has too many values");
     } else {
@@ -278,8 +278,8 @@ void api_stream_close(struct api_call *call)
 
 /* ---- the gateway's formats ---- */
 
-static bool write_line(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
-                       struct buffer *problem)
+static bool text_stream_write_line(const struct etcd_method *method, struct bytes message, struct buffer *out,
+                                   bool *is_last, struct buffer *problem)
 {
     (void)is_last;
     buffer_append_string(out, "{\"result\":");
@@ -296,7 +296,7 @@ static void write_error_line(enum grpc_status status, struct bytes text, struct 
 }
 
 const struct etcd_text_format etcd_json_lines = {
-    .content_type = API_JSON, .write = write_line, .write_error = write_error_line};
+    .content_type = API_JSON, .write = text_stream_write_line, .write_error = write_error_line};
 
 static bool write_object(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
                          struct buffer *problem)

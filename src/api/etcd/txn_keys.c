@@ -4,7 +4,7 @@
 #include "base/work.h"
 
 /* No useful transaction takes more work than this. */
-#define WORK_MAX (4u * WORK_STEP_MAX)
+#define DUPLICATE_CHECK_WORK_MAX (4u * WORK_STEP_MAX)
 
 /* Sorted, without duplicates. */
 struct key_set {
@@ -13,13 +13,13 @@ struct key_set {
 };
 
 /* The keys from `first` up to, but not including, `end`. The spans of a set are sorted, and none contains another. */
-struct span {
+struct delete_span {
     struct bytes first, end;
     bool one; /* only the key `first` */
 };
 
 struct span_set {
-    const struct span **spans;
+    const struct delete_span **spans;
     size_t count;
 };
 
@@ -37,16 +37,16 @@ static int by_bytes(const void *a, const void *b, const void *user)
 static int by_first(const void *a, const void *b, const void *user)
 {
     (void)user;
-    return bytes_compare(((const struct span *)a)->first, ((const struct span *)b)->first);
+    return bytes_compare(((const struct delete_span *)a)->first, ((const struct delete_span *)b)->first);
 }
 
-static bool span_reaches(const struct span *span, struct bytes key)
+static bool span_reaches(const struct delete_span *span, struct bytes key)
 {
     return span->one ? bytes_compare(key, span->first) <= 0 : bytes_compare(key, span->end) < 0;
 }
 
 /* Returns true if the key is in one of the spans. */
-static bool covers(const struct span_set *set, struct bytes key)
+static bool span_set_covers(const struct span_set *set, struct bytes key)
 {
     size_t low = 0, high = set->count;
     while (low < high) {
@@ -60,7 +60,7 @@ static bool covers(const struct span_set *set, struct bytes key)
     return low > 0 && span_reaches(set->spans[low - 1], key);
 }
 
-static bool has(const struct key_set *set, const struct bytes *key)
+static bool key_set_contains(const struct key_set *set, const struct bytes *key)
 {
     size_t low = 0, high = set->count;
     while (low < high) {
@@ -81,7 +81,7 @@ static void span_set_tidy(struct span_set *set)
 {
     size_t kept = 0;
     for (size_t i = 0; i < set->count; i++) {
-        const struct span *span = set->spans[i], *last = kept > 0 ? set->spans[kept - 1] : NULL;
+        const struct delete_span *span = set->spans[i], *last = kept > 0 ? set->spans[kept - 1] : NULL;
         bool begins_inside = last != NULL && span_reaches(last, span->first);
         if (begins_inside && (span->one || (!last->one && bytes_compare(span->end, last->end) <= 0))) continue;
         set->spans[kept++] = span;
@@ -120,11 +120,13 @@ static struct key_set key_set_union(struct arena *arena, const struct key_set *a
 }
 
 /* Returns true if one of the keys is deleted, or is in `puts` but not in `excused` (which may be NULL). */
-static bool clash(const struct key_set *keys, const struct touched *touched, const struct key_set *excused)
+static bool keys_conflict(const struct key_set *keys, const struct touched *touched, const struct key_set *excused)
 {
     for (size_t i = 0; i < keys->count; i++) {
-        if (has(&touched->puts, keys->keys[i]) && (excused == NULL || !has(excused, keys->keys[i]))) return true;
-        if (covers(&touched->deletes, *keys->keys[i])) return true;
+        if (key_set_contains(&touched->puts, keys->keys[i]) &&
+            (excused == NULL || !key_set_contains(excused, keys->keys[i])))
+            return true;
+        if (span_set_covers(&touched->deletes, *keys->keys[i])) return true;
     }
     return false;
 }
@@ -137,8 +139,9 @@ static struct span_set own_deletes(struct arena *arena, const struct txn_op *ops
         const struct delete_request *delete = &ops[i].delete;
         /* As in etcd, an end of "\0" doesn't mean 'all keys from this one on' here, so such a delete covers nothing. */
         if (delete->range_end.size > 0 && bytes_compare(delete->key, delete->range_end) >= 0) continue;
-        struct span *span = arena_alloc(arena, sizeof *span);
-        *span = (struct span){.first = delete->key, .end = delete->range_end, .one = delete->range_end.size == 0};
+        struct delete_span *span = arena_alloc(arena, sizeof *span);
+        *span =
+            (struct delete_span){.first = delete->key, .end = delete->range_end, .one = delete->range_end.size == 0};
         set.spans[set.count++] = span;
     }
     sort_pointers((const void **)set.spans, set.count, by_first, NULL);
@@ -161,8 +164,8 @@ static bool own_puts(struct arena *arena, const struct txn_op *ops, uint32_t cou
 }
 
 /* Collects the changed keys. Returns false if a key is changed twice, or if the check takes too long. */
-static bool look_at(struct arena *arena, const struct txn_op *ops, uint32_t count, uint64_t work_end,
-                    struct touched *out)
+static bool collect_changed_keys(struct arena *arena, const struct txn_op *ops, uint32_t count, uint64_t work_end,
+                                 struct touched *out)
 {
     *out = (struct touched){.deletes = own_deletes(arena, ops, count)};
     for (uint32_t i = 0; i < count; i++) {
@@ -170,11 +173,11 @@ static bool look_at(struct arena *arena, const struct txn_op *ops, uint32_t coun
         if (work_done() >= work_end) return false;
         const struct txn *nested = &ops[i].nested;
         struct touched then, otherwise;
-        if (!look_at(arena, nested->success, nested->success_count, work_end, &then)) return false;
-        if (!look_at(arena, nested->failure, nested->failure_count, work_end, &otherwise)) return false;
-        if (clash(&then.puts, out, NULL)) return false;
+        if (!collect_changed_keys(arena, nested->success, nested->success_count, work_end, &then)) return false;
+        if (!collect_changed_keys(arena, nested->failure, nested->failure_count, work_end, &otherwise)) return false;
+        if (keys_conflict(&then.puts, out, NULL)) return false;
         out->puts = key_set_union(arena, &out->puts, &then.puts);
-        if (clash(&otherwise.puts, out, &then.puts)) return false;
+        if (keys_conflict(&otherwise.puts, out, &then.puts)) return false;
         out->puts = key_set_union(arena, &out->puts, &otherwise.puts);
         /* The deletes are added only now, because one branch may put a key that the other one deletes. As in etcd, a
            delete doesn't conflict with puts before it. */
@@ -182,7 +185,7 @@ static bool look_at(struct arena *arena, const struct txn_op *ops, uint32_t coun
         out->deletes = span_set_union(arena, &out->deletes, &otherwise.deletes);
     }
     struct key_set own;
-    if (!own_puts(arena, ops, count, &own) || clash(&own, out, NULL)) return false;
+    if (!own_puts(arena, ops, count, &own) || keys_conflict(&own, out, NULL)) return false;
     out->puts = key_set_union(arena, &out->puts, &own);
     return true;
 }
@@ -190,9 +193,9 @@ static bool look_at(struct arena *arena, const struct txn_op *ops, uint32_t coun
 enum etcd_txn_keys etcd_txn_keys(const struct txn *txn, struct arena *arena)
 {
     struct touched touched;
-    uint64_t work_end = work_done() + WORK_MAX;
-    bool are_distinct = look_at(arena, txn->success, txn->success_count, work_end, &touched) &&
-                        look_at(arena, txn->failure, txn->failure_count, work_end, &touched);
+    uint64_t work_end = work_done() + DUPLICATE_CHECK_WORK_MAX;
+    bool are_distinct = collect_changed_keys(arena, txn->success, txn->success_count, work_end, &touched) &&
+                        collect_changed_keys(arena, txn->failure, txn->failure_count, work_end, &touched);
     if (are_distinct) return ETCD_TXN_KEYS_DISTINCT;
     return work_done() < work_end ? ETCD_TXN_KEYS_CHANGED_TWICE : ETCD_TXN_KEYS_TOO_MANY;
 }

@@ -21,7 +21,7 @@
 #define PROTOBUF_BYTES_MAX ((uint64_t)INT32_MAX)
 
 /* A client's watcher. */
-struct watch {
+struct stream_watch {
     struct hash_link in_stream;
     struct watcher *watcher;
     int64_t id;
@@ -29,7 +29,7 @@ struct watch {
     uint32_t share_bytes; /* what the watch counts for in api->watch_shares */
     bool fragments;       /* large answers may be split into several */
     bool notifies;        /* progress is reported if there is nothing else to send */
-    bool told_since_tick; /* events were sent since the last progress report was due */
+    bool sent_since_tick; /* events were sent since the last progress report was due */
 };
 
 struct watch_stream {
@@ -42,7 +42,7 @@ struct watch_stream {
        that had it is gone. */
     store_revision start_revision_max;
     bool start_is_unsure;
-    store_revision told_revision; /* the latest one that an answer has named */
+    store_revision sent_revision; /* the latest one that an answer has named */
     uint64_t checked_users; /* the state of the users when the client's permissions for all watches were last checked */
     time_ns notify_at;      /* 0 if not known yet */
     bool full;              /* too much waits for the client */
@@ -51,7 +51,7 @@ struct watch_stream {
     struct buffer late; /* a message that waits for one, because it was refused; empty if there is none */
 };
 
-static struct watch_registry *hub_of(const struct watch_stream *stream)
+static struct watch_registry *watch_stream_hub_of(const struct watch_stream *stream)
 {
     return kv_watch_registry(stream->stream.api->kv);
 }
@@ -71,38 +71,38 @@ static uint64_t hash_id(int64_t id, uint64_t seed)
 
 static uint64_t hash_watch(const struct hash_link *link, uint64_t seed)
 {
-    return hash_id(CONTAINER_OF(link, struct watch, in_stream)->id, seed);
+    return hash_id(CONTAINER_OF(link, struct stream_watch, in_stream)->id, seed);
 }
 
-static struct watch *find(const struct watch_stream *stream, int64_t id)
+static struct stream_watch *watch_stream_find(const struct watch_stream *stream, int64_t id)
 {
     struct hash_link *link = hash_table_chain(&stream->watches, hash_id(id, seed_of(stream)));
     for (; link != NULL; link = link->next) {
-        struct watch *watch = CONTAINER_OF(link, struct watch, in_stream);
+        struct stream_watch *watch = CONTAINER_OF(link, struct stream_watch, in_stream);
         if (watch->id == id) return watch;
     }
     return NULL;
 }
 
 /* Returns NULL after the last watch. The caller may drop the watch that it got. */
-static struct watch *next_watch(const struct watch_stream *stream, struct hash_cursor *cursor)
+static struct stream_watch *next_watch(const struct watch_stream *stream, struct hash_cursor *cursor)
 {
     struct hash_link *link = hash_table_next(&stream->watches, cursor);
-    return link != NULL ? CONTAINER_OF(link, struct watch, in_stream) : NULL;
+    return link != NULL ? CONTAINER_OF(link, struct stream_watch, in_stream) : NULL;
 }
 
-static void add(struct watch_stream *stream, struct watch *watch)
+static void watch_stream_add(struct watch_stream *stream, struct stream_watch *watch)
 {
     hash_table_insert(&stream->watches, &watch->in_stream, hash_watch, seed_of(stream));
     stream->notifies_count += watch->notifies;
 }
 
-static void drop(struct watch_stream *stream, struct watch *watch)
+static void watch_stream_remove(struct watch_stream *stream, struct stream_watch *watch)
 {
     hash_table_remove(&stream->watches, &watch->in_stream, hash_id(watch->id, seed_of(stream)));
     stream->notifies_count -= watch->notifies;
     if (watch->start_revision == stream->start_revision_max) stream->start_is_unsure = true;
-    watch_remove(hub_of(stream), watch->watcher);
+    watch_remove(watch_stream_hub_of(stream), watch->watcher);
     struct shares *shares = &stream->stream.api->watch_shares;
     shares_give_back(shares, caller_owner(&stream->stream.caller), watch->share_bytes);
     if (shares->taken == 0) shares_free(shares);
@@ -111,7 +111,7 @@ static void drop(struct watch_stream *stream, struct watch *watch)
 
 /* ---- answers ---- */
 
-static void hold_or_release(struct watch_stream *stream)
+static void watch_stream_hold_or_release(struct watch_stream *stream)
 {
     bool held = stream->full || stream->late.size > 0;
     if (held == stream->held) return;
@@ -126,8 +126,8 @@ static void watch_on_full(struct etcd_stream *base)
     if (stream->full) return;
     stream->full = true;
     watch_owner_pause(&stream->owner.registry);
-    etcd_stream_mark(base, ETCD_STREAM_WAITING_BYTES_MAX / 2);
-    hold_or_release(stream);
+    etcd_stream_await_drain(base, ETCD_STREAM_WAITING_BYTES_MAX / 2);
+    watch_stream_hold_or_release(stream);
 }
 
 static void stop_if_full(struct watch_stream *stream)
@@ -140,11 +140,11 @@ static void watch_on_drained(struct etcd_stream *base)
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     if (!stream->full) return;
     stream->full = false;
-    watch_owner_resume(hub_of(stream), &stream->owner.registry);
-    hold_or_release(stream);
+    watch_owner_resume(watch_stream_hub_of(stream), &stream->owner.registry);
+    watch_stream_hold_or_release(stream);
 }
 
-struct response {
+struct watch_reply {
     int64_t id;
     store_revision revision; /* 0 means the current one */
     bool created;
@@ -153,13 +153,13 @@ struct response {
     const char *reason; /* NULL if there is none */
 };
 
-static void note_told(struct watch_stream *stream, store_revision revision)
+static void track_sent_revision(struct watch_stream *stream, store_revision revision)
 {
-    if (revision > stream->told_revision) stream->told_revision = revision;
+    if (revision > stream->sent_revision) stream->sent_revision = revision;
 }
 
 /* Sends a response without events. */
-static void respond(struct watch_stream *stream, const struct response *response)
+static void watch_stream_respond(struct watch_stream *stream, const struct watch_reply *response)
 {
     if (stream->stream.finished) return;
     Etcdserverpb__WatchResponse message = ETCDSERVERPB__WATCH_RESPONSE__INIT;
@@ -175,13 +175,13 @@ static void respond(struct watch_stream *stream, const struct response *response
     etcd_append_header(out, &header);
     protobuf_pack(&message.base, out);
     etcd_stream_sent(&stream->stream);
-    note_told(stream, header.revision);
+    track_sent_revision(stream, header.revision);
     stop_if_full(stream);
 }
 
 /* Cancels a watch because a permission is missing. Clients compare the reason, which has the form of Go's gRPC
    errors. */
-static void reject(struct watch_stream *stream, int64_t id, bool created, enum error error)
+static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool created, enum error error)
 {
     enum etcd_error rejected = etcd_error_of(error);
     if (error == ERR_NOT_READY) { /* the client logged in while authentication was off here, and has to log in again */
@@ -192,8 +192,9 @@ static void reject(struct watch_stream *stream, int64_t id, bool created, enum e
     buffer_append_format(&reason, "rpc error: code = %s desc = %s", grpc_status_name(etcd_error_status(rejected)),
                          etcd_error_text(rejected));
     buffer_append_byte(&reason, 0);
-    respond(stream,
-            &(struct response){.id = id, .created = created, .canceled = true, .reason = (const char *)reason.data});
+    watch_stream_respond(
+        stream,
+        &(struct watch_reply){.id = id, .created = created, .canceled = true, .reason = (const char *)reason.data});
     buffer_free(&reason);
 }
 
@@ -214,7 +215,7 @@ static unsigned classes_of(const Etcdserverpb__WatchCreateRequest *request)
 /* ---- permissions ---- */
 
 /* Returns a number that changes with every change of the users. The revision alone doesn't count enabling. */
-static uint64_t state_of(const struct users *users)
+static uint64_t auth_state_of(const struct users *users)
 {
     return 2 * users->revision + users->enabled;
 }
@@ -227,35 +228,35 @@ static enum error check_read(const struct watch_stream *stream, const struct cal
 }
 
 /* If users or roles have changed, ends the watches that the client may no longer have. */
-static void check_watches_again(struct watch_stream *stream)
+static void reauthorize_watches(struct watch_stream *stream)
 {
-    uint64_t state = state_of(kv_users(stream->stream.api->kv));
+    uint64_t state = auth_state_of(kv_users(stream->stream.api->kv));
     if (state == stream->checked_users) return;
     stream->checked_users = state;
     /* An old token can't start a watch, but doesn't end one either. The user's current permissions decide. */
     struct caller caller = stream->stream.caller;
     caller.token_revision = 0;
     struct hash_cursor cursor = {0};
-    for (struct watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
         struct bytes key, range_end;
         watcher_range(watch->watcher, &key, &range_end);
         enum error rejected = check_read(stream, &caller, key, range_end);
         if (rejected == ERR_OK) continue;
         int64_t id = watch->id;
-        drop(stream, watch);
-        reject(stream, id, false, rejected);
+        watch_stream_remove(stream, watch);
+        watch_stream_reject(stream, id, false, rejected);
     }
 }
 
 uint64_t etcd_watch_memory_bytes(const struct api *api)
 {
     const struct watch_registry *registry = kv_watch_registry(api->kv);
-    return watch_memory_bytes(registry) + watch_watcher_count(registry) * sizeof(struct watch);
+    return watch_memory_bytes(registry) + watch_watcher_count(registry) * sizeof(struct stream_watch);
 }
 
 static uint32_t share_bytes(size_t key_bytes)
 {
-    return (uint32_t)(sizeof(struct watch) + WATCHER_BYTES + key_bytes);
+    return (uint32_t)(sizeof(struct stream_watch) + WATCHER_BYTES + key_bytes);
 }
 
 bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, size_t key_bytes)
@@ -267,15 +268,15 @@ bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, s
 }
 
 /* Creates a watcher and sets *out. Returns NULL, or the reason if the watcher can't be created. */
-static const char *create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request,
-                          struct watch **out)
+static const char *watch_stream_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request,
+                                       struct stream_watch **out)
 {
     if (request->start_revision < 0) return etcd_error_text(ETCD_ERROR_COMPACTED);
     struct api *api = stream->stream.api;
     const struct caller *caller = &stream->stream.caller;
     size_t key_bytes = request->key.len + request->range_end.len;
     if (!etcd_watch_is_allowed(api, caller, key_bytes)) return etcd_error_text(ETCD_ERROR_TOO_MANY_REQUESTS);
-    struct watch *watch = mem_alloc_zero(sizeof *watch);
+    struct stream_watch *watch = mem_alloc_zero(sizeof *watch);
     struct watch_options options = {
         .key = bytes_of(request->key.data, request->key.len),
         .range_end = bytes_of(request->range_end.data, request->range_end.len),
@@ -284,17 +285,17 @@ static const char *create(struct watch_stream *stream, const Etcdserverpb__Watch
         .owner = &stream->owner.registry,
         .user = watch,
     };
-    enum error error = watch_add(hub_of(stream), &options, &watch->watcher);
+    enum error error = watch_add(watch_stream_hub_of(stream), &options, &watch->watcher);
     if (error != ERR_OK) {
         mem_free(watch);
         return error == ERR_BAD_REQUEST ? "mvcc: watcher range is empty" : etcd_error_text(etcd_error_of(error));
     }
     watch->id = request->watch_id;
     if (watch->id == 0) {
-        while (find(stream, stream->next_id) != NULL) stream->next_id++;
+        while (watch_stream_find(stream, stream->next_id) != NULL) stream->next_id++;
         watch->id = stream->next_id++;
-    } else if (find(stream, watch->id) != NULL) {
-        watch_remove(hub_of(stream), watch->watcher);
+    } else if (watch_stream_find(stream, watch->id) != NULL) {
+        watch_remove(watch_stream_hub_of(stream), watch->watcher);
         mem_free(watch);
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
@@ -304,70 +305,71 @@ static const char *create(struct watch_stream *stream, const Etcdserverpb__Watch
     watch->fragments = request->fragment;
     watch->notifies = request->progress_notify;
     if (watch->start_revision > stream->start_revision_max) stream->start_revision_max = watch->start_revision;
-    add(stream, watch);
+    watch_stream_add(stream, watch);
     *out = watch;
     return NULL;
 }
 
-static void on_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request)
+static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__WatchCreateRequest *request)
 {
     enum error rejected = check_read(stream, &stream->stream.caller, bytes_of(request->key.data, request->key.len),
                                      bytes_of(request->range_end.data, request->range_end.len));
     if (rejected == ERR_DENIED && !stream->is_current) { /* this member may have missed a change of the users */
         buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
         etcd_stream_report_memory(&stream->stream, stream->late.capacity);
-        hold_or_release(stream);
+        watch_stream_hold_or_release(stream);
         etcd_stream_submit(&stream->stream, &(struct awaited_request){.wait = API_READ});
         return;
     }
     audit_watch(stream->stream.caller.audit, bytes_of(request->key.data, request->key.len),
                 bytes_of(request->range_end.data, request->range_end.len), rejected);
     if (rejected != ERR_OK && request->start_revision >= 0) {
-        reject(stream, ID_NONE, true, rejected);
+        watch_stream_reject(stream, ID_NONE, true, rejected);
         return;
     }
-    struct watch *watch = NULL;
-    const char *reason = create(stream, request, &watch);
+    struct stream_watch *watch = NULL;
+    const char *reason = watch_stream_create(stream, request, &watch);
     if (watch != NULL && etcd_is_learner(stream->stream.api)) PROBE(LEARNER_WATCHED);
     int64_t id = watch == NULL ? ID_NONE : watch->id;
-    respond(stream, &(struct response){.id = id, .created = true, .canceled = watch == NULL, .reason = reason});
+    watch_stream_respond(stream,
+                         &(struct watch_reply){.id = id, .created = true, .canceled = watch == NULL, .reason = reason});
 }
 
-static void on_cancel(struct watch_stream *stream, int64_t id)
+static void watch_on_cancel(struct watch_stream *stream, int64_t id)
 {
-    struct watch *watch = find(stream, id);
+    struct stream_watch *watch = watch_stream_find(stream, id);
     if (watch == NULL) return;
-    drop(stream, watch);
-    respond(stream, &(struct response){.id = id, .canceled = true});
+    watch_stream_remove(stream, watch);
+    watch_stream_respond(stream, &(struct watch_reply){.id = id, .canceled = true});
 }
 
 /* Returns true if a report would name an older revision than an earlier answer. This happens while changes are being
    given out, since not all watchers have got them. */
 static bool is_amid_batch(const struct watch_stream *stream)
 {
-    return stream->told_revision > watch_live_revision(hub_of(stream));
+    return stream->sent_revision > watch_live_revision(watch_stream_hub_of(stream));
 }
 
 /* Returns true if the watcher has received all events, and doesn't start at a later revision. Progress is reported only
    then. */
-static bool is_up_to_date(const struct watch_stream *stream, const struct watch *watch)
+static bool is_up_to_date(const struct watch_stream *stream, const struct stream_watch *watch)
 {
     return watcher_is_synced(watch->watcher) && !is_amid_batch(stream) &&
-           watch->start_revision <= watch_live_revision(hub_of(stream));
+           watch->start_revision <= watch_live_revision(watch_stream_hub_of(stream));
 }
 
 /* Returns true if every watch of the stream is up to date. Looks through them only if start_is_unsure. */
 static bool all_are_up_to_date(struct watch_stream *stream)
 {
     if (!watch_owner_is_synced(&stream->owner.registry) || is_amid_batch(stream)) return false;
-    store_revision revision = watch_live_revision(hub_of(stream));
+    store_revision revision = watch_live_revision(watch_stream_hub_of(stream));
     if (stream->start_revision_max <= revision) return true;
     if (!stream->start_is_unsure) return false;
     work_add_key_visits(stream->watches.count);
     stream->start_is_unsure = false;
     stream->start_revision_max = 0;
     struct hash_cursor cursor = {0};
-    for (struct watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
         if (watch->start_revision > stream->start_revision_max) stream->start_revision_max = watch->start_revision;
     }
     return stream->start_revision_max <= revision;
@@ -377,11 +379,12 @@ static bool all_are_up_to_date(struct watch_stream *stream)
    end of the turn. */
 static void respond_progress(struct watch_stream *stream, int64_t id)
 {
-    respond(stream, &(struct response){.id = id, .revision = watch_live_revision(hub_of(stream))});
+    watch_stream_respond(stream,
+                         &(struct watch_reply){.id = id, .revision = watch_live_revision(watch_stream_hub_of(stream))});
 }
 
 /* As in etcd, a client that asks while one of its watchers is behind gets no answer, and has to ask again. */
-static void on_progress(struct watch_stream *stream)
+static void watch_on_progress(struct watch_stream *stream)
 {
     if (stream->watches.count > 0 && all_are_up_to_date(stream)) respond_progress(stream, ID_NONE);
 }
@@ -392,13 +395,13 @@ static void watch_on_request(struct etcd_stream *base, const void *unpacked)
     const Etcdserverpb__WatchRequest *request = unpacked;
     switch (request->request_union_case) {
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST:
-        on_create(stream, request->create_request);
+        watch_on_create(stream, request->create_request);
         break;
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST:
-        on_cancel(stream, request->cancel_request->watch_id);
+        watch_on_cancel(stream, request->cancel_request->watch_id);
         break;
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST:
-        on_progress(stream);
+        watch_on_progress(stream);
         break;
     default: /* a request of a later version, which is ignored */
         break;
@@ -416,7 +419,7 @@ static void watch_on_result(struct etcd_stream *base, uint64_t tag, const struct
     etcd_stream_message(base, buffer_bytes(&message));
     stream->is_current = false;
     buffer_free(&message);
-    if (!base->finished) hold_or_release(stream);
+    if (!base->finished) watch_stream_hold_or_release(stream);
 }
 
 /* ---- opening, ticks, closing ---- */
@@ -431,10 +434,10 @@ static void watch_on_open(struct etcd_stream *base)
 static void notify_all(struct watch_stream *stream)
 {
     struct hash_cursor cursor = {0};
-    for (struct watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) {
         if (!watch->notifies) continue;
-        bool is_due = !watch->told_since_tick && is_up_to_date(stream, watch);
-        watch->told_since_tick = false;
+        bool is_due = !watch->sent_since_tick && is_up_to_date(stream, watch);
+        watch->sent_since_tick = false;
         if (is_due) respond_progress(stream, watch->id);
     }
 }
@@ -443,7 +446,7 @@ static void watch_on_tick(struct etcd_stream *base, time_ns now)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct api_host *host = base->api->host;
-    check_watches_again(stream);
+    reauthorize_watches(stream);
     if (now < stream->notify_at || host->watch_progress_interval == 0) return;
     if (stream->notify_at != 0 && stream->notifies_count > 0) notify_all(stream);
     /* Adds up to a tenth of the interval, so that streams which began together don't all report in the same turn. */
@@ -455,7 +458,7 @@ static void watch_on_close(struct etcd_stream *base)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct hash_cursor cursor = {0};
-    for (struct watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) drop(stream, watch);
+    for (struct stream_watch *watch; (watch = next_watch(stream, &cursor)) != NULL;) watch_stream_remove(stream, watch);
     hash_table_free(&stream->watches);
     buffer_free(&stream->late);
     base->api->host->watch_streams--;
@@ -482,8 +485,8 @@ static uint64_t events_bytes_max(const struct api_host *host)
 }
 
 /* Adds the delivery's events to the message, unless they are there already. Returns true if the message is complete. */
-static bool encode(const struct api *api, const struct watch_registry *registry, const struct watch_delivery *delivery,
-                   struct etcd_watch_message *message)
+static bool encode_delivery(const struct api *api, const struct watch_registry *registry,
+                            const struct watch_delivery *delivery, struct etcd_watch_message *message)
 {
     if (delivery->batch != message->batch || delivery->group != message->group) {
         message->batch = delivery->batch;
@@ -512,12 +515,12 @@ static bool encode(const struct api *api, const struct watch_registry *registry,
     struct etcd_header header = is_live ? etcd_header_at(api, last->record->mod_revision) : etcd_header_now(api);
     etcd_append_header(&message->header, &header);
     message->revision = last->record->mod_revision;
-    message->told_revision = header.revision;
+    message->sent_revision = header.revision;
     return true;
 }
 
-static void send(struct watch_stream *stream, const struct watch *watch, const struct etcd_watch_message *message,
-                 struct bytes events, bool is_fragment)
+static void send_event_message(struct watch_stream *stream, const struct stream_watch *watch,
+                               const struct etcd_watch_message *message, struct bytes events, bool is_fragment)
 {
     struct buffer *out = etcd_stream_begin(&stream->stream);
     etcd_append_watch_response(out, buffer_bytes(&message->header), watch->id, is_fragment, events);
@@ -525,52 +528,55 @@ static void send(struct watch_stream *stream, const struct watch *watch, const s
     etcd_stream_sent(&stream->stream);
 }
 
-static void send_events(struct watch_stream *stream, struct watch *watch, const struct etcd_watch_message *message)
+static void send_events(struct watch_stream *stream, struct stream_watch *watch,
+                        const struct etcd_watch_message *message)
 {
     struct api_host *host = stream->stream.api->host;
     struct bytes rest = buffer_bytes(&message->events);
     while (rest.size > 0) {
         size_t size = watch->fragments ? etcd_fragment_bytes(rest, host->value_bytes_max) : rest.size;
-        send(stream, watch, message, bytes_of(rest.data, size), size < rest.size);
+        send_event_message(stream, watch, message, bytes_of(rest.data, size), size < rest.size);
         rest = bytes_of(rest.data + size, rest.size - size);
     }
-    watch->told_since_tick = true;
-    note_told(stream, message->told_revision);
+    watch->sent_since_tick = true;
+    track_sent_revision(stream, message->sent_revision);
     stop_if_full(stream);
 }
 
 /* Ends a watch whose next changes were compacted, or are too large to be sent. Then `reason` says so. In both cases, the
    client reads the keys again. */
-static void end_compacted(struct watch_stream *stream, struct watch *watch, store_revision compact_revision,
-                          const char *reason)
+static void cancel_compacted_watch(struct watch_stream *stream, struct stream_watch *watch,
+                                   store_revision compact_revision, const char *reason)
 {
-    struct response response = {
+    struct watch_reply response = {
         .id = watch->id, .canceled = true, .compact_revision = compact_revision, .reason = reason};
-    drop(stream, watch);
-    respond(stream, &response);
+    watch_stream_remove(stream, watch);
+    watch_stream_respond(stream, &response);
 }
 
 /* Returns the number of bytes that were sent. */
-static size_t deliver(struct api *api, const struct watch_registry *registry, const struct watch_delivery *delivery)
+static size_t watch_stream_deliver(struct api *api, const struct watch_registry *registry,
+                                   const struct watch_delivery *delivery)
 {
     struct etcd_watch_owner *owner = CONTAINER_OF(watcher_owner(delivery->watcher), struct etcd_watch_owner, registry);
     if (owner->deliver != NULL) {
         owner->deliver(owner, registry, delivery);
         return 0;
     }
-    struct watch *watch = watcher_user(delivery->watcher);
+    struct stream_watch *watch = watcher_user(delivery->watcher);
     struct watch_stream *stream = CONTAINER_OF(owner, struct watch_stream, owner);
     int64_t watch_id = watch->id;
-    check_watches_again(stream);
-    if (find(stream, watch_id) != watch) return 0;
+    reauthorize_watches(stream);
+    if (watch_stream_find(stream, watch_id) != watch) return 0;
     if (stream->stream.finished) {
         watch_owner_pause(&owner->registry); /* until the stream is closed */
     } else if (delivery->compact_revision != 0) {
-        end_compacted(stream, watch, delivery->compact_revision, NULL);
-    } else if (encode(api, registry, delivery, api->watch_message)) {
+        cancel_compacted_watch(stream, watch, delivery->compact_revision, NULL);
+    } else if (encode_delivery(api, registry, delivery, api->watch_message)) {
         if (api->watch_message->is_too_large) {
-            end_compacted(stream, watch, api->watch_message->revision + 1,
-                          "coracle: the changes of one revision take more than a quarter of --connection-memory-bytes");
+            cancel_compacted_watch(
+                stream, watch, api->watch_message->revision + 1,
+                "coracle: the changes of one revision take more than a quarter of --connection-memory-bytes");
             return 0;
         }
         api->host->watch_events += api->watch_message->event_count;
@@ -599,7 +605,7 @@ bool etcd_watch_pump(struct api *api)
     while (!more && watch_next(registry, &delivery)) {
         if (api->watch_message == NULL) api->watch_message = mem_alloc_zero(sizeof *api->watch_message);
         work_add(DELIVERY_WORK);
-        sent_bytes += deliver(api, registry, &delivery);
+        sent_bytes += watch_stream_deliver(api, registry, &delivery);
         more = sent_bytes >= ETCD_WATCH_PUMP_BYTES_MAX || work_done() - begun >= WORK_STEP_MAX;
     }
     if (!more) etcd_watch_pump_free(api);

@@ -49,7 +49,7 @@ struct etcd_watch_message {
     uint32_t event_count; /* events that are in `events` so far */
     struct buffer header, events;
     store_revision revision;      /* of the last event */
-    store_revision told_revision; /* in the header */
+    store_revision sent_revision; /* in the header */
     bool is_too_large;            /* the events were dropped */
 };
 

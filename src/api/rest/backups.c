@@ -5,7 +5,7 @@
 #include "api/rest/rest.h"
 #include "codec/json.h"
 
-static void append_age(struct buffer *out, const char *name, uint64_t age_s)
+static void backups_append_age(struct buffer *out, const char *name, uint64_t age_s)
 {
     json_append_format(out, ",%s:", name);
     if (age_s == BACKUP_AGE_UNKNOWN) {
@@ -24,16 +24,16 @@ static const char *state_name(const struct archive_status *archive)
     return archive->is_behind ? "behind" : names[archive->record->state];
 }
 
-static void append_archive(struct buffer *out, const struct archive_status *archive)
+static void backups_append_archive(struct buffer *out, const struct archive_status *archive)
 {
     const struct archive_record *record = archive->record;
     json_append_format(out, ",{'target':%s,'state':%s,'size_bytes':%lu", record->target, state_name(archive),
                        record->size_bytes);
     if (archive->problem[0] != '\0') json_append_format(out, ",'problem':%s", archive->problem);
-    if (record->state == ARCHIVE_SAFE) append_age(out, "safe_age_seconds", archive->safe_age_s);
+    if (record->state == ARCHIVE_SAFE) backups_append_age(out, "safe_age_seconds", archive->safe_age_s);
     if (record->drill_s != 0) {
         json_append_format(out, ",'drill':{'passed':%hhd", (bool)!record->drill_failed);
-        append_age(out, "age_seconds", archive->drill_age_s);
+        backups_append_age(out, "age_seconds", archive->drill_age_s);
         if (record->drill_problem[0] != '\0') json_append_format(out, ",'problem':%s", record->drill_problem);
         buffer_append_byte(out, '}');
     }
@@ -53,11 +53,11 @@ static enum api_wait reply_list(struct api_call *call, const struct kv_result *r
 
     struct buffer body = {0};
     buffer_append_string(&body, "{\"archives\":[");
-    for (uint32_t i = 0; i < status.registry->count; i++) append_archive(&body, &status.archives[i]);
+    for (uint32_t i = 0; i < status.registry->count; i++) backups_append_archive(&body, &status.archives[i]);
     buffer_append_byte(&body, ']');
     if (status.registry->backup_s != 0) {
         buffer_append_string(&body, ",\"last_backup\":{");
-        append_age(&body, "age_seconds", status.backup_age_s);
+        backups_append_age(&body, "age_seconds", status.backup_age_s);
         buffer_append_byte(&body, '}');
     }
     buffer_append_byte(&body, '}');

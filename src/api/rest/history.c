@@ -28,9 +28,10 @@ static int64_t now_s_of(const struct api *api)
     return api->host->wall_clock / TIME_NS_PER_S;
 }
 
-bool rest_read_past(const struct api_call *call, struct bytes query, struct api_past *out, struct buffer *why)
+bool rest_parse_read_point(const struct api_call *call, struct bytes query, struct api_read_point *out,
+                           struct buffer *why)
 {
-    *out = (struct api_past){.revision = 0};
+    *out = (struct api_read_point){.revision = 0};
     if (!rest_read_number(query, "revision", INT64_MAX, &out->revision, why)) return false;
     out->has_time = http1_query_parameter(query, "at").data != NULL;
     if (!out->has_time) return true;
@@ -96,7 +97,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     return ERR_FUTURE_REVISION;
 }
 
-enum error rest_find_past(const struct api *api, const struct api_past *past, store_revision *out, struct buffer *why)
+enum error rest_resolve_read_point(const struct api *api, const struct api_read_point *past, store_revision *out,
+                                   struct buffer *why)
 {
     const struct store *store = kv_store(api->kv);
     if (past->has_time) return find_second(api, past->second, out, why);
@@ -107,11 +109,11 @@ enum error rest_find_past(const struct api *api, const struct api_past *past, st
 
 /* ---- changes ---- */
 
-struct listing {
+struct history_query {
     struct buffer key; /* or the prefix */
     bool is_prefix;
     int64_t limit, skip;
-    struct api_past past;
+    struct api_read_point past;
 
     const struct kv *kv;
     const struct timeline *timeline;
@@ -119,9 +121,9 @@ struct listing {
     int64_t count;
 };
 
-static bool read_listing(const struct api_call *call, struct bytes query, struct listing *out, struct buffer *why)
+static bool read_listing(const struct api_call *call, struct bytes query, struct history_query *out, struct buffer *why)
 {
-    *out = (struct listing){.limit = LIMIT_DEFAULT, .kv = call->api->kv};
+    *out = (struct history_query){.limit = LIMIT_DEFAULT, .kv = call->api->kv};
     out->is_prefix = http1_query_parameter(query, "key").data == NULL;
     if (!rest_read_text(query, out->is_prefix ? "prefix" : "key", &out->key, why)) return false;
     if (!out->is_prefix && (out->key.size == 0 || http1_query_parameter(query, "prefix").data != NULL)) {
@@ -129,23 +131,24 @@ static bool read_listing(const struct api_call *call, struct bytes query, struct
         return false;
     }
     return rest_read_number(query, "limit", REST_LIMIT_MAX, &out->limit, why) &&
-           rest_read_number(query, "skip", INT64_MAX, &out->skip, why) && rest_read_past(call, query, &out->past, why);
+           rest_read_number(query, "skip", INT64_MAX, &out->skip, why) &&
+           rest_parse_read_point(call, query, &out->past, why);
 }
 
-static void append_time(struct buffer *body, const char *name, int64_t second)
+static void history_append_time(struct buffer *body, const char *name, int64_t second)
 {
     char text[CALENDAR_TEXT_BYTES];
     if (second != REVISION_TIMES_UNKNOWN) json_append_format(body, ",%s:%s", name, calendar_format(second, text));
 }
 
-static void append_change(struct listing *listing, const struct store_record *record)
+static void history_append_change(struct history_query *listing, const struct store_record *record)
 {
     struct buffer *body = &listing->body;
     struct api_field key = api_key_field(store_record_key(record));
     if (listing->count++ > 0) buffer_append_byte(body, ',');
     api_write_field(&key, body);
     json_append_format(body, ",'revision':%ld", record->mod_revision);
-    append_time(body, "time", timeline_second_of(listing->timeline, record->mod_revision));
+    history_append_time(body, "time", timeline_second_of(listing->timeline, record->mod_revision));
     int64_t version = store_record_version(record);
     json_append_format(body, ",'op':%s", version == 0 ? "delete" : version == 1 ? "create" : "change");
     if (version > 0) json_append_format(body, ",'size':%u", record->value_bytes);
@@ -155,13 +158,13 @@ static void append_change(struct listing *listing, const struct store_record *re
     work_add(WORK_REQUEST / 4 + key.bytes.size * WORK_JSON_BYTE);
 }
 
-static bool is_full(const struct listing *listing)
+static bool is_full(const struct history_query *listing)
 {
     return listing->count >= listing->limit || listing->body.size > REST_PAGE_BYTES_MAX;
 }
 
 /* Ends the list of changes. `revision` is 0 if no page follows. */
-static void append_next(struct listing *listing, store_revision revision, uint64_t skip)
+static void history_append_next(struct history_query *listing, store_revision revision, uint64_t skip)
 {
     buffer_append_byte(&listing->body, ']');
     if (revision == 0) return;
@@ -175,44 +178,44 @@ static void append_next(struct listing *listing, store_revision revision, uint64
 
 /* The last version is the one that the compacted revision shows, however old it is. Older ones may still be in memory, but
    not on all members alike. */
-static void append_versions(struct listing *listing, store_revision revision)
+static void history_append_versions(struct history_query *listing, store_revision revision)
 {
     const struct store *store = kv_store(listing->kv);
     store_revision compacted = store_compacted_revision(store), next = 0;
     const struct store_record *record = store_last_change(store, buffer_bytes(&listing->key), revision);
     while (record != NULL && next == 0) {
         bool is_last = record->mod_revision <= compacted;
-        if (!is_last || !store_record_is_tombstone(record)) append_change(listing, record);
+        if (!is_last || !store_record_is_tombstone(record)) history_append_change(listing, record);
         const struct store_record *older = is_last ? NULL : store_record_previous(record);
         if (older != NULL && older->mod_revision < record->mod_revision && is_full(listing))
             next = record->mod_revision - 1;
         record = older;
     }
-    append_next(listing, next, 0);
+    history_append_next(listing, next, 0);
 }
 
-static void append_changes(struct listing *listing, store_revision revision)
+static void append_changes(struct history_query *listing, store_revision revision)
 {
     const struct store *store = kv_store(listing->kv);
     struct bytes prefix = buffer_bytes(&listing->key);
     uint64_t begun = work_done(), end = store_history_end(store, revision);
-    uint64_t place = (uint64_t)listing->skip < end ? end - (uint64_t)listing->skip : 0;
+    uint64_t index = (uint64_t)listing->skip < end ? end - (uint64_t)listing->skip : 0;
     const struct store_record *record;
-    while ((record = store_history_before(store, place)) != NULL) {
+    while ((record = store_history_before(store, index)) != NULL) {
         if (is_full(listing) || work_done() - begun > REST_SEARCH_WORK_MAX) break;
         struct bytes key = store_record_key(record);
         work_add(2 * WORK_KEY_VISIT + prefix.size / WORK_BYTES_PER_UNIT);
         if (key.size >= prefix.size && bytes_equal(bytes_of(key.data, prefix.size), prefix))
-            append_change(listing, record);
-        place--;
+            history_append_change(listing, record);
+        index--;
     }
     store_revision next = record != NULL ? record->mod_revision : 0;
-    append_next(listing, next, next != 0 ? store_history_end(store, next) - place : 0);
+    history_append_next(listing, next, next != 0 ? store_history_end(store, next) - index : 0);
 }
 
 static enum api_wait finish_history(struct api_call *call, const struct kv_result *result)
 {
-    struct listing listing;
+    struct history_query listing;
     struct buffer why = {0};
     store_revision revision = 0;
     read_listing(call, buffer_bytes(&call->key), &listing, &why); /* the query was checked before */
@@ -223,7 +226,7 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
                     ? rest_check_read_prefix(call, key)
                     : users_check_read(kv_users(listing.kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
     }
-    if (error == ERR_OK) error = rest_find_past(call->api, &listing.past, &revision, &why);
+    if (error == ERR_OK) error = rest_resolve_read_point(call->api, &listing.past, &revision, &why);
     if (error == ERR_OK) {
         struct timeline timeline;
         read_timeline(call->api, &timeline);
@@ -232,9 +235,9 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
         int64_t reach = timeline_oldest_second(&timeline);
         json_append_format(&listing.body, "{'revision':%ld,'oldest_revision':%ld", revision,
                            compacted > 1 ? compacted : 1);
-        if (reach != 0) append_time(&listing.body, "oldest_time", reach);
+        if (reach != 0) history_append_time(&listing.body, "oldest_time", reach);
         buffer_append_string(&listing.body, ",\"changes\":[");
-        (listing.is_prefix ? append_changes : append_versions)(&listing, revision);
+        (listing.is_prefix ? append_changes : history_append_versions)(&listing, revision);
         buffer_append_byte(&listing.body, '}');
     }
     buffer_free(&listing.key);
@@ -245,7 +248,7 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
 
 enum api_wait api_history(struct api_call *call, const struct http1_request *request)
 {
-    struct listing listing;
+    struct history_query listing;
     struct buffer why = {0};
     bool good = read_listing(call, request->query, &listing, &why);
     buffer_free(&listing.key);

@@ -16,7 +16,7 @@
 #define IS_RAW 1u
 
 /* Reads the key in the path into call->key. Returns false if the request was refused. */
-static bool read_key(struct api_call *call, const struct http1_request *request)
+static bool key_read_key(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
     enum error error = ERR_OK;
@@ -36,7 +36,7 @@ static bool read_key(struct api_call *call, const struct http1_request *request)
 
 /* ---- changes ---- */
 
-static enum api_wait finish_delete(struct api_call *call, const struct kv_result *result)
+static enum api_wait key_finish_delete(struct api_call *call, const struct kv_result *result)
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
     return rest_reply_deleted(call, result->count > 0, result->revision);
@@ -45,10 +45,10 @@ static enum api_wait finish_delete(struct api_call *call, const struct kv_result
 enum api_wait api_delete_key(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
-    if (!read_key(call, request)) return API_DONE;
+    if (!key_read_key(call, request)) return API_DONE;
     if (!rest_read_condition(request, &call->condition, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
     if (rest_has_condition(&call->condition)) return rest_delete_begin(call);
-    call->finish = finish_delete;
+    call->finish = key_finish_delete;
     return api_propose(&call->awaited_request,
                        &(struct command){COMMAND_DELETE, .delete = {.key = buffer_bytes(&call->key)}});
 }
@@ -57,7 +57,7 @@ enum api_wait api_put_key(struct api_call *call, const struct http1_request *req
 {
     struct buffer why = {0};
     int64_t ttl_s;
-    if (!read_key(call, request)) return API_DONE;
+    if (!key_read_key(call, request)) return API_DONE;
     if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
@@ -73,7 +73,7 @@ enum api_wait api_put_key(struct api_call *call, const struct http1_request *req
 
 /* ---- gets ---- */
 
-static bool names(const struct api_tag *tag, const struct store_record *record)
+static bool etag_matches(const struct api_etag *tag, const struct store_record *record)
 {
     return tag->given && (tag->any || tag->revision == record->mod_revision);
 }
@@ -87,7 +87,7 @@ static void reply_value(const struct api_call *call, const struct store_record *
 {
     struct buffer *out = call->out;
     struct bytes value = store_record_value(record);
-    struct http_response response = {.status = names(&call->condition.none_match, record) ? 304 : 200,
+    struct http_response response = {.status = etag_matches(&call->condition.none_match, record) ? 304 : 200,
                                      .content_type = RAW,
                                      .body_bytes = value.size,
                                      .etag = (uint64_t)record->mod_revision,
@@ -127,9 +127,9 @@ static enum api_wait finish_get(struct api_call *call, const struct kv_result *r
         error = users_check_read(kv_users(call->api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
     }
     bool is_past = call->past.has_time || call->past.revision != 0;
-    if (error == ERR_OK && is_past) error = rest_find_past(call->api, &call->past, &revision, &why);
+    if (error == ERR_OK && is_past) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) error = store_get(kv_store(call->api->kv), key, revision, &record);
-    if (error == ERR_OK && call->condition.match.given && !names(&call->condition.match, record)) {
+    if (error == ERR_OK && call->condition.match.given && !etag_matches(&call->condition.match, record)) {
         error = ERR_PRECONDITION;
     }
     if (error != ERR_OK) return api_fail(call, error, &why);
@@ -140,9 +140,9 @@ static enum api_wait finish_get(struct api_call *call, const struct kv_result *r
 enum api_wait api_get_key(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
-    if (!read_key(call, request)) return API_DONE;
+    if (!key_read_key(call, request)) return API_DONE;
     if (!rest_read_condition(request, &call->condition, &why) ||
-        !rest_read_past(call, request->query, &call->past, &why)) {
+        !rest_parse_read_point(call, request->query, &call->past, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
     call->flags = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(RAW)) ? IS_RAW : 0;

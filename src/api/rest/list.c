@@ -18,24 +18,24 @@
 #include "store/store_request.h"
 
 #define LIMIT_DEFAULT 1000
-#define SLICE_RECORDS 64u
+#define BATCH_RECORDS 64u
 
-struct list {
+struct list_query {
     struct buffer prefix, after, separator;
     int64_t limit;
     bool keys_only, serializable;
 };
 
-static void list_free(struct list *list)
+static void list_free(struct list_query *list)
 {
     buffer_free(&list->prefix);
     buffer_free(&list->after);
     buffer_free(&list->separator);
 }
 
-static bool read_list(struct bytes query, struct list *list, struct buffer *why)
+static bool list_read_list(struct bytes query, struct list_query *list, struct buffer *why)
 {
-    *list = (struct list){.limit = LIMIT_DEFAULT};
+    *list = (struct list_query){.limit = LIMIT_DEFAULT};
     return rest_read_flag(query, "keys_only", &list->keys_only, why) &&
            rest_read_flag(query, "serializable", &list->serializable, why) &&
            rest_read_text(query, "prefix", &list->prefix, why) && rest_read_text(query, "after", &list->after, why) &&
@@ -45,29 +45,30 @@ static bool read_list(struct bytes query, struct list *list, struct buffer *why)
 
 /* ---- the answer ---- */
 
-static void append_encoded(struct buffer *out, const char *name, struct bytes text)
+static void list_append_encoded(struct buffer *out, const char *name, struct bytes text)
 {
     buffer_append_string(out, name);
     buffer_append_for_url(out, text);
 }
 
-static void append_next(struct buffer *body, const struct list *list, store_revision revision, struct bytes last)
+static void list_append_next(struct buffer *body, const struct list_query *list, store_revision revision,
+                             struct bytes last)
 {
     struct buffer next = {0};
     buffer_append_format(&next, "/v1/data?revision=%lld", (long long)revision);
     if (list->limit != LIMIT_DEFAULT) buffer_append_format(&next, "&limit=%lld", (long long)list->limit);
     if (list->keys_only) buffer_append_string(&next, "&keys_only=true");
     if (list->serializable) buffer_append_string(&next, "&serializable=true");
-    if (list->prefix.size > 0) append_encoded(&next, "&prefix=", buffer_bytes(&list->prefix));
-    if (list->separator.size > 0) append_encoded(&next, "&separator=", buffer_bytes(&list->separator));
-    append_encoded(&next, "&after=", last);
+    if (list->prefix.size > 0) list_append_encoded(&next, "&prefix=", buffer_bytes(&list->prefix));
+    if (list->separator.size > 0) list_append_encoded(&next, "&separator=", buffer_bytes(&list->separator));
+    list_append_encoded(&next, "&after=", last);
     buffer_append_string(body, ",\"next\":");
     json_write_string(body, buffer_bytes(&next));
     buffer_free(&next);
 }
 
 /* A page that is being written. */
-struct page {
+struct list_page {
     struct buffer *body;
     size_t begin; /* where the page begins in `body` */
     int64_t count;
@@ -77,14 +78,14 @@ struct page {
     struct buffer stop; /* where the next page continues, if it took too long to find the keys of an old revision */
 };
 
-static struct bytes folder_of(const struct list *list, struct bytes key)
+static struct bytes folder_of(const struct list_query *list, struct bytes key)
 {
     return usage_child_prefix(key, list->prefix.size, buffer_bytes(&list->separator));
 }
 
 /* Writes the first possible key after `last` to `first`. If `last` is in a folder, all keys of the folder are skipped.
    Returns false if there is no possible key. */
-static bool go_behind(const struct list *list, struct bytes last, struct buffer *first)
+static bool first_key_after(const struct list_query *list, struct bytes last, struct buffer *first)
 {
     struct bytes folder = folder_of(list, last);
     buffer_clear(first);
@@ -105,7 +106,7 @@ static void append_folder(struct bytes folder, struct buffer *body)
 }
 
 /* Makes the next page begin at `key`, or at its folder. No key is left out, because all keys before it were read. */
-static void stop_before(struct page *page, const struct list *list, struct bytes key)
+static void stop_before(struct list_page *page, const struct list_query *list, struct bytes key)
 {
     struct bytes folder = folder_of(list, key), next = folder.size > 0 ? folder : key;
     struct buffer *stop = &page->stop;
@@ -119,19 +120,19 @@ static void stop_before(struct page *page, const struct list *list, struct bytes
 
 /* Appends items from [first, end) until one of them is a folder. Then moves `first` behind the folder and returns true.
    Returns false if nothing is left, or if the page is full. */
-static bool append_items(const struct store *store, const struct list *list, store_revision revision,
-                         struct buffer *first, struct bytes end, struct page *page)
+static bool append_items(const struct store *store, const struct list_query *list, store_revision revision,
+                         struct buffer *first, struct bytes end, struct list_page *page)
 {
     struct range_span span = range_span_of(buffer_bytes(first), end);
     struct store_cursor cursor;
     store_cursor_open(&cursor, span.first, span.end, revision);
     /* After the first key of a folder, the next keys are probably in the same folder. */
-    size_t slice = list->separator.size > 0 ? 1 : SLICE_RECORDS;
+    size_t batch = list->separator.size > 0 ? 1 : BATCH_RECORDS;
     bool meets_folder = false;
     while (!cursor.done && !page->is_full && !meets_folder && page->search_work < REST_SEARCH_WORK_MAX) {
-        const struct store_record *records[SLICE_RECORDS];
+        const struct store_record *records[BATCH_RECORDS];
         uint64_t begun = work_done();
-        size_t found = store_cursor_next(store, &cursor, records, slice);
+        size_t found = store_cursor_next(store, &cursor, records, batch);
         page->search_work += work_done() - begun;
         for (size_t i = 0; i < found && !meets_folder; i++) {
             page->is_full = page->count == list->limit || page->body->size - page->begin > REST_PAGE_BYTES_MAX;
@@ -149,26 +150,26 @@ static bool append_items(const struct store *store, const struct list *list, sto
     }
     if (!cursor.done && !page->is_full && !meets_folder) stop_before(page, list, buffer_bytes(&cursor.next));
     store_cursor_close(&cursor);
-    return meets_folder && go_behind(list, page->last, first);
+    return meets_folder && first_key_after(list, page->last, first);
 }
 
-static void append_page(const struct store *store, const struct list *list, store_revision revision,
-                        struct buffer *body)
+static void list_append_page(const struct store *store, const struct list_query *list, store_revision revision,
+                             struct buffer *body)
 {
     struct buffer first = {0}, end = {0};
     struct bytes prefix = buffer_bytes(&list->prefix), after = buffer_bytes(&list->after);
     bool more = true;
     range_append_prefix_end(prefix, &end);
     if (after.size > 0 && bytes_compare(after, prefix) >= 0) {
-        more = go_behind(list, after, &first);
+        more = first_key_after(list, after, &first);
     } else if (prefix.size > 0) {
         buffer_append(&first, prefix.data, prefix.size);
     }
-    struct page page = {.body = body, .begin = body->size};
+    struct list_page page = {.body = body, .begin = body->size};
     while (more) more = append_items(store, list, revision, &first, buffer_bytes(&end), &page);
     buffer_append_byte(body, ']');
     if (page.is_full || page.stop.size > 0) {
-        append_next(body, list, revision, page.is_full ? page.last : buffer_bytes(&page.stop));
+        list_append_next(body, list, revision, page.is_full ? page.last : buffer_bytes(&page.stop));
     }
     buffer_free(&page.stop);
     buffer_free(&first);
@@ -178,16 +179,16 @@ static void append_page(const struct store *store, const struct list *list, stor
 static enum api_wait finish_list(struct api_call *call, const struct kv_result *result)
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
-    struct list list;
+    struct list_query list;
     struct buffer why = {0}, body = {0};
     const struct store *store = kv_store(call->api->kv);
     store_revision revision = 0;
-    read_list(buffer_bytes(&call->key), &list, &why); /* can't fail, because the query was checked before */
+    list_read_list(buffer_bytes(&call->key), &list, &why); /* can't fail, because the query was checked before */
     enum error error = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
-    if (error == ERR_OK) error = rest_find_past(call->api, &call->past, &revision, &why);
+    if (error == ERR_OK) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) {
         buffer_append_format(&body, "{\"revision\":%lld,\"data\":[", (long long)revision);
-        append_page(store, &list, revision, &body);
+        list_append_page(store, &list, revision, &body);
         buffer_append_byte(&body, '}');
     }
     list_free(&list);
@@ -197,8 +198,9 @@ static enum api_wait finish_list(struct api_call *call, const struct kv_result *
 enum api_wait api_list(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
-    struct list list;
-    bool good = read_list(request->query, &list, &why) && rest_read_past(call, request->query, &call->past, &why);
+    struct list_query list;
+    bool good =
+        list_read_list(request->query, &list, &why) && rest_parse_read_point(call, request->query, &call->past, &why);
     list_free(&list);
     if (!good) return api_fail(call, ERR_BAD_REQUEST, &why);
     buffer_clear(&call->key);
@@ -209,7 +211,7 @@ enum api_wait api_list(struct api_call *call, const struct http1_request *reques
 
 /* ---- deleting ---- */
 
-static enum api_wait finish_delete(struct api_call *call, const struct kv_result *result)
+static enum api_wait list_finish_delete(struct api_call *call, const struct kv_result *result)
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
     struct buffer body = {0};
@@ -239,7 +241,7 @@ enum api_wait api_delete_prefix(struct api_call *call, const struct http1_reques
         range_append_prefix_end(buffer_bytes(&prefix), &end);
         struct delete_request delete = {.key = buffer_bytes(&prefix), .range_end = buffer_bytes(&end)};
         api_propose(&call->awaited_request, &(struct command){COMMAND_DELETE, .delete = delete});
-        call->finish = finish_delete;
+        call->finish = list_finish_delete;
     }
     buffer_free(&prefix);
     buffer_free(&end);

@@ -14,23 +14,23 @@
 /* ---- reading requests ---- */
 
 /* Reads an id of 16 hexadecimal digits, as all answers have it. Returns 0 for anything else. */
-static member_id read_id(struct bytes text)
+static member_id members_read_id(struct bytes text)
 {
     member_id id;
     return text.size == HEX_NUMBER_DIGITS && hex_decode_number(text, &id) ? id : 0;
 }
 
-static const struct configured_member *find_member(const struct api *api, struct bytes name)
+static const struct configured_member *members_find_member(const struct api *api, struct bytes name)
 {
     const struct configuration *members = api_log(api)->members;
     char text[NODE_ID_BYTES_MAX + 1] = "";
     if (name.size == 0 || name.size > NODE_ID_BYTES_MAX) return NULL;
     memcpy(text, name.data, name.size);
     const struct configured_member *found = configuration_find_name(members, text);
-    return found != NULL ? found : configuration_find(members, read_id(name));
+    return found != NULL ? found : configuration_find(members, members_read_id(name));
 }
 
-static enum error fail_unknown(const struct api *api, struct bytes name, struct buffer *why)
+static enum error members_fail_unknown(const struct api *api, struct bytes name, struct buffer *why)
 {
     const struct configuration *members = api_log(api)->members;
     buffer_append_format(why, "there is no member \"%.*s\"; there are ", (int)name.size, (const char *)name.data);
@@ -44,7 +44,8 @@ static enum error fail_unknown(const struct api *api, struct bytes name, struct 
 }
 
 /* Reads an array like ["http://10.0.0.4:6666"]. */
-static enum error read_urls(const struct api *api, const json_t *array, struct member_urls *out, struct buffer *why)
+static enum error members_read_urls(const struct api *api, const json_t *array, struct member_urls *out,
+                                    struct buffer *why)
 {
     size_t count = json_array_size(array);
     bool good = count > 0 && count <= MEMBER_URLS_MAX;
@@ -58,7 +59,7 @@ static enum error read_urls(const struct api *api, const json_t *array, struct m
     return rest_body_reject("peer_urls", "an array of one to four URLs like \"http://10.0.0.4:6666\"", why);
 }
 
-static enum error read_flag(const json_t *value, const char *name, bool *out, struct buffer *why)
+static enum error members_read_flag(const json_t *value, const char *name, bool *out, struct buffer *why)
 {
     *out = json_is_true(value);
     return json_is_boolean(value) ? ERR_OK : rest_body_reject(name, "true or false", why);
@@ -68,8 +69,8 @@ static enum error read_replaced(const struct api *api, struct bytes text, const 
                                 struct buffer *why)
 {
     if (text.data == NULL) return rest_body_reject("replaces", "a member's name or id", why);
-    *out = find_member(api, text);
-    return *out != NULL ? ERR_OK : fail_unknown(api, text, why);
+    *out = members_find_member(api, text);
+    return *out != NULL ? ERR_OK : members_fail_unknown(api, text, why);
 }
 
 /* Reads the public key of a token for joining. */
@@ -79,8 +80,8 @@ static enum error read_token_key(struct bytes text, struct public_key *out, stru
     return good ? ERR_OK : rest_body_reject("token_key", "32 bytes in base64", why);
 }
 
-static enum error read_change(const struct api *api, struct bytes text, struct member_change *change,
-                              struct buffer *why)
+static enum error members_read_change(const struct api *api, struct bytes text, struct member_change *change,
+                                      struct buffer *why)
 {
     static const char *const adding[] = {"peer_urls", "learner",   "witness",    "replaces",
                                          "force",     "token_key", "token_ends", NULL};
@@ -96,7 +97,7 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
     json_object_foreach (body, name, value) {
         if (error != ERR_OK) break;
         if (strcmp(name, "peer_urls") == 0) {
-            error = read_urls(api, value, &change->member.peer_urls, why);
+            error = members_read_urls(api, value, &change->member.peer_urls, why);
         } else if (strcmp(name, "replaces") == 0) {
             error = read_replaced(api, json_bytes(value), &old, why);
         } else if (strcmp(name, "token_key") == 0) {
@@ -104,9 +105,9 @@ static enum error read_change(const struct api *api, struct bytes text, struct m
         } else if (strcmp(name, "token_ends") == 0) {
             error = rest_body_number(value, name, &join_token_expiry_s, why);
         } else if (strcmp(name, "witness") == 0) {
-            error = read_flag(value, name, &change->member.witness, why);
+            error = members_read_flag(value, name, &change->member.witness, why);
         } else {
-            error = read_flag(value, name, strcmp(name, "learner") == 0 ? &learner : &change->forced, why);
+            error = members_read_flag(value, name, strcmp(name, "learner") == 0 ? &learner : &change->forced, why);
         }
     }
     if (old != NULL) change->member.replaces = old->id;
@@ -144,7 +145,7 @@ static enum api_wait reply_members(const struct api_call *call)
 }
 
 /* Refuses a change. Error messages contain the members' names, which only somebody who may make changes is told. */
-static enum api_wait reject(struct api_call *call, enum error error, struct buffer *why)
+static enum api_wait reject_member_change(struct api_call *call, enum error error, struct buffer *why)
 {
     enum error denied = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
     if (denied != ERR_OK) buffer_free(why);
@@ -173,7 +174,7 @@ static void explain_old_members(const struct api *api, struct buffer *why)
     if (why->size > 0) buffer_append_string(why, ": all members must be reachable and run the new release");
 }
 
-static enum api_wait finish(struct api_call *call, const struct kv_result *result)
+static enum api_wait finish_member_change(struct api_call *call, const struct kv_result *result)
 {
     const struct api *api = call->api;
     struct buffer why = {0};
@@ -185,15 +186,15 @@ static enum api_wait finish(struct api_call *call, const struct kv_result *resul
     return api_fail(call, result->error, &why);
 }
 
-static enum api_wait propose(struct api_call *call, const struct member_change *change)
+static enum api_wait propose_member_change(struct api_call *call, const struct member_change *change)
 {
-    call->finish = finish;
+    call->finish = finish_member_change;
     return api_propose_change(&call->awaited_request, change);
 }
 
 /* Changes, promotes or removes an existing member. */
-static enum api_wait begin_one(struct api_call *call, const struct http1_request *request, struct bytes name,
-                               bool promotes)
+static enum api_wait begin_member_change(struct api_call *call, const struct http1_request *request, struct bytes name,
+                                         bool promotes)
 {
     const struct api *api = call->api;
     struct buffer why = {0};
@@ -205,13 +206,13 @@ static enum api_wait begin_one(struct api_call *call, const struct http1_request
     } else if (request->method != (promotes ? HTTP1_POST : HTTP1_PUT)) {
         return api_fail_method(call, promotes ? "POST" : "PUT, DELETE");
     } else if (!promotes) {
-        error = read_change(api, request->body, &change, &why);
+        error = members_read_change(api, request->body, &change, &why);
     }
-    const struct configured_member *member = find_member(api, name);
-    if (error == ERR_OK && member == NULL) error = fail_unknown(api, name, &why);
-    if (error != ERR_OK) return reject(call, error, &why);
+    const struct configured_member *member = members_find_member(api, name);
+    if (error == ERR_OK && member == NULL) error = members_fail_unknown(api, name, &why);
+    if (error != ERR_OK) return reject_member_change(call, error, &why);
     change.member.id = member->id;
-    return propose(call, &change);
+    return propose_member_change(call, &change);
 }
 
 enum api_wait api_member_change(struct api_call *call, const struct http1_request *request)
@@ -224,7 +225,7 @@ enum api_wait api_member_change(struct api_call *call, const struct http1_reques
     enum api_wait wait = API_DONE;
     call->awaited_request.member = 0;
     if (http1_percent_decode(bytes_of(path.data, path.size - (promotes ? size : 0)), &name)) {
-        wait = begin_one(call, request, buffer_bytes(&name), promotes);
+        wait = begin_member_change(call, request, buffer_bytes(&name), promotes);
     } else {
         api_fail(call, ERR_BAD_REQUEST, NULL);
     }
@@ -245,8 +246,8 @@ enum api_wait api_member_add(struct api_call *call, const struct http1_request *
 {
     struct buffer why = {0};
     struct member_change change = {.kind = MEMBER_ADD, .member.id = api_new_member_id(call->api)};
-    enum error error = read_change(call->api, request->body, &change, &why);
-    return error == ERR_OK ? propose(call, &change) : reject(call, error, &why);
+    enum error error = members_read_change(call->api, request->body, &change, &why);
+    return error == ERR_OK ? propose_member_change(call, &change) : reject_member_change(call, error, &why);
 }
 
 /* Reads {"release": "0.5"}. If there is no release, this node's is used. */
@@ -274,5 +275,5 @@ enum api_wait api_upgrade(struct api_call *call, const struct http1_request *req
     struct member_change change = {.kind = MEMBERS_RAISE_RELEASE};
     struct buffer why = {0};
     enum error error = read_release(call->api, request->body, &change.release, &why);
-    return error == ERR_OK ? propose(call, &change) : api_fail(call, error, &why);
+    return error == ERR_OK ? propose_member_change(call, &change) : api_fail(call, error, &why);
 }

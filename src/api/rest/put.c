@@ -4,12 +4,13 @@
 #include "api/rest/rest.h"
 
 /* A command, and the places of its key and value. */
-struct put {
+struct parsed_put {
     struct entry *command;
     struct bytes key, value;
 };
 
-static enum error make_put(const struct api *api, const struct rest_fields *fields, struct put *out, struct buffer *why)
+static enum error build_put_command(const struct api *api, const struct rest_fields *fields, struct parsed_put *out,
+                                    struct buffer *why)
 {
     size_t key_bytes, value_bytes;
     enum error error = rest_key_bytes(fields, &key_bytes, why);
@@ -23,18 +24,18 @@ static enum error make_put(const struct api *api, const struct rest_fields *fiel
         entry_unref(entry);
         return error;
     }
-    *out = (struct put){entry, bytes_of(key_at, key_bytes), bytes_of(value_at, value_bytes)};
+    *out = (struct parsed_put){entry, bytes_of(key_at, key_bytes), bytes_of(value_at, value_bytes)};
     return ERR_OK;
 }
 
-static enum error read_put(const struct api *api, struct bytes text, struct put *out, struct buffer *why)
+static enum error rest_read_put(const struct api *api, struct bytes text, struct parsed_put *out, struct buffer *why)
 {
     struct arena arena = {0};
     json_t *body;
     struct rest_item item;
     enum error error = rest_body_parse(text, &arena, &body, why);
     if (error == ERR_OK) error = rest_body_item(body, rest_field_names, &item, why);
-    if (error == ERR_OK) error = make_put(api, &item.fields, out, why);
+    if (error == ERR_OK) error = build_put_command(api, &item.fields, out, why);
     arena_free(&arena);
     return error;
 }
@@ -42,12 +43,12 @@ static enum error read_put(const struct api *api, struct bytes text, struct put 
 enum api_wait api_put(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
-    struct put put = {.command = NULL};
+    struct parsed_put put = {.command = NULL};
     int64_t ttl_s = 0;
     if (!rest_read_put_options(request, &call->condition, &ttl_s, &why)) {
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
-    enum error error = read_put(call->api, request->body, &put, &why);
+    enum error error = rest_read_put(call->api, request->body, &put, &why);
     if (error != ERR_OK) return api_fail(call, error, &why);
     if (ttl_s == 0 && !rest_has_condition(&call->condition)) {
         call->awaited_request.command = put.command;

@@ -83,7 +83,7 @@ enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
 
 /* ---- conditions ---- */
 
-static bool read_tag(struct bytes text, const char *name, struct api_tag *tag, struct buffer *why)
+static bool parse_etag(struct bytes text, const char *name, struct api_etag *tag, struct buffer *why)
 {
     bool is_second = tag->given;
     tag->given = true;
@@ -99,7 +99,7 @@ static bool read_tag(struct bytes text, const char *name, struct api_tag *tag, s
     return false;
 }
 
-static void take_newest(struct bytes text, struct api_tag *tag)
+static void keep_newest_etag(struct bytes text, struct api_etag *tag)
 {
     store_revision revision;
     if (read_decimal(text, INT64_MAX, &revision) && revision > tag->revision) tag->revision = revision;
@@ -109,25 +109,25 @@ static void take_newest(struct bytes text, struct api_tag *tag)
  * Reads the tags of a get, which may name several. A tag that isn't ours matches nothing (RFC 9110 §13.1.2). Only the
  * newest of our tags counts, because no client has a newer tag than the key's current revision.
  */
-static void read_tags(struct bytes text, struct api_tag *tag)
+static void parse_etag_list(struct bytes text, struct api_etag *tag)
 {
     tag->given = true;
     if (text.size == 1 && text.data[0] == '*') tag->any = true;
-    take_newest(text, tag); /* for a tag without quotes */
+    keep_newest_etag(text, tag); /* for a tag without quotes */
     const uint8_t *at = text.data, *end = at + text.size;
     while (at < end && (at = memchr(at, '"', (size_t)(end - at))) != NULL) {
         const uint8_t *first = at + 1, *last = memchr(first, '"', (size_t)(end - first));
         if (last == NULL) break;
-        take_newest(bytes_of(first, (size_t)(last - first)), tag);
+        keep_newest_etag(bytes_of(first, (size_t)(last - first)), tag);
         at = last + 1;
     }
 }
 
 static bool read_condition(const struct http1_request *request, struct bytes text, const char *name,
-                           struct api_tag *tag, struct buffer *why)
+                           struct api_etag *tag, struct buffer *why)
 {
-    if (request->method != HTTP1_GET && request->method != HTTP1_HEAD) return read_tag(text, name, tag, why);
-    read_tags(text, tag);
+    if (request->method != HTTP1_GET && request->method != HTTP1_HEAD) return parse_etag(text, name, tag, why);
+    parse_etag_list(text, tag);
     return true;
 }
 
@@ -161,8 +161,8 @@ bool rest_read_put_options(const struct http1_request *request, struct api_condi
 
 static enum api_wait reply_revision(const struct api_call *call, const char *before, store_revision revision)
 {
-    uint8_t room[64];
-    struct buffer body = {.data = room, .capacity = sizeof room}; /* large enough, so the buffer never grows */
+    uint8_t storage[64];
+    struct buffer body = {.data = storage, .capacity = sizeof storage}; /* large enough, so the buffer never grows */
     buffer_append_string(&body, before);
     buffer_append_decimal(&body, (uint64_t)revision);
     buffer_append_string(&body, "}\n");

@@ -38,9 +38,11 @@ bool rest_read_number(struct bytes query, const char *name, int64_t max, int64_t
 /* Reads "true" or "false". If the parameter is missing, *out is unchanged. */
 bool rest_read_flag(struct bytes query, const char *name, bool *out, struct buffer *why);
 /* Reads "revision" or "at". */
-bool rest_read_past(const struct api_call *call, struct bytes query, struct api_past *out, struct buffer *why);
+bool rest_parse_read_point(const struct api_call *call, struct bytes query, struct api_read_point *out,
+                           struct buffer *why);
 /* Finds the revision that was asked for, after the read barrier. Errors: ERR_COMPACTED, ERR_FUTURE_REVISION. */
-enum error rest_find_past(const struct api *api, const struct api_past *past, store_revision *out, struct buffer *why);
+enum error rest_resolve_read_point(const struct api *api, const struct api_read_point *past, store_revision *out,
+                                   struct buffer *why);
 /* Ends the beginning of a read of call->past, which call->finish answers. That happens after a read barrier, or at once
    if the query has serializable=true and this member has the revision. */
 enum api_wait rest_begin_read(struct api_call *call, struct bytes query);

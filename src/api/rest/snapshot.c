@@ -2,7 +2,7 @@
 #include "api/handlers.h"
 #include "api/reply.h"
 
-static enum api_wait finish(struct api_call *call, const struct kv_result *result)
+static enum api_wait finish_snapshot_request(struct api_call *call, const struct kv_result *result)
 {
     struct buffer why = {0}, body = {0};
     if (result->error == ERR_NOT_READY) {
@@ -17,6 +17,6 @@ static enum api_wait finish(struct api_call *call, const struct kv_result *resul
 enum api_wait api_snapshot(struct api_call *call, const struct http1_request *request)
 {
     (void)request;
-    call->finish = finish;
+    call->finish = finish_snapshot_request;
     return API_SNAPSHOT;
 }

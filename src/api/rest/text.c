@@ -15,7 +15,8 @@ enum rest_field rest_field_of(struct bytes name)
     return (enum rest_field)field;
 }
 
-static enum error size_of(const struct rest_fields *fields, enum rest_field plain, size_t *size, struct buffer *why)
+static enum error decoded_field_size(const struct rest_fields *fields, enum rest_field plain, size_t *size,
+                                     struct buffer *why)
 {
     struct bytes text = fields->texts[plain], base64 = fields->texts[plain + 1];
     if (text.data != NULL && base64.data != NULL) {
@@ -34,7 +35,7 @@ static enum error size_of(const struct rest_fields *fields, enum rest_field plai
 
 enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct buffer *why)
 {
-    enum error error = size_of(fields, REST_K, size, why);
+    enum error error = decoded_field_size(fields, REST_K, size, why);
     if (error == ERR_EMPTY_KEY || (error == ERR_OK && *size == 0)) {
         buffer_append_string(why, "the key is missing or empty: give it as \"k\", a string");
         return ERR_EMPTY_KEY;
@@ -46,7 +47,7 @@ enum error rest_key_bytes(const struct rest_fields *fields, size_t *size, struct
 
 enum error rest_value_bytes(const struct api *api, const struct rest_fields *fields, size_t *size, struct buffer *why)
 {
-    enum error error = size_of(fields, REST_V, size, why);
+    enum error error = decoded_field_size(fields, REST_V, size, why);
     if (error == ERR_EMPTY_KEY) {
         buffer_append_string(why, "the value is missing: give it as \"v\", a string (it may be empty)");
         return ERR_BAD_REQUEST;

@@ -16,30 +16,30 @@
 #include "api/rest/rest.h"
 #include "base/arena.h"
 
-struct reading {
+struct txn_parser {
     const struct api *api;
     const struct caller *caller;
     struct arena arena;
     struct buffer *why;
 };
 
-static enum error bad(struct reading *reading, const char *text)
+static enum error reject_txn_body(struct txn_parser *reading, const char *text)
 {
     buffer_append_string(reading->why, text);
     return ERR_BAD_REQUEST;
 }
 
-static enum error read_text(struct reading *reading, const struct rest_item *item, enum rest_field plain,
-                            struct bytes *out)
+static enum error rest_txn_read_text(struct txn_parser *reading, const struct rest_item *item, enum rest_field plain,
+                                     struct bytes *out)
 {
     size_t size;
     struct buffer *why = reading->why;
     enum error error = plain == REST_K ? rest_key_bytes(&item->fields, &size, why)
                                        : rest_value_bytes(reading->api, &item->fields, &size, why);
     if (error != ERR_OK) return error;
-    uint8_t *room = arena_alloc(&reading->arena, size);
-    *out = bytes_of(room, size);
-    return rest_field_fill(&item->fields, plain, room, why);
+    uint8_t *storage = arena_alloc(&reading->arena, size);
+    *out = bytes_of(storage, size);
+    return rest_field_fill(&item->fields, plain, storage, why);
 }
 
 static bool has_value(const struct rest_item *item)
@@ -47,33 +47,34 @@ static bool has_value(const struct rest_item *item)
     return item->fields.texts[REST_V].data != NULL || item->fields.texts[REST_V_BASE64].data != NULL;
 }
 
-static enum error read_compare(struct reading *reading, const struct rest_item *item, void *out)
+static enum error rest_txn_read_compare(struct txn_parser *reading, const struct rest_item *item, void *out)
 {
     struct txn_compare *compare = out;
     *compare = (struct txn_compare){.result = COMPARE_EQUAL, .target = COMPARE_MOD};
-    enum error error = read_text(reading, item, REST_K, &compare->key);
+    enum error error = rest_txn_read_text(reading, item, REST_K, &compare->key);
     if (error != ERR_OK) return error;
     if (item->op.data != NULL || has_value(item) == item->has_revision) {
-        return bad(reading, "a condition has a key, and either a \"revision\" or a value that it must have");
+        return reject_txn_body(reading,
+                               "a condition has a key, and either a \"revision\" or a value that it must have");
     }
     if (item->has_revision) {
         compare->number = item->revision;
         return ERR_OK;
     }
     compare->target = COMPARE_VALUE;
-    return read_text(reading, item, REST_V, &compare->value);
+    return rest_txn_read_text(reading, item, REST_V, &compare->value);
 }
 
-static enum error read_op(struct reading *reading, const struct rest_item *item, void *out)
+static enum error rest_txn_read_op(struct txn_parser *reading, const struct rest_item *item, void *out)
 {
     struct txn_op *op = out;
     struct bytes key, value = {0};
-    enum error error = read_text(reading, item, REST_K, &key);
+    enum error error = rest_txn_read_text(reading, item, REST_K, &key);
     bool puts = bytes_equal(item->op, bytes_of_string("put"));
-    if (error == ERR_OK && puts) error = read_text(reading, item, REST_V, &value);
+    if (error == ERR_OK && puts) error = rest_txn_read_text(reading, item, REST_V, &value);
     if (error != ERR_OK) return error;
     if (item->has_revision || has_value(item) != puts) {
-        return bad(reading, "an operation has a key, and a value if it is a put");
+        return reject_txn_body(reading, "an operation has a key, and a value if it is a put");
     }
     if (puts) {
         *op = (struct txn_op){.kind = TXN_PUT, .put = {.key = key, .value = value}};
@@ -82,21 +83,22 @@ static enum error read_op(struct reading *reading, const struct rest_item *item,
     } else if (bytes_equal(item->op, bytes_of_string("get"))) {
         *op = (struct txn_op){.kind = TXN_RANGE, .range = {.key = key}};
     } else {
-        return bad(reading, "\"op\" must be \"put\", \"delete\" or \"get\"");
+        return reject_txn_body(reading, "\"op\" must be \"put\", \"delete\" or \"get\"");
     }
     return ERR_OK;
 }
 
 /* A list that is being read. */
-struct list {
-    enum error (*read)(struct reading *reading, const struct rest_item *item, void *out);
+struct txn_list {
+    enum error (*read)(struct txn_parser *reading, const struct rest_item *item, void *out);
     size_t item_bytes;
     void *items;
     uint32_t count;
 };
 
 /* Reads the member `name` of the body, which may be missing. */
-static enum error read_list(struct reading *reading, const json_t *body, const char *name, struct list *list)
+static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *body, const char *name,
+                                     struct txn_list *list)
 {
     static const char *const names[] = {"k", "k_base64", "v", "v_base64", "op", "revision", NULL};
     static const char what[] = "a list of objects";
@@ -122,17 +124,17 @@ static enum error read_list(struct reading *reading, const json_t *body, const c
     return ERR_OK;
 }
 
-static enum error read_txn(struct reading *reading, struct bytes text, struct txn *txn)
+static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes text, struct txn *txn)
 {
     static const char *const names[] = {"if", "then", "else", NULL};
-    struct list compares = {.read = read_compare, .item_bytes = sizeof(struct txn_compare)};
-    struct list success = {.read = read_op, .item_bytes = sizeof(struct txn_op)}, failure = success;
+    struct txn_list compares = {.read = rest_txn_read_compare, .item_bytes = sizeof(struct txn_compare)};
+    struct txn_list success = {.read = rest_txn_read_op, .item_bytes = sizeof(struct txn_op)}, failure = success;
     json_t *body;
     enum error error = rest_body_parse(text, &reading->arena, &body, reading->why);
     if (error == ERR_OK) error = rest_body_check_names(body, names, reading->why);
-    if (error == ERR_OK) error = read_list(reading, body, "if", &compares);
-    if (error == ERR_OK) error = read_list(reading, body, "then", &success);
-    if (error == ERR_OK) error = read_list(reading, body, "else", &failure);
+    if (error == ERR_OK) error = rest_txn_read_list(reading, body, "if", &compares);
+    if (error == ERR_OK) error = rest_txn_read_list(reading, body, "then", &success);
+    if (error == ERR_OK) error = rest_txn_read_list(reading, body, "else", &failure);
     if (error != ERR_OK) return error;
     *txn = (struct txn){.compares = compares.items,
                         .compare_count = compares.count,
@@ -140,7 +142,8 @@ static enum error read_txn(struct reading *reading, struct bytes text, struct tx
                         .success_count = success.count,
                         .failure = failure.items,
                         .failure_count = failure.count};
-    if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT) return bad(reading, "a key is changed twice");
+    if (etcd_txn_keys(txn, &reading->arena) != ETCD_TXN_KEYS_DISTINCT)
+        return reject_txn_body(reading, "a key is changed twice");
     if (api_txn_exceeds_limits(reading->api, reading->caller, txn)) {
         buffer_append_string(reading->why, "the answer would have more than 16 MiB");
         return ERR_TOO_LARGE;
@@ -164,7 +167,7 @@ static void write_result(const struct txn_response *response, store_revision rev
     }
 }
 
-static enum api_wait finish(struct api_call *call, const struct kv_result *result)
+static enum api_wait rest_txn_finish(struct api_call *call, const struct kv_result *result)
 {
     if (result->error != ERR_OK) return api_fail(call, result->error, NULL);
     const struct txn_response *response = &result->outcome->response;
@@ -188,12 +191,12 @@ enum api_wait api_txn(struct api_call *call, const struct http1_request *request
     enum error error = users_identify(kv_users(call->api->kv), &call->awaited_request.caller);
     if (error != ERR_OK) return api_fail(call, error, NULL);
     struct buffer why = {0};
-    struct reading reading = {.api = call->api, .caller = &call->awaited_request.caller, .why = &why};
+    struct txn_parser reading = {.api = call->api, .caller = &call->awaited_request.caller, .why = &why};
     struct txn txn;
-    error = read_txn(&reading, request->body, &txn);
+    error = rest_txn_read_txn(&reading, request->body, &txn);
     if (error == ERR_OK) api_propose(&call->awaited_request, &(struct command){COMMAND_TXN, .txn = txn});
     arena_free(&reading.arena);
     if (error != ERR_OK) return api_fail(call, error, &why);
-    call->finish = finish;
+    call->finish = rest_txn_finish;
     return API_PROPOSE;
 }

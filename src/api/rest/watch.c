@@ -34,7 +34,7 @@ static void write_id(int64_t revision, struct buffer *out)
     buffer_append_format(out, "id: %" PRId64 "\n", revision);
 }
 
-static void write_event(const Mvccpb__Event *event, struct buffer *out)
+static void sse_write_event(const Mvccpb__Event *event, struct buffer *out)
 {
     const Mvccpb__KeyValue *kv = event->kv;
     bool is_put = event->type == MVCCPB__EVENT__EVENT_TYPE__PUT;
@@ -50,7 +50,7 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
 {
     for (size_t i = 0; i < response->n_events; i++) {
         const Mvccpb__Event *event = response->events[i];
-        write_event(event, out);
+        sse_write_event(event, out);
         /* A client that connects again with an id gets the events after it. So the id may only follow the last event of
            its revision. */
         bool ends = i + 1 == response->n_events || response->events[i + 1]->kv->mod_revision > event->kv->mod_revision;
@@ -72,8 +72,8 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     }
 }
 
-static bool write(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
-                  struct buffer *problem)
+static bool sse_write_message(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
+                              struct buffer *problem)
 {
     struct arena arena = {.chunks = NULL};
     ProtobufCMessage *response;
@@ -95,7 +95,7 @@ static void write_error(enum grpc_status status, struct bytes text, struct buffe
     buffer_append_string(out, "\n\n");
 }
 
-static void send_request(struct api_call *call, const Etcdserverpb__WatchRequest *message)
+static void sse_send_request(struct api_call *call, const Etcdserverpb__WatchRequest *message)
 {
     struct buffer packed = {0};
     protobuf_pack(&message->base, &packed);
@@ -105,33 +105,33 @@ static void send_request(struct api_call *call, const Etcdserverpb__WatchRequest
 
 /* Asks for an id up to which everything was sent. With this id, the client can continue later, even if nothing that it
    watches has changed for long. There is no answer while the watcher is behind. */
-static void ask_progress(struct api_call *call)
+static void sse_request_progress(struct api_call *call)
 {
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
     Etcdserverpb__WatchRequest message = ETCDSERVERPB__WATCH_REQUEST__INIT;
     message.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST;
     message.progress_request = &progress;
-    send_request(call, &message);
+    sse_send_request(call, &message);
 }
 
 static const struct etcd_text_format server_sent_events = {.content_type = EVENT_STREAM,
-                                                           .write = write,
+                                                           .write = sse_write_message,
                                                            .write_error = write_error,
-                                                           .idle = ask_progress,
+                                                           .idle = sse_request_progress,
                                                            .idle_text = ":\n\n",
                                                            .idle_interval = IDLE_INTERVAL};
 
 /* ---- the request ---- */
 
 /* api_call.flags */
-enum { IS_PREFIX = 1, GOES_ON = 2 };
+enum { IS_PREFIX = 1, RESUMES = 2 };
 
 struct watch_request {
     struct buffer key;
     struct buffer range_end;
     store_revision from; /* 0: only new changes */
     bool is_prefix;
-    bool goes_on; /* continues after the client's last id */
+    bool resumes; /* continues after the client's last id */
 };
 
 /* Reads a revision that consists only of digits. */
@@ -148,7 +148,7 @@ static bool read_revision(struct bytes text, store_revision *out)
 }
 
 /* Returns false if the request is wrong, with a sentence in `why`. */
-static bool read_request(const struct http1_request *http, struct watch_request *out, struct buffer *why)
+static bool sse_read_request(const struct http1_request *http, struct watch_request *out, struct buffer *why)
 {
     struct bytes key = http1_query_parameter(http->query, "key");
     struct bytes prefix = http1_query_parameter(http->query, "prefix");
@@ -164,14 +164,14 @@ static bool read_request(const struct http1_request *http, struct watch_request 
         rest_read_text(http->query, key.data != NULL ? "key" : "prefix", &out->key, why);
     }
     if (why->size > 0) return false;
-    out->goes_on = last.size > 0;
-    if (out->goes_on) out->from++;
+    out->resumes = last.size > 0;
+    if (out->resumes) out->from++;
     out->is_prefix = key.data == NULL;
     if (out->is_prefix) range_append_prefix_end(buffer_bytes(&out->key), &out->range_end);
     return true;
 }
 
-static void create(struct api_call *call, const struct watch_request *request)
+static void sse_create_watch(struct api_call *call, const struct watch_request *request)
 {
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     create.key = proto_binary(buffer_bytes(&request->key));
@@ -182,18 +182,18 @@ static void create(struct api_call *call, const struct watch_request *request)
     Etcdserverpb__WatchRequest message = ETCDSERVERPB__WATCH_REQUEST__INIT;
     message.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     message.create_request = &create;
-    send_request(call, &message);
-    ask_progress(call);
+    sse_send_request(call, &message);
+    sse_request_progress(call);
 }
 
-static enum error admission(const struct api_call *call, const struct watch_request *request)
+static enum error sse_validate_watch(const struct api_call *call, const struct watch_request *request)
 {
     const struct api *api = call->api;
     if (request->key.size == 0 && !request->is_prefix) return ERR_EMPTY_KEY;
     if (api->host->shutting_down) return ERR_SHUTTING_DOWN;
     if (request->key.size == 0 && request->range_end.size == 0) return ERR_EMPTY_KEY;
     if (request->key.size > STORE_KEY_BYTES_MAX) return ERR_KEY_TOO_LARGE;
-    if (request->from > 0 && !request->goes_on && request->from < store_compacted_revision(kv_store(api->kv))) {
+    if (request->from > 0 && !request->resumes && request->from < store_compacted_revision(kv_store(api->kv))) {
         return ERR_COMPACTED;
     }
     size_t key_bytes = request->key.size + request->range_end.size;
@@ -203,7 +203,7 @@ static enum error admission(const struct api_call *call, const struct watch_requ
     return users_check_read(kv_users(api->kv), &call->awaited_request.caller, key, bytes_of(NULL, 0));
 }
 
-bool api_watch_send_away(const struct api_call *call, const struct http1_request *request, enum error error)
+bool api_watch_ask_to_reconnect(const struct api_call *call, const struct http1_request *request, enum error error)
 {
     bool comes_back = bytes_equal(http1_request_header(request, "accept"), bytes_of_string(EVENT_STREAM));
     if (!comes_back || !error_may_retry(error)) return false;
@@ -223,29 +223,29 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
     }
     const struct etcd_method *method = etcd_method_of(bytes_of_string("/etcdserverpb.Watch/Watch"));
     etcd_text_stream_open(call, method, &server_sent_events);
-    create(call, request);
+    sse_create_watch(call, request);
     return API_STREAM;
 }
 
-static enum api_wait finish(struct api_call *call, const struct kv_result *result)
+static enum api_wait sse_begin_after_barrier(struct api_call *call, const struct kv_result *result)
 {
     (void)result; /* without a leader, the request is judged by what this member knows */
     struct watch_request request = {.key = call->key,
                                     .from = call->past.revision,
                                     .is_prefix = call->flags & IS_PREFIX,
-                                    .goes_on = call->flags & GOES_ON};
+                                    .resumes = call->flags & RESUMES};
     if (request.is_prefix) range_append_prefix_end(buffer_bytes(&request.key), &request.range_end);
-    enum error error = admission(call, &request);
+    enum error error = sse_validate_watch(call, &request);
     enum api_wait wait = error == ERR_OK ? begin_watching(call, &request) : api_fail(call, error, NULL);
     buffer_free(&request.range_end);
     return wait;
 }
 
 /* Keeps the request until this member knows the newest users. */
-static enum api_wait begin_late(struct api_call *call, const struct watch_request *request)
+static enum api_wait sse_await_barrier(struct api_call *call, const struct watch_request *request)
 {
-    call->finish = finish;
-    call->flags = (request->is_prefix ? IS_PREFIX : 0) | (request->goes_on ? GOES_ON : 0);
+    call->finish = sse_begin_after_barrier;
+    call->flags = (request->is_prefix ? IS_PREFIX : 0) | (request->resumes ? RESUMES : 0);
     call->past.revision = request->from;
     buffer_clear(&call->key);
     if (request->key.size > 0) buffer_append(&call->key, request->key.data, request->key.size);
@@ -256,12 +256,12 @@ enum api_wait api_watch(struct api_call *call, const struct http1_request *http)
 {
     struct watch_request request = {.from = 0};
     struct buffer why = {0};
-    enum error error = read_request(http, &request, &why) ? admission(call, &request) : ERR_BAD_REQUEST;
+    enum error error = sse_read_request(http, &request, &why) ? sse_validate_watch(call, &request) : ERR_BAD_REQUEST;
     enum api_wait wait;
-    if (api_watch_send_away(call, http, error)) {
+    if (api_watch_ask_to_reconnect(call, http, error)) {
         wait = API_DONE;
     } else if (error == ERR_DENIED) {
-        wait = begin_late(call, &request);
+        wait = sse_await_barrier(call, &request);
     } else if (error != ERR_OK) {
         wait = api_fail(call, error, &why);
     } else {

@@ -63,7 +63,7 @@ static size_t on_waiting_bytes(const void *user)
     return carrier->sent_bytes - carrier->read_bytes;
 }
 
-static void on_mark(void *user, size_t bytes)
+static void on_await_drain(void *user, size_t bytes)
 {
     struct fake_carrier *carrier = user;
     carrier->marked = true;
@@ -82,7 +82,7 @@ static const struct api_carrier operations = {.begin = on_begin,
                                               .finish = on_finish,
                                               .submit = on_submit,
                                               .waiting_bytes = on_waiting_bytes,
-                                              .mark = on_mark,
+                                              .await_drain = on_await_drain,
                                               .hold = on_hold};
 
 void fake_carrier_open(struct fake_carrier *carrier, struct api *api, const char *path)

@@ -21,7 +21,7 @@ static struct story {
     struct safe_points points;
     struct backup_clock now;
     unsigned entry_count;
-    struct findings findings;
+    struct diagnostics diagnostics;
 } story;
 
 static int begin(void **state)
@@ -80,24 +80,26 @@ static void restart(void)
 }
 
 /* Returns the diagnostics about backups of at least this level, separated by "; ". */
-static const char *diagnose(enum finding_level level)
+static const char *diagnose(enum diagnostic_level level)
 {
     static char text[4096];
     struct member_get_stats report = {0};
     struct cluster_state cluster = {.has_leader = true};
     safe_points_report(&story.points, story.now, &report);
-    backup_status_make(&story.registry, &report, 1, story.now.wall, &cluster.backups);
-    findings_make(&cluster, &story.findings);
+    backup_status_compute(&story.registry, &report, 1, story.now.wall, &cluster.backups);
+    diagnostics_evaluate(&cluster, &story.diagnostics);
     text[0] = '\0';
-    for (uint32_t i = 0; i < story.findings.count; i++) {
-        const struct finding *finding = &story.findings.items[i];
-        if (finding->level < level || (!strstr(finding->what, "archive") && !strstr(finding->what, "backup"))) continue;
-        snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", text[0] != '\0' ? "; " : "", finding->what);
+    for (uint32_t i = 0; i < story.diagnostics.count; i++) {
+        const struct diagnostic *diagnostic = &story.diagnostics.items[i];
+        if (diagnostic->level < level || (!strstr(diagnostic->what, "archive") && !strstr(diagnostic->what, "backup")))
+            continue;
+        snprintf(text + strlen(text), sizeof text - strlen(text), "%s%s", text[0] != '\0' ? "; " : "",
+                 diagnostic->what);
     }
     return text;
 }
-#define assert_says(text) assert_string_equal(diagnose(FINDING_NOTE), text)
-#define assert_warns(text) assert_string_equal(diagnose(FINDING_WARNING), text)
+#define assert_says(text) assert_string_equal(diagnose(DIAGNOSTIC_NOTE), text)
+#define assert_warns(text) assert_string_equal(diagnose(DIAGNOSTIC_WARNING), text)
 
 static void test_a_healthy_archiver_seldom_writes_to_the_log(void **state)
 {
@@ -153,7 +155,7 @@ static void test_only_the_writer_ends_its_trouble(void **state)
     OTHER(SAFE, "a");
     OTHER(DRILL_PASSED, "a");
     assert_warns("The archive can't restore this cluster (a)");
-    assert_non_null(strstr(story.findings.items[1].why, "it is%0A%1Bgone"));
+    assert_non_null(strstr(story.diagnostics.items[1].why, "it is%0A%1Bgone"));
 
     WRITER(SAFE, "a", "the clock is implausible");
     assert_warns("The archiver reports a problem with the archive (a)");
@@ -183,7 +185,7 @@ static void test_a_standby_with_its_own_name_for_the_target_raises_no_alarm(void
     OTHER(VERIFYING, "b:/share");
     for (int second = 0; second < 7200; second += 2) {
         OTHER(SAFE, "b:/share", .safe_age_ms = 7000);
-        assert_non_null(strstr(diagnose(FINDING_NOTE), "The archive has all changes"));
+        assert_non_null(strstr(diagnose(DIAGNOSTIC_NOTE), "The archive has all changes"));
         pass(2);
     }
     pass(600);
@@ -245,7 +247,7 @@ static void test_drills(void **state)
     OTHER(DRILL_PASSED, "a");
     assert_warns("");
     pass(20 * DAY_S);
-    assert_non_null(strstr(diagnose(FINDING_NOTE), "The last restore drill of the archive was 20 days ago (a)"));
+    assert_non_null(strstr(diagnose(DIAGNOSTIC_NOTE), "The last restore drill of the archive was 20 days ago (a)"));
 }
 
 static void test_a_full_registry_evicts_nothing(void **state)

@@ -391,8 +391,8 @@ static void test_places_among_other_keys(void **state)
             if (created < before && is_later) last_place = record;
         }
         store_cursor_close(&cursor);
-        assert_ptr_equal(etcd_place_first(store, prefix), first_place);
-        assert_ptr_equal(etcd_place_before(store, prefix, before), last_place);
+        assert_ptr_equal(wait_queue_first(store, prefix), first_place);
+        assert_ptr_equal(wait_queue_before(store, prefix, before), last_place);
     }
 }
 

@@ -390,7 +390,7 @@ static void test_long_ones_take_turns(void **state)
 {
     (void)state;
     begin();
-    for (unsigned i = 0; i <= ETCD_AT_ONCE_KEYS_MAX; i++) {
+    for (unsigned i = 0; i <= ETCD_INLINE_KEYS_MAX; i++) {
         char key[16];
         snprintf(key, sizeof key, "%05u", i);
         fixture_put(&fixture, bytes_of_string(key), bytes_of_string("1"));
@@ -407,7 +407,7 @@ static void test_long_ones_take_turns(void **state)
         assert_int_equal(response.size, 0);
         assert_int_equal(go_on(), API_DONE);
         assert_int_equal(call.status, GRPC_OK);
-        assert_true(response.size > ETCD_AT_ONCE_KEYS_MAX);
+        assert_true(response.size > ETCD_INLINE_KEYS_MAX);
     }
     for (int txn = 0; txn <= 1; txn++) {
         struct buffer message = {.data = NULL}, delete = {.data = NULL};

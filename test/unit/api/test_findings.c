@@ -18,7 +18,7 @@ struct scene {
     struct configured_member members[MEMBERS_MAX];
     struct member_get_stats reports[MEMBERS_MAX];
     struct backup_registry backups;
-    struct findings findings;
+    struct diagnostics diagnostics;
 };
 
 /* A cluster without any problem. The last backup was made a minute ago. */
@@ -27,7 +27,7 @@ static struct scene *scene_new(uint32_t count)
     static struct scene scene;
     scene = (struct scene){.cluster = {.member_count = count, .has_leader = true, .now_ms = NOW_MS}};
     scene.backups.backup_s = NOW_MS / 1000 - 60;
-    backup_status_make(&scene.backups, NULL, 0, NOW_MS * TIME_NS_PER_MS, &scene.cluster.backups);
+    backup_status_compute(&scene.backups, NULL, 0, NOW_MS * TIME_NS_PER_MS, &scene.cluster.backups);
     for (uint32_t i = 0; i < count; i++) {
         snprintf(scene.members[i].node_id, sizeof scene.members[i].node_id, "node-%u", i + 1);
         scene.reports[i] = (struct member_get_stats){.clock_ms = NOW_MS, .machine = i + 1};
@@ -44,12 +44,12 @@ static void lose(struct scene *scene, uint32_t member)
     scene->cluster.members[member].entries_behind = UINT64_MAX;
 }
 
-static void assert_finds(struct scene *scene, const char *sentence, enum finding_level level, const char *first)
+static void assert_finds(struct scene *scene, const char *sentence, enum diagnostic_level level, const char *first)
 {
-    findings_make(&scene->cluster, &scene->findings);
-    assert_string_equal(scene->findings.sentence, sentence);
-    assert_int_equal(scene->findings.level, level);
-    assert_string_equal(scene->findings.count > 0 ? scene->findings.items[0].what : "", first);
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_string_equal(scene->diagnostics.sentence, sentence);
+    assert_int_equal(scene->diagnostics.level, level);
+    assert_string_equal(scene->diagnostics.count > 0 ? scene->diagnostics.items[0].what : "", first);
 }
 
 /* The port of a witness gives no keys away, however open it is. */
@@ -59,15 +59,15 @@ static void test_a_witness(void **state)
     struct scene *scene = scene_new(3);
     scene->members[2].witness = true;
     scene->reports[2].exposed_ports = scene->reports[2].unguarded_ports = 1;
-    assert_finds(scene, "Both data members serve, and the witness votes.", FINDING_NOTE, "");
+    assert_finds(scene, "Both data members serve, and the witness votes.", DIAGNOSTIC_NOTE, "");
     lose(scene, 1);
     scene->reports[0].is_recovering = 1;
-    assert_finds(scene, "Nothing is written. The cluster waits for node-2.", FINDING_BAD, "The quorum is lost");
-    assert_string_equal(scene->findings.items[1].what, "node-1 is recovering, and doesn't vote");
+    assert_finds(scene, "Nothing is written. The cluster waits for node-2.", DIAGNOSTIC_BAD, "The quorum is lost");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-1 is recovering, and doesn't vote");
     lose(scene, 0);
-    assert_finds(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", FINDING_BAD,
+    assert_finds(scene, "Nothing is written. The cluster waits for 1 of these: node-1, node-2.", DIAGNOSTIC_BAD,
                  "The quorum is lost");
-    assert_string_equal(scene->findings.items[1].what, "node-1 can't be reached");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-1 can't be reached");
 }
 
 static void test_admission_by_address_is_a_warning_only_if_other_machines_can_use_it(void **state)
@@ -76,32 +76,32 @@ static void test_admission_by_address_is_a_warning_only_if_other_machines_can_us
     static const char what[] = "The cluster admits new nodes by their address";
     struct scene *scene = scene_new(3);
     scene->cluster.trusts_addresses = true;
-    assert_finds(scene, "All 3 members serve.", FINDING_NOTE, what);
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, what);
     scene->reports[1].unguarded_ports = 2;
-    assert_finds(scene, "All 3 members serve.", FINDING_WARNING, what);
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_WARNING, what);
 }
 
 static void test_sentences(void **state)
 {
     (void)state;
     struct scene *scene = scene_new(3);
-    assert_finds(scene, "All 3 members serve.", FINDING_NOTE, "");
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     lose(scene, 2);
-    assert_finds(scene, "2 of 3 members serve. The cluster can't lose another one.", FINDING_WARNING,
+    assert_finds(scene, "2 of 3 members serve. The cluster can't lose another one.", DIAGNOSTIC_WARNING,
                  "node-3 can't be reached");
     lose(scene, 1);
-    assert_finds(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", FINDING_BAD,
+    assert_finds(scene, "Only 1 of 3 members is up. The cluster serves again once 1 more is back.", DIAGNOSTIC_BAD,
                  "The quorum is lost");
-    assert_string_equal(scene->findings.items[0].command, "coracle recover");
-    assert_string_equal(scene->findings.items[1].what, "node-2 can't be reached");
+    assert_string_equal(scene->diagnostics.items[0].command, "coracle recover");
+    assert_string_equal(scene->diagnostics.items[1].what, "node-2 can't be reached");
     scene = scene_new(5);
     lose(scene, 0);
-    assert_finds(scene, "4 of 5 members serve. The cluster can lose 1 more.", FINDING_WARNING,
+    assert_finds(scene, "4 of 5 members serve. The cluster can lose 1 more.", DIAGNOSTIC_WARNING,
                  "node-1 can't be reached");
     scene = scene_new(1);
-    assert_finds(scene, "The only member serves.", FINDING_NOTE, "The cluster can't lose any member");
+    assert_finds(scene, "The only member serves.", DIAGNOSTIC_NOTE, "The cluster can't lose any member");
     scene->cluster.has_leader = false;
-    assert_finds(scene, "The members are electing a leader. Until then, nothing is written.", FINDING_BAD,
+    assert_finds(scene, "The members are electing a leader. Until then, nothing is written.", DIAGNOSTIC_BAD,
                  "The cluster can't lose any member");
 }
 
@@ -111,10 +111,10 @@ static void test_one_problem_each(void **state)
     static const struct {
         size_t field;
         uint64_t value;
-        enum finding_level level;
+        enum diagnostic_level level;
         const char *what;
     } cases[] = {
-#define CASE(field, value, level, what) {offsetof(struct member_get_stats, field), value, FINDING_##level, what}
+#define CASE(field, value, level, what) {offsetof(struct member_get_stats, field), value, DIAGNOSTIC_##level, what}
         CASE(clock_ms, NOW_MS + 7000, WARNING, "The clock of node-2 is 7 s ahead of the one here"),
         CASE(clock_ms, NOW_MS - 7000, WARNING, "The clock of node-2 is 7 s behind the one here"),
         CASE(clock_ms, UINT64_C(1) << 63, WARNING, "The clock of node-2 is 9223370236854775 s ahead of the one here"),
@@ -138,9 +138,9 @@ static void test_one_problem_each(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct scene *scene = scene_new(3);
         memcpy((char *)&scene->reports[1] + cases[i].field, &cases[i].value, sizeof cases[i].value);
-        findings_make(&scene->cluster, &scene->findings);
-        assert_int_equal(scene->findings.level, cases[i].level);
-        assert_string_equal(scene->findings.count > 0 ? scene->findings.items[0].what : "", cases[i].what);
+        diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+        assert_int_equal(scene->diagnostics.level, cases[i].level);
+        assert_string_equal(scene->diagnostics.count > 0 ? scene->diagnostics.items[0].what : "", cases[i].what);
     }
 }
 
@@ -150,27 +150,27 @@ static void test_limits(void **state)
     struct scene *scene = scene_new(1);
     scene->reports[0].quota_bytes = 1000;
     scene->reports[0].quota_used_bytes = 900;
-    assert_finds(scene, "The only member serves.", FINDING_WARNING, "node-1 has used 90 % of its quota");
+    assert_finds(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has used 90 % of its quota");
     scene->cluster.is_over_quota = true;
-    assert_finds(scene, "The only member serves. Writes are refused.", FINDING_BAD,
+    assert_finds(scene, "The only member serves. Writes are refused.", DIAGNOSTIC_BAD,
                  "The quota was used up, so puts are refused");
     scene = scene_new(3);
     scene->reports[1].disk_free_bytes = scene->reports[1].disk_needed_bytes = 300500000;
-    assert_finds(scene, "All 3 members serve.", FINDING_NOTE, "");
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     scene->reports[1].disk_free_bytes = 0;
-    assert_finds(scene, "All 3 members serve.", FINDING_WARNING,
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_WARNING,
                  "The disk of node-2 has 0 MB free, and the member needs 301 MB");
     scene = scene_new(1);
     scene->reports[0].open_files_max = 1024;
     scene->reports[0].open_files = 1000;
-    assert_finds(scene, "The only member serves.", FINDING_WARNING, "node-1 has 1000 open files, and may have 1024");
+    assert_finds(scene, "The only member serves.", DIAGNOSTIC_WARNING, "node-1 has 1000 open files, and may have 1024");
     scene = scene_new(3);
     scene->cluster.report_interval_ms = 15000;
     scene->reports[1].clock_ms = NOW_MS - 14000;
-    assert_finds(scene, "All 3 members serve.", FINDING_NOTE, "");
+    assert_finds(scene, "All 3 members serve.", DIAGNOSTIC_NOTE, "");
     scene = scene_new(2);
     scene->cluster.members[1].version = "0.5.0";
-    assert_finds(scene, "All 2 members serve.", FINDING_NOTE, "The members run 0.4.0 and 0.5.0");
+    assert_finds(scene, "All 2 members serve.", DIAGNOSTIC_NOTE, "The members run 0.4.0 and 0.5.0");
 }
 
 /* The worst come first. If there are too many, the least bad ones are left out. */
@@ -183,10 +183,10 @@ static void test_order(void **state)
             .machine = 1, .is_disk_full = 1, .log_sync_us = 1000000, .exposed_ports = 1, .early_compactions = 1};
         scene->cluster.members[i].entries_behind = 20000;
     }
-    findings_make(&scene->cluster, &scene->findings);
-    assert_true(scene->findings.count > MEMBERS_MAX && scene->findings.count <= FINDINGS_MAX);
-    for (uint32_t i = 1; i < scene->findings.count; i++) {
-        assert_true(scene->findings.items[i - 1].level >= scene->findings.items[i].level);
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_true(scene->diagnostics.count > MEMBERS_MAX && scene->diagnostics.count <= DIAGNOSTICS_MAX);
+    for (uint32_t i = 1; i < scene->diagnostics.count; i++) {
+        assert_true(scene->diagnostics.items[i - 1].level >= scene->diagnostics.items[i].level);
     }
 }
 
@@ -196,10 +196,10 @@ static void test_an_invalid_name_is_in_no_command(void **state)
     struct scene *scene = scene_new(4);
     scene->members[3] = (struct configured_member){.id = 0xabc, .node_id = "x;reboot", .role = MEMBER_LEARNER};
     scene->reports[3].certificate_days = 1;
-    findings_make(&scene->cluster, &scene->findings);
-    assert_int_equal(scene->findings.count, 2);
-    assert_string_equal(scene->findings.items[0].command, "");
-    assert_string_equal(scene->findings.items[1].command, "coracle member promote 0000000000000abc");
+    diagnostics_evaluate(&scene->cluster, &scene->diagnostics);
+    assert_int_equal(scene->diagnostics.count, 2);
+    assert_string_equal(scene->diagnostics.items[0].command, "");
+    assert_string_equal(scene->diagnostics.items[1].command, "coracle member promote 0000000000000abc");
 }
 
 static void test_reports(void **state)

@@ -78,7 +78,7 @@ static struct buffer request_of(const uint64_t *numbers)
     return request;
 }
 
-/* Returns the whole answer as etcd_append_answer writes it in one call. */
+/* Returns the whole answer as etcd_append_response writes it in one call. */
 static struct buffer answer_of(struct range_request request)
 {
     request.key = request.range_end = bytes_of("\0", 1);
@@ -87,7 +87,7 @@ static struct buffer answer_of(struct range_request request)
     struct txn_response response = txn_response_of_range(&request, &found);
     struct etcd_header header = etcd_header_now(&fixture.api);
     struct buffer out = {0};
-    etcd_append_answer(&out, &header, &response);
+    etcd_append_response(&out, &header, &response);
     range_result_free(&found);
     return out;
 }

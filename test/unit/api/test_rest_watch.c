@@ -39,7 +39,7 @@ static size_t on_waiting_bytes(const void *user)
     return waiting_bytes;
 }
 
-static void on_mark(void *user, size_t bytes)
+static void on_await_drain(void *user, size_t bytes)
 {
     (void)user;
     (void)bytes;
@@ -62,7 +62,7 @@ static const struct api_carrier carrier = {.begin = on_begin,
                                            .sent = on_sent,
                                            .finish = on_finish,
                                            .waiting_bytes = on_waiting_bytes,
-                                           .mark = on_mark,
+                                           .await_drain = on_await_drain,
                                            .report_memory = on_keep,
                                            .hold = on_hold};
 

@@ -17,7 +17,7 @@
 #define DIGEST "0123456789abcdef0123456789abcdef"
 
 /* A host with one file. Each byte of the file depends on its position. */
-struct snapshot_copy {
+struct snapshot_download {
     api_snapshot_reader read;
     void *user;
     uint64_t at;
@@ -26,27 +26,27 @@ struct snapshot_copy {
 
 static struct fixture fixture;
 static struct fake_carrier carrier;
-static struct snapshot_copy host;
+static struct snapshot_download host;
 static enum error open_error;
 
 static enum error open_copy(void *user, struct api_snapshot_kind kind, api_snapshot_reader read, void *reader,
-                            struct snapshot_copy **out)
+                            struct snapshot_download **out)
 {
     assert_false(kind.own_format);
-    struct snapshot_copy *copy = user;
-    *copy = (struct snapshot_copy){.read = read, .user = reader};
+    struct snapshot_download *copy = user;
+    *copy = (struct snapshot_download){.read = read, .user = reader};
     if (open_error != ERR_OK) return open_error;
     *out = copy;
     return ERR_OK;
 }
 
-static void read_next(struct snapshot_copy *copy)
+static void read_next(struct snapshot_download *copy)
 {
     assert_false(copy->reading || copy->closed);
     copy->reading = true;
 }
 
-static void close_copy(struct snapshot_copy *copy)
+static void close_copy(struct snapshot_download *copy)
 {
     assert_false(copy->closed);
     copy->closed = true;

@@ -187,7 +187,7 @@ static void answer_requests(struct clients_rig *rig)
             if (result.outcome != NULL) fixture_take_outcome(&rig->fixture);
         }
         result.request = rig->requests[i].request;
-        clients_answer(rig->clients, &(struct kv_results){.items = &result, .count = 1});
+        connections_deliver_results(rig->clients, &(struct kv_results){.items = &result, .count = 1});
         kv_outcome_free(result.outcome);
     }
     rig->request_count -= count;
@@ -211,15 +211,15 @@ void rig_open(struct clients_rig *rig, uint64_t memory_max)
                                          .connection_memory_max = memory_max,
                                          .idle_timeout = 300 * TIME_NS_PER_S};
     rig->ports = (struct server_ports){.net = &rig->net, .loop = &rig->loop, .logger = &logger_none};
-    rig->identities = identities_new(&rig->fixture.api, &rig->loop, NULL, IDENTITIES_TOKEN_TTL_DEFAULT);
-    rig->clients = clients_new(&rig->config, &rig->ports, &rig->fixture.api, rig->identities, on_submit, rig);
-    CHECK(clients_start(rig->clients) == ERR_OK);
+    rig->authenticator = authenticator_new(&rig->fixture.api, &rig->loop, NULL, AUTH_TOKEN_TTL_DEFAULT);
+    rig->clients = connections_new(&rig->config, &rig->ports, &rig->fixture.api, rig->authenticator, on_submit, rig);
+    CHECK(connections_start(rig->clients) == ERR_OK);
 }
 
 void rig_close(struct clients_rig *rig)
 {
-    clients_free(rig->clients);
-    identities_free(rig->identities);
+    connections_free(rig->clients);
+    authenticator_free(rig->authenticator);
     for (uint32_t i = 0; i < rig->request_count; i++) {
         if (rig->requests[i].command != NULL) entry_unref(rig->requests[i].command);
     }
@@ -273,7 +273,7 @@ void socket_leave(struct client_socket *socket)
     CHECK(socket == &rig->sockets[rig->socket_count - 1]);
     if (socket->open) socket->handler->closed(socket->user, NET_CLOSED_BY_PEER);
     socket->open = false;
-    clients_flush(rig->clients);
+    connections_flush(rig->clients);
     buffer_free(&socket->queue);
     buffer_free(&socket->received);
     rig->socket_count--;
@@ -282,12 +282,12 @@ void socket_leave(struct client_socket *socket)
 bool rig_one_turn(struct clients_rig *rig)
 {
     bool had_requests = rig->request_count > 0;
-    clients_go_on(rig->clients);
+    connections_resume_postponed(rig->clients);
     answer_requests(rig);
     bool pumps = rig->fixture.api.kv != NULL && etcd_watch_pump(&rig->fixture.api);
-    clients_flush(rig->clients);
+    connections_flush(rig->clients);
     watch_iteration_begin(kv_watch_registry(rig->fixture.kv));
-    bool more = clients_turn_end(rig->clients);
+    bool more = connections_iteration_end(rig->clients);
     if (rig_memory() > peak_bytes) peak_bytes = rig_memory();
     return more || pumps || had_requests || rig->request_count > 0 ||
            watch_has_work(kv_watch_registry(rig->fixture.kv));
@@ -302,7 +302,7 @@ void rig_wait(struct clients_rig *rig, unsigned seconds)
 {
     for (unsigned i = 0; i < seconds; i++) {
         rig->now += TIME_NS_PER_S;
-        clients_tick(rig->clients, rig->now);
+        connections_tick(rig->clients, rig->now);
         rig_settle(rig);
     }
 }

@@ -36,8 +36,8 @@ struct clients_rig {
     struct net net;
     struct loop loop;
     time_ns now;
-    struct clients *clients;
-    struct identities *identities;
+    struct connections *clients;
+    struct authenticator *authenticator;
     const struct net_listener_handler *listener;
     void *listener_user;
     struct client_socket sockets[RIG_SOCKETS_MAX];

@@ -225,11 +225,11 @@ static void test_a_stop_amid_large_answers(void **state)
         rig.sockets[i].forgets = true;
     }
     rig_settle(&rig);
-    clients_stop(rig.clients);
+    connections_stop(rig.clients);
     rig_settle(&rig);
     assert_true(watcher->ended && !watcher->reset);
     assert_non_null(strstr(socket_take(watcher), "server stopped\n\n\r\n0\r\n\r\n"));
-    for (unsigned steps = 0; !clients_idle(rig.clients); steps++) {
+    for (unsigned steps = 0; !connections_idle(rig.clients); steps++) {
         assert_true(steps < 200);
         for (uint32_t i = 1; i < 4; i++) {
             bool reads = i != 1 || steps > 150; /* the first one begins to read after the others */
@@ -237,7 +237,7 @@ static void test_a_stop_amid_large_answers(void **state)
         }
         if (steps == 100) answer_goodbye(grpc);
         rig.now += CLIENTS_STOP_INTERVAL;
-        clients_tick(rig.clients, rig.now);
+        connections_tick(rig.clients, rig.now);
         rig_settle(&rig);
     }
     for (uint32_t i = 1; i < 4; i++) assert_true(rig.sockets[i].ended);
@@ -260,7 +260,7 @@ static void test_a_request_that_crosses_the_stop(void **state)
     assert_null(strstr(socket_take(used), "Connection: close"));
     socket_say_text(waits, request);
     rig.fixture.host.shutting_down = true;
-    clients_stop(rig.clients);
+    connections_stop(rig.clients);
     rig_settle(&rig);
     assert_non_null(strstr(socket_take(waits), "Connection: close"));
     assert_true(waits->ended && !used->ended && !fresh->ended && !idle->ended);
@@ -271,11 +271,11 @@ static void test_a_request_that_crosses_the_stop(void **state)
         assert_non_null(strstr(socket_take(last[i]), "Connection: close"));
         assert_true(last[i]->ended);
     }
-    assert_false(clients_idle(rig.clients));
+    assert_false(connections_idle(rig.clients));
     rig.now += CLIENTS_STOP_IDLE_TIME;
-    clients_tick(rig.clients, rig.now);
+    connections_tick(rig.clients, rig.now);
     rig_settle(&rig);
-    assert_true(idle->ended && clients_idle(rig.clients));
+    assert_true(idle->ended && connections_idle(rig.clients));
 }
 
 /* A new node waits for the other members. Requests for data wait too, but requests about the node itself are
@@ -302,7 +302,7 @@ static void test_before_there_is_a_replog(void **state)
     assert_string_equal(socket_take(get), "");
     assert_int_equal(grpc->received_bytes, 0);
     rig.fixture.api.kv = kv;
-    clients_serve(rig.clients);
+    connections_serve(rig.clients);
     rig_settle(&rig);
     const char *responses = socket_take(get);
     assert_non_null(strstr(strstr(responses, "404") + 3, "404"));
@@ -335,7 +335,7 @@ static void test_http2_before_there_is_a_replog(void **state)
     assert_int_equal(grpc->received_bytes, 0);
 
     rig.fixture.api.kv = kv;
-    clients_serve(rig.clients);
+    connections_serve(rig.clients);
     rig_settle(&rig);
     buffer_clear(&text);
     describe(probe, &text);
@@ -410,7 +410,7 @@ static void test_a_certificate_of_a_closed_connection(void **state)
     socket->open = false;
     strcpy(name, "root"); /* something else uses the memory */
     struct kv_result checked = {.request = rig.requests[0].request};
-    clients_answer(rig.clients, &(struct kv_results){.items = &checked, .count = 1});
+    connections_deliver_results(rig.clients, &(struct kv_results){.items = &checked, .count = 1});
     rig_settle(&rig);
     assert_false(has_key("k"));
 }
@@ -763,7 +763,7 @@ static void test_a_big_lease(void **state)
         if (turns % 3 == 0) socket_say_text(polite, "GET /v1/data/k00007 HTTP/1.1\r\nHost: h\r\n\r\n");
         uint64_t begun = work_done();
         more = rig_one_turn(&rig);
-        assert_true(work_done() - begun < 2 * TURN_WORK_MAX);
+        assert_true(work_done() - begun < 2 * ITERATION_WORK_MAX);
         if (turns % 3 == 2) responses += strstr(socket_take(polite), "\"v\":\"v\"") != NULL;
     }
     assert_true(turns > 5);
@@ -793,7 +793,7 @@ static void test_many_requests_for_a_long_value(void **state)
     for (bool more = true; more;) {
         uint64_t begun = work_done();
         more = rig_one_turn(&rig);
-        assert_true(work_done() - begun < 2 * TURN_WORK_MAX);
+        assert_true(work_done() - begun < 2 * ITERATION_WORK_MAX);
     }
     assert_true(greedy->received_bytes > 100 * MIB);
     assert_true(rig_memory_peak() < before + 8 * MIB);
@@ -842,9 +842,10 @@ static void test_a_big_lease_as_json(void **state)
 
 static void use_up_the_turn(void)
 {
-    work_add(TURN_WORK_MAX + TURN_LITTLE_WORK_MAX);
-    clients_worked(rig.clients, TURN_WORK_MAX);
-    clients_worked(rig.clients, TURN_LITTLE_WORK_MAX); /* the part that is reserved for clients that had little */
+    work_add(ITERATION_WORK_MAX + ITERATION_LIGHT_WORK_MAX);
+    connections_charge_work(rig.clients, ITERATION_WORK_MAX);
+    connections_charge_work(rig.clients,
+                            ITERATION_LIGHT_WORK_MAX); /* the part that is reserved for clients that had little */
 }
 
 /* HTTP/1.1 and HTTP/2 requests arrive faster than they can be served. None is lost, and they are answered in order. */

@@ -54,7 +54,7 @@ static struct clients_rig rig;
 
 /* There is no snapshot. The host would have to copy the file. */
 static enum error open_snapshot(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
-                                struct snapshot_copy **out)
+                                struct snapshot_download **out)
 {
     (void)host, (void)kind, (void)read, (void)user, (void)out;
     return ERR_NOT_READY;

@@ -15,10 +15,10 @@
 #define TTL (300 * TIME_NS_PER_S)
 
 static struct fixture fixture;
-static struct identities *identities;
+static struct authenticator *authenticator;
 static time_ns now;
 static struct buffer token;
-/* The last awaited request that identities_find returned. */
+/* The last awaited request that authenticator_identify returned. */
 static struct awaited_request awaited_request;
 
 static time_ns on_now(struct loop *loop)
@@ -61,7 +61,7 @@ static int begin_with(struct signer *signer)
     change(USER_GRANT, "root", "root", "");
     change(USERS_ENABLE, "", "", "");
     change(USERS_SECRET, "", "", "the cluster's secret");
-    identities = identities_new(&fixture.api, &loop, signer, TTL);
+    authenticator = authenticator_new(&fixture.api, &loop, signer, TTL);
     return 0;
 }
 
@@ -74,7 +74,7 @@ static int begin(void **state)
 static int finish(void **state)
 {
     (void)state;
-    identities_free(identities);
+    authenticator_free(authenticator);
     fixture_close(&fixture);
     buffer_free(&token);
     return 0;
@@ -85,10 +85,10 @@ static struct caller ask_with_token(void)
     struct credentials credentials = {.kind = CREDENTIALS_TOKEN, .text = buffer_bytes(&token)};
     struct caller caller;
     awaited_request = (struct awaited_request){0};
-    if (!identities_find(identities, &credentials, NULL, NULL, &caller, &awaited_request)) {
+    if (!authenticator_identify(authenticator, &credentials, NULL, NULL, &caller, &awaited_request)) {
         assert_int_equal(awaited_request.wait, API_READ);
         struct kv_result result = {.error = ERR_OK};
-        assert_true(identities_find(identities, &credentials, NULL, &result, &caller, &awaited_request));
+        assert_true(authenticator_identify(authenticator, &credentials, NULL, &result, &caller, &awaited_request));
     }
     return caller;
 }
@@ -96,7 +96,7 @@ static struct caller ask_with_token(void)
 static void make_token(const char *name)
 {
     buffer_clear(&token);
-    assert_true(identities_make_token(identities, number_of(name), &token));
+    assert_true(authenticator_issue_token(authenticator, number_of(name), &token));
 }
 
 static void a_token_stands_for_its_user(void **state)
@@ -191,11 +191,11 @@ static bool ask_with_password(const char *both, const struct kv_result *asked, s
     struct buffer encoded = {0};
     base64_encode(text(both), &encoded);
     struct credentials credentials = {.kind = CREDENTIALS_PASSWORD, .text = buffer_bytes(&encoded)};
-    bool known = identities_find(identities, &credentials, NULL, asked, caller, &awaited_request);
+    bool known = authenticator_identify(authenticator, &credentials, NULL, asked, caller, &awaited_request);
     if (!known && asked == NULL) {
         const struct kv_result confirmed = {.error = ERR_OK};
         assert_int_equal(awaited_request.wait, API_READ);
-        known = identities_find(identities, &credentials, NULL, &confirmed, caller, &awaited_request);
+        known = authenticator_identify(authenticator, &credentials, NULL, &confirmed, caller, &awaited_request);
     }
     buffer_free(&encoded);
     return known;
@@ -248,18 +248,19 @@ static void a_certificate_counts_without_credentials(void **state)
     (void)state;
     struct credentials none = {.kind = CREDENTIALS_NONE};
     struct caller caller;
-    assert_true(identities_find(identities, &none, "ann", NULL, &caller, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &caller, &awaited_request));
     assert_int_equal(caller.user, number_of("ann"));
-    assert_false(identities_find(identities, &none, "bob", NULL, &caller, &awaited_request)); /* the user may be new */
+    assert_false(
+        authenticator_identify(authenticator, &none, "bob", NULL, &caller, &awaited_request)); /* the user may be new */
     assert_int_equal(awaited_request.wait, API_READ);
-    assert_true(
-        identities_find(identities, &none, "bob", &(struct kv_result){.error = ERR_OK}, &caller, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, "bob", &(struct kv_result){.error = ERR_OK}, &caller,
+                                       &awaited_request));
     assert_int_equal(caller.problem, ERR_DENIED);
-    assert_true(identities_find(identities, &none, NULL, NULL, &caller, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &caller, &awaited_request));
     assert_true(caller.user == 0 && caller.problem == ERR_OK);
     make_token("root");
     struct credentials credentials = {.kind = CREDENTIALS_TOKEN, .text = buffer_bytes(&token)};
-    assert_true(identities_find(identities, &credentials, "ann", NULL, &caller, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &credentials, "ann", NULL, &caller, &awaited_request));
     assert_int_equal(caller.user, number_of("root"));
 }
 
@@ -271,9 +272,9 @@ static void who_said_something_is_asked_again_if_authentication_is_on_after_all(
     struct credentials none = {.kind = CREDENTIALS_NONE};
     struct caller with_password, with_certificate, nobody;
     change(USERS_DISABLE, "", "", "");
-    assert_true(identities_find(identities, &credentials, NULL, NULL, &with_password, &awaited_request));
-    assert_true(identities_find(identities, &none, "ann", NULL, &with_certificate, &awaited_request));
-    assert_true(identities_find(identities, &none, NULL, NULL, &nobody, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &credentials, NULL, NULL, &with_password, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, "ann", NULL, &with_certificate, &awaited_request));
+    assert_true(authenticator_identify(authenticator, &none, NULL, NULL, &nobody, &awaited_request));
     assert_int_equal(users_identify(users(), &with_password), ERR_OK);
     change(USERS_ENABLE, "", "", "");
     assert_int_equal(users_identify(users(), &with_password), ERR_NOT_READY);

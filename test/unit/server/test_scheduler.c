@@ -55,20 +55,20 @@ static uint64_t answer_next(uint64_t work)
 static void a_turn_has_one_budget_for_all(void **state)
 {
     (void)state;
-    assert_int_equal(scheduler_budget(&scheduler, &greedy), TURN_WORK_MAX);
-    work_for(&greedy, TURN_WORK_MAX / 2);
-    work_add(TURN_WORK_MAX / 4);
-    scheduler_charge_common(&scheduler, TURN_WORK_MAX / 4);
-    assert_int_equal(scheduler_budget(&scheduler, &greedy), TURN_WORK_MAX / 4);
-    work_for(&greedy, TURN_WORK_MAX);
+    assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX);
+    work_for(&greedy, ITERATION_WORK_MAX / 2);
+    work_add(ITERATION_WORK_MAX / 4);
+    scheduler_charge_common(&scheduler, ITERATION_WORK_MAX / 4);
+    assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX / 4);
+    work_for(&greedy, ITERATION_WORK_MAX);
     assert_int_equal(scheduler_budget(&scheduler, &greedy), 0);
     /* Clients that had little still have a reserve, until clients like them have used it up. */
-    assert_int_equal(scheduler_budget(&scheduler, &polite), TURN_LITTLE_WORK_MAX);
-    work_for(&other, TURN_LITTLE_WORK_MAX);
+    assert_int_equal(scheduler_budget(&scheduler, &polite), ITERATION_LIGHT_WORK_MAX);
+    work_for(&other, ITERATION_LIGHT_WORK_MAX);
     assert_int_equal(scheduler_budget(&scheduler, &polite), 0);
-    scheduler_end_begin(&scheduler);
-    assert_false(scheduler_end(&scheduler));
-    assert_int_equal(scheduler_budget(&scheduler, &greedy), TURN_WORK_MAX);
+    scheduler_begin_drain(&scheduler);
+    assert_false(scheduler_next_iteration(&scheduler));
+    assert_int_equal(scheduler_budget(&scheduler, &greedy), ITERATION_WORK_MAX);
 }
 
 /* A greedy client sent a hundred requests before the polite client's first. The polite client is still answered
@@ -76,33 +76,33 @@ static void a_turn_has_one_budget_for_all(void **state)
 static void who_had_little_comes_first(void **state)
 {
     (void)state;
-    work_for(&greedy, 2 * TURN_WORK_MAX);
+    work_for(&greedy, 2 * ITERATION_WORK_MAX);
     for (uint64_t i = 1; i <= 100; i++) postpone(&greedy, i);
     postpone(&polite, 1001);
     postpone(&polite, 1002);
     /* A new request goes behind the client's waiting ones, even if there is budget left. */
     assert_int_equal(scheduler_budget(&scheduler, &polite), 0);
-    scheduler_end_begin(&scheduler);
+    scheduler_begin_drain(&scheduler);
     assert_int_equal(answer_next(1), 1001);
     assert_int_equal(answer_next(1), 1002);
-    for (uint64_t i = 1; i <= 3; i++) assert_int_equal(answer_next(TURN_POSTPONED_WORK_MIN / 3 + 1), i);
+    for (uint64_t i = 1; i <= 3; i++) assert_int_equal(answer_next(ITERATION_POSTPONED_WORK_MIN / 3 + 1), i);
     assert_int_equal(answer_next(1), 0); /* the budget for delayed requests is used up */
-    assert_true(scheduler_end(&scheduler));
-    scheduler_end_begin(&scheduler);
+    assert_true(scheduler_next_iteration(&scheduler));
+    scheduler_begin_drain(&scheduler);
     assert_int_equal(answer_next(1), 4);
-    assert_true(scheduler_end(&scheduler));
+    assert_true(scheduler_next_iteration(&scheduler));
 }
 
 /* Busy clients make progress too, however many clients ask for little. */
 static void nobody_waits_for_ever(void **state)
 {
     (void)state;
-    work_for(&greedy, TURN_WORK_MAX);
+    work_for(&greedy, ITERATION_WORK_MAX);
     for (uint64_t i = 1; i <= 20; i++) {
         postpone(&greedy, i);
         postpone(i % 2 == 0 ? &polite : &other, 100 + i);
     }
-    scheduler_end_begin(&scheduler);
+    scheduler_begin_drain(&scheduler);
     unsigned greedy_count = 0;
     for (unsigned i = 0; i < 12; i++) greedy_count += answer_next(1) <= 20;
     assert_int_equal(greedy_count, 3);
@@ -115,18 +115,18 @@ static void another_turn_is_a_later_one(void **state)
     (void)state;
     postpone(&polite, 1);
     postpone(&polite, 2);
-    scheduler_end_begin(&scheduler);
+    scheduler_begin_drain(&scheduler);
     assert_int_equal(answer_next(1), 1);
     postpone(&polite, 3);
     postpone(&other, 4);
     assert_int_equal(answer_next(1), 2);
     assert_int_equal(answer_next(1), 0);
-    assert_true(scheduler_end(&scheduler));
-    scheduler_end_begin(&scheduler);
+    assert_true(scheduler_next_iteration(&scheduler));
+    scheduler_begin_drain(&scheduler);
     assert_int_equal(answer_next(1), 4);
     assert_int_equal(answer_next(1), 3);
     assert_int_equal(answer_next(1), 0);
-    assert_false(scheduler_end(&scheduler));
+    assert_false(scheduler_next_iteration(&scheduler));
 }
 
 /* Outcomes that wait for the client are freed. */
@@ -139,7 +139,7 @@ static void who_leaves_waits_no_more(void **state)
     assert_null(result.outcome);
     postpone(&polite, 2);
     scheduler_remove(&scheduler, &greedy);
-    scheduler_end_begin(&scheduler);
+    scheduler_begin_drain(&scheduler);
     assert_int_equal(answer_next(1), 2);
     assert_int_equal(answer_next(1), 0);
 }
@@ -154,16 +154,16 @@ static void an_overrun_leaves_one_step_for_each_iteration(void **state)
     postpone(&polite, 2);
 
     for (uint64_t request = 1; request <= 2; request++) {
-        scheduler_end_begin(&scheduler);
+        scheduler_begin_drain(&scheduler);
         assert_int_equal(answer_next(FLOW_OVERRUN_WORK + 1), request);
         assert_int_equal(answer_next(1), 0);
-        scheduler_end(&scheduler);
+        scheduler_next_iteration(&scheduler);
         assert_int_equal(scheduler_budget(&scheduler, &greedy), 0);
     }
 
-    scheduler_end_begin(&scheduler);
-    scheduler_end(&scheduler);
-    assert_int_equal(scheduler_budget(&scheduler, &polite), TURN_WORK_MAX);
+    scheduler_begin_drain(&scheduler);
+    scheduler_next_iteration(&scheduler);
+    assert_int_equal(scheduler_budget(&scheduler, &polite), ITERATION_WORK_MAX);
 }
 
 int main(void)

@@ -5,23 +5,23 @@
 #include "base/digest.h"
 
 static struct node node;
-static struct snapshot_copies *copies;
+static struct snapshot_downloads *copies;
 
 static void begin(uint64_t seed)
 {
     start(&node, LEADER, seed);
-    copies = snapshot_copies_new(node.handler, &node.rig.queue, &node.rig.logger);
+    copies = snapshot_downloads_new(node.handler, &node.rig.queue, &node.rig.logger);
 }
 
 static void end(void)
 {
-    snapshot_copies_free(copies);
+    snapshot_downloads_free(copies);
     node_free(&node);
 }
 
 /* A client's copy so far. */
 struct reading {
-    struct snapshot_copy *copy;
+    struct snapshot_download *copy;
     uint64_t size_bytes;
     struct buffer got;
     size_t last_bytes;
@@ -38,7 +38,7 @@ static void on_read(void *user, enum error error, struct bytes data, uint64_t le
     assert_int_equal(reading->error, ERR_OK);
     reading->error = error;
     reading->last_bytes = data.size;
-    assert_true(data.size <= node.machine.chunk_bytes + SNAPSHOT_COPY_SLICE_BYTES + KIB);
+    assert_true(data.size <= node.machine.chunk_bytes + SNAPSHOT_DOWNLOAD_READ_BYTES + KIB);
     if (data.size > 0) buffer_append(&reading->got, data.data, data.size);
 }
 
@@ -46,12 +46,12 @@ static enum error open_copy(struct reading *reading)
 {
     *reading = (struct reading){.copy = NULL};
     struct api_snapshot_kind kind = {.own_format = true, .has_users = true};
-    return snapshot_copies_functions.open(copies, kind, on_read, reading, &reading->copy);
+    return snapshot_downloads_functions.open(copies, kind, on_read, reading, &reading->copy);
 }
 
 static void read_next(struct reading *reading)
 {
-    snapshot_copies_functions.next(reading->copy);
+    snapshot_downloads_functions.next(reading->copy);
     assert_true(STAILQ_EMPTY(&node.rig.urgent)); /* log writes have priority */
     rig_run(&node.rig);
 }
@@ -65,7 +65,7 @@ static void read_all(struct reading *reading)
 
 static void close_copy(struct reading *reading)
 {
-    snapshot_copies_functions.close(reading->copy);
+    snapshot_downloads_functions.close(reading->copy);
     rig_run(&node.rig);
     buffer_free(&reading->got);
 }
@@ -123,9 +123,9 @@ static void test_stays_until_the_last_reader_closes(void **state)
     close_copy(&first);
     assert_true(rig_exists(&node.rig, old));
     /* Closes the copy during a read. */
-    snapshot_copies_functions.next(second.copy);
-    assert_false(snapshot_copies_idle(copies));
-    snapshot_copies_functions.close(second.copy);
+    snapshot_downloads_functions.next(second.copy);
+    assert_false(snapshot_downloads_idle(copies));
+    snapshot_downloads_functions.close(second.copy);
     assert_true(rig_exists(&node.rig, old));
     rig_run(&node.rig);
     assert_int_equal(second.got.size, 0);
@@ -165,20 +165,20 @@ static void test_limits(void **state)
 {
     (void)state;
     begin(1);
-    struct reading readings[SNAPSHOT_COPIES_MAX + 1];
+    struct reading readings[SNAPSHOT_DOWNLOADS_MAX + 1];
     assert_int_equal(open_copy(&readings[0]), ERR_NOT_READY); /* there is no snapshot */
     make(&node, 5, 1000);
-    for (size_t i = 0; i < SNAPSHOT_COPIES_MAX; i++) assert_int_equal(open_copy(&readings[i]), ERR_OK);
-    assert_int_equal(open_copy(&readings[SNAPSHOT_COPIES_MAX]), ERR_OVERLOADED);
+    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) assert_int_equal(open_copy(&readings[i]), ERR_OK);
+    assert_int_equal(open_copy(&readings[SNAPSHOT_DOWNLOADS_MAX]), ERR_OVERLOADED);
     close_copy(&readings[3]);
     assert_int_equal(open_copy(&readings[3]), ERR_OK);
     /* The node stops while clients read, and one read is in progress. */
-    snapshot_copies_functions.next(readings[0].copy);
+    snapshot_downloads_functions.next(readings[0].copy);
     make(&node, 6, 1000);
     snapshot_handler_stop(node.handler);
-    snapshot_copies_functions.next(readings[1].copy);
-    for (size_t i = 0; i < SNAPSHOT_COPIES_MAX; i++) {
-        snapshot_copies_functions.close(readings[i].copy);
+    snapshot_downloads_functions.next(readings[1].copy);
+    for (size_t i = 0; i < SNAPSHOT_DOWNLOADS_MAX; i++) {
+        snapshot_downloads_functions.close(readings[i].copy);
         buffer_free(&readings[i].got);
     }
     assert_int_equal(rig_waiting(&node.rig), 1); /* only the read; nothing was started for the old snapshot */

@@ -1,9 +1,9 @@
-// Talks to the node that served this page, through the routes that every client has.
+// Calls the public API of the node that served this page.
 
 const SESSION = "coracle-session";
 let session = JSON.parse(sessionStorage.getItem(SESSION) ?? "null");
 
-/** A request that failed. `status` is the HTTP status, or 0 if the node didn't answer. */
+/** A request that failed. `status` is the HTTP status, or 0 if the node didn't respond. */
 export class Problem extends Error {
   constructor(status, code, message) {
     super(message);
@@ -11,29 +11,29 @@ export class Problem extends Error {
   }
 }
 
-async function problemOf(answer) {
-  const text = await answer.text();
+async function problemOf(response) {
+  const text = await response.text();
   try {
     const { error, message } = JSON.parse(text);
-    return new Problem(answer.status, error?.code ?? "", error?.message ?? message ?? error);
+    return new Problem(response.status, error?.code ?? "", error?.message ?? message ?? error);
   } catch {
-    return new Problem(answer.status, "", text.slice(0, 200) || `the node answered ${answer.status}`);
+    return new Problem(response.status, "", text.slice(0, 200) || `the node responded with status ${response.status}`);
   }
 }
 
 async function send(path, options = {}) {
   const headers = { ...options.headers };
   if (session) headers.Authorization = `Bearer ${session.token}`;
-  let answer;
+  let response;
   try {
-    answer = await fetch(path, { cache: "no-store", ...options, headers });
+    response = await fetch(path, { cache: "no-store", ...options, headers });
   } catch (error) {
     if (error.name === "AbortError") throw error;
-    throw new Problem(0, "unreachable", "this node doesn't answer");
+    throw new Problem(0, "unreachable", "this node isn't responding");
   }
-  if (answer.ok) return answer;
-  const problem = await problemOf(answer);
-  if (answer.status === 401) dispatchEvent(new CustomEvent("credentials-needed", { detail: problem }));
+  if (response.ok) return response;
+  const problem = await problemOf(response);
+  if (response.status === 401) dispatchEvent(new CustomEvent("credentials-needed", { detail: problem }));
   throw problem;
 }
 
@@ -60,8 +60,8 @@ export function signOut() {
 
 /** Yields the server-sent events of a path as {event, data, id}. An EventSource can't send a token, so this reads the stream itself. */
 export async function* events(path, signal) {
-  const answer = await send(path, { signal, headers: { Accept: "text/event-stream, */*" } });
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+  const response = await send(path, { signal, headers: { Accept: "text/event-stream, */*" } });
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {
     const { done, value } = await reader.read();
@@ -112,7 +112,7 @@ export function prefixEnd(prefix) {
   return new Uint8Array(1); // all keys
 }
 
-// In addresses, keys are percent-encoded bytes, since a key needn't be text.
+// In URLs, keys are percent-encoded bytes, since a key needn't be text.
 
 export function toAddress(key) {
   const plain = /[\w.~/-]/;

@@ -1,4 +1,4 @@
-// The page "Cluster": how it is, what to do, the members, and curves that this page keeps for itself.
+// The page "Cluster": health, diagnostics, the members, and charts of metrics that this page samples itself.
 
 import { get, getText } from "./api.js";
 import { bytes, duration, h, milliseconds, number, row } from "./dom.js";
@@ -31,7 +31,7 @@ function buckets(name) {
   return sums;
 }
 
-/** Returns the duration, in seconds, that this part of the events between two samples didn't exceed. */
+/** Returns a quantile, in seconds, of the durations observed between two samples. */
 function quantile(before, after, part) {
   const limits = [...after.keys()].sort((a, b) => a - b);
   const count = (limit) => after.get(limit) - (before.get(limit) ?? 0);
@@ -93,7 +93,7 @@ function consoleOf(member) {
   return `${member.api_tls ? "https" : "http"}://${member.api_address.split(",")[0]}/console/`;
 }
 
-function finding({ level, what, why, command }) {
+function diagnosticView({ level, what, why, command }) {
   return h("div", { class: `finding ${level}` }, h("strong", {}, what), command && h("code", {}, command), h("p", {}, why));
 }
 
@@ -156,14 +156,14 @@ export async function show(page, _, signal) {
       const [cluster, health] = await Promise.all([get("/v1/cluster", { signal }), get("/v1/findings", { signal })]);
       last = cluster;
       say(health.sentence, health.level);
-      const leader = cluster.leader ? `${cluster.leader} leads term ${number(cluster.term)}` : `nobody leads term ${number(cluster.term)}`;
+      const leader = cluster.leader ? `${cluster.leader} leads term ${number(cluster.term)}` : `no leader in term ${number(cluster.term)}`;
       under.textContent = `${leader} · revision ${number(cluster.revision)} · seen by ${cluster.node_id}`;
-      toDo.replaceChildren(...(health.findings.length > 0 ? [h("h2", {}, health.level === "note" ? "Good to know" : "What to do"), h("div", { class: "frame" }, health.findings.map(finding))] : []));
+      toDo.replaceChildren(...(health.findings.length > 0 ? [h("h2", {}, health.level === "note" ? "Good to know" : "What to do"), h("div", { class: "frame" }, health.findings.map(diagnosticView))] : []));
       members.replaceChildren(heading, ...cluster.members.map((member) => memberRow(member, cluster)));
       state.replaceChildren(facts(cluster));
     } catch (error) {
       if (signal.aborted) return;
-      say(error.status === 0 ? `${last?.node_id ?? "This node"} doesn't answer.` : `The cluster's state can't be shown: ${error.message}.`, "bad");
+      say(error.status === 0 ? `${last?.node_id ?? "This node"} isn't responding.` : `The cluster's state can't be shown: ${error.message}.`, "bad");
       const others = last?.members.filter((member) => member.member_id !== last.member_id && !member.witness) ?? [];
       const links = others.flatMap((member) => [" ", h("a", { href: consoleOf(member) }, member.node_id)]);
       under.replaceChildren(...(error.status === 0 && links.length > 0 ? ["This page asks again each second. Other members have it, too:", ...links] : []));
@@ -174,7 +174,7 @@ export async function show(page, _, signal) {
     try {
       addSample(await getText("/metrics", { signal }));
     } catch {
-      // The sentence on top says that the node doesn't answer.
+      // The summary at the top already reports that the node is unreachable.
     }
     curves.replaceChildren(
       curve("requests/s", "rate", (value) => number(Math.round(value))),

@@ -1,6 +1,6 @@
 /*
- * console.h - the files of the console, the page that shows the cluster to people in a browser. They are plain HTML,
- * CSS and JavaScript, and hold no data: the page gets its data from the routes that all clients have.
+ * console.h - the embedded files of the web console. They are static HTML, CSS and JavaScript; the page fetches its
+ * data from the public API.
  */
 #ifndef CORACLE_CONSOLE_CONSOLE_H
 #define CORACLE_CONSOLE_CONSOLE_H

@@ -1,9 +1,9 @@
-// Makes elements, and writes numbers and times for people. Texts from the cluster only ever become text nodes, so markup in a key or
+// Creates DOM elements, and formats numbers and times. Texts from the cluster only ever become text nodes, so markup in a key or
 // value stays text.
 
 import { decode } from "./api.js";
 
-/** Makes an element. Properties that begin with "on" are listeners; `class`, `aria-…` and the like are attributes. */
+/** Creates an element. Properties that begin with "on" are listeners; `class`, `aria-…` and the like are attributes. */
 export function h(tag, properties, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties ?? {})) {
@@ -15,7 +15,7 @@ export function h(tag, properties, ...children) {
   return element;
 }
 
-/** Makes a row of a table. A cell is a text, an element, or [class, content]. */
+/** Creates a table row. A cell is a text, an element, or [class, content]. */
 export function row(cells, properties, tag = "td") {
   const make = (cell) => (Array.isArray(cell) ? h(tag, { class: cell[0] }, cell[1]) : h(tag, {}, cell));
   return h("tr", properties, cells.map(make));
@@ -61,8 +61,8 @@ function offset(date) {
 
 export const clock = (date) => `${timeOfDay(date)}.${String(date.getMilliseconds()).padStart(3, "0")}${offset(date)}`;
 
-/** Writes a time as "14:02:17+01:00", with the date unless it is today, as --at reads it. Returns null if there is none. */
-export function moment(time) {
+/** Formats a time as "14:02:17+01:00", with the date unless it is today, as --at reads it. Returns null if there is none. */
+export function formatTime(time) {
   if (!time) return null;
   const date = new Date(time);
   const isToday = date.toDateString() === new Date().toDateString();
@@ -77,7 +77,7 @@ export function datesOfLocal(text) {
   return [...offsets].map((west) => new Date(wall + west * 60000)).filter((date) => date - wall === date.getTimezoneOffset() * 60000);
 }
 
-/** Makes characters visible that a page would hide, or that would change the order of others. */
+/** Escapes invisible characters and bidirectional controls. */
 export function visible(text) {
   return text.replace(/[\0-\x08\x0b-\x1f\x7f]|[\u200b-\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g, (character) => {
     const code = character.charCodeAt(0);
@@ -85,7 +85,7 @@ export function visible(text) {
   });
 }
 
-/** Writes a key, which is bytes or a text. */
+/** Formats a key, given as bytes or as a string. */
 export function keyText(key) {
   const text = typeof key === "string" ? key : decode(key);
   return visible(text ?? `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`);
@@ -109,7 +109,7 @@ export function ask(title, fields, actions) {
   );
   const submit = async (event) => {
     event.preventDefault();
-    if (buttons[0].ariaDisabled) return; // it is under way; "disabled" would take the focus away
+    if (buttons[0].ariaDisabled) return; // an action is in progress; "disabled" would take the focus away
     buttons[0].ariaDisabled = "true";
     await run(actions[0][1]);
     buttons[0].ariaDisabled = null;

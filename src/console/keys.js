@@ -1,7 +1,7 @@
-// The page "Keys": one level of the tree, a key's value with its history, and changes that never overwrite somebody else's.
+// The page "Keys": one level of the tree, a key's value with its history, and edits that never overwrite a concurrent change.
 
 import { call, decode, encode, fromAddress, fromBase64, get, prefixEnd, toAddress, toBase64, user } from "./api.js";
-import { ask, button, bytes, duration, h, keyText, moment, number, plural, row, visible } from "./dom.js";
+import { ask, button, bytes, duration, h, keyText, formatTime, number, plural, row, visible } from "./dom.js";
 import { undo } from "./undo.js";
 
 const PAGE_KEYS = 100;
@@ -48,7 +48,7 @@ function indented(text) {
   }, "");
 }
 
-/** Shows a value as JSON, text or bytes. Long ones begin with a part. */
+/** Shows a value as JSON, text or bytes. Long values are truncated until the user expands them. */
 function valueView(data) {
   const text = decode(data);
   const pre = h("pre", { tabindex: 0, "aria-label": "Value" });
@@ -85,7 +85,7 @@ async function read(key, revision, signal) {
   return kvs && { ...kvs[0], data: fromBase64(kvs[0].value) };
 }
 
-/** Writes the key if its last change is still this revision; 0 means that it must not exist. */
+/** Writes the key only if its modification revision is still this one; 0 means that it must not exist. */
 async function write(key, data, { mod_revision = 0, lease = 0 } = {}) {
   const name = toBase64(key);
   const { succeeded } = await call("kv/txn", {
@@ -96,7 +96,7 @@ async function write(key, data, { mod_revision = 0, lease = 0 } = {}) {
   throw new Error(mod_revision === 0 ? "This key exists already." : "Somebody else has changed this key meanwhile. Nothing was saved. Close this, look at the new value, and edit again.");
 }
 
-/** A text field changes the ends of lines, so they are restored. Returns null if the value can't be edited as a text. */
+/** A text field normalizes line endings, so the original ones are restored. Returns null if the value can't be edited as a text. */
 function editable(data) {
   const text = decode(data);
   const ends = text?.match(/\r\n|\r|\n/g) ?? [];
@@ -155,7 +155,7 @@ async function removeFolder(folder, done) {
   const name = h("input", { spellcheck: "false", autocomplete: "off" });
   ask(`Delete ${plural(count, "key")}?`, [h("p", {}, "All keys that begin with ", h("code", {}, keyText(folder)), " will be gone."), h("label", {}, "Type this name to confirm", name)], [
     [`Delete ${plural(count, "key")}`, async () => {
-      if (name.value !== keyText(folder)) throw new Error("The name isn't the same.");
+      if (name.value !== keyText(folder)) throw new Error("The name doesn't match.");
       await call("kv/deleterange", range);
       done();
     }],
@@ -165,7 +165,7 @@ async function removeFolder(folder, done) {
 
 /** Returns the line of an older version, or of a deletion. `now` is the present version, if the key exists. */
 function historyLine(key, now, change, oldest, reload) {
-  const when = h("time", { datetime: change.time }, moment(change.time) ?? "");
+  const when = h("time", { datetime: change.time }, formatTime(change.time) ?? "");
   const revision = h("span", { class: "revision wide" }, `revision ${number(change.revision)}`);
   if (change.op === "delete") return h("li", {}, when, revision, h("span", { class: "del" }, "deleted"));
   const load = async () => (await read(key, Math.max(change.revision, oldest))).data;
@@ -198,9 +198,9 @@ function addHistory(list, key, now, page, reload) {
     }), { class: "link" }));
     list.append(more);
   } else if (page.oldest_revision > 1) {
-    list.append(h("li", {}, h("span", {}, `The history reaches back to ${moment(page.oldest_time) ?? `revision ${number(page.oldest_revision)}`}.`)));
+    list.append(h("li", {}, h("span", {}, `The history reaches back to ${formatTime(page.oldest_time) ?? `revision ${number(page.oldest_revision)}`}.`)));
   } else if (last) {
-    list.append(h("li", {}, h("span", {}, `First written at ${moment(last.time) ?? `revision ${number(last.revision)}`}.`)));
+    list.append(h("li", {}, h("span", {}, `First written at ${formatTime(last.time) ?? `revision ${number(last.revision)}`}.`)));
   }
 }
 
@@ -218,7 +218,7 @@ async function showKey(pane, folder, key, signal, refresh) {
     expires = lease ? `in ${duration(Math.max(0, Number(lease.TTL)))}` : "with its lease";
   }
   const fact = (name, value, kind) => h("div", {}, h("dt", {}, name), h("dd", { class: kind }, value));
-  const changed = moment(page.changes.find((change) => change.revision === Number(now.mod_revision))?.time);
+  const changed = formatTime(page.changes.find((change) => change.revision === Number(now.mod_revision))?.time);
   const canEdit = editable(now.data) != null;
   pane.replaceChildren(
     h("dl", {}, fact("Key", keyText(key), "mono"), fact("Revision", number(now.mod_revision)), changed && fact("Changed", changed), fact("Size", bytes(now.data.length)), fact("Expires", expires)),
@@ -232,31 +232,31 @@ async function showKey(pane, folder, key, signal, refresh) {
   );
 }
 
-/** Shows what fills the folder. `link` makes the link to one of its items. */
+/** Shows the folder's storage usage. `link` makes the link to one of its items. */
 function usageView(usage, link) {
   const top = usage.largest.slice(0, LARGEST_ROWS);
-  const figures = (item) => [["n", number(item.keys)], ["n", bytes(item.bytes)], ["n wide", bytes(item.bytes_with_history)], ["n wide", number(item.changes)]];
+  const stats = (item) => [["n", number(item.keys)], ["n", bytes(item.bytes)], ["n wide", bytes(item.bytes_with_history)], ["n wide", number(item.changes)]];
   const share = (item) => h("meter", { max: usage.bytes_with_history, value: item.bytes_with_history, "aria-label": "Share, with history" });
   const more = usage.items > top.length ? `, with ${number(usage.items - top.length)} more` : "";
   return [
     h("table", { class: "usage" },
       row(["Largest", ["n", "Keys"], ["n", "Size"], ["n wide", "With history"], ["n wide", "Changes"]], {}, "th"),
-      top.map((item) => row([h("div", {}, link(item), share(item)), ...figures(item)])),
-      row([`In all${more}`, ...figures(usage)], { class: "total" }),
+      top.map((item) => row([h("div", {}, link(item), share(item)), ...stats(item)])),
+      row([`In all${more}`, ...stats(usage)], { class: "total" }),
     ),
     h("p", { class: "line small wide" }, `Sizes include the keys' names. Changes are those of the last ${duration(usage.changes_seconds)}.`),
   ];
 }
 
-/** Says which keys the user may read, as links. */
+/** Lists the keys that the user may read, as links. */
 async function permitted(signal) {
   const { roles = [] } = await call("auth/user/get", { name: user() }, { signal });
-  const answers = await Promise.all(roles.map((role) => call("auth/role/get", { role }, { signal })));
-  const readable = answers.flatMap(({ perm = [] }) => perm).filter(({ permType }) => permType !== "WRITE");
+  const responses = await Promise.all(roles.map((role) => call("auth/role/get", { role }, { signal })));
+  const readable = responses.flatMap(({ perm = [] }) => perm).filter(({ permType }) => permType !== "WRITE");
   return readable.map(({ key }) => h("li", {}, h("a", { href: folderAddress(fromBase64(key)) }, keyText(fromBase64(key)))));
 }
 
-/** Shows the folders above, each as a link. */
+/** Shows the parent folders as breadcrumb links. */
 function path(folder) {
   const parts = [h("a", { href: "#/keys" }, "all keys")];
   for (let at = 0, next; (next = folder.indexOf(47, at)) >= 0; at = next + 1) {
@@ -272,7 +272,7 @@ async function countFolders(folders, signal) {
   return responses.map(({ response_range }) => response_range.count ?? 0);
 }
 
-// Counting takes a second with millions of keys, so the figures are kept while one goes from key to key.
+// Counting takes a second with millions of keys, so the stats are cached while the user browses keys.
 let counted = {};
 
 /** Shows the page until `signal` is aborted. `address` is what follows "#/keys/". */
@@ -302,7 +302,7 @@ export async function show(page, address, signal) {
     return h("a", { href: address, "aria-current": current && "true" }, keyText(item.key.slice(folder.length)) || "(this folder's own key)", about);
   };
   const line = (item, about) => h("li", { class: item.folder && "folder" }, link(item, about));
-  // Adds the sizes of folders, and what was deleted and still has history.
+  // Adds the sizes of folders, and the deleted items that still have history.
   const addUsage = async (items, abouts) => {
     if (counted.place !== place || !selected) counted = { place, usage: await get(`/v1/usage?prefix=${toAddress(folder)}&limit=1000`, { signal }) };
     const usage = { ...counted.usage, largest: counted.usage.largest.map(withKey) };

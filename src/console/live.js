@@ -13,7 +13,7 @@ export async function show(page, address, signal) {
   const filter = h("input", { type: "search", "aria-label": "Filter", placeholder: "filter", spellcheck: "false" });
   const pause = button("Pause", () => {
     paused = !paused;
-    pause.textContent = paused ? "Go on" : "Pause";
+    pause.textContent = paused ? "Resume" : "Pause";
     draw();
   });
   const about = h("span", { class: "small", role: "status" });

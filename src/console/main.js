@@ -1,4 +1,4 @@
-// Chooses the page by the part of the address after "#", and lets users sign in and out.
+// Selects the page by the URL fragment, and lets users sign in and out.
 
 import { get, signIn, signOut, user } from "./api.js";
 import { ask, button, h } from "./dom.js";

@@ -1,20 +1,20 @@
-// Makes a folder as it was at some time, as `coracle undo` does. Each write has the condition that its key is still as the plan shows
-// it, so nobody's newer change is lost.
+// Reverts a folder to an earlier time, as `coracle undo` does. Each write has the condition that its key is still as the plan shows
+// it, so no concurrent change is lost.
 
 import { call, decode, fromBase64, get, prefixEnd, toAddress, toBase64 } from "./api.js";
-import { ask, datesOfLocal, h, keyText, moment, number, plural } from "./dom.js";
+import { ask, datesOfLocal, h, keyText, formatTime, number, plural } from "./dom.js";
 
 // The plan is in the page's memory. Larger folders are left to the command.
 const KEYS_MAX = 10000;
 const BYTES_MAX = 32e6;
-// Within the default limits of a node. A transaction that is refused is halved.
+// Within the default limits of a node. A transaction that is rejected is split in half.
 const TXN_STEPS = 100;
 const TXN_CHARACTERS = 600000;
 const OFFERED_CHANGES = 5;
 const COUNTED_KEYS = 100;
 const SEARCHED_PAGES = 30;
 
-// For each action: the colour, and the words before and after it was done.
+// For each action: the color, and the words before and after it was done.
 const ACTIONS = {
   back: ["put", "put back", "put back"],
   overwrite: ["", "overwrite", "overwritten"],
@@ -24,7 +24,7 @@ const ACTIONS = {
   conflict: ["left", "changed meanwhile", "left alone because somebody changed them meanwhile"],
 };
 
-const nameOf = (change) => moment(change.time) ?? `revision ${number(change.revision)}`;
+const nameOf = (change) => formatTime(change.time) ?? `revision ${number(change.revision)}`;
 const isToDo = (step) => ACTIONS[step.action][0] !== "left";
 const countOf = (steps, action) => steps.filter((step) => step.action === action).length;
 
@@ -86,8 +86,8 @@ async function makePlan(folder, revision, onlyDeleted) {
   return { steps, unchanged: keys.size - steps.length, revision: counts[0].header.revision };
 }
 
-/** If the steps can't be carried out together, they are halved, until the key in the way is found. */
-async function carryOut(steps) {
+/** If the steps fail as one transaction, bisects them to find the conflicting key. */
+async function applySteps(steps) {
   const compare = steps.map(({ key, revision }) => ({ key, target: "MOD", result: "EQUAL", mod_revision: revision }));
   const success = steps.map(({ action, key, value }) => (action === "delete" ? { request_delete_range: { key } } : { request_put: { key, value } }));
   try {
@@ -96,10 +96,10 @@ async function carryOut(steps) {
     if (!(steps.length > 1 && [400, 413].includes(error.status))) throw error;
   }
   if (steps.length > 1) {
-    await carryOut(steps.slice(0, steps.length >> 1));
-    return carryOut(steps.slice(steps.length >> 1));
+    await applySteps(steps.slice(0, steps.length >> 1));
+    return applySteps(steps.slice(steps.length >> 1));
   }
-  // If the key is as it should be, the answer to an earlier attempt was lost, or somebody else has done the same.
+  // If the key already has the target state, an earlier attempt's response was lost, or another client made the same change.
   const [step] = steps;
   const present = (await call("kv/range", { key: step.key })).kvs?.[0];
   step.done = step.action === "delete" ? !present : present != null && present.value === step.value && !present.lease;
@@ -112,7 +112,7 @@ function nextSteps(steps) {
   return open.filter((step, i) => (size += 2 * step.key.length + (step.value?.length ?? 0)) < TXN_CHARACTERS || i === 0);
 }
 
-/** Lists the steps. Those that lose something come first. */
+/** Lists the steps. Destructive ones come first. */
 function listOf(steps) {
   const groups = ["conflict", "leased", "ended", "delete", "overwrite", "back"].map((action) => {
     const [kind, word] = ACTIONS[action];
@@ -141,8 +141,8 @@ function showOutcome(folder, plan, refresh) {
 function confirmPlan(folder, plan, when, chooser, refresh) {
   const { steps } = plan;
   const total = steps.filter(isToDo).length;
-  const figures = [["Put back", "back"], ["Overwrite", "overwrite"], ["Delete", "delete"], ["Lease ended", "ended"]].map(([name, action]) => [name, countOf(steps, action)]);
-  const facts = h("dl", {}, [...figures, ["Unchanged", plan.unchanged]].map(([name, count]) => h("div", {}, h("dt", {}, name), h("dd", {}, number(count)))));
+  const stats = [["Put back", "back"], ["Overwrite", "overwrite"], ["Delete", "delete"], ["Lease ended", "ended"]].map(([name, action]) => [name, countOf(steps, action)]);
+  const facts = h("dl", {}, [...stats, ["Unchanged", plan.unchanged]].map(([name, count]) => h("div", {}, h("dt", {}, name), h("dd", {}, number(count)))));
   const note = countOf(steps, "ended") > 0 && h("p", { class: "small" }, "Keys whose lease has ended are left alone. The command puts them back with --drop-leases.");
   const leasedNote = countOf(steps, "leased") > 0 && h("p", { class: "small" }, "Keys with a lease may be locks, and are left alone. The command changes them with --include-leased.");
   const progress = h("progress", { max: total, value: 0, hidden: true, "aria-label": "Keys done" });
@@ -152,7 +152,7 @@ function confirmPlan(folder, plan, when, chooser, refresh) {
     progress.hidden = false;
     dialog.querySelector(".buttons").lastChild.textContent = "Stop";
     for (let next; dialog.open && (next = nextSteps(steps)).length > 0; ) {
-      await carryOut(next);
+      await applySteps(next);
       progress.value = total - steps.filter((step) => isToDo(step) && !step.done).length;
     }
   };
@@ -161,7 +161,7 @@ function confirmPlan(folder, plan, when, chooser, refresh) {
   dialog.addEventListener("close", () => running?.catch(() => {}).then(() => showOutcome(folder, plan, refresh)));
 }
 
-/** Asks to which time the folder shall go back, shows what would change, and does it. */
+/** Asks for the time to revert the folder to, previews the changes, and applies them. */
 export async function undo(folder, refresh) {
   const address = `/v1/history?prefix=${toAddress(folder)}&limit=${COUNTED_KEYS}`;
   const { found, oldest } = await lastChanges(address);
@@ -176,17 +176,17 @@ export async function undo(folder, refresh) {
   const fields = [
     h("fieldset", {}, h("legend", {}, "Make this folder as it was"), choices, choice(other, "at", time, which)),
     choice(onlyDeleted, "Only put back deleted keys"),
-    oldest && h("p", { class: "small" }, `The history reaches back to ${moment(oldest)}. The settings --auto-compaction-retention and --history-bytes keep more.`),
+    oldest && h("p", { class: "small" }, `The history reaches back to ${formatTime(oldest)}. The settings --auto-compaction-retention and --history-bytes keep more.`),
   ];
   const chosenTime = () => {
     const dates = datesOfLocal(time.value);
     if (dates.length === 0) throw new Error("This time doesn't exist in your time zone, whose clocks were set forward then.");
     if (dates.length > 1 && which.hidden) {
-      which.replaceChildren(h("option", { value: "" }, "Choose…"), ...dates.map((date, i) => h("option", { value: String(i) }, moment(date))));
+      which.replaceChildren(h("option", { value: "" }, "Choose…"), ...dates.map((date, i) => h("option", { value: String(i) }, formatTime(date))));
       which.hidden = false;
     }
     const date = dates.length > 1 ? dates[which.value] : dates[0];
-    if (!date) throw new Error(`This time exists twice in your time zone. Choose ${dates.map(moment).join(" or ")}.`);
+    if (!date) throw new Error(`This time exists twice in your time zone. Choose ${dates.map(formatTime).join(" or ")}.`);
     return date.toISOString().replace(".000", "");
   };
   const review = async () => {
@@ -196,7 +196,7 @@ export async function undo(folder, refresh) {
     const revision = change ? change.revision - 1 : (await get(`${address}&at=${at}`)).revision;
     const plan = await makePlan(folder, revision, onlyDeleted.checked);
     if (!chooser.open) return false;
-    if (plan) confirmPlan(folder, plan, change ? `before ${nameOf(change)}` : moment(at), chooser, refresh);
+    if (plan) confirmPlan(folder, plan, change ? `before ${nameOf(change)}` : formatTime(at), chooser, refresh);
     else ask("This folder is too large for the page", [h("p", {}, "This command shows what would change, and asks before it does it:"), commandFor(folder, revision, onlyDeleted.checked)], [["Close", () => {}]]);
     return false;
   };

@@ -159,7 +159,7 @@ class Keys(Console):
         self.browser.wait_for("Delete 2 keys?", "dialog")
         self.browser.type("dialog input", "app/")
         self.browser.click("Delete 2 keys")
-        self.browser.wait_for("The name isn't the same.", "dialog")
+        self.browser.wait_for("The name doesn't match.", "dialog")
         self.browser.type("dialog input", "app/tmp/")
         self.browser.click("Delete 2 keys")
         self.browser.wait_for("Nothing is here any more.")
@@ -366,7 +366,7 @@ class Live(Console):
         self.put(node, "app/colour", "blue")
         self.browser.wait_for(f"{total + 1:,} so far · paused")
         self.assertNotIn("app/colour", self.browser.text())
-        self.browser.click("Go on")
+        self.browser.click("Resume")
         self.browser.wait_for("app/colour")
 
 

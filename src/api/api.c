@@ -3,11 +3,11 @@
 #include "base/random.h"
 #include "codec/base64.h"
 
-/* Room for names, braces and white space around key and value. */
+/* Headroom for the JSON syntax around the key and value. */
 #define BODY_BYTES_AROUND 4096u
 
-/* A body that exceeds the limit by up to this size is still read, as in etcd, so that the answer can say what is too
-   large. The largest key must fit into it. */
+/* As in etcd, a body that exceeds the limit by up to this size is still read, so that the error can say what is too
+   large. It must also cover the largest key. */
 #define BYTES_READ_ABOVE (512u * 1024)
 
 enum error api_check_state(const struct api *api, enum api_needs needs)

@@ -1,9 +1,9 @@
 /*
- * api.h - what all requests of clients share: the node as they see it, a call under way, and what a call can wait for.
- * api/routes.h finds the function that answers a request. (APIServer)
+ * api.h - what all client requests share: the API's view of the node, a call in progress, and what a call can wait for.
+ * api/routes.h maps requests to handlers.
  *
- * The API does no I/O. A call begins with a parsed request. Either the answer is ready at once, or the call waits for
- * the replog and is finished with the result. Connections, timeouts and the order of answers belong to the server
+ * The API does no I/O. A call starts with a parsed request. It either responds immediately, or returns an awaited
+ * request and continues with its result. Connections, timeouts and the order of responses belong to the server
  * (server/clients.h).
  */
 #ifndef CORACLE_API_API_H
@@ -17,10 +17,10 @@
 #include "kv/kv.h"
 #include "replog/running_member.h"
 
-/* etcd's limit for a request, and the room that JSON and base64 around it need. */
+/* etcd's default for --max-request-bytes. */
 #define API_VALUE_BYTES_MAX_DEFAULT (1536u * 1024)
 
-/* Counts the calls of one method of the etcd interface, for /metrics. server/client_http2.c and etcd/json.c do the counting. */
+/* Per-method gRPC counters for /metrics, updated by server/client_http2.c and etcd/json.c. */
 #define API_METHODS_MAX 64u
 #define API_GRPC_STATUS_COUNT 17u /* of enum grpc_status */
 struct api_method_calls {
@@ -30,13 +30,13 @@ struct api_method_calls {
     struct duration_histogram durations;
 };
 
-/* One of the node's two ports, as far as TLS is concerned. */
+/* The TLS state of the client port or the peer port. */
 struct api_encryption {
-    bool is_exposed;   /* other machines can connect to the port without TLS */
-    bool is_unguarded; /* other machines need neither a certificate nor the cluster's secret there */
+    bool is_exposed;   /* other hosts can connect without TLS */
+    bool is_unguarded; /* other hosts need neither a certificate nor the cluster secret */
     bool has_certificate;
     double certificate_days_left;
-    uint64_t certificates_rejected; /* how often changed certificate files were refused */
+    uint64_t certificates_rejected; /* how often reloading the certificate files failed */
 };
 enum { API_CLIENT_PORT, API_MEMBER_PORT, API_PORT_COUNT };
 
@@ -52,66 +52,64 @@ enum api_budget {
     API_BUDGET_COUNT
 };
 
-/* The node's own settings and figures, which some answers show. The host keeps them up to date. All pointers are
-   borrowed. */
+/* The node's settings and stats that responses include. The server keeps them up to date. All pointers are borrowed. */
 struct api_host {
     const char *version; /* "0.1.0" */
     const char *node_id;
     uint64_t value_bytes_max;
     uint32_t txn_ops_max;    /* limit for each list of a transaction */
     uint64_t quota_bytes;    /* limit for the store; 0 means no limit */
-    bool quota_is_lowered;   /* the configured quota was larger, and doesn't fit into memory */
-    int64_t lease_ttl_min_s; /* the shortest TTL that a lease is granted */
-    uint64_t lease_ids;      /* counts the lease ids that this node has chosen */
-    uint64_t member_ids;     /* counts the member ids that this node has chosen */
+    bool quota_is_lowered;   /* the configured quota was reduced to fit into memory */
+    int64_t lease_ttl_min_s; /* the minimum TTL of a lease */
+    uint64_t lease_ids;      /* the number of lease IDs that this node has generated */
+    uint64_t member_ids;     /* the number of member IDs that this node has generated */
     const struct member_config *member_config;
     struct member_stats member;
     struct disk_space disk_space;
-    struct replog_status log; /* if this member leads, log_peers has what it knows of its peers; see api.refresh_log */
+    struct replog_status log; /* updated by api.refresh_log, like log_peers, which only a leader has */
     struct raft_peer_status log_peers[MEMBERS_MAX];
     uint32_t log_peer_count;
     bool shutting_down;
-    time_ns wall_clock, wall_clock_start;  /* now, and when the node started; since 1970 */
-    bool is_witness;                       /* the node has no data, and doesn't know the users */
+    time_ns wall_clock, wall_clock_start;  /* Unix time now, and at startup */
+    bool is_witness;                       /* the node stores neither keys nor users */
     bool has_console;                      /* serves the pages in src/console */
-    bool serves_as_learner;                /* a learner takes all requests, as a follower does */
-    bool encrypts_members;                 /* members' addresses may begin with https:// */
-    const struct member_urls *client_urls; /* where clients find this member, by its own settings; NULL if unknown */
+    bool serves_as_learner;                /* a learner accepts all requests, like a follower */
+    bool encrypts_members;                 /* peer URLs may use https:// */
+    const struct member_urls *client_urls; /* advertised URLs from this node's settings; NULL if unknown */
     struct api_encryption encryption[API_PORT_COUNT];
     uint64_t open_connections;
-    uint64_t machine; /* the same for all processes of one machine; 0 if unknown */
+    uint64_t machine; /* identifies the host; 0 if unknown */
     struct safe_points safe_points;
     uint64_t open_files, open_files_max, resident_bytes, virtual_bytes;
     uint64_t thread_room; /* the threads that the process may still start, plus 1; 0 if there is no limit */
     double cpu_seconds;
     uint64_t client_bytes_sent, client_bytes_received;
     uint64_t requests_total, requests_failed;
-    uint64_t over_budget[API_BUDGET_COUNT];         /* requests and connections that were refused, or ended */
+    uint64_t over_budget[API_BUDGET_COUNT];         /* rejected requests and evicted connections */
     uint64_t logins_rejected;                       /* logins with a wrong password or an unknown user */
     struct api_method_calls calls[API_METHODS_MAX]; /* indexed by etcd_method_number */
-    time_ns watch_progress_interval; /* between progress notifications to watchers that asked for them; 0 means never */
-    uint64_t watch_memory_max;       /* limit for all watchers together, estimated; 0 means no limit */
-    uint64_t watch_streams;          /* open streams */
-    uint64_t watch_events;           /* events sent; each counts once for each watcher */
-    uint64_t watch_ticks;            /* counts rounds of progress notifications */
+    time_ns watch_progress_interval;                /* for watchers that request notifications; 0 means never */
+    uint64_t watch_memory_max;                      /* limit for all watchers together, estimated; 0 means no limit */
+    uint64_t watch_streams;                         /* open streams */
+    uint64_t watch_events;                          /* events sent; each counts once for each watcher */
+    uint64_t watch_ticks;                           /* seeds the jitter of progress notifications */
 };
 
 /*
- * Reads the current snapshot, for a client that downloads it: either as etcd's database (etcd_files/etcd_db.h), or in
- * Coracle's own format (replog/snapshot/snapshot.h). The SHA-256 comes last, as a piece of its own.
+ * Selects the format of a snapshot download: etcd's database (etcd_files/etcd_db.h) or Coracle's native format
+ * (replog/snapshot/snapshot.h). The SHA-256 follows as a separate last chunk.
  */
 struct api_snapshot_kind {
     bool own_format;
-    bool has_users; /* if false, users, roles and the hashes of passwords are left out */
+    bool has_users; /* if false, users, roles and password hashes are omitted */
 };
-struct snapshot_download; /* a snapshot that is being read; defined by the host */
-/* `left_bytes` is the number of bytes that follow, without the SHA-256. The number may be too high until the part with
-   the users was read. It is 0 only at the end. */
+struct snapshot_download; /* defined by the server */
+/* `left_bytes` is the number of bytes that follow, excluding the SHA-256. It may be an overestimate until the users
+   have been read, and is 0 only at the end. */
 typedef void (*api_snapshot_reader)(void *user, enum error error, struct bytes data, uint64_t left_bytes);
 struct api_snapshots {
-    /* The snapshot's file is kept until `close`. For each `next`, `read` is called once, later, with the next piece,
-       which is borrowed, or with an error. No more calls follow an error. Errors are ERR_NOT_READY if there is no good
-       snapshot, and ERR_OVERLOADED. */
+    /* Pins the snapshot file until `close`. Each `next` causes one asynchronous call of `read`, with the next chunk
+       (borrowed) or a final error. Errors: ERR_NOT_READY if there is no valid snapshot; ERR_OVERLOADED. */
     enum error (*open)(void *host, struct api_snapshot_kind kind, api_snapshot_reader read, void *user,
                        struct snapshot_download **out);
     void (*next)(struct snapshot_download *copy);
@@ -121,53 +119,54 @@ struct api_snapshots {
 struct audit;
 
 struct api {
-    /* Read-only. NULL while a new or wiped node waits for the other members. Until then, only the health checks,
-       /version, and the host's figures in /metrics are available. */
+    /* Read-only. NULL while a new or wiped node waits for the other members. Only the health checks, /version and the
+       process metrics are available then. */
     const struct replog *replog;
-    struct kv *kv; /* also NULL until then */
-    /* Set by the host, and never cleared: since its start, the node has applied a read index that a quorum confirmed
-       (Raft dissertation §6.4). See api_check_state. A witness has no data, so it only needs a replog. */
+    struct kv *kv; /* NULL while `replog` is */
+    /* Set by the server, and never cleared, once the node has applied a read index that a quorum confirmed after
+       startup (Raft dissertation §6.4). See api_check_state. A witness has no data, so it only needs a replog. */
     bool caught_up;
     struct api_host *host;
     struct audit *audit; /* NULL if there is no audit log */
-    /* Updates resident_bytes and similar figures. Called before /metrics and /v1/cluster. */
+    /* Updates resident_bytes and similar stats. Called before /metrics and /v1/cluster. */
     void (*refresh_host)(void *user);
-    void (*refresh_member)(void *user); /* updates only host->member and wall_clock, which is quick */
+    void (*refresh_member)(void *user); /* cheap: updates only host->member and wall_clock */
     bool (*reaches_quorum)(void *user); /* see member_reaches_quorum; may be NULL, which means true */
-    /* Updates host->log and log_peers. Called before each answer that shows them, if there is a log. */
+    /* Updates host->log and log_peers. Called before each response that uses them. Requires a replog. */
     void (*refresh_log)(void *user);
     void *user;
     const struct api_snapshots *snapshots;
     void *snapshots_host;
-    /* Both are called with `user`, above. `entropy` fills `data` with random bytes. `issue_auth_token` makes a token for the
-       user with this number, and returns false if this member can only check tokens. */
+    /* Both get `user` as their first argument. `entropy` fills `data` with random bytes. `issue_auth_token` appends a
+       token for the user with this number, and returns false if this member has only a verification key. */
     void (*entropy)(void *user, void *data, size_t size);
     bool (*issue_auth_token)(void *user, uint64_t number, struct buffer *out);
-    struct largest_prefixes *largest_prefixes; /* for /metrics (usage.h); NULL if the host scans none */
-    struct shares watch_shares;                /* bytes that watchers take, by owner (etcd/watch.h) */
-    struct etcd_watch_message *watch_message; /* the message that is being made (etcd/watch.h); NULL if there is none */
+    struct largest_prefixes *largest_prefixes; /* for /metrics (usage.h); NULL disables the scan */
+    struct shares watch_shares;                /* memory of watchers, by owner (etcd/watch.h) */
+    struct etcd_watch_message *watch_message;  /* the event message being encoded; may be NULL */
 };
 
 /* What a route or a method needs before it can be served. The default is the strictest. */
 enum api_needs {
-    API_NEEDS_CATCH_UP, /* everything that shows or changes replicated state */
+    API_NEEDS_CATCH_UP, /* everything that reads or changes replicated state */
     API_NEEDS_LOG,      /* the node's status, which shows no keys, values, leases or users */
     API_NEEDS_NOTHING,
 };
 
 /*
- * Decides whether the node is in a state to serve a request. Every request passes this check before it begins.
+ * Checks whether the node's state allows serving a request. Every request passes this check before it starts.
  *
- * A node that has just started may have missed any change: `auth enable`, a new password, a revoked permission. A new or
- * wiped node even replays the log from before these changes. So its users can't be trusted until it has caught up
- * once. From then on it serves under the last rules that it has applied, also while it is cut off.
+ * A node that has just started may have missed any change: `auth enable`, a new password, a revoked permission. A new
+ * or wiped node even replays the log from before these changes. So its users can't be trusted until it has caught up
+ * once. After that it enforces the last permissions that it has applied, even while it is partitioned.
  *
- * Errors, which all mean that nothing was done:
- *   ERR_NO_LEADER, ERR_NOT_READY    the node waits for a leader, or for a replog or entries
- *   ERR_SHUTTING_DOWN, ERR_DIVERGED  the node will never catch up
+ * Errors, which all mean that the request had no effect:
+ *    ERR_NO_LEADER, ERR_NOT_READY     the node is waiting for a leader, a replog or entries
+ *    ERR_SHUTTING_DOWN, ERR_DIVERGED  the node will never catch up
  */
 enum error api_check_state(const struct api *api, enum api_needs needs);
-/* Returns true if api_check_state fails now, but may succeed later. The host then holds the request for a while. */
+/* Returns true if api_check_state fails now, but may succeed later. The server then defers the request for a limited
+   time. */
 bool api_is_worth_waiting(const struct api *api, enum api_needs needs);
 
 /*
@@ -176,8 +175,8 @@ bool api_is_worth_waiting(const struct api *api, enum api_needs needs);
  */
 size_t api_body_bytes_max(uint64_t value_bytes_max);
 
-/* The most bytes that a request may take in the log. The limit is checked only before a request is proposed, so a
-   member with a lower limit still applies requests that came through other members. */
+/* The size limit for a command in the log. It is checked only before proposing, so a member with a lower limit still
+   applies commands that other members proposed. */
 #define API_COMMAND_BYTES_AROUND (512u * 1024)
 static inline uint64_t api_command_bytes_max(const struct api_host *host)
 {
@@ -187,82 +186,81 @@ static inline uint64_t api_command_bytes_max(const struct api_host *host)
 
 /* The things that a call can wait for. */
 enum api_wait {
-    API_DONE,           /* nothing: the answer's body is in `out`, and its head where api_call.answer says */
-    API_PROPOSE,        /* awaited_request.command, which the host has to propose */
+    API_DONE,           /* nothing: the body is in `out`, and the header as api_call.response specifies */
+    API_PROPOSE,        /* the result of proposing awaited_request.command */
     API_READ,           /* a linearizable read */
     API_SNAPSHOT,       /* a snapshot that contains everything that was acknowledged before */
     API_LEASE_RENEW,    /* the renewal of a lease by the leader */
     API_LEASE_TIME,     /* a lease's remaining time, from the leader */
-    API_MOVE_LEADER,    /* another member to become the leader */
-    API_HASH_PASSWORD,  /* a password's hash, which is the text in the result's outcome */
+    API_MOVE_LEADER,    /* a leadership transfer */
+    API_HASH_PASSWORD,  /* a password hash, returned in outcome->text */
     API_CHECK_PASSWORD, /* the check of a password against a hash; ERR_BAD_PASSWORD if it doesn't match */
-    API_YIELD,          /* a later turn, because other clients are waiting */
-    API_STREAM,         /* nothing: the answer comes in pieces through call->carrier, and ends with its `finish` */
+    API_YIELD,          /* the scheduler, so that other clients run first */
+    API_STREAM,         /* nothing: the response is streamed through call->carrier */
 };
 
 /*
- * What a call waits for: a request to the replicated log, or work that the host does, such as hashing a password. The
- * host checks the caller's permissions. If one is missing, the result is an error from kv/users.h. Code that answers
- * from the store must check the permissions of call->awaited_request.caller itself.
+ * An asynchronous request that a call waits for: to the replicated log, or for server work such as hashing a password.
+ * The server authorizes it, and a denial becomes its result (kv/users.h). Code that reads the store must authorize
+ * call->awaited_request.caller itself.
  */
 struct awaited_request {
     enum api_wait wait;    /* neither API_DONE nor API_STREAM */
     struct entry *command; /* API_PROPOSE: moved */
-    struct bytes key;      /* API_READ: the first key in the answer, if known; borrowed until the result */
+    struct bytes key;      /* API_READ: the first key to read, if known; borrowed until the result */
     uint64_t lease;        /* API_LEASE_RENEW, API_LEASE_TIME */
-    member_id member;      /* API_MOVE_LEADER: the new leader; for a call: the member that it changes */
+    member_id member;      /* API_MOVE_LEADER: the new leader; otherwise the member being changed */
     struct bytes password; /* API_HASH_PASSWORD, API_CHECK_PASSWORD: borrowed until the request was submitted */
-    struct bytes hash;     /* API_CHECK_PASSWORD: likewise */
+    struct bytes hash;     /* API_CHECK_PASSWORD: borrowed like `password` */
     uint64_t tag;          /* any value; returned with the result */
-    struct caller
-        caller;       /* who makes the call; set by the host before the call, checked when the request is submitted */
-    time_ns deadline; /* the client's deadline; 0 or TIME_NS_NEVER if there is none */
-    uint64_t work;    /* API_PROPOSE: of the command, set by the host (kv_admit) */
+    struct caller caller;  /* set by the server before the call starts */
+    time_ns deadline;      /* the client's deadline; 0 or TIME_NS_NEVER if there is none */
+    uint64_t work;         /* API_PROPOSE: the command's estimated cost (kv_admit) */
 };
-/* Makes the request propose this command. Returns API_PROPOSE. */
+/* Encodes the command into the request. Returns API_PROPOSE. */
 enum api_wait api_propose(struct awaited_request *awaited_request, const struct command *command);
-/* Returns true if the transaction would look at too many keys, or if its answer would be too long. Returns false if the
-   caller lacks the permission for the transaction, because the sizes of its keys must stay secret. */
+/* Returns true if the transaction would visit too many keys, or if its response would be too large. Returns false if
+   the caller lacks permission for the transaction, so that the sizes of its keys don't leak. */
 bool api_txn_exceeds_limits(const struct api *api, const struct caller *caller, const struct txn *txn);
-/* Makes the request change the members. The result's error is one from replog/cluster/membership_change.c. Returns
-   API_PROPOSE. */
+/* Encodes the membership change into the request. Returns API_PROPOSE. replog/cluster/membership_change.c determines
+   the result's error. */
 enum api_wait api_propose_change(struct awaited_request *awaited_request, const struct member_change *change);
-/* Moves the request out of `from`, so that the host can submit it. `wait` is the value that the call returned. */
+/* Moves the request out of `from`, so that the server can submit it. `wait` is the value that the call returned. */
 struct awaited_request api_take_awaited_request(struct awaited_request *from, enum api_wait wait);
-/* Frees the request's command if nobody has taken it. */
+/* Frees the request's command if it wasn't submitted. */
 void api_drop_awaited_request(struct awaited_request *awaited_request);
 
 /*
- * Sends an answer that comes in pieces. The carrier is either a gRPC call, where each piece is a message, or the body
- * of an HTTP response. The host implements it. Only `hold` may bring the next event before it returns.
+ * The transport of a streamed response, implemented by the server. It is either a gRPC call, where each piece is a
+ * message, or an HTTP response body. Only `hold` may deliver an event to the method before it returns.
  */
 struct api_carrier {
     /* Returns a buffer. Append one piece to it, then call `sent` before any other function. */
     struct buffer *(*begin)(void *user);
     void (*sent)(void *user);
-    /* Announces a message of `size_bytes` that is too large for memory, and is sent in parts. Until the message is
-       complete, each piece is one of its parts. The parts are whole fields, in the order of their numbers. Only for
-       messages, because the pieces of an HTTP body are parts anyway. */
+    /* Starts a message of `size_bytes` that is too large to buffer. The following pieces are parts of that message,
+       each consisting of complete protobuf fields in field number order. NULL for an HTTP body, which has no message
+       framing. */
     void (*announce)(void *user, uint64_t size_bytes);
-    /* Ends the answer. `status` and `text` are for gRPC; an HTTP response just ends. */
+    /* Completes the response. An HTTP body ignores `status` and `text`. */
     void (*finish)(void *user, int status, struct bytes text);
     void (*submit)(void *user, const struct awaited_request *request);
-    /* Returns the bytes that were sent and wait for the client. */
+    /* Returns the number of bytes queued for the client. */
     size_t (*waiting_bytes)(const void *user);
-    /* Asks for one `drained` event once the waiting bytes have fallen to `bytes`. The event always comes later, even if
-       they are that low already. */
+    /* Requests one `drained` event for when at most `bytes` are queued. The event is always asynchronous, even if the
+       queue is already that short. */
     void (*await_drain)(void *user, size_t bytes);
-    /* Reports the memory that the method holds, for the connection's account. */
+    /* Reports the method's memory usage, which counts toward the connection's. */
     void (*report_memory)(void *user, size_t bytes);
-    /* While `held` is true, further messages from the client wait. NULL for an HTTP response, because the whole request
-       has arrived. */
+    /* Pauses the delivery of client messages while `held` is true. NULL for an HTTP body, whose request has arrived
+       completely. */
     void (*hold)(void *user, bool held);
 };
 
 struct etcd_text_stream;
 struct rest_write;
 
-/* The revision that a REST request requires a key to have, or not to have. */
+/* The ETag of an If-Match or If-None-Match header: a key's revision. */
 struct api_etag {
     bool given;
     bool any; /* "*": any revision, if the key exists */
@@ -272,7 +270,7 @@ struct api_condition {
     struct api_etag match, none_match;
 };
 
-/* The state that a REST request reads: that at a second (kv/revision_times.h), that of a revision, or the current one. */
+/* The state that a REST request reads: at a Unix time (kv/revision_times.h), at a revision, or the current state. */
 struct api_read_point {
     bool has_time;
     int64_t second;
@@ -283,22 +281,22 @@ struct api_call;
 /* Continues a call with the result that it waited for. Returns the same values as api_begin (api/routes.h). */
 typedef enum api_wait api_finisher(struct api_call *call, const struct kv_result *result);
 
-/* One request under way, with the buffers that its connection keeps. All zero before the first api_begin. */
+/* One HTTP request in progress, with buffers that its connection reuses. Zero it before the first api_begin. */
 struct api_call {
     struct api *api;
-    struct buffer *out;   /* where the answer goes; only until api_begin or api_finish returns */
+    struct buffer *out;   /* receives the response; valid only during api_begin and api_finish */
     api_finisher *finish; /* set by the handler if the call waits */
     uint32_t flags;       /* for the handler's own use */
     bool keep_alive;
     bool head;
-    bool is_from_script; /* a page in a browser has sent the request, and not a person who could answer a dialog */
-    bool only_checks;    /* answers only health and metrics; set once by the host */
-    /* Where the answer's head goes. NULL means before the body, as in HTTP/1.1. Set once by the host. */
+    bool is_from_script; /* sent by a script in a browser, so don't trigger a login dialog */
+    bool only_checks;    /* serve only health checks and metrics; set once by the server */
+    /* Receives the response header. If NULL, an HTTP/1.1 header is written to `out`. Set once by the server. */
     struct http_response *response;
     struct awaited_request awaited_request; /* what the call waits for, if it does */
     struct etcd_call *etcd;                 /* for the JSON gateway; NULL before its first call on this connection */
-    /* For answers in pieces. The host sets the first two fields once. `status` and `content_type` are set before the
-       first piece, or before `finish` if there is none. */
+    /* For streamed responses. The server sets the first two fields once. `status` and `content_type` are set before the
+       first piece, or before `finish` if there are no pieces. */
     const struct api_carrier *carrier;
     void *carrier_user;
     struct etcd_text_stream *stream;
@@ -306,30 +304,30 @@ struct api_call {
     const char *content_type;
     struct api_condition condition;
     struct api_read_point past;
-    struct rest_write *write; /* a write that takes more than one awaited request */
+    struct rest_write *write; /* a write that needs several awaited requests */
     struct usage_scan *usage; /* of GET /v1/usage */
     struct buffer key;        /* kept between calls on a connection, so that a get allocates nothing */
 };
 
-/* Events for an answer that comes in pieces: an awaited request has its result; the mark was reached; the connection is
-   full (etcd/stream.h); about a second has passed. */
+/* Events for a streamed response (etcd/stream.h), in this order: an awaited request has completed; the output has
+   drained; the connection is full; about a second has passed. */
 void api_stream_result(struct api_call *call, uint64_t tag, const struct kv_result *result);
 void api_stream_drained(struct api_call *call);
 void api_stream_full(struct api_call *call);
 void api_stream_tick(struct api_call *call, time_ns now);
-/* Returns true if the answer ends by itself, as fast as the client reads. */
+/* Returns true if the streamed response is finite, unlike a watch. */
 bool api_stream_ends(const struct api_call *call);
-/* Called when the node stops. Ends an answer that doesn't end by itself, and tells the client why. */
+/* Called at shutdown. Aborts an unbounded stream with an error. */
 void api_stream_stop(struct api_call *call);
-/* Called after the answer's `finish`, or when the client is gone. The host must drop the awaited requests that are
-   under way. */
+/* Called after the carrier's `finish`, or when the client has disconnected. The server must then cancel the awaited
+   requests in flight. */
 void api_stream_close(struct api_call *call);
 
-/* Returns an id for a new member that was given none. */
+/* Generates the ID of a new member. */
 member_id api_new_member_id(struct api *api);
 
-/* Returns why a member's vote doesn't count yet, or NULL if it does, and the member that it replaces has left. Part of
-   /readyz: whoever replaces machines one after the other waits for this before the next one goes. */
+/* Returns why this member's vote doesn't count yet, or NULL if it counts and any member that it replaces has left. Part
+   of /readyz, so that a rolling replacement waits before it removes the next host. */
 const char *api_vote_problem(const struct replog_status *log);
 
 #endif

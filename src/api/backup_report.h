@@ -1,8 +1,8 @@
 /*
- * backup_report.h - what an archiver, a restore drill or a backup tells the cluster, for the doctor and the metrics.
+ * Backup reports: the status that an archiver, a restore drill or a backup sends to the cluster.
  *
- * A report travels as one extra field of an AuthStatusRequest (proto/coracle.proto), which an etcd ignores. It carries
- * ages, not timestamps, so the sender's clock doesn't matter. An archiver sends one every two seconds.
+ * A report is an extra field of AuthStatusRequest (proto/coracle.proto), which etcd ignores. It carries ages rather
+ * than timestamps, so the sender's clock doesn't matter.
  */
 #ifndef CORACLE_API_BACKUP_REPORT_H
 #define CORACLE_API_BACKUP_REPORT_H
@@ -14,9 +14,9 @@
 #define BACKUP_PROBLEM_BYTES 256u
 
 enum backup_report_kind {
-    BACKUP_REPORT_VERIFYING = 1, /* the archiver doesn't know yet what the archive can restore */
-    BACKUP_REPORT_SAFE,          /* it has read the archive back: safe_age_ms and safe_revision are set */
-    BACKUP_REPORT_UNRESTORABLE,  /* a restore wouldn't find this cluster's recent state, whatever was reported before */
+    BACKUP_REPORT_VERIFYING = 1, /* the archiver hasn't verified yet what the archive can restore */
+    BACKUP_REPORT_SAFE,          /* the archive is verified; safe_age_ms and safe_revision are set */
+    BACKUP_REPORT_UNRESTORABLE,  /* a restore would lack the cluster's recent state; overrides earlier reports */
     BACKUP_REPORT_DRILL_PASSED,  /* `coracle archive check --restore`; safe_revision is the one that it compared */
     BACKUP_REPORT_DRILL_FAILED,
     BACKUP_REPORT_BACKUP_SAVED, /* `coracle backup` has stored its file; nothing else is set */
@@ -24,12 +24,12 @@ enum backup_report_kind {
 
 struct backup_report {
     enum backup_report_kind kind;
-    char target[BACKUP_TARGET_BYTES];   /* as backup_target_name gives it; only a backup has none */
-    char problem[BACKUP_PROBLEM_BYTES]; /* what an operator should look at, also with BACKUP_REPORT_SAFE; or "" */
-    bool is_writer;                     /* false for an archiver that stands by */
+    char target[BACKUP_TARGET_BYTES];   /* from backup_target_name; empty only for BACKUP_SAVED */
+    char problem[BACKUP_PROBLEM_BYTES]; /* a message for the operator, or ""; possible even with SAFE */
+    bool is_writer;                     /* false for a standby archiver */
     uint64_t safe_age_ms;               /* of the newest point in time that can be restored */
     uint64_t safe_revision;
-    uint64_t interval_ms; /* --interval: a healthy archive is up to this much behind */
+    uint64_t interval_ms; /* --interval: the maximum lag of a healthy archive */
     uint64_t size_bytes;  /* 0 if unknown */
     uint64_t error_count; /* since the archiver's start */
 };
@@ -38,9 +38,9 @@ struct backup_report {
 void backup_report_encode(const struct backup_report *report, struct buffer *request);
 
 /*
- * Reads the report of an AuthStatusRequest, and escapes its texts. A report of release 0.4 gets the target
- * BACKUP_UNNAMED_TARGET (kv/backup_registry.h). Errors: ERR_NOT_FOUND if there is no report, or one of a kind that this
- * release doesn't know; ERR_BAD_REQUEST if it is malformed.
+ * Decodes the report in an AuthStatusRequest, and escapes its strings. A report from release 0.4 gets the target
+ * BACKUP_UNNAMED_TARGET (kv/backup_registry.h). Errors: ERR_NOT_FOUND if there is no report or its kind is unknown;
+ * ERR_BAD_REQUEST if it is malformed.
  */
 enum error backup_report_decode(struct bytes request, struct backup_report *out);
 

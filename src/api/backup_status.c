@@ -2,11 +2,12 @@
 
 /* A timestamp that is up to this far in the future counts as the present. */
 #define CLOCK_SKEW_S 30u
-/* The text of a problem may differ in every report. A standby has to repeat its problem before that expires. */
+/* A problem's text may differ in every report, so it is written to the log at most this often. A standby's problem must
+   be refreshed before it expires. */
 #define PROBLEM_REPEAT_S (BACKUP_STANDBY_PROBLEM_S / 2)
-/* After this, a standby's SAFE report counts as the writer's. */
+/* If the writer has been silent for this long, a standby's SAFE report is treated as the writer's. */
 #define WRITER_SILENCE_S (BACKUP_HEARTBEAT_S + 10)
-/* A longer interval can't be meant, and would turn the alarm off. */
+/* Caps the reported interval. A longer one is a mistake, and would disable the alarm. */
 #define INTERVAL_S_MAX 86400u
 
 _Static_assert(BACKUP_TARGET_BYTES <= BACKUP_TEXT_BYTES && BACKUP_PROBLEM_BYTES <= BACKUP_TEXT_BYTES,
@@ -17,7 +18,7 @@ static uint64_t seconds_of(time_ns time)
     return time > 0 ? (uint64_t)(time / TIME_NS_PER_S) : 0;
 }
 
-/* ---- taking reports ---- */
+/* ---- receiving reports ---- */
 
 struct backup_event backup_event_of(const struct backup_registry *registry, const struct backup_report *report,
                                     struct backup_clock now)
@@ -44,7 +45,8 @@ struct backup_event backup_event_of(const struct backup_registry *registry, cons
     bool is_drill = report->kind == BACKUP_REPORT_DRILL_PASSED || report->kind == BACKUP_REPORT_DRILL_FAILED;
     if (is_drill || report->kind == BACKUP_REPORT_BACKUP_SAVED || report->is_writer) return event;
 
-    /* Archivers on two machines may have different names for one shared directory. Then no writer uses this one. */
+    /* Archivers on two hosts may have different names for one shared directory, so a standby's target may have no
+       writer. */
     const struct archive_record *record = backup_registry_find(registry, event.target);
     bool has_writer = record != NULL && record->version != 0 &&
                       backup_seconds_between(event.time_s, record->reported_s) < WRITER_SILENCE_S;
@@ -113,7 +115,7 @@ void safe_points_note(struct safe_points *points, const struct backup_registry *
         if (!has_version(registry, point->version)) point->version = 0;
         if (point->version == record->version || (point->version == 0 && slot == NULL)) slot = point;
     }
-    /* Without a free slot, the heartbeats in the log have to do. */
+    /* If there is no free slot, the status relies on the heartbeats in the log. */
     if (slot != NULL) *slot = (struct safe_point){record->version, event->time_s - event->safe_s, now};
 }
 
@@ -122,14 +124,15 @@ void safe_points_report(const struct safe_points *points, struct backup_clock no
     for (size_t i = 0; i < ARRAY_COUNT(points->items); i++) {
         const struct safe_point *point = &points->items[i];
         if (point->version == 0) continue;
-        /* The wall clock may be set back, and the monotonic one is paused while the machine is suspended. */
+        /* Use the larger interval: the wall clock may be set back, and the monotonic clock pauses while the host is
+           suspended. */
         time_ns wall = now.wall - point->heard.wall, monotonic = now.monotonic - point->heard.monotonic;
         uint64_t age_s = point->age_s + seconds_of(wall > monotonic ? wall : monotonic);
         out->lags[i] = (struct archive_lag){point->version, age_s < UINT32_MAX ? (uint32_t)age_s : UINT32_MAX};
     }
 }
 
-/* ---- judging ---- */
+/* ---- computing the status ---- */
 
 static uint64_t age_of(uint64_t timestamp_s, uint64_t now_s)
 {

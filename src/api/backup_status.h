@@ -1,14 +1,15 @@
 /*
- * backup_status.h - how the cluster's archives and its last backup are, for the diagnostics, the metrics and
- * GET /v1/backups.
+ * backup_status.h - the health of the cluster's archives and last backup, for the diagnostics, the metrics and GET
+ * /v1/backups.
  *
- * The source is the replicated registry (kv/backup_registry.h). An archiver reports every two seconds, but a report goes
- * into the log only if it changes the archive's state, or if the record is BACKUP_HEARTBEAT_S old. In between, the
- * member that gets the reports keeps the safe point in memory, and tells the others its age (member_report.h). Such a
- * lag belongs to one version of a record, so it can't hide what the writer has reported to the log since.
+ * The source is the replicated registry (kv/backup_registry.h). An archiver reports every two seconds, but a report is
+ * written to the log only if it changes the archive's state, or if the record is BACKUP_HEARTBEAT_S old. In between,
+ * the member that receives the reports keeps the safe point (the newest restorable time) in memory, and sends its age
+ * to the other members (member_report.h). That age is tied to one version of the record, so it can't override a later
+ * report in the log.
  *
- * An age from a running member doesn't depend on clocks that agree. A timestamp from the log does. If it lies in the
- * future, its age is BACKUP_AGE_UNKNOWN, which is older than every limit.
+ * An age from a running member doesn't need synchronized clocks, but a timestamp from the log does. A timestamp in the
+ * future has the age BACKUP_AGE_UNKNOWN, which exceeds every limit.
  */
 #ifndef CORACLE_API_BACKUP_STATUS_H
 #define CORACLE_API_BACKUP_STATUS_H
@@ -19,7 +20,7 @@
 
 /* Half of ARCHIVE_BEHIND_S, so that the log alone shows a healthy archive as healthy. */
 #define BACKUP_HEARTBEAT_S 30u
-/* Added to the archiver's interval. An archiver that is restarted, or replaced by a standby, catches up sooner. */
+/* The tolerated lag beyond the archiver's interval. It covers a restart of the archiver, or a failover to a standby. */
 #define ARCHIVE_BEHIND_S 60u
 #define ARCHIVE_FIRST_BASE_BACKUP_S 3600u
 #define ARCHIVE_DRILL_OVERDUE_S (15 * 86400u)
@@ -31,9 +32,9 @@ struct backup_clock {
     time_ns wall, monotonic;
 };
 
-/* ---- taking reports ---- */
+/* ---- receiving reports ---- */
 
-/* The safe points that writers have reported to this member. All zero means that there are none. */
+/* The safe points that active archivers have reported to this member. Zero-initialized means empty. */
 struct safe_points {
     struct safe_point {
         uint32_t version; /* of the archive_record; 0 if the slot is free */
@@ -42,25 +43,25 @@ struct safe_points {
     } items[MEMBER_REPORT_LAGS_MAX];
 };
 
-/* Returns the event for a report. Its views point into the report. */
+/* Converts a report to a registry event, which points into the report. */
 struct backup_event backup_event_of(const struct backup_registry *registry, const struct backup_report *report,
                                     struct backup_clock now);
-/* Returns true if the event has to go into the log. */
+/* Returns true if the event must be written to the log. */
 bool backup_event_is_due(const struct backup_registry *registry, const struct backup_event *event);
 
-/* Keeps the safe point of a writer's SAFE event, if the registry has the archive as safe. Ignores all other events. */
+/* Records the safe point of a SAFE event, if the registry has the archive as ARCHIVE_SAFE. Ignores all other events. */
 void safe_points_note(struct safe_points *points, const struct backup_registry *registry,
                       const struct backup_event *event, struct backup_clock now);
 void safe_points_report(const struct safe_points *points, struct backup_clock now, struct member_get_stats *out);
 
-/* ---- judging ---- */
+/* ---- computing the status ---- */
 
 struct archive_status {
     const struct archive_record *record;
     uint64_t safe_age_s;  /* only with ARCHIVE_SAFE */
     uint64_t drill_age_s; /* only if a drill has run */
     bool is_silent;       /* no writer has reported for ARCHIVE_BEHIND_S */
-    bool is_behind;       /* the safe point is too old, or there should be one by now */
+    bool is_behind;       /* the safe point is too old, or the first one is overdue */
     const char *problem;  /* the writer's, or else a standby's; "" if there is none */
 };
 
@@ -70,7 +71,7 @@ struct backup_status {
     struct archive_status archives[BACKUP_REGISTRY_TARGETS_MAX]; /* registry->count of them */
 };
 
-/* `reports` are those of the members that can be reached, this one included. *out borrows the registry. */
+/* `reports` come from all reachable members, including this one. *out borrows the registry. */
 void backup_status_compute(const struct backup_registry *registry, const struct member_get_stats *reports,
                            uint32_t report_count, time_ns wall_clock, struct backup_status *out);
 

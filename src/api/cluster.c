@@ -1,6 +1,5 @@
 /*
- * cluster.c - /v1/cluster and /version. Identities are strings of 16 hexadecimal digits, because JSON's numbers can't
- * hold 64 bits.
+ * ---- GET /v1/cluster and /version; IDs are 16 hex digits, because JSON numbers can't hold 64 bits ----
  */
 #include <inttypes.h>
 
@@ -52,13 +51,13 @@ static void write_progress(struct buffer *out, const struct api_host *host, memb
     }
 }
 
-/* Only users may learn the addresses and figures of the members, and a witness can't tell who is a user. */
+/* Only authenticated users may see the addresses and stats of members, and a witness can't authenticate users. */
 static bool is_withheld(const struct api *api, bool self)
 {
     return api->host->is_witness && !self && !replog_join_is_open(api->replog);
 }
 
-/* Writes the id of the key that the member proves, if it is known. This node's own key may not be pinned yet. */
+/* Writes the ID of the member's public key, if it is known. This node's own key may not be pinned yet. */
 static void write_key_id(struct buffer *out, const struct api *api, const struct configured_member *member, bool self)
 {
     const struct public_key *key = self ? &api->host->member.key : &member->key;
@@ -145,7 +144,7 @@ static void write_alarms_json(struct buffer *out, const struct alarms *alarms)
     buffer_append_byte(out, ']');
 }
 
-/* Writes the ports to which other machines can connect without TLS. */
+/* Writes the ports that other hosts can reach without TLS. */
 static void write_exposed_ports(struct buffer *out, const struct api_host *host)
 {
     buffer_append_string(out, ",\"unencrypted_ports\":[");

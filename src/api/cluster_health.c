@@ -16,7 +16,7 @@ const struct peer_stats *api_find_peer(const struct api_host *host, member_id id
     return NULL;
 }
 
-/* Returns the days until the first certificate of the node ends, plus 1. Returns 0 if there is none. */
+/* Returns the days until the node's first certificate expires, plus 1. Returns 0 if there is no certificate. */
 static uint64_t certificate_days(const struct api_host *host)
 {
     uint64_t first = 0;
@@ -35,7 +35,7 @@ static uint64_t saturating_excess(uint64_t value, uint64_t over)
     return value > over ? value - over : 0;
 }
 
-/* Returns the size of the state that this member's snapshots have. A witness keeps those of the others. */
+/* Returns the size of the state in this member's snapshots. A witness stores the snapshots of data members. */
 static uint64_t state_bytes_of(const struct api *api)
 {
     const struct api_host *host = api->host;
@@ -56,7 +56,7 @@ struct disk_headroom api_disk_headroom(const struct api *api)
     if (!space->is_known) return (struct disk_headroom){0};
     const struct member_config *config = host->member_config;
     uint64_t state_bytes = state_bytes_of(api);
-    /* The log grows until a snapshot is due, keeps a tail for peers, and always needs room for the next segment. */
+    /* The WAL grows until a snapshot is due, retains a tail for peers, and always needs space for the next segment. */
     uint64_t due_bytes = host->is_witness ? state_bytes : state_bytes / 100 * config->snapshot_state_percent;
     if (due_bytes < config->snapshot_log_bytes_min) due_bytes = config->snapshot_log_bytes_min;
     uint64_t growth_bytes = saturating_excess(due_bytes + config->log_tail_bytes, host->member.log_bytes);
@@ -68,7 +68,7 @@ struct disk_headroom api_disk_headroom(const struct api *api)
     return log.free_bytes + snapshots.needed_bytes <= snapshots.free_bytes + log.needed_bytes ? log : snapshots;
 }
 
-/* Both sides of each difference are taken at one moment, so the result means something also in a report that is old. */
+/* The leader computes each lag from indexes read at the same time, so the lag stays meaningful in an old report. */
 static void cluster_report_progress(const struct api_host *host, struct member_progress out[static MEMBERS_MAX])
 {
     const struct raft_status *raft = &host->log.raft;
@@ -205,7 +205,7 @@ void api_backup_status(const struct api *api, struct backup_status *out)
     backup_status_compute(kv_backups(api->kv), reports, count, api->host->wall_clock, out);
 }
 
-/* ---- GET /v1/findings ---- */
+/* ---- the diagnostics route ---- */
 
 static void collect_cluster_state(struct api *api, struct cluster_state *state, struct member_get_stats *reports)
 {
@@ -230,7 +230,7 @@ static void collect_cluster_state(struct api *api, struct cluster_state *state, 
         *out = (struct member_state){.member = member,
                                      .is_reachable = is_self || (peer != NULL && peer->reachable),
                                      .entries_behind = UINT64_MAX};
-        /* Reports are also missing for a moment after a start. */
+        /* A missing report alone proves nothing: reports are also briefly missing after a start. */
         out->is_empty = !state->has_leader && peer != NULL && peer->reachable && peer->report.size == 0;
         out->version = is_self ? api->host->version : peer != NULL ? peer->version : "";
         if (api_find_report(api, member->id, &reports[i])) out->report = &reports[i];
@@ -268,7 +268,8 @@ enum api_wait api_diagnostics(struct api_call *call, const struct http1_request 
     struct buffer body = {0};
     collect_cluster_state(api, &state, reports);
     diagnostics_evaluate(&state, diagnostics);
-    /* A witness may be the only one that can say for whom the cluster waits. The rest is for users only. */
+    /* A witness may be the only member left to say which members the cluster waits for. So it sends the summary, but
+       not the details, which require authentication. */
     if (api->host->is_witness) diagnostics->count = 0;
     write_diagnostics_json(diagnostics, &body);
     mem_free(diagnostics);

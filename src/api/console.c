@@ -1,5 +1,5 @@
 /*
- * console.c - serves the console's files below /console/, and sends browsers there that ask for "/".
+ * console.c - serves the console's files below /console/, and redirects browsers there from "/".
  */
 #define _GNU_SOURCE 1 /* for memmem */
 #include "console/console.h"
@@ -9,8 +9,8 @@
 
 #define CONSOLE_PATH "/console/"
 
-/* The page shows texts that strangers may have written. If one of them became markup after all, it still couldn't run a
-   script or send anything to another origin (Content Security Policy Level 3). */
+/* The page shows untrusted keys and values. Even if one were interpreted as markup, this Content Security Policy (Level
+   3) keeps it from running a script or sending data to another origin. */
 #define POLICY                                                                                                         \
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "   \
     "form-action 'none'; frame-ancestors 'none'"

@@ -3,7 +3,7 @@
 #include "codec/base64.h"
 #include "http/http1.h"
 
-/* Schemes are compared without regard to case (RFC 9110 §11.1). */
+/* Schemes are case-insensitive (RFC 9110 §11.1). */
 static bool strip_auth_scheme(struct bytes *header, const char *scheme)
 {
     size_t size = strlen(scheme);

@@ -1,5 +1,5 @@
 /*
- * credentials.h - reads a request's credentials: a token, or a user's name and password. (RFC 7617, RFC 6750)
+ * credentials.h - parses a request's credentials: an auth token (RFC 6750), or a user name and password (RFC 7617).
  */
 #ifndef CORACLE_API_CREDENTIALS_H
 #define CORACLE_API_CREDENTIALS_H
@@ -13,7 +13,7 @@ struct credentials {
     struct bytes text; /* a view of the token, or of name and password as encoded by HTTP Basic */
 };
 
-/* Reads the value of the header "authorization", or of etcd's "token". A text without a scheme is a token. */
+/* Parses the "authorization" header, or etcd's "token" header. A value without a scheme is an auth token. */
 struct credentials credentials_of(struct bytes header);
 
 /* Decodes name and password into `out`. *name and *password are views of it. Returns false if the text is malformed. */

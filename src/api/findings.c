@@ -3,11 +3,11 @@
 
 #include <stdarg.h>
 
-/* The certificates' warnings begin with those in the log. */
+/* The same threshold as for the certificate expiration warnings in the node's log. */
 #define CERTIFICATE_DAYS 30u
 /* A member that lags less catches up within a second. */
 #define ENTRIES_BEHIND 10000u
-/* A log on a disk that syncs more slowly makes every write slow. */
+/* Above this WAL sync time, every write is noticeably slow. */
 #define SLOW_SYNC_US 100000u
 /* A node has this many threads, and starts some of them only when it needs them. */
 #define THREADS_NEEDED 8u
@@ -33,7 +33,7 @@ static void format_into(char *out, size_t size, const char *format, ...)
     va_end(arguments);
 }
 
-/* Adds a finding behind those that are as bad. The caller fills in `why` and `command`. */
+/* Inserts a diagnostic after all that are at least as severe. The caller fills in `why` and `command`. */
 static struct diagnostic *add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 static struct diagnostic *add_diagnostic(struct diagnostics *out, enum diagnostic_level level, const char *format, ...)
@@ -60,8 +60,8 @@ static const char *member_label(const struct member_state *state)
     return state->member->node_id[0] != '\0' ? state->member->node_id : "the member that hasn't started yet";
 }
 
-/* Returns true if the name can stand in a shell command as it is. A member that hasn't started has no name, and 0.4 let
-   any name in. */
+/* Returns true if the name is safe to use unquoted in a shell command. An unstarted member has no name, and release 0.4
+   accepted any name. */
 static bool has_plain_name(const struct member_state *state)
 {
     return node_id_is_valid(bytes_of_string(state->member->node_id));
@@ -72,7 +72,7 @@ static const char *plural_suffix(uint64_t count)
     return count == 1 ? "" : "s";
 }
 
-/* `whole` isn't 0. Both numbers come from another member, and may be anything. */
+/* `whole` must not be 0. Both numbers come from another member, so they may be large enough to overflow. */
 static uint64_t percent_of(uint64_t part, uint64_t whole)
 {
     return part <= UINT64_MAX / 100 ? 100 * part / whole : part / (whole / 100 + 100);
@@ -83,7 +83,7 @@ static bool state_is_voter(const struct member_state *state)
     return state->member->role == MEMBER_VOTER;
 }
 
-/* A node that has lost its whole disk reports nothing until it has heard from the others. */
+/* A wiped node sends no report until it has rejoined. */
 static bool is_recovering(const struct member_state *state)
 {
     return state->report != NULL ? state->report->is_recovering != 0 : state->is_empty;
@@ -105,7 +105,7 @@ static void check_reachability(const struct member_state *state, struct diagnost
                                                        member_label(state), (unsigned long long)state->entries_behind);
         WHY(diagnostic, "It is catching up. If the number doesn't fall, its disk or its network is too slow.");
     }
-    /* A learner that serves clients is meant to stay one. */
+    /* A learner that serves clients is meant to remain a learner. */
     bool stays_learner =
         state->member->role == MEMBER_LEARNER && state->report != NULL && state->report->serves_as_learner != 0;
     if (!state_is_voter(state) && !stays_learner) {
@@ -279,9 +279,9 @@ static void check_clock(const struct cluster_state *cluster, const struct member
     COMMAND(diagnostic, "timedatectl status");
 }
 
-/* ---- rules for all members together ---- */
+/* ---- cluster-wide rules ---- */
 
-/* The policy is only a risk if other machines can reach a peer port without a certificate. */
+/* Admission by address is only a risk if other hosts can reach a peer port without a certificate. */
 static void check_admission(const struct cluster_state *cluster, struct diagnostics *out)
 {
     if (!cluster->trusts_addresses) return;
@@ -324,7 +324,7 @@ static void check_size(const struct cluster_state *cluster, struct diagnostics *
     COMMAND(diagnostic, "coracle member add");
 }
 
-/* Two voters on one machine are lost together. */
+/* Two voters on one host fail together. */
 static void check_shared_hosts(const struct cluster_state *cluster, struct diagnostics *out)
 {
     for (uint32_t i = 0; i < cluster->member_count; i++) {
@@ -410,7 +410,7 @@ static void check_drill(const struct archive_status *archive, struct diagnostics
     }
 }
 
-/* Each archive and the last backup are judged on their own, so that a good one never hides a bad one. */
+/* Each archive and the last backup are checked separately, so that a healthy one never hides a broken one. */
 static void check_backups(const struct backup_status *backups, struct diagnostics *out)
 {
     const struct backup_registry *registry = backups->registry;
@@ -467,9 +467,10 @@ static void check_alarms(const struct cluster_state *cluster, struct diagnostics
     }
 }
 
-/* ---- the sentence ---- */
+/* ---- the summary ---- */
 
-/* Names the voters that are away. A member that has lost its data needs all of them (replog/raft/raft.h, 'Recovering'). */
+/* Names the unreachable voters. A member that has lost its data needs all of them (replog/raft/raft.h,
+   'Recovering'). */
 static void summarize_missing_voters(const struct cluster_state *cluster, unsigned missing, struct diagnostics *out)
 {
     struct buffer names = {0};
@@ -492,7 +493,7 @@ static void summarize_missing_voters(const struct cluster_state *cluster, unsign
     buffer_free(&names);
 }
 
-/* `voters` and `serving` count the members with data. */
+/* `voters` and `serving` count only data members. */
 static void summarize_with_witness(unsigned voters, unsigned serving, bool witness_votes, unsigned spare,
                                    const char *rejected, struct diagnostics *out)
 {

@@ -1,9 +1,9 @@
 /*
- * findings.h - what is wrong with a cluster, what it means, and which command helps. The console, `coracle doctor` and
- * GET /v1/findings show the same list.
+ * findings.h - the rules that diagnose a cluster. Each diagnostic says what is wrong, what that means, and which
+ * command helps. The console and `coracle doctor` show the list that the REST API returns.
  *
- * The rules look at what the members report about themselves (member_report.h), and at what this member knows of the
- * others. They remember nothing themselves; what is known about backups comes from backup_status.h.
+ * The rules are stateless. Their inputs are the members' reports (member_report.h), this member's view of its peers,
+ * and the backup status (backup_status.h).
  */
 #ifndef CORACLE_API_FINDINGS_H
 #define CORACLE_API_FINDINGS_H
@@ -14,14 +14,14 @@
 #include "replog/running_member.h"
 
 enum diagnostic_level {
-    DIAGNOSTIC_NOTE,    /* good to know; nobody has to do anything */
+    DIAGNOSTIC_NOTE,    /* informational; no action needed */
     DIAGNOSTIC_WARNING, /* will cause trouble, or the cluster can't lose another member */
-    DIAGNOSTIC_BAD,     /* requests fail, or data are in danger */
+    DIAGNOSTIC_BAD,     /* requests fail, or data is at risk */
 };
 
 struct diagnostic {
     enum diagnostic_level level;
-    char what[160];    /* a sentence without its full stop */
+    char what[160];    /* a sentence without the final period */
     char why[480];     /* what it means, and what to do */
     char command[160]; /* the command that helps; "" if there is none */
 };
@@ -29,20 +29,20 @@ struct diagnostic {
 #define DIAGNOSTICS_MAX 64u
 
 struct diagnostics {
-    char sentence[160]; /* the state in one or two sentences */
+    char sentence[160]; /* a summary of the cluster's state */
     enum diagnostic_level level;
     uint32_t count;
-    struct diagnostic items[DIAGNOSTICS_MAX]; /* the worst first */
+    struct diagnostic items[DIAGNOSTICS_MAX]; /* most severe first */
 };
 
-/* One member, as the member that makes the list sees it. */
+/* The local view of one member. */
 struct member_state {
     const struct configured_member *member;
     bool is_reachable;
     bool is_empty;                         /* its node runs, but has no log yet */
     uint64_t entries_behind;               /* UINT64_MAX if unknown */
     const char *version;                   /* "" if unknown */
-    const struct member_get_stats *report; /* NULL if none came lately */
+    const struct member_get_stats *report; /* NULL if there is no recent report */
 };
 
 struct cluster_state {
@@ -52,8 +52,8 @@ struct cluster_state {
     bool is_over_quota, is_corrupt; /* the alarms of the cluster */
     bool has_authentication;
     bool trusts_addresses;       /* the admission policy is ADMISSION_ADDRESSES */
-    uint64_t report_interval_ms; /* a clock in a report seems behind by up to this time */
-    int64_t now_ms;              /* this member's clock, in milliseconds since 1970 */
+    uint64_t report_interval_ms; /* a report's clock may lag by this much because of the report's age */
+    int64_t now_ms;              /* this member's Unix time */
     struct backup_status backups;
 };
 

@@ -49,8 +49,8 @@ void api_alarms(const struct api *api, struct alarms *out)
     if (log->diverged) alarms_set(out, (struct alarm){log->self, ALARM_CORRUPT}, true);
 }
 
-/* Returns why the node is unhealthy, as far as it can tell by itself, or "" if it is healthy. The texts are etcd's,
-   because monitoring tools look for them. */
+/* Returns why the node is unhealthy according to its local state, or "" if it is healthy. The texts are etcd's, because
+   monitoring tools match them. */
 static const char *health_problem(const struct api *api, struct bytes query, bool serializable)
 {
     if (api->kv == NULL) return "WAITING FOR MEMBERS";
@@ -101,7 +101,7 @@ static const char *const check_names[CHECK_COUNT] = {
 #define LIVE_CHECKS BIT(CHECK_SERIALIZABLE_READ)
 #define READY_CHECKS (BIT(CHECK_COUNT) - 1)
 
-/* api_call.flags; the bits above them are the checks to do. */
+/* api_call.flags. The bits from CHECKS_SHIFT up select the checks to run. */
 #define IS_VERBOSE 1u
 #define IS_LIVEZ 2u
 #define CHECKS_SHIFT 16
@@ -128,7 +128,7 @@ static const char *check_problem(const struct api *api, enum check check, bool l
         if (read != ERR_OK) return error_text(read);
         return log->raft.leader == 0 ? error_text(ERR_NO_LEADER) : NULL;
     case CHECK_NON_LEARNER:
-        /* A load balancer should send clients to a learner that is there to serve them. */
+        /* A learner that is configured to serve clients is ready for a load balancer. */
         if (api->host->serves_as_learner && configuration_is_learner(log->members, log->self)) return NULL;
         return api_vote_problem(log);
     default:
@@ -196,7 +196,7 @@ static enum api_wait begin_checks(struct api_call *call, const struct http1_requ
     call->flags = checks << CHECKS_SHIFT | (live ? IS_LIVEZ : 0);
     if (http1_query_parameter(request->query, "verbose").data != NULL) call->flags |= IS_VERBOSE;
 
-    /* If the read can only fail, the answer doesn't wait for it. */
+    /* Don't wait for a read that is certain to fail. */
     bool reads = (checks & BIT(CHECK_LINEARIZABLE_READ)) != 0;
     if (reads && !call->api->host->shutting_down &&
         check_problem(call->api, CHECK_LINEARIZABLE_READ, live, ERR_OK) == NULL) {

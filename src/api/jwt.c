@@ -59,7 +59,7 @@ static const json_t *read_object(struct bytes part, struct arena *arena)
     return json_is_object(object) ? object : NULL;
 }
 
-/* Returns false unless the value is a whole number that isn't negative. */
+/* Returns false unless the value is a nonnegative integer. */
 static bool read_count(const json_t *value, uint64_t *out)
 {
     if (json_is_integer(value)) {
@@ -101,7 +101,7 @@ bool jwt_read(struct bytes token, const char *algorithm, struct jwt *out)
     work_add(token.size * WORK_JSON_BYTE);
     out->signed_part = bytes_of(token.data, header_part.size + 1 + claims_part.size);
 
-    /* "crit" lists extensions that must be understood (RFC 7515 §4.1.11), and none is. */
+    /* "crit" lists extensions that must be understood (RFC 7515 §4.1.11). We support none. */
     struct arena arena = {0};
     const json_t *header = read_object(header_part, &arena);
     bool good = strcmp(json_get_text(header, "alg"), algorithm) == 0 && json_object_get(header, "crit") == NULL &&

@@ -1,8 +1,10 @@
 /*
- * jwt.h - JSON Web Tokens that name a user, as etcd makes them. (RFC 7515, RFC 7519)
+ * jwt.h - issues and verifies JSON Web Tokens in etcd's format (RFC 7515, RFC 7519): syntax, signature and validity
+ * period.
  *
- * The claims are "username", "revision" (the users' revision when the token was made), and optionally "exp" and
- * "nbf". Other claims are ignored, as in etcd. This module only reads and writes the text. port/crypto.h makes and checks the signatures.
+ * The claims are "username", "revision" (the auth revision at the time of issue), and optionally "exp" and "nbf". Other
+ * claims are ignored, as in etcd. The cryptography is behind port/signer.h. identities.c caches verified tokens, and
+ * maps them to users.
  */
 #ifndef CORACLE_API_JWT_H
 #define CORACLE_API_JWT_H
@@ -16,17 +18,17 @@ struct jwt {
     struct buffer signature;
     struct buffer user;
     uint64_t revision;
-    uint64_t not_before_s; /* since 1970; 0 if the token has no such claim */
-    uint64_t expires_s;    /* since 1970; UINT64_MAX if the token never expires */
+    uint64_t not_before_s; /* Unix time; 0 if the token has no such claim */
+    uint64_t expires_s;    /* Unix time; UINT64_MAX if the token never expires */
 };
 
-/* Appends the part of a token that is signed. */
+/* Appends the header and the claims, which are the signature's input. */
 void jwt_write(const char *algorithm, struct bytes user, uint64_t revision, uint64_t expires_s, struct buffer *out);
 /* Appends the signature. */
 void jwt_write_signature(struct bytes signature, struct buffer *out);
 
-/* Returns false if the token is malformed, lacks a claim, has a claim of the wrong type or twice, or was signed by another algorithm. Call jwt_free in any
-   case. */
+/* Parses a token without verifying its signature. Returns false if it is malformed, names another algorithm, or has a
+   missing, duplicate or mistyped claim. Call jwt_free in any case. */
 bool jwt_read(struct bytes token, const char *algorithm, struct jwt *out);
 void jwt_free(struct jwt *jwt);
 

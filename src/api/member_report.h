@@ -1,6 +1,6 @@
 /*
- * member_report.h - what a member tells the others about itself in its Status messages, twice a second. So each of them can
- * show the state of the whole cluster.
+ * member_report.h - the stats that each member sends to its peers in Status messages, twice a second. They let any
+ * member show the state of the whole cluster.
  *
  * Encoded as MemberReport of proto/coracle.proto. Unknown fields are skipped, and missing ones are 0.
  */
@@ -12,12 +12,12 @@
 
 /* The leader's view of one member, which may be the leader itself. */
 struct member_progress {
-    member_id id;            /* 0 if the place is unused */
+    member_id id;            /* 0 if the slot is unused */
     uint64_t entries_behind; /* committed entries that aren't known to be on the member's disk */
-    uint64_t round_trip_us;  /* from the leader and back; 0 if unknown */
+    uint64_t round_trip_us;  /* measured by the leader; 0 if unknown */
 };
 
-/* How far an archive is behind, as its writer has told the member (backup_status.h). */
+/* An archive's lag, as its archiver reported it to the member (backup_status.h). */
 struct archive_lag {
     uint32_t version; /* of the archive's record in the backup registry; 0 if the slot is unused */
     uint32_t age_s;   /* of the newest point in time that can be restored */
@@ -25,9 +25,9 @@ struct archive_lag {
 #define MEMBER_REPORT_LAGS_MAX 5u
 
 struct member_get_stats {
-    uint64_t clock_ms;          /* the member's clock, since 1970 */
-    uint64_t machine;           /* the same for members on one machine; 0 if unknown */
-    uint64_t log_sync_us;       /* the mean of the log's writes in the last minutes; 0 if there was none */
+    uint64_t clock_ms;          /* the member's Unix time */
+    uint64_t machine;           /* identifies the host; 0 if unknown */
+    uint64_t log_sync_us;       /* mean WAL write and sync time in the last minutes; 0 if there was none */
     uint64_t data_bytes;        /* of keys, values and history, in memory */
     uint64_t quota_bytes;       /* 0 means no limit */
     uint64_t quota_used_bytes;  /* of quota_bytes */
@@ -36,14 +36,14 @@ struct member_get_stats {
     uint64_t open_files;        /* of the process */
     uint64_t open_files_max;    /* its limit */
     uint64_t thread_room;       /* the threads that it may still start, plus 1; 0 if there is no limit */
-    uint64_t certificate_days;  /* until the first certificate of the node ends, plus 1; 0 if there is none */
-    uint64_t exposed_ports;     /* ports that others can reach without TLS: bit 0 clients, bit 1 members */
-    uint64_t unguarded_ports;   /* ports where others need neither a certificate nor the secret; the same bits */
+    uint64_t certificate_days;  /* until the node's first certificate expires, plus 1; 0 if there is none */
+    uint64_t exposed_ports;     /* ports reachable without TLS: bit 0 for clients, bit 1 for peers */
+    uint64_t unguarded_ports;   /* ports that need neither a certificate nor the secret; same bits */
     uint64_t early_compactions; /* how often the history was compacted early, since the start */
-    uint64_t durable_index;     /* the last entry of the log that is on the disk */
-    uint64_t is_recovering;     /* doesn't count for a quorum */
+    uint64_t durable_index;     /* the last log index that is on disk */
+    uint64_t is_recovering;     /* doesn't count toward a quorum */
     uint64_t is_disk_full;
-    uint64_t has_other_secret; /* the secret in its settings isn't the cluster's */
+    uint64_t has_other_secret; /* its configured cluster secret differs from the replicated one */
     uint64_t priority;
     uint64_t serves_as_learner;
     uint64_t audit_lines_missing; /* since the start */

@@ -1,7 +1,7 @@
 /*
- * metrics.c - /metrics in Prometheus' text format 0.0.4. Metrics that etcd has, too, have etcd's names, types and
- * labels, so that its dashboards and alerts work. The names of all others begin with coracle_.
- * deploy/prometheus/alerts.yaml has alerts for both.
+ * metrics.c - /metrics in the Prometheus text format 0.0.4. Metrics that also exist in etcd use its names, types and
+ * labels, so that its dashboards and alerts work. All other names start with coracle_. deploy/prometheus/alerts.yaml
+ * has alerts for both.
  */
 #include <inttypes.h>
 
@@ -38,7 +38,7 @@ static void metric_double(struct buffer *out, const char *name, const char *type
     buffer_append_format(out, "%s %.9g\n", name, value);
 }
 
-/* `label` is "" or `Name="value",`, as it stands before le. */
+/* `label` is "" or `Name="value",`, and is written before the `le` label. */
 static void histogram_rows(struct buffer *out, const char *name, const char *label,
                            const struct duration_histogram *values)
 {
@@ -142,7 +142,7 @@ static void metrics_write_alarms(struct buffer *out, const struct api *api)
     }
 }
 
-/* Without a quota the value is infinite, so that no size is close to it. */
+/* Without a quota the value is +Inf, so that usage alerts never fire. */
 static void write_quota(struct buffer *out, uint64_t quota_bytes)
 {
     static const char name[] = "etcd_server_quota_backend_bytes";
@@ -208,8 +208,7 @@ static void write_watches(struct buffer *out, const struct api *api)
 static void write_disk(struct buffer *out, const struct api *api)
 {
     const struct api_host *host = api->host;
-    /* A change only has to reach the log. So the time to write and sync the log corresponds to both of etcd's
-       metrics. */
+    /* A write is committed once it is in the WAL, so the WAL sync time serves as both of etcd's disk metrics. */
     metric_histogram(out, "etcd_disk_wal_fsync_duration_seconds",
                      "How long it took to write and sync a batch of the log.", &host->member.log_sync);
     metric_histogram(out, "etcd_disk_backend_commit_duration_seconds",
@@ -267,7 +266,7 @@ static void peer_row(struct buffer *out, const char *name, const char *label, me
     buffer_append_format(out, "%s{%s=\"%" PRIx64 "\"} %" PRIu64 "\n", name, label, peer, value);
 }
 
-/* Writes which members this one knows, and which of them it is connected to. */
+/* Writes the known peers, and which of them are connected. */
 static void write_connections(struct buffer *out, member_id self, const struct member_stats *member)
 {
     static const char *const names[] = {"etcd_network_known_peers", "etcd_network_active_peers"},
@@ -330,8 +329,8 @@ static void write_handled(struct buffer *out, const char *labels, const struct a
     }
 }
 
-/* All methods and codes are listed from the start. If a counter appeared only with its first failure, a rate would
-   never include that failure. */
+/* All methods and codes are exported from the start. If a counter first appeared with the value 1, rate() would miss
+   that event. */
 static void write_calls(struct buffer *out, const struct api_method_calls *calls)
 {
     static const struct {
@@ -450,7 +449,7 @@ static void write_audit(struct buffer *body, const struct audit *audit)
                    status.rejections_left_out);
 }
 
-/* An unknown age exceeds every limit of an alert. */
+/* An unknown age is written as +Inf, so that it triggers every alert threshold. */
 static void metrics_append_value(struct buffer *out, uint64_t value)
 {
     if (value == BACKUP_AGE_UNKNOWN) {

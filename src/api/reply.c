@@ -32,7 +32,7 @@ enum api_wait api_reply_json(const struct api_call *call, struct buffer *body)
     return API_DONE;
 }
 
-/* Returns what a client can do, beyond what the error's own text says. */
+/* Returns advice for the client, to be appended to error_text. */
 static const char *advice_of(enum error error)
 {
     switch (error) {

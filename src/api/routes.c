@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* A key's buffer up to this size stays with its connection. */
+/* The key buffer is reused for the connection's next request up to this capacity. */
 #define KEY_CAPACITY_KEPT 4096u
 
 #define PARAMETERS_MAX 9 /* the last one is NULL */
@@ -20,15 +20,15 @@
 /* Properties of routes. A route without IS_STATUS, IS_CHECK or IS_STATIC is served only by a node that has caught up
    (api_check_state). */
 enum {
-    MAY_WAIT = 1,    /* waits also while a new or wiped node has no replog (api_should_wait) */
+    MAY_WAIT = 1,    /* is deferred even while the node has no replog (api_should_wait) */
     IS_STATUS = 2,   /* see api_is_status */
     IS_CHECK = 4,    /* see api_is_check */
     IS_STATIC = 8,   /* the response doesn't depend on the cluster */
-    ON_WITNESS = 16, /* a witness serves it, too, as it does status and checks */
+    ON_WITNESS = 16, /* served by a witness, like IS_STATUS and IS_CHECK routes */
 };
 
 static const struct route {
-    const char *path; /* with a slash at its end: all paths below it */
+    const char *path; /* a trailing slash matches all paths below it */
     unsigned methods;
     api_handler *handler;
     unsigned properties;
@@ -83,7 +83,7 @@ static const struct route *find_route(struct bytes path, unsigned methods)
     return NULL;
 }
 
-/* Answers a request that has no route: there is no such path, or it doesn't have the method. */
+/* Responds to a request without a route: 404 for an unknown path, 405 for an unsupported method. */
 static enum api_wait reject_route(struct api_call *call, struct bytes path)
 {
     static const char *const names[] = {[HTTP1_GET] = "GET",
@@ -91,7 +91,7 @@ static enum api_wait reject_route(struct api_call *call, struct bytes path)
                                         [HTTP1_POST] = "POST",
                                         [HTTP1_PUT] = "PUT",
                                         [HTTP1_DELETE] = "DELETE"};
-    struct buffer *allow = &call->key; /* the answer's head may be sent after this function has returned */
+    struct buffer *allow = &call->key; /* the header may be sent after this function returns */
     buffer_clear(allow);
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         if (find_route(path, METHOD(i)) == NULL) continue;
@@ -103,7 +103,8 @@ static enum api_wait reject_route(struct api_call *call, struct bytes path)
     return api_fail_method(call, (const char *)allow->data);
 }
 
-/* "http://db:7777" is the origin of the Host "db:7777". "null" is the origin of no host. */
+/* Returns true if the origin matches the Host: "http://db:7777" matches "db:7777". The origin "null" matches no
+   host. */
 static bool is_origin_of(struct bytes origin, struct bytes host)
 {
     struct bytes separator = bytes_of_string("://");
@@ -113,7 +114,7 @@ static bool is_origin_of(struct bytes origin, struct bytes host)
            bytes_equal(bytes_of(host_at - separator.size, separator.size), separator);
 }
 
-/* Returns true if a page of another origin may be trying to change something (Fetch Metadata §2.3, RFC 6454 §7). */
+/* Returns true for a browser's cross-origin request with an unsafe method (Fetch Metadata §2.3, RFC 6454 §7). */
 static bool is_cross_origin_write(const struct http1_request *request)
 {
     if (METHOD(request->method) & (READS | METHOD(HTTP1_OPTIONS))) return false;
@@ -219,7 +220,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
     }
     if (api->host->is_witness && !(route->properties & (IS_CHECK | IS_STATUS | ON_WITNESS)))
         return api_fail(call, ERR_WITNESS, NULL);
-    /* A node that is stopping answers as long as it can. The replog knows when to refuse. */
+    /* A node keeps serving during shutdown, until the replog rejects requests. */
     enum error error = api_check_state(api, needs_of_route(route));
     if (error != ERR_OK) return reject_for_state(call, route, request, error);
     return route->handler(call, request);
@@ -228,7 +229,7 @@ enum api_wait api_begin(struct api *api, struct api_call *call, const struct htt
 enum api_wait api_finish(struct api_call *call, const struct kv_result *result, struct buffer *out)
 {
     call->out = out;
-    api_drop_awaited_request(&call->awaited_request); /* needed if the host refused the call before it was proposed */
+    api_drop_awaited_request(&call->awaited_request); /* in case the server never submitted the command */
     struct kv_result adjusted = *result;
     adjusted.error = users_error_for(&call->awaited_request.caller, result->error);
     enum api_wait wait = call->finish(call, &adjusted);

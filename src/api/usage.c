@@ -13,13 +13,14 @@
 
 #define METRICS_PREFIXES 10
 #define METRICS_DEPTH_MAX 4
-/* Folders with longer names get no metrics. */
+/* Longer prefixes get no metrics. */
 #define METRICS_NAME_BYTES_MAX 256
-/* Between the scans for metrics lie this time, and a hundred times as long as the last ones took. */
+/* The pause between metrics scans is METRICS_PAUSE plus METRICS_PAUSE_FACTOR times the duration of the last scan. */
 #define METRICS_PAUSE (60 * TIME_NS_PER_S)
 #define METRICS_PAUSE_FACTOR 100
 
-/* Finds the last revision that isn't recent. Returns for how many seconds the changes after it are known. */
+/* Sets *since to the revision of RECENT_S ago, or to the oldest one with a known time. Returns the length of that
+   window in seconds. */
 static int64_t find_recent(const struct api *api, store_revision *since)
 {
     struct timeline timeline;
@@ -64,7 +65,8 @@ static enum api_wait reply_usage(struct api_call *call)
     return api_reply_json(call, &body);
 }
 
-/* Called after the read barrier, and then for each further slice. The right may be lost between two of them. */
+/* Called after the read barrier, and then for each further step. Authorizes every step, since permissions may be
+   revoked in between. */
 static enum api_wait continue_usage(struct api_call *call, const struct kv_result *result)
 {
     struct usage_scan *scan = call->usage;
@@ -119,7 +121,7 @@ static void move_scan(struct usage_scan *from, struct usage_scan *to)
     *from = (struct usage_scan){0};
 }
 
-/* Goes on in the largest folder if it holds nine tenths of everything. A level without folders isn't shown. */
+/* Descends into the largest prefix if it has more than 90% of the data. A level without prefixes isn't shown. */
 static void end_level(struct api *api)
 {
     struct largest_prefixes *prefixes = api->largest_prefixes;
@@ -160,7 +162,7 @@ bool api_wants_prefix_metrics(const struct http1_request *request)
 static enum error check_metrics(const struct api_call *call, bool has_caller)
 {
     struct users *users = kv_users(call->api->kv);
-    /* Certificates or a firewall may guard the port for clients, and not the one for metrics. */
+    /* The metrics port may lack the certificates or firewall rules that protect the client port. */
     if (call->only_checks || (users->enabled && !has_caller)) return ERR_DENIED;
     return users_check_read_all(users, &call->awaited_request.caller);
 }
@@ -185,7 +187,8 @@ enum error api_write_prefix_metrics(const struct api_call *call, const struct ht
 {
     struct api *api = call->api;
     struct largest_prefixes *prefixes = api->largest_prefixes;
-    /* The names of folders are data. The other metrics are still served, since they matter most without a quorum. */
+    /* Prefixes are user data, so omit them until the node has caught up. The other metrics are still served, since they
+       matter most without a quorum. */
     if (prefixes == NULL || api_check_state(api, API_NEEDS_CATCH_UP) != ERR_OK) return ERR_OK;
     enum error error = check_metrics(call, api_wants_prefix_metrics(request));
     if (error != ERR_OK) return api_wants_prefix_metrics(request) ? error : ERR_OK;

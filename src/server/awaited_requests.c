@@ -4,16 +4,16 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* A number has a slot in its low bits and the slot's generation above them. No number is 0. The highest bit marks the
-   read barrier for a request that is checked again. */
+/* A request number has the slot index in its low bits and the slot's generation above them, so it is never 0. The top
+   bit identifies the read barrier of a recheck. */
 #define SLOT_BITS 24u
 #define SLOT_MASK ((1u << SLOT_BITS) - 1)
 #define GENERATION_MASK ((1ull << (63 - SLOT_BITS)) - 1)
 #define RECHECK_BIT (UINT64_C(1) << 63)
 #define NONE UINT32_MAX
 
-/* The limit for the bytes of requests that wait to be checked again, divided among their owners (base/shares.h). Above
-   it, such requests are refused at once. */
+/* The memory limit for requests that await a recheck, divided among their owners (base/shares.h). Above it, requests
+   are denied without a recheck. */
 #define RECHECK_BYTES_MAX (16u * 1024 * 1024)
 
 struct request_slot {
@@ -22,7 +22,7 @@ struct request_slot {
     uint32_t next_free;
 };
 
-/* A request that waits for a read barrier, after which this member knows all changes of users, and checks it again. */
+/* A request that will be authorized again after a read barrier, when this member's users are up to date. */
 struct recheck {
     TAILQ_ENTRY(recheck) in_requests;
     uint64_t number;
@@ -85,8 +85,8 @@ static struct pending *find_pending_request(const struct awaited_requests *reque
 
 /* ---- permissions ---- */
 
-/* Checks whether the caller may make this request, unless that is checked where the answer is made. Replaces
-   request->command with one that names the caller. `tries` means that a denial isn't logged. */
+/* Authorizes the request, except for reads, which are authorized when the response is built. Replaces request->command
+   with one that includes the caller. If `quiet` is set, a denial isn't logged. */
 static enum error authorize_request(const struct api *api, struct awaited_request *request, bool quiet)
 {
     if (api->kv == NULL) return ERR_OK;
@@ -115,7 +115,7 @@ static size_t bytes_of_recheck(const struct recheck *recheck)
     return sizeof *recheck + (command != NULL ? entry_payload_bytes(command).size : 0);
 }
 
-/* Ends the wait for a barrier. Returns the request that waited for it. */
+/* Removes and frees the recheck. Returns its request. */
 static struct awaited_request end_recheck(struct awaited_requests *requests, struct recheck *recheck)
 {
     struct awaited_request request = recheck->request;
@@ -149,7 +149,8 @@ static enum error begin_recheck(struct awaited_requests *requests, uint64_t numb
     return reject_awaited_request(requests, request, error);
 }
 
-/* Takes the result of a barrier. Returns false if the request that waited for it is under way now. */
+/* Handles the result of a recheck's barrier. Returns false if the request was submitted, or true if *result is its
+   final error. */
 static bool finish_recheck(struct awaited_requests *requests, struct kv_result *result)
 {
     struct recheck *recheck;
@@ -169,9 +170,9 @@ static bool finish_recheck(struct awaited_requests *requests, struct kv_result *
     return result->error != ERR_OK;
 }
 
-/* ---- the way of a request ---- */
+/* ---- submitting and completing requests ---- */
 
-/* Returns an error if the request is refused at once. */
+/* Returns an error if the request is rejected immediately. */
 static enum error check_and_submit(struct awaited_requests *requests, uint64_t number, struct awaited_request *request)
 {
     bool is_carried_out_here = request->wait == API_SNAPSHOT || request->wait == API_MOVE_LEADER;
@@ -182,7 +183,7 @@ static enum error check_and_submit(struct awaited_requests *requests, uint64_t n
         (error == ERR_DENIED && shares_allow(&requests->recheck_shares, owner, 0, RECHECK_BYTES_MAX))) {
         return begin_recheck(requests, number, request);
     }
-    return reject_awaited_request(requests, request, error); /* an unknown caller causes no more work than this */
+    return reject_awaited_request(requests, request, error); /* unauthenticated callers never cause a read barrier */
 }
 
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
@@ -195,7 +196,7 @@ void awaited_requests_submit(struct awaited_requests *requests, struct pending *
     struct kv_result now = {.request = number};
     struct awaited_request own = *request;
     own.caller.origin = pending->flow->origin;
-    own.caller.audit = NULL; /* the request may outlast its call */
+    own.caller.audit = NULL; /* the request may outlive its call */
     if (request->wait == API_PROPOSE) audit_proposed(request->caller.audit, number, request->command);
     if (request->wait != API_YIELD) now.error = check_and_submit(requests, number, &own);
     if (now.error != ERR_OK) audit_not_proposed(requests->api->audit, number, now.error);

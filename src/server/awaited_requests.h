@@ -1,12 +1,13 @@
 /*
- * awaited_requests.h - what calls wait for (struct awaited_request in api/api.h): checks the caller's permissions, passes
- * the request on to the replog, and the result back to the call, unless the call has ended.
+ * awaited_requests.h - tracks the asynchronous requests of client calls (struct awaited_request, api/api.h). Authorizes
+ * each request, submits it to the replog, and delivers the result to the call if the call still exists.
  *
- * This member may have missed a change of the users. So if it would refuse a request, or if it carries the request out
- * alone, it waits for a read barrier, and checks again. All other requests are checked again by others: commands when
- * they are applied, reads when they are answered, and changes of the members and renewals of leases by the leader.
+ * This member's copy of the users may be stale. So before it denies a request, or executes one that no other member
+ * sees, it waits for a read barrier and authorizes the request again (a "recheck"). All other requests are authorized a
+ * second time anyway: commands when they are applied, reads when the response is built, and membership changes and
+ * lease renewals by the leader.
  *
- * Results come fairly (scheduler.h): if the turn's budget is used up, they are postponed.
+ * Results that exceed the loop iteration's work budget are postponed (scheduler.h).
  */
 #ifndef CORACLE_SERVER_LOG_REQUESTS_H
 #define CORACLE_SERVER_LOG_REQUESTS_H
@@ -16,20 +17,21 @@
 #include "api/api.h"
 #include "server/scheduler.h"
 
-/* No awaited request ever has this number, so the server can use it for a request of its own. Its result is ignored. */
+/* A request number that is never allocated, so the server can use it for its own request. This module ignores its
+   result. */
 #define AWAITED_REQUESTS_UNUSED_NUMBER 1u
 
-/* Passes a request on to the replog, or to another part of the server that has the result. `request` may be anything
-   but API_YIELD. Its command is moved. If an error is returned, it is the result. */
+/* Submits a request to the replog or to the password hasher. Never called for API_YIELD. Takes ownership of
+   request->command. A returned error becomes the request's result. */
 typedef enum error (*awaited_requests_handler)(void *user, uint64_t number, const struct awaited_request *request);
 
-/* A part of the struct that waits. A request is under way while the number isn't 0. The owner sets `flow`, which is
-   borrowed, and `answered`. The other fields begin as zero. */
+/* Embedded in the struct that waits for a result. A request is in flight while `number` isn't 0. The owner sets `flow`
+   (borrowed) and `on_result`, and zeroes the other fields. */
 struct pending {
     uint64_t number;
     struct bytes key; /* from awaited_request */
     struct flow *flow;
-    /* Called once, unless the request was forgotten. The function may submit another one. */
+    /* Called once, unless the request was canceled. May submit another request. */
     void (*on_result)(struct pending *pending, const struct kv_result *result);
 };
 
@@ -43,38 +45,38 @@ struct awaited_requests {
     struct request_slot *slots;
     uint32_t capacity, first_free, count;
     TAILQ_HEAD(, recheck) rechecks; /* in the order of their barriers */
-    struct shares recheck_shares;   /* their bytes, by owner */
+    struct shares recheck_shares;   /* memory of the rechecks, by owner */
     struct scheduler scheduler;
 };
 
 void awaited_requests_init(struct awaited_requests *requests, struct api *api, awaited_requests_handler submit,
                            void *user);
-/* Forgets the requests that are still under way. */
+/* Drops the requests that are still in flight, without calling their callbacks. */
 void awaited_requests_free(struct awaited_requests *requests);
 
-/* Submits a request. `pending` must not have one under way. `pending` and request->key are borrowed until the result, or
-   until the request was forgotten. */
+/* Submits a request, and takes ownership of its command. `pending` must have no request in flight. `pending` and
+   request->key are borrowed until the result arrives or the request is canceled. */
 void awaited_requests_submit(struct awaited_requests *requests, struct pending *pending,
                              const struct awaited_request *request);
-/* Drops the result that is still to come. Does nothing if no request is under way. */
+/* Discards the future result of the request in flight, if any. The request itself may still take effect. */
 void awaited_requests_cancel(struct awaited_requests *requests, struct pending *pending);
-/* Takes the result for the number that the handler got. Passes it on if somebody still waits for it. The outcome may be
-   taken. */
+/* Delivers the result of a submitted request, unless it was canceled. May take ownership of result->outcome. */
 void awaited_requests_complete(struct awaited_requests *requests, struct kv_result *result);
-/* Makes the CPU fetch the keys with which these answers begin (store_prefetch). These must be the next answers, at most
-   STORE_PREFETCH_MAX. */
+/* Prefetches into the CPU cache the first key that each of these reads will return (store_prefetch). Pass the results
+   that will be delivered next, at most STORE_PREFETCH_MAX. */
 void awaited_requests_prefetch(const struct awaited_requests *requests, const struct kv_result *results,
                                uint32_t count);
-/* Called at the end of a turn, between scheduler_begin_drain and scheduler_next_iteration. Passes the next postponed result on. The
-   results of API_YIELD, and errors of the handler, come only from here. Returns false if nothing waits, or if the budget
-   is used up. */
+/* Delivers the next postponed result. Call it between scheduler_begin_drain and scheduler_next_iteration. Results of
+   API_YIELD and errors of the handler are delivered only here. Returns false if no result is due, or if the work budget
+   is exhausted. */
 bool awaited_requests_complete_postponed(struct awaited_requests *requests);
 
-/* ---- groups: any number of requests of one call ---- */
+/* ---- request groups: any number of concurrent requests of one call ---- */
 
 struct grouped_request;
 
-/* Set the first four fields. `in_flight` begins as zero. The group must not move while it has requests. */
+/* The owner sets the first four fields and zeroes `in_flight`. The group must not move in memory while it has
+   requests. */
 struct request_group {
     struct awaited_requests *requests;
     struct flow *flow;
@@ -84,7 +86,7 @@ struct request_group {
 };
 
 void request_group_submit(struct request_group *group, const struct awaited_request *request);
-/* Forgets all requests of the group. */
+/* Cancels all requests of the group. */
 void request_group_cancel(struct request_group *group);
 
 #endif

@@ -1,13 +1,12 @@
 /*
- * client.h - one client's connection, and the state that all connections share. Only the files client*.c use it.
+ * client.h - one accepted client connection, and the state that all of them share. Private to these files:
  *
- *     clients.c            all connections: events of the network, turns, time limits
- *     client_http1.c       HTTP/1.1: one call at a time
- *     client_http2.c       HTTP/2: many calls at a time, gRPC's and plain requests
- *     http_call.c          a plain request with its answer, over either protocol
- *     client_host_check.c  which Host headers are allowed
- *     client_limits.c      the number of connections, and their memory
- *     client_listeners.c   the addresses where clients connect
+ *      clients.c            listeners, network events, flushing, timeouts
+ *      client_http1.c       HTTP/1.1: one call at a time
+ *      client_http2.c       HTTP/2: concurrent gRPC calls and plain requests
+ *      http_call.c          a plain (non-gRPC) request and its response, over either protocol
+ *      client_host_check.c  the Host header check against DNS rebinding
+ *      client_limits.c      limits on the number, memory and CPU time of connections
  */
 #ifndef CORACLE_SERVER_CLIENT_H
 #define CORACLE_SERVER_CLIENT_H
@@ -21,32 +20,32 @@
 #include "server/identities.h"
 #include "server/server_config.h"
 
-/* If more bytes than this wait for a slow reader, no further requests of the connection are read. */
+/* Reading from a connection pauses while more than this many bytes are queued for it. */
 #define CLIENT_QUEUE_BYTES_MAX (256u * 1024)
 _Static_assert(CLIENT_QUEUE_BYTES_MAX > NET_DRAINED_BYTES_MIN, "a paused connection hears when its queue is empty");
 
 struct client_connection;
 struct http_call;
 
-/* How HTTP/1.1 and HTTP/2 send the answer to a plain request, and how the call waits. */
+/* The protocol-specific parts of a plain request, implemented for HTTP/1.1 and HTTP/2. */
 struct http_call_functions {
-    /* Returns the buffer for a whole answer. */
+    /* Returns the buffer for a non-streamed response. */
     struct buffer *(*out)(struct http_call *call);
-    /* The whole answer is in `out`. */
+    /* Sends the complete response in `out`. */
     void (*response)(struct http_call *call, struct buffer *out);
-    /* The answer comes in pieces, through call->api.carrier. */
+    /* Starts a streamed response, which is sent through call->api.carrier. */
     void (*open_stream)(struct http_call *call);
     void (*submit)(struct http_call *call, const struct awaited_request *request);
-    /* Sets call->held. Returns false if too much waits already. */
+    /* Saves the request in call->held. Returns false if the connection's limit for waiting requests is reached. */
     bool (*hold)(struct http_call *call, const struct http1_request *request);
 };
 
-/* A request over HTTP/1.1, or a plain one over HTTP/2, with its answer: REST, JSON, or a probe. */
+/* A plain (non-gRPC) HTTP request and its response: REST, the JSON gateway, or a health check. */
 struct http_call {
     const struct http_call_functions *functions;
     struct client_connection *client;
     struct api_call api;
-    struct http1_request *held; /* waits until the node can serve it, or until its user is known */
+    struct http1_request *held; /* deferred until the node can serve it, or until it is authenticated */
     bool waits_for_node;
     time_ns began;
 };
@@ -54,70 +53,70 @@ struct http_call {
 /* The state of a connection that speaks HTTP/1.1. */
 struct client_http1 {
     struct pending pending;        /* for the call in flight */
-    struct request_group requests; /* for an answer that comes in pieces */
+    struct request_group requests; /* for a streamed response */
     struct http1_parser *parser;
     struct http_call call;
-    bool takes_chunks; /* the client of the last request accepts chunks */
+    bool takes_chunks; /* the last request allows a chunked response */
     struct {
-        bool in_progress; /* the answer comes in pieces (api_carrier); the other fields are for that */
+        bool in_progress; /* a response is being streamed; the other fields describe it */
         bool begun;
         bool finished;
         struct buffer piece;
         bool wants_drain;
         size_t low_water_bytes;
-        size_t kept_bytes; /* memory that the method holds */
+        size_t kept_bytes; /* memory that the streaming method uses */
     } body;
 };
 
 /* The state of a connection that speaks HTTP/2. */
 struct client_http2 {
     struct http2 *grpc;
-    LIST_HEAD(, client_call) listed; /* calls that are checked regularly, because they may go on for long */
+    LIST_HEAD(, client_call) listed; /* long-running calls, which the periodic sweep visits */
     bool had_request;
-    bool preface_sent; /* the client may be sent something (connections_serve) */
+    bool preface_sent; /* output, starting with our preface, may be sent (connections_serve) */
     bool shutting_down;
-    uint64_t stopped_at;  /* http2_full_count when all streams were last stopped */
-    size_t waiting_bytes; /* memory of requests that wait */
-    size_t kept_bytes;    /* memory that streams hold */
+    uint64_t stopped_at;  /* http2_full_count when all streams were last paused */
+    size_t waiting_bytes; /* memory of requests that await a result */
+    size_t kept_bytes;    /* memory that streaming methods use */
     size_t calls_bytes;   /* memory of the calls themselves */
 };
 
 struct client_connection {
     struct flow flow;
-    struct pending resume; /* continues with what the client sent, when the budget allows it */
-    struct buffer held;    /* HTTP/2 bytes that wait for that */
+    struct pending resume; /* resumes processing input once the work budget allows it */
+    struct buffer held;    /* HTTP/2 input that waits for `resume` */
     struct connections *clients;
     LIST_ENTRY(client_connection) in_all;
-    TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests, or with an owner in ->owned, until it is dead */
-    uint64_t owner;                          /* flow.owner, as clients->owners has counted it */
+    TAILQ_ENTRY(client_connection) in_queue; /* in clients->guests or clients->owned, until it is dead */
+    uint64_t owner;                          /* the value of flow.owner that clients->owners has counted */
     struct net_stream *stream;
     const struct client_listener *listener;
     bool is_on_loopback;
-    char *address;                      /* the client's, for the audit log; NULL if there is none */
-    uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes, while they may still be HTTP/2's preface */
+    char *address;                      /* remote address, for the audit log; NULL if auditing is off */
+    uint8_t first[HTTP2_PREFACE_BYTES]; /* the first bytes received, while they match the HTTP/2 preface */
     uint8_t first_bytes;
-    struct client_http1 *http1; /* one of these two, once the protocol is known */
+    struct client_http1 *http1; /* exactly one of these two is set once the protocol is known */
     struct client_http2 *http2;
     struct buffer out;
     bool only_checks; /* see api_call */
-    bool dead;        /* the stream is gone; the client is freed at the flush */
-    bool closing;     /* the connection ends after its answers were sent */
+    bool dead;        /* the socket is closed; the next flush frees this struct */
+    bool closing;     /* close the connection once its responses are sent */
     bool dirty;       /* in clients->dirty, because there is something to send or to free */
     bool paused;
-    bool ended;                          /* the client sends nothing more, but may still read */
-    size_t memory_bytes;                 /* the client's part of clients->memory_bytes */
-    uint64_t written_bytes, taken_bytes; /* given to the network; and taken by the system until taken_at */
+    bool ended;                          /* the client has half-closed the connection, but may still read */
+    size_t memory_bytes;                 /* this connection's part of clients->memory_bytes */
+    uint64_t written_bytes, taken_bytes; /* passed to net_write; accepted by the kernel as of taken_at */
     time_ns taken_at;
-    uint64_t quantum_end;   /* other clients come again when scheduler_work() reaches this */
-    uint64_t iteration;     /* the turn in which the client was last sent something */
-    size_t iteration_bytes; /* sent to the client in that turn */
-    time_ns active;         /* when the last request began or ended */
-    bool receiving;         /* a request has begun to arrive */
+    uint64_t quantum_end;   /* yield to other connections when scheduler_work() reaches this */
+    uint64_t iteration;     /* the last loop iteration that sent data to the client */
+    size_t iteration_bytes; /* bytes sent in that iteration */
+    time_ns active;         /* when the last request started or finished */
+    bool receiving;         /* a request is partially received */
 };
 
 TAILQ_HEAD(client_queue, client_connection);
 
-/* An address where clients connect. */
+/* A listening socket for clients. */
 struct client_listener {
     struct connections *clients;
     struct net *net;
@@ -134,7 +133,7 @@ struct connections {
     struct awaited_requests awaited_requests;
     struct client_listener listeners[2 * MEMBER_URLS_MAX]; /* the addresses in config->listen come first */
     LIST_HEAD(, client_connection) all;                    /* the newest first */
-    /* Both queues begin with the client whose last request, or else whose arrival, is longest ago. */
+    /* LRU queues, ordered by the time of the last request, or of the accept if there was no request. */
     struct client_queue guests, owned;
     struct shares owners; /* the number of connections of each owner */
     struct client_connection **dirty;
@@ -143,19 +142,19 @@ struct connections {
     size_t memory_bytes;
     size_t flushed_bytes; /* memory_bytes after the last flush */
     uint64_t iteration;
-    uint64_t flush_left; /* what is left of CLIENTS_FLUSH_WORK_MAX */
+    uint64_t flush_left; /* what is left of FLUSH_WORK_MAX in this iteration */
     time_ns leader_seen;
-    bool leader_is_away; /* there has been no leader for so long that calls which need one are refused */
-    bool leader_is_lost; /* there has been no leader for so long that calls which need one are ended */
+    bool leader_is_away; /* no leader for one election timeout: new calls that require a leader are rejected */
+    bool leader_is_lost; /* no leader for three election timeouts: open streams that require a leader are aborted */
     time_ns next_sweep;
-    time_ns idle_until; /* after the stop: when idle connections are closed */
+    time_ns idle_until; /* during shutdown: when idle connections are closed */
     bool stopped;
     bool full_logged;
     uint64_t bytes_sent, bytes_received, requests_total, failed;
     /* For client_http2.c: */
     struct buffer scratch;
-    LIST_HEAD(, client_call) spares;       /* finished calls, whose memory is used again */
-    uint32_t spare_count, spare_low_water; /* and the lowest count since the last trim */
+    LIST_HEAD(, client_call) spares;       /* free list of call structs */
+    uint32_t spare_count, spare_low_water; /* its length, and the minimum length since the last trim */
     time_ns slow_logged;                   /* when a slow call was last logged */
     uint64_t slow_unlogged;
 };
@@ -165,7 +164,8 @@ static inline time_ns connection_now(const struct client_connection *client)
     return loop_now(client->clients->ports->loop);
 }
 
-/* Returns the user name in the client's certificate, or NULL if there is none. */
+/* Returns the common name of the client's certificate, or NULL if there is none or certificates don't identify
+   users. */
 static inline const char *connection_common_name(const struct client_connection *client)
 {
     const struct connections *clients = client->clients;
@@ -181,7 +181,7 @@ static inline struct audit_client connection_for_audit(const struct client_conne
     return (struct audit_client){client->address, name, credentials_of(authorization)};
 }
 
-/* Logs a request that was rejected before it could be read. */
+/* Writes an audit line for a request that was rejected before it could be parsed. */
 static inline void connection_audit_unreadable(const struct client_connection *client, enum error error)
 {
     struct audit *audit = client->clients->api->audit;
@@ -190,7 +190,7 @@ static inline void connection_audit_unreadable(const struct client_connection *c
     audit_unreadable(audit, &from, client->flow.origin, error);
 }
 
-/* Returns true if a request over HTTP/1.1 waits for its answer, or for the rest of it. */
+/* Returns true if an HTTP/1.1 request is in progress, so that its response isn't complete yet. */
 static inline bool connection_http1_is_waiting(const struct client_connection *client)
 {
     const struct client_http1 *http1 = client->http1;
@@ -198,33 +198,35 @@ static inline bool connection_http1_is_waiting(const struct client_connection *c
 }
 
 /* ---- client_limits.c ---- */
-/* Makes the next flush handle the client. */
+/* Schedules the connection for the next flush. */
 void connection_mark_dirty(struct client_connection *client);
-/* Notes that the client makes a request, or was answered a moment ago. */
+/* Moves the connection to the most recently used end of its LRU queue. */
 void connection_touch(struct client_connection *client);
-/* Call this when client->flow.owner may have changed. If owners have too many connections now, ends one of them, which
-   may be this one. */
+/* Call this when client->flow.owner may have changed. If owned connections now exceed their limit, evicts one, possibly
+   this one. */
 void connection_update_owner(struct client_connection *client);
-/* Marks the client as dead, because its stream is gone. The next flush frees it, since callbacks may be on the
-   stack. */
+/* Marks the connection as dead after its socket was closed. Freeing is left to the next flush, since callbacks may be
+   on the stack. */
 void connection_mark_dead(struct client_connection *client);
 /* Resets the connection, and marks the client as dead. */
 void connection_drop(struct client_connection *client);
-/* Updates the client's part of the memory, in O(1). Any client may be dead afterwards. */
+/* Recomputes the connection's memory usage in O(1), and enforces the global limit. Any connection may be dead
+   afterwards. */
 void connection_count_memory(struct client_connection *client);
-/* Tells that there may be something to send to the client. The memory of a small answer is counted at the flush. */
+/* Call this when there may be new output. Large output is counted toward the memory limit now, small output at the
+   flush. */
 void connection_notify_output(struct client_connection *client);
-/* Ends a connection to make room for a new one that comes from `origin`. Returns false if the new one has to go. */
+/* Evicts a connection in favor of a new one from `origin`. Returns false if the new one must be rejected instead. */
 bool connections_evict_one(struct connections *clients, uint64_t origin);
 
 /* Stops or resumes reading from the client. */
 void connection_pause(struct client_connection *client, bool paused);
-/* Returns how much work may be done now for what the client sent. If other clients come first, returns 0, and calls
-   connection_yield. */
+/* Returns how much work (base/work.h) may be spent on the connection's input now. If there is no budget, calls
+   connection_yield and returns 0. */
 uint64_t connection_budget(struct client_connection *client);
 /* Returns true if the connection has buffered a large request, which may be incomplete. */
 bool connection_has_large_input(const struct client_connection *client);
-/* Lets other clients come first. client->resume.answered is called later. */
+/* Yields to other connections. The scheduler calls client->resume.on_result later. */
 void connection_yield(struct client_connection *client);
 
 /* ---- client_listeners.c ---- */
@@ -235,52 +237,52 @@ void connection_listeners_close(struct connections *clients);
 /* ---- client_host_check.c ---- */
 /* Returns true if the connection from `peer_address` came in through a listener on a loopback address. */
 bool host_check_is_loopback_listener(const struct client_listener *listener, const char *peer_address);
-/* Returns false if the request's Host may be the domain of a web page. docs/OPERATIONS.md, "Browsers", has the rules. */
+/* Returns false if the Host header suggests a DNS rebinding attack. docs/OPERATIONS.md, "Browsers", has the rules. */
 bool host_check_allows(const struct client_connection *client, const struct http1_request *request);
 
 /* ---- http_call.c ---- */
 /* Begins a call. `request` is borrowed until the function returns. */
 void http_call_begin(struct http_call *call, const struct http1_request *request);
-/* Continues a call that waited for the result of an awaited request. */
+/* Continues a call with the result of its awaited request. */
 void http_call_continue(struct http_call *call, const struct kv_result *result);
-/* Returns true if the call is held until the node can serve it (connections_serve), and shouldn't be held any longer. */
+/* Returns true if the call was deferred until the node is ready (connections_serve), and its wait is now over. */
 bool http_call_wait_is_over(const struct http_call *call, time_ns now);
-/* Begins a call that is held in this way, if it is. */
+/* Starts the call if it was deferred until the node is ready. */
 void http_call_resume_held(struct http_call *call);
 void http_call_free(struct http_call *call);
 
 /* ---- client_http1.c ---- */
 void connection_http1_open(struct client_connection *client);
 void connection_http1_free(struct client_connection *client);
-/* Takes requests from the parser until one has to wait. */
+/* Executes buffered requests until one has to wait. */
 void connection_http1_process(struct client_connection *client);
-/* Returns true if an answer is under way that may never end. */
+/* Returns true if the response in progress is an unbounded stream, such as a watch. */
 bool connection_http1_is_endless(const struct client_connection *client);
-/* Called at each flush. Continues an answer that comes in pieces. */
+/* Called at each flush. Continues a streamed response. */
 void connection_http1_flush(struct client_connection *client);
-/* Returns true if such an answer can be continued at once. */
+/* Returns true if a streamed response waits for its output to drain, and the output has drained. */
 bool connection_http1_is_drained(const struct client_connection *client);
-/* Called about once a second. Ends waits that take too long. */
+/* Called about once a second. Enforces timeouts. */
 void connection_http1_sweep(struct client_connection *client, time_ns now);
-/* The node stops: the answer under way is the last one. An answer that doesn't end by itself is ended. */
+/* Starts shutdown: disables keep-alive, and aborts an unbounded streamed response. */
 void connection_http1_stop(struct client_connection *client);
-/* Answers with an error. The connection ends after that. */
+/* Responds with an error, and then closes the connection. */
 void connection_http1_reject(struct client_connection *client, enum error error);
 
 /* ---- client_http2.c ---- */
 void connection_http2_open(struct client_connection *client);
 void connection_http2_free(struct client_connection *client);
-/* Processes bytes until work_done() reaches `work_end`. Returns the number of bytes that it took. */
+/* Processes input until work_done() reaches `work_end`. Returns the number of bytes consumed. */
 size_t connection_http2_receive(struct client_connection *client, struct bytes bytes, uint64_t work_end);
-/* Called at each flush. Adds what there is to send to client->out. */
+/* Called at each flush. Appends pending frames to client->out. */
 void connection_http2_flush(struct client_connection *client);
-/* Called about once a second. Ends calls that take too long. */
+/* Called about once a second. Enforces the deadlines of calls. */
 void connection_http2_sweep(struct client_connection *client, time_ns now);
-/* Begins the calls that were held until the node could serve them, if their wait is over. */
+/* Starts the calls that were deferred until the node is ready, if their wait is over. */
 void connection_http2_resume_held(struct client_connection *client);
-/* Refuses new calls. Streams that don't end by themselves are ended, and all other calls are answered. */
+/* Starts shutdown: rejects new calls and aborts unbounded streams. Other calls run to completion. */
 void connection_http2_stop(struct client_connection *client);
-/* Called about once a second. Frees the memory of finished calls that wasn't needed since the last time. */
+/* Called about once a second. Frees the pooled call structs that weren't needed since the last call. */
 void connection_http2_trim(struct connections *clients);
 void connection_http2_free_spares(struct connections *clients);
 

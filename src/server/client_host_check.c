@@ -1,9 +1,9 @@
 /*
- * client_host_check.c - checks the Host header, against DNS rebinding (CVE-2018-5702).
+ * client_host_check.c - validates the Host header to prevent DNS rebinding (CVE-2018-5702).
  *
  * A web page can make its own domain resolve to 127.0.0.1. Its requests to a node are then same-origin, and only their
- * Host header gives them away. TLS stops the attack by itself, since the node has no certificate for that domain. gRPC
- * calls aren't checked, as in etcd: browsers speak HTTP/2 only over TLS, and gRPC clients send all kinds of authorities.
+ * Host header reveals the attack. TLS prevents it, since the node has no certificate for that domain. As in etcd, gRPC
+ * calls aren't checked: browsers use HTTP/2 only over TLS, and gRPC clients send arbitrary :authority values.
  */
 #include <arpa/inet.h>
 #include <strings.h>
@@ -22,7 +22,7 @@ bool host_check_is_loopback_listener(const struct client_listener *listener, con
     const char *host = listener->url->host;
     if (is_loopback(host) || strcasecmp(host, "localhost") == 0) return true;
 
-    /* The listener has a name that resolves to a loopback address. */
+    /* The listener's host name may resolve to a loopback address. */
     return strcmp(host, "0.0.0.0") != 0 && strcmp(host, "::") != 0 && is_loopback(peer_address);
 }
 
@@ -41,7 +41,7 @@ static bool same_name(struct bytes a, struct bytes b)
     return a.size == b.size && strncasecmp((const char *)a.data, (const char *)b.data, a.size) == 0;
 }
 
-/* Browsers don't look up an IP address, so it can't be rebound. */
+/* An IP address involves no DNS lookup, so it can't be rebound. */
 static bool is_ip_address(struct bytes host)
 {
     char text[INET6_ADDRSTRLEN] = "";
@@ -51,7 +51,7 @@ static bool is_ip_address(struct bytes host)
     return inet_pton(AF_INET, text, &address) == 1 || inet_pton(AF_INET6, text, &address) == 1;
 }
 
-/* Nobody can register "localhost" or a name below it (RFC 6761 §6.3). */
+/* "localhost" and its subdomains are reserved, so an attacker can't register them (RFC 6761 §6.3). */
 static bool is_localhost(struct bytes host)
 {
     struct bytes name = bytes_of_string("localhost");
@@ -88,15 +88,15 @@ bool host_check_allows(const struct client_connection *client, const struct http
     bool has_whitelist = config->host_whitelist != NULL && config->host_whitelist[0] != '\0';
     if (!has_whitelist && !client->is_on_loopback) return true;
 
-    /* If one address takes both protocols, any connection to an https:// address may be without TLS. */
+    /* If one listener accepts both protocols, a connection to an https:// address may be plaintext. */
     bool has_tls = url->https && !server_config_shares_address(&config->listen);
     if (has_tls || strchr(url->host, '/') != NULL) return true;
 
     struct bytes host = without_port(http1_request_header(request, "host"));
     if (has_whitelist && is_in_whitelist(config->host_whitelist, host)) return true;
 
-    /* etcd doesn't apply the list to its metrics addresses. The kubelet's probes name the pod's IP address, which a
-       list can't know. */
+    /* etcd doesn't apply the whitelist to its metrics listeners. Kubelet probes use the pod's IP address, which can't
+       be listed in advance. */
     if (has_whitelist && !client->only_checks) return api_is_check(request->path) && is_ip_address(host);
 
     return !client->is_on_loopback || host.size == 0 || is_ip_address(host) || is_localhost(host) ||

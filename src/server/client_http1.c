@@ -1,10 +1,10 @@
-/* client_http1.c - a connection that speaks HTTP/1.1. It has one call at a time. Pipelined requests wait in the parser's
-   limited buffer, and are answered in order. */
+/* client_http1.c - an HTTP/1.1 client connection. It runs one call at a time. Pipelined requests wait in the parser's
+   bounded buffer, and are executed in order. */
 #include "api/routes.h"
 #include "base/mem.h"
 #include "server/client.h"
 
-/* A connection keeps a buffer up to this size, and may be idle for long. */
+/* Larger buffers are freed after use, because a connection may stay idle for a long time. */
 #define SPARE_BYTES_MAX 4096u
 
 bool connection_http1_is_endless(const struct client_connection *client)
@@ -13,7 +13,7 @@ bool connection_http1_is_endless(const struct client_connection *client)
     return http1->body.in_progress && !http1->body.finished && !api_stream_ends(&http1->call.api);
 }
 
-/* ---- answers in pieces ---- */
+/* ---- streamed responses ---- */
 
 static struct client_connection *http1_connection_of(void *user)
 {
@@ -49,7 +49,7 @@ static void http1_on_piece_sent(void *user)
     connection_notify_output(client);
 }
 
-/* The method is still on the stack, so the answer ends at the flush. */
+/* The method is still on the stack, so the response is closed at the next flush. */
 static void http1_on_finish(void *user, int status, struct bytes text)
 {
     (void)text;
@@ -82,7 +82,8 @@ static void http1_on_await_drain(void *user, size_t bytes)
 {
     struct client_http1 *http1 = user;
     struct client_connection *client = http1_connection_of(user);
-    if (!http1->body.wants_drain) client->active = connection_now(client); /* from now on, the client has to read */
+    /* Starts the timeout for a client that doesn't read. */
+    if (!http1->body.wants_drain) client->active = connection_now(client);
     http1->body.wants_drain = true;
     http1->body.low_water_bytes = bytes;
     connection_mark_dirty(client);
@@ -108,11 +109,11 @@ bool connection_http1_is_drained(const struct client_connection *client)
     return http1->body.wants_drain && http1_on_waiting_bytes(http1) <= http1->body.low_water_bytes;
 }
 
-/* Ends an answer in pieces, if there is one. */
+/* Closes the streamed response, if there is one. */
 static void http1_close_streamed_body(struct client_http1 *http1)
 {
     api_stream_close(&http1->call.api);
-    request_group_cancel(&http1->requests); /* also those that the method has just left */
+    request_group_cancel(&http1->requests); /* including those submitted while the stream was closing */
     buffer_free(&http1->body.piece);
     memset(&http1->body, 0, sizeof http1->body);
 }
@@ -145,7 +146,7 @@ static void http1_on_wait(struct http_call *call, const struct awaited_request *
     awaited_requests_submit(&call->client->clients->awaited_requests, &call->client->http1->pending, request);
 }
 
-/* The views of the request are the parser's, and last until the next request is taken from it. */
+/* The request points into the parser's buffer, which stays valid until the next request is parsed. */
 static bool http1_on_hold(struct http_call *call, const struct http1_request *request)
 {
     call->held = mem_alloc(sizeof *call->held);
@@ -179,7 +180,7 @@ void connection_http1_reject(struct client_connection *client, enum error error)
     connection_mark_dirty(client);
 }
 
-/* A part of a request has arrived. */
+/* Handles a partially received request. */
 static void http1_on_partial_request(struct client_connection *client)
 {
     struct client_http1 *http1 = client->http1;
@@ -187,7 +188,8 @@ static void http1_on_partial_request(struct client_connection *client)
     if (client->flow.owner == 0 && http1_parser_head(http1->parser, &head)) {
         authenticator_set_owner_early(client->clients->authenticator, &head, connection_common_name(client),
                                       &client->flow);
-        if (client->flow.owner != 0) connection_mark_dirty(client); /* for connection_update_owner */
+        /* So that the flush calls connection_update_owner. */
+        if (client->flow.owner != 0) connection_mark_dirty(client);
     }
     if (!client->receiving) client->active = connection_now(client);
     client->receiving = true;
@@ -197,12 +199,12 @@ static void http1_on_partial_request(struct client_connection *client)
     }
 }
 
-/* Closes the connection if the client has ended its side, and nothing is left to do for it. */
+/* Closes the connection if the client has half-closed it and all of its requests are done. */
 static void close_if_input_ended(struct client_connection *client)
 {
     if (!client->ended || client->dead || client->closing || client->paused) return;
     if (connection_http1_is_waiting(client) || client->resume.number != 0) return;
-    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return; /* requests that came before the end wait for the flush */
+    if (client->out.size > CLIENT_QUEUE_BYTES_MAX) return; /* buffered requests continue after the flush */
     client->closing = true;
     connection_mark_dirty(client);
 }
@@ -211,7 +213,7 @@ void connection_http1_process(struct client_connection *client)
 {
     struct client_http1 *http1 = client->http1;
     while (!client->dead && !client->closing && !connection_http1_is_waiting(client) && !client->paused) {
-        if (client->out.size > CLIENT_QUEUE_BYTES_MAX) break; /* the rest comes after the flush */
+        if (client->out.size > CLIENT_QUEUE_BYTES_MAX) break; /* continue after the flush */
         if (!http1_parser_idle(http1->parser) && connection_budget(client) == 0) break;
         struct http1_request request;
         enum error error = http1_parser_next(http1->parser, &request);
@@ -282,7 +284,7 @@ void connection_http1_sweep(struct client_connection *client, time_ns now)
     struct client_http1 *http1 = client->http1;
     if (http1->body.in_progress && !http1->body.finished) {
         api_stream_tick(&http1->call.api, now);
-        /* The client doesn't read its answer. */
+        /* The client has stopped reading the response. */
         if (http1->body.wants_drain && now >= client->active + clients->config->idle_timeout) connection_drop(client);
     }
     if (http_call_wait_is_over(&http1->call, now)) http_call_resume_held(&http1->call);
@@ -292,6 +294,6 @@ void connection_http1_stop(struct client_connection *client)
 {
     struct http_call *call = &client->http1->call;
     http_call_resume_held(call);
-    call->api.keep_alive = false; /* the answer under way is the last one */
+    call->api.keep_alive = false; /* close the connection after the current response */
     if (!client->dead && connection_http1_is_endless(client)) api_stream_stop(&call->api);
 }

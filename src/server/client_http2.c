@@ -1,13 +1,13 @@
 /*
- * client_http2.c - a connection that speaks HTTP/2. Many calls may be under way at a time: gRPC's, and plain requests.
+ * client_http2.c - an HTTP/2 client connection, with concurrent gRPC calls and plain requests.
  *
- * This file connects http/grpc.h, which knows streams and messages, with the methods of api/etcd/etcd.h and
- * api/etcd/stream.h, and with the replog through awaited_requests.h.
+ * This file connects the gRPC framing (http/grpc.h) to the methods (api/etcd/etcd.h, api/etcd/stream.h), and to the
+ * replog through awaited_requests.h.
  *
- * A connection has the limits of http2_limits_default. Requests that wait for the replog, and are needed for their
- * responses, may take WAITING_BYTES_MAX. If more than response_bytes_max (2 MiB) wait for a client, the client gets only
- * small responses: streams stop, ranges come in parts as the client reads, and other large reads are rejected.
- * Responses to writes can't wait, so only the budget for all connections (clients.h) limits them.
+ * A connection has the limits of http2_limits_default. Request messages that are retained while their calls await a
+ * result are limited to WAITING_BYTES_MAX. While more than response_bytes_max (2 MiB) are queued for a client, it gets
+ * only small responses: streams pause, ranges are sent incrementally, and other large reads are rejected. Responses to
+ * writes can't be deferred, so only the global memory limit (clients.h) bounds them.
  */
 #include "api/etcd/stream.h"
 #include "api/routes.h"
@@ -18,14 +18,14 @@
 /* A longer grpc-timeout (146 years) counts as none, so that arithmetic on a deadline can't overflow. */
 #define TIMEOUT_MAX (TIME_NS_NEVER / 2)
 
-/* A request that exceeds this limit is answered with 'too many requests', unless it is the only one that waits. So a
-   request of the largest size always fits. */
+/* A request that would exceed this limit fails with "too many requests", unless no other request is waiting. So a
+   request of the maximum size can always run. */
 #define WAITING_BYTES_MAX (4u * 1024 * 1024)
 /* The shortest time between two log lines about slow calls. An overloaded node may have very many of them. */
 #define SLOW_INTERVAL (1 * TIME_NS_PER_S)
-/* The scratch buffer keeps at most this much memory after a large answer. */
+/* The scratch buffer is freed if a large response has grown it beyond this size. */
 #define SCRATCH_BYTES_KEPT (256u * 1024)
-/* The memory of a finished call keeps a message buffer up to this size. */
+/* A pooled call struct keeps its message buffer up to this size. */
 #define SPARE_MESSAGE_BYTES_MAX 256u
 
 struct plain_request {
@@ -34,27 +34,27 @@ struct plain_request {
     struct http_response response;
 };
 
-/* A gRPC call, or a plain request, under way. */
+/* A gRPC call or plain request in flight. */
 struct client_call {
     struct pending pending;        /* for a unary call or a plain request */
-    struct request_group requests; /* for an answer that comes in pieces */
+    struct request_group requests; /* for a streamed response */
     struct client_connection *client;
     LIST_ENTRY(client_call) in_list; /* in client->http2->listed, or in clients->spares */
     bool is_listed;
     struct http2_stream *http;
-    struct plain_request *plain; /* NULL for a gRPC call; the other fields are for one, except for the last two */
+    struct plain_request *plain; /* NULL for a gRPC call; most fields below are only for gRPC */
     const struct etcd_method *method;
-    struct etcd_stream *stream; /* if the method has one */
+    struct etcd_stream *stream; /* NULL for a unary call */
     struct etcd_call etcd;
     time_ns began, deadline;
-    struct api_method_calls *calls; /* the counters of its method, since the start */
-    bool is_counted;                /* its start was counted, but not yet its end */
-    struct buffer token;            /* kept until the user is known */
+    struct api_method_calls *calls; /* the metrics of its method */
+    bool is_counted;                /* counted as started, but not yet as handled */
+    struct buffer token;            /* the auth token, kept until the call is authenticated */
     bool waits_for_node;
     bool identifying;
     struct caller caller;
     bool needs_leader;
-    bool proposed; /* the call has proposed a command, so its answer is that of a write */
+    bool proposed; /* the call has proposed a command, so it is a write */
     size_t waiting_bytes, kept_bytes;
 };
 
@@ -83,7 +83,7 @@ static bool exceeds_waiting_limit(const struct client_connection *client, size_t
     return waiting_bytes > 0 && waiting_bytes + more_bytes > WAITING_BYTES_MAX;
 }
 
-/* Counts the memory that the call holds while it waits. */
+/* Records the memory that the call retains while it waits. */
 static void count_waiting(struct client_call *call, size_t bytes)
 {
     call->client->http2->waiting_bytes += bytes - call->waiting_bytes;
@@ -105,7 +105,7 @@ static void forget_request(struct client_call *call)
     count_waiting(call, 0);
 }
 
-/* ---- counting ---- */
+/* ---- metrics ---- */
 
 static void count_call_start(struct client_call *call)
 {
@@ -114,14 +114,13 @@ static void count_call_start(struct client_call *call)
     call->calls->started++;
 }
 
-/* Logs a slow unary call. Streams and calls that wait for a lock aren't logged, because their duration depends on
-   others. */
+/* Logs a slow unary call. Streams and lock calls aren't logged, because their duration depends on other clients. */
 static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_status status)
 {
     struct connections *clients = call->client->clients;
     time_ns duration = now - call->began, slow = clients->config->slow_call;
     if (slow == 0 || call->method->stream != NULL) return;
-    if (duration <= slow - TIME_NS_PER_MS) return; /* both in whole milliseconds, rounded up */
+    if (duration <= slow - TIME_NS_PER_MS) return; /* compares in milliseconds, rounded up */
     if (now - clients->slow_logged < SLOW_INTERVAL && clients->slow_logged != 0) {
         clients->slow_unlogged++;
         return;
@@ -133,7 +132,7 @@ static void log_if_slow(const struct client_call *call, time_ns now, enum grpc_s
     clients->slow_unlogged = 0;
 }
 
-/* Counts the end of a call, with the first status that ended it. */
+/* Counts the call as handled. Only the first status counts. */
 static void count_call_end(struct client_call *call, enum grpc_status status)
 {
     if (!call->is_counted) return;
@@ -144,9 +143,9 @@ static void count_call_end(struct client_call *call, enum grpc_status status)
     log_if_slow(call, now, status);
 }
 
-/* ---- the life of a call ---- */
+/* ---- call lifecycle ---- */
 
-/* Lists a call that is checked regularly, because it may go on for long. */
+/* Adds a long-running call to the list that the periodic sweep visits. */
 static void list_call(struct client_call *call)
 {
     struct client_http2 *http2 = call->client->http2;
@@ -189,7 +188,7 @@ static struct client_call *http2_call_new(struct client_connection *client)
     return call;
 }
 
-/* Keeps the memory of a call for the next call of any connection. `message` is the buffer of its request. */
+/* Returns the call struct to the pool that all connections share. `message` is its request buffer. */
 static void recycle_call(struct client_call *call, struct buffer message)
 {
     struct connections *clients = call->client->clients;
@@ -227,17 +226,17 @@ void connection_http2_free_spares(struct connections *clients)
 static void http2_call_free(struct client_call *call)
 {
     struct client_http2 *http2 = call->client->http2;
-    /* The client cancelled the call, or the deadline has passed. */
+    /* If the call has no status yet, the client canceled it or its deadline expired. */
     count_call_end(call, connection_now(call->client) >= call->deadline ? GRPC_DEADLINE_EXCEEDED : GRPC_CANCELLED);
     unlist_call(call);
     forget_request(call);
-    call->deadline = TIME_NS_NEVER; /* doesn't hold for the command by which a stream leaves a queue */
+    call->deadline = TIME_NS_NEVER; /* a lock's cleanup command must not time out with the call */
     http2->kept_bytes -= call->kept_bytes;
     http2->calls_bytes -= sizeof *call;
     etcd_stream_free(call->stream);
     if (call->plain != NULL) http_call_free(&call->plain->call);
     mem_free(call->plain);
-    request_group_cancel(&call->requests);      /* also those that the method has just left */
+    request_group_cancel(&call->requests);      /* including those submitted while the stream was closing */
     struct buffer message = call->etcd.message; /* kept for the next call */
     call->etcd.message = (struct buffer){0};
     etcd_call_free(&call->etcd);
@@ -246,7 +245,7 @@ static void http2_call_free(struct client_call *call)
     recycle_call(call, message);
 }
 
-/* ---- answers in pieces ---- */
+/* ---- streamed responses ---- */
 
 static bool is_streaming_call(const struct client_call *call)
 {
@@ -263,9 +262,9 @@ static void pause_call_stream(struct client_call *call)
 }
 
 /*
- * Called when a call has sent something. If the connection has become full, all of its streams are stopped, because an
- * event may be on its way to each of them. Streams that are opened later stop after they have sent something. The
- * streams continue one after the other, as the client reads (http2_on_drained).
+ * Called after a call has sent data. If the connection is now full, pauses all of its streams, because one event may be
+ * about to go to each of them. Streams opened later pause after their first send. The streams resume one at a time as
+ * the client reads (http2_on_drained).
  */
 static void call_apply_backpressure(struct client_call *call)
 {
@@ -413,7 +412,7 @@ static void fail_grpc_call(struct client_call *call, enum etcd_error error)
     finish_grpc_call(call, etcd_error_status(error), bytes_of_string(etcd_error_text(error)));
 }
 
-/* Sends the answer to a unary call. */
+/* Sends the response to a unary call. */
 static void send_unary_response(struct client_call *call, struct buffer *out)
 {
     if (call->etcd.status != GRPC_OK) {
@@ -434,9 +433,9 @@ static void open_grpc_stream(struct client_call *call)
     list_call(call);
 }
 
-/* Returns true if calls that need a leader are refused. At the beginning of an election they aren't refused, because a
-   client that has lost its member together with the leader connects to another member at once. A member that
-   reaches no quorum can't expect an election, so its clients should try another member without delay. */
+/* Returns true if calls that require a leader must be rejected. They are accepted early in an election, because the
+   clients of a failed leader reconnect to another member immediately. A member that can't reach a quorum can't expect
+   an election to succeed, so it rejects them without delay. */
 static bool lacks_a_leader(const struct connections *clients)
 {
     const struct api *api = clients->api;
@@ -451,7 +450,7 @@ static void update_call_owner(const struct client_call *call)
     authenticator_set_owner(call->client->clients->authenticator, &call->caller, &call->client->flow);
 }
 
-/* Call this once, when the call's user is known, or won't be looked for. */
+/* Starts the call's audit record. Call it once, after authentication has finished or was skipped. */
 static void begin_audit(struct client_call *call, struct bytes token)
 {
     struct audit *audit = call->client->clients->api->audit;
@@ -461,8 +460,8 @@ static void begin_audit(struct client_call *call, struct bytes token)
     audit_begin_grpc(audit, &from, call->method->path, &call->caller);
 }
 
-/* Finds the call's user, and opens the stream if the method has one. `result` is for authenticator_identify. Returns false if
-   the call has to be held until the user is known. */
+/* Authenticates the call, and opens its stream if the method has one. `result` is for authenticator_identify. Returns
+   false if the call's messages must wait until authentication has finished. */
 static bool authenticate_grpc_call(struct client_call *call, struct bytes token, const struct kv_result *result)
 {
     struct client_connection *client = call->client;
@@ -476,7 +475,7 @@ static bool authenticate_grpc_call(struct client_call *call, struct bytes token,
     }
     begin_audit(call, token);
     enum error problem = call->caller.problem;
-    if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* the user couldn't be found out */
+    if (problem == ERR_TIMEOUT || error_may_retry(problem)) { /* a transient error prevented authentication */
         fail_grpc_call(call, etcd_error_of(problem));
         return true;
     }
@@ -489,7 +488,7 @@ static bool authenticate_grpc_call(struct client_call *call, struct bytes token,
     return true;
 }
 
-/* Begins a call, unless it can't be answered now. Returns the same value as `identify`. */
+/* Starts a call, or rejects it if the node can't serve it. Returns the same values as authenticate_grpc_call. */
 static bool begin_grpc_call(struct client_call *call, struct bytes token)
 {
     const struct connections *clients = call->client->clients;
@@ -508,12 +507,12 @@ static bool begin_grpc_call(struct client_call *call, struct bytes token)
     return authenticate_grpc_call(call, token, NULL);
 }
 
-/* Returns true if the call is held until the node can serve it (connections_serve). */
+/* Returns true if the call must be deferred until the node can serve it (connections_serve). */
 static bool should_hold_call(const struct client_call *call, time_ns now)
 {
     const struct connections *clients = call->client->clients;
     if (clients->stopped || !api_is_worth_waiting(clients->api, call->method->needs)) return false;
-    if (clients->api->kv == NULL) return true; /* the client hasn't been greeted, and is free to use another node */
+    if (clients->api->kv == NULL) return true; /* no server preface was sent, so the client can use another node */
     if (call->needs_leader && lacks_a_leader(clients)) return false;
 
     bool has_deadline = call->deadline != TIME_NS_NEVER;
@@ -521,8 +520,8 @@ static bool should_hold_call(const struct client_call *call, time_ns now)
     return (has_deadline && !clients->config->api_timeout_is_limit) || now < call->began + clients->config->api_timeout;
 }
 
-/* A witness gives etcd's clients a learner's refusal, since they try another member after that one. Coracle's own
-   client is told the real reason. */
+/* A witness rejects etcd's clients with the learner error, which makes them try another member. Only Coracle's own
+   client gets the witness error. */
 static bool is_own_client(const struct http2_request *http)
 {
     static const char prefix[] = "coracle/";
@@ -569,12 +568,12 @@ static void http2_on_call(void *user, struct http2_stream *http, const struct gr
     grpc_hold(http);
 }
 
-/* Continues a call after etcd_begin or etcd_finish, which returned `wait`. `message` is the call's request. */
+/* Continues a call after etcd_begin or etcd_finish returned `wait`. `message` is the call's request. */
 static void continue_unary_call(struct client_call *call, enum api_wait wait, struct bytes message, struct buffer *out)
 {
     if (wait == API_DONE) {
         send_unary_response(call, out);
-    } else if (wait == API_STREAM) { /* the answer is too large to be made at once */
+    } else if (wait == API_STREAM) { /* the response is too large to build in one step */
         open_grpc_stream(call);
         etcd_stream_message(call->stream, message);
     } else if (exceeds_waiting_limit(call->client, call->etcd.message.size)) {
@@ -593,7 +592,7 @@ static void http2_on_message(void *user, struct http2_stream *http, struct bytes
     if (http2_stream_finished(http) || call->pending.number != 0) return; /* a unary call has only one message */
     call->calls->messages_received++;
     if (call->stream != NULL) {
-        update_call_owner(call); /* not before, because anybody can open a stream and send nothing */
+        update_call_owner(call); /* only now: opening a stream costs a client nothing */
         etcd_stream_message(call->stream, message);
         return;
     }
@@ -610,7 +609,7 @@ static void http2_on_half_closed(void *user, struct http2_stream *http)
         etcd_stream_half_closed(call->stream);
         return;
     }
-    /* The client sent no message that could be answered. */
+    /* The client half-closed a unary call without sending a request. */
     if (call->pending.number == 0 && !http2_stream_finished(http))
         finish_grpc_call(call, GRPC_INTERNAL, bytes_of_string("EOF"));
 }
@@ -752,7 +751,7 @@ void connection_http2_open(struct client_connection *client)
     struct http2_limits limits = http2_limits_default();
     limits.streams_max = config->streams_max;
     limits.message_bytes_max = config->value_bytes_max + GRPC_MESSAGE_BYTES_AROUND;
-    limits.http_body_bytes_max = api_body_bytes_max(config->value_bytes_max); /* a value in JSON is a third longer */
+    limits.http_body_bytes_max = api_body_bytes_max(config->value_bytes_max); /* base64 adds a third */
     if (limits.granted_bytes_max < limits.http_body_bytes_max) {
         limits.granted_bytes_max = limits.http_body_bytes_max;
     }
@@ -790,7 +789,7 @@ void connection_http2_flush(struct client_connection *client)
     if (http2_done(http2_of(client))) client->closing = true;
 }
 
-/* Begins a call that was held for the node's sake, if its wait is over. */
+/* Starts a call that was deferred until the node is ready, if its wait is over. */
 static void resume_held_call(struct client_call *call, time_ns now)
 {
     if (call->plain != NULL && http_call_wait_is_over(&call->plain->call, now)) {
@@ -810,7 +809,7 @@ static void sweep_call(struct client_call *call, time_ns now)
     if (call->plain != NULL) {
         if (is_streaming_call(call)) api_stream_tick(&call->plain->call.api, now);
     } else if (call->stream == NULL) {
-        return; /* still held, or a unary call */
+        return; /* still deferred, or a unary call */
     } else if (now >= call->deadline) {
         etcd_stream_finish(call->stream, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     } else if (call->needs_leader && clients->leader_is_lost) {

@@ -1,20 +1,20 @@
-/* client_limits.c - what a connection may take up: counts its memory, and closes one if there are too many, or if they
-   use too much memory. Also divides the work of a turn (scheduler.h). */
+/* client_limits.c - enforces the limits on the number and memory of client connections by evicting connections
+   (clients.h has the policy), and gives each connection its work budget (scheduler.h). */
 #include "api/routes.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "server/client.h"
 
-/* If no more than this waits for a client, the memory isn't counted before the next flush. */
+/* Output up to this size isn't counted toward the memory limit until the next flush. */
 #define COUNTED_LATER_BYTES_MAX (16u * 1024)
 
-/* Parsing this much JSON takes about FLOW_LIGHT_WORK_MAX. */
+/* Parsing this much JSON costs about FLOW_LIGHT_WORK_MAX. */
 #define LARGE_INPUT_BYTES (32u * 1024)
 
-/* A share (1/N) of connections and of memory that is left to guests, so that owners can always come in. */
+/* 1/N of the connections and of the memory is reserved for guests, so that a new client can always authenticate. */
 #define GUESTS_SHARE 16u
 
-/* How many guests are checked to find one that isn't being answered. */
+/* The maximum number of connections that are inspected to find one to evict. */
 #define EVICTION_SCAN_MAX 1000u
 
 static struct client_queue *queue_of(struct client_connection *client)
@@ -61,7 +61,7 @@ void connection_drop(struct client_connection *client)
 
 /* ---- memory ---- */
 
-/* Returns the owner whose connections take the most memory. Returns 0 if guests take more than their share. */
+/* Returns the owner whose connections use the most memory, or 0 if guests exceed their share. */
 static uint64_t greediest_by_memory(const struct connections *clients)
 {
     struct shares shares = {.taken = 0};
@@ -78,7 +78,7 @@ static uint64_t greediest_by_memory(const struct connections *clients)
     return greediest;
 }
 
-/* Drops the largest connection of those who use the most memory, so that one greedy client doesn't affect the
+/* Resets the largest connection of the owner that uses the most memory, so that a greedy client doesn't affect
    others. */
 static void drop_largest(struct connections *clients)
 {
@@ -131,14 +131,14 @@ void connection_notify_output(struct client_connection *client)
 
 /* ---- the number of connections ---- */
 
-/* Returns true if nothing is under way for the client, except perhaps a request that hasn't arrived completely. */
+/* Returns true if the connection has no request in progress. A partially received request doesn't count. */
 static bool is_idle(const struct client_connection *client)
 {
     if (client->http2 != NULL) return http2_stream_count(client->http2->grpc) == 0;
     return client->http1 == NULL || !connection_http1_is_waiting(client);
 }
 
-/* Returns true if the client waits for an answer that will come soon, such as that to a login. */
+/* Returns true if the connection awaits a result that will arrive soon, such as that of a login. */
 static bool awaits_response(const struct client_connection *client)
 {
     if (client->http2 != NULL) return client->http2->waiting_bytes > 0;
@@ -155,15 +155,14 @@ static void evict_connection(struct client_connection *client)
     clients->full_logged = true;
     clients->api->host->over_budget[API_BUDGET_CONNECTIONS]++;
     if (client->owner != 0 && is_idle(client)) {
-        net_close(clients->ports->net, client->stream); /* the last answer may still be on its way */
+        net_close(clients->ports->net, client->stream); /* not a reset: the last response may still be in transit */
         connection_mark_dead(client);
     } else {
         connection_drop(client);
     }
 }
 
-/* Ends the guest that has been there for the longest time without a request. Guests that are being answered stay, unless
-   there are very many. */
+/* Evicts the least recently used guest. Skips up to EVICTION_SCAN_MAX guests that await a response. */
 static void evict_guest(struct connections *clients)
 {
     struct client_connection *client = TAILQ_FIRST(&clients->guests);
@@ -173,8 +172,9 @@ static void evict_guest(struct connections *clients)
     evict_connection(client != NULL ? client : TAILQ_FIRST(&clients->guests));
 }
 
-/* Ends a connection of the owner that has the most: an idle one if there is one among the oldest, and the oldest one
-   otherwise. Returns false if that owner has only busy ones, and no more than `newcomer`, who needs the room. */
+/* Evicts a connection of the owner that has the most: an idle one among the least recently used, or else the least
+   recently used one. Returns false if there is no idle one, and that owner has at most one connection more than
+   `new_owner`. */
 static bool evict_owned(struct connections *clients, uint64_t new_owner)
 {
     uint64_t greediest = shares_greediest(&clients->owners);
@@ -214,7 +214,7 @@ bool connections_evict_one(struct connections *clients, uint64_t origin)
     return true;
 }
 
-/* ---- the work of a turn ---- */
+/* ---- work budget ---- */
 
 void connection_pause(struct client_connection *client, bool paused)
 {
@@ -238,13 +238,14 @@ bool connection_has_large_input(const struct client_connection *client)
 
 uint64_t connection_budget(struct client_connection *client)
 {
-    /* Work is charged after it is done. So each new connection would be preferred until its large body is parsed. */
+    /* Work is charged after it is done. Without this advance charge, a new connection would count as light until its
+       large body has been parsed. */
     if (!flow_is_busy(&client->flow) && connection_has_large_input(client))
         client->flow.recent_work += FLOW_LIGHT_WORK_MAX + 1;
 
     const struct scheduler *scheduler = &client->clients->awaited_requests.scheduler;
     uint64_t budget = scheduler_budget(scheduler, &client->flow);
-    if (client->quantum_end > 0) { /* the client had to wait, and comes now */
+    if (client->quantum_end > 0) { /* the scheduler has resumed the connection for one quantum */
         uint64_t now = scheduler_work(scheduler);
         budget = now < client->quantum_end ? client->quantum_end - now : 0;
     }

@@ -1,4 +1,4 @@
-/* client_listeners.c - opens, logs and closes the addresses where clients connect. */
+/* ---- listeners ---- */
 #include "server/client.h"
 #include "server/clients.h"
 

@@ -3,19 +3,20 @@
 #include "base/mem.h"
 #include "server/client.h"
 
-/* A connection keeps a buffer up to this size, and may be idle for long. */
+/* Larger buffers are freed after use, because a connection may stay idle for a long time. */
 #define SPARE_BYTES_MAX 4096u
-/* If a connection was sent more than this in a turn, the rest waits for the next turn. */
+/* Once a connection was sent this much in a loop iteration, further output waits for the next iteration. */
 #define ITERATION_BYTES_MAX (1024u * 1024)
-/* The work that flushes may take in a turn (base/work.h). Clients that ask for little are flushed even after that. */
+/* The work budget for flushing in one loop iteration (base/work.h). Light flows are flushed even when it is
+   exhausted. */
 #define FLUSH_WORK_MAX (4u * WORK_STEP_MAX)
-/* About how much work is done for a client that had to wait, before the next one comes (scheduler.h). */
+/* The work that a resumed connection may do before it yields again (scheduler.h). */
 #define QUANTUM_WORK (WORK_STEP_MAX / 2)
-/* If the answers since the last flush exceed this, they are flushed before the end of the turn. */
+/* Buffered responses are flushed before the end of the iteration once they exceed this size. */
 #define GATHERED_BYTES_MAX (4u * 1024 * 1024)
-/* A connection is reset if it took no byte for this time, although some were waiting. */
+/* A connection is reset if its nonempty send queue makes no progress for this long. */
 #define STALL_TIME_MAX (60 * TIME_NS_PER_S)
-/* The time from the first byte of a request to its last. Each HTTP_BYTES_PER_SECOND_MIN bytes that have arrived add a
+/* The time limit for receiving a request, from its first byte. Every HTTP_BYTES_PER_SECOND_MIN bytes received add a
    second. */
 #define REQUEST_TIME_MAX (10 * TIME_NS_PER_S)
 #define SWEEP_INTERVAL (1 * TIME_NS_PER_S)
@@ -37,7 +38,7 @@ struct connections *connections_new(const struct server_config *config, const st
     return clients;
 }
 
-/* Frees a client whose stream is gone. */
+/* Frees a connection whose socket is closed. */
 static void free_connection(struct client_connection *client)
 {
     struct connections *clients = client->clients;
@@ -52,7 +53,8 @@ static void free_connection(struct client_connection *client)
     mem_free(client);
 }
 
-/* Flushes if many answers have been collected. Call this only where no client is in use. */
+/* Flushes if GATHERED_BYTES_MAX have accumulated. A flush frees dead connections, so the caller must not hold a pointer
+   to any. */
 static void flush_if_over_threshold(struct connections *clients)
 {
     if (clients->memory_bytes < clients->flushed_bytes) clients->flushed_bytes = clients->memory_bytes;
@@ -61,8 +63,8 @@ static void flush_if_over_threshold(struct connections *clients)
 
 /* ---- received bytes ---- */
 
-/* Finds out which protocol the client speaks. Its first bytes are collected in client->first. Returns false as long as
-   the protocol isn't known. */
+/* Detects HTTP/1.1 or HTTP/2 from the first bytes, which it collects in client->first. Returns false if it needs more
+   bytes. */
 static bool detect_protocol(struct client_connection *client, struct bytes *bytes)
 {
     while (bytes->size > 0 && client->first_bytes < HTTP2_PREFACE_BYTES) {
@@ -80,8 +82,8 @@ static bool detect_protocol(struct client_connection *client, struct bytes *byte
     return true;
 }
 
-/* Processes HTTP/2 bytes, as far as the budget allows. The others wait, and reading is paused meanwhile. Bytes that the
-   network has read already still arrive. */
+/* Processes HTTP/2 input as far as the work budget allows, then buffers the rest and pauses reading. Bytes that the
+   network layer has already read still arrive during the pause. */
 static void receive_http2(struct client_connection *client, struct bytes bytes)
 {
     uint64_t budget = connection_budget(client);
@@ -92,8 +94,8 @@ static void receive_http2(struct client_connection *client, struct bytes bytes)
     connection_pause(client, true);
 }
 
-/* Returns true if reading must pause. A request that waits for the scheduler hasn't shown its credentials yet. If its
-   body went on arriving, it could be dropped as the largest connection of a guest. */
+/* Returns true if reading must pause. A request that waits for the scheduler isn't authenticated yet. If its body kept
+   arriving, it could be evicted as the largest guest. */
 static bool has_enough_http1_input(const struct client_connection *client)
 {
     bool is_unidentified = client->resume.number != 0 && client->flow.owner == 0;
@@ -103,7 +105,7 @@ static bool has_enough_http1_input(const struct client_connection *client)
 static void process_received_bytes(struct client_connection *client, struct bytes bytes)
 {
     client->clients->bytes_received += bytes.size;
-    if (client->closing) return; /* no more requests are answered */
+    if (client->closing) return; /* further requests are ignored */
     if (client->http1 == NULL && client->http2 == NULL && !detect_protocol(client, &bytes)) {
         if (!client->receiving) client->active = connection_now(client);
         client->receiving = true;
@@ -143,7 +145,7 @@ static void resume_if_possible(struct client_connection *client)
     if (!client->dead && has_enough_http1_input(client)) connection_pause(client, true);
 }
 
-/* Continues with what the client sent, after it had to wait for other clients. */
+/* Resumes processing input after connection_yield. */
 static void connections_on_resume(struct pending *pending, const struct kv_result *result)
 {
     (void)result;
@@ -157,7 +159,7 @@ static void connections_on_resume(struct pending *pending, const struct kv_resul
         buffer_free(&held);
         if (client->ended && client->held.size == 0) client->closing = true;
     }
-    resume_if_possible(client); /* while the client is paused, no request is taken from its parser */
+    resume_if_possible(client); /* a paused connection wouldn't parse its buffered requests */
     if (client->http1 != NULL) connection_http1_process(client);
     client->quantum_end = 0;
     connection_count_memory(client);
@@ -171,20 +173,20 @@ static void connections_on_drained(void *user)
     resume_if_possible(client);
 }
 
-/* The client sends nothing more, but may still wait for answers. */
+/* The client has half-closed the connection, but may still wait for responses. */
 static void connections_on_ended(void *user)
 {
     struct client_connection *client = user;
     client->ended = true;
     if (client->http1 != NULL && connection_http1_is_endless(client)) {
-        connection_drop(client); /* no other event tells that nobody reads the answer */
+        connection_drop(client); /* no other event would show that the client is gone */
         return;
     }
-    /* Without a request, the connection is over. HTTP/2 clients don't read any more answers either, but the requests
-       that they sent are still carried out. */
+    /* Close the connection if no request has started. An HTTP/2 client won't read further responses either, but the
+       requests that it has sent are still executed. */
     if (client->http1 == NULL && client->held.size == 0) client->closing = true;
     if (client->closing) connection_mark_dirty(client);
-    connection_pause(client, false); /* no more bytes will come that could wake the client */
+    connection_pause(client, false); /* no further input will arrive to resume the connection */
     if (client->http1 != NULL) connection_http1_process(client);
 }
 
@@ -260,8 +262,8 @@ enum error connections_start(struct connections *clients)
 
 /* ---- sending ---- */
 
-/* Closes the connection when little is left in the network's queue, which sends the rest by itself. While the node
-   stops, waits until all bytes are sent, because the process ends soon. */
+/* Closes the connection once its send queue is short; the network layer sends the remainder. During shutdown, waits for
+   an empty queue, because the process is about to exit. */
 static void close_when_sent(struct client_connection *client)
 {
     struct connections *clients = client->clients;
@@ -308,18 +310,18 @@ static void flush_client(struct client_connection *client)
         close_when_sent(client);
         return;
     }
-    /* If the system takes the bytes at once, there is no `drained` event. So a method that waits for it continues in
-       this flush. */
+    /* If the kernel accepts all bytes immediately, there is no `drained` event. So resume a waiting method in this
+       flush. */
     if (http1 != NULL && connection_http1_is_drained(client)) connection_mark_dirty(client);
     if (net_queued_bytes(clients->ports->net, client->stream) > CLIENT_QUEUE_BYTES_MAX) connection_pause(client, true);
     resume_if_possible(client);
     connection_count_memory(client);
-    /* Requests may have waited because many answers had been collected. */
+    /* Requests may have been blocked by the size of the output buffer. */
     if (http1 != NULL && !client->dead && !client->paused) connection_http1_process(client);
 }
 
-/* Returns true if the client has to wait for the next turn: because it was sent ITERATION_BYTES_MAX in this one, or
-   because the budget for flushes is used up and the client had a lot of work lately. */
+/* Returns true if flushing the connection must wait for the next iteration: it has exceeded ITERATION_BYTES_MAX, or it
+   is busy and the flush budget is exhausted. */
 static bool must_defer_flush(const struct client_connection *client)
 {
     if (client->clients->flush_left == 0 && flow_is_busy(&client->flow)) return true;
@@ -328,7 +330,7 @@ static bool must_defer_flush(const struct client_connection *client)
 
 void connections_flush(struct connections *clients)
 {
-    /* The list may grow during the loop, because a resumed client may have its next answer at once. */
+    /* The list may grow during the loop, because a resumed connection may produce its next response immediately. */
     for (uint32_t i = 0; i < clients->dirty_count; i++) {
         struct client_connection *client = clients->dirty[i];
         if (client->dead || must_defer_flush(client)) continue;
@@ -436,9 +438,10 @@ void connections_free(struct connections *clients)
     mem_free(clients);
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
-/* As in etcd, a leader counts as away after one election timeout without it, and streams end after three. */
+/* As in etcd, calls that require a leader are rejected after one election timeout without one, and streams are aborted
+   after three. */
 static void update_leader_absence(struct connections *clients, time_ns now)
 {
     const struct replog *replog = clients->api->replog;
@@ -455,7 +458,7 @@ static bool is_idle_too_long(const struct client_connection *client, time_ns now
     return now >= client->active + clients->config->idle_timeout;
 }
 
-/* Returns true if bytes wait for the client, but its system has taken none of them for a long time. */
+/* Returns true if the send queue is nonempty and has made no progress for STALL_TIME_MAX. */
 static bool is_stalled(struct client_connection *client, time_ns now)
 {
     size_t queued = net_queued_bytes(client->clients->ports->net, client->stream);
@@ -472,13 +475,13 @@ static time_ns request_time_max(const struct client_connection *client)
     return REQUEST_TIME_MAX + (time_ns)(bytes / HTTP_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
 }
 
-/* Ends requests and connections that take too long. */
+/* Enforces the timeouts of a connection and its requests. */
 static void sweep_client(struct client_connection *client, time_ns now)
 {
     const struct connections *clients = client->clients;
     if (client->dead) return;
     client->flow.recent_work = 0;
-    /* Authentication was switched on after the client's last request. */
+    /* If authentication was enabled after the last request, the client's host no longer counts as an owner. */
     bool has_lost_owner = client->flow.owner & CALLER_ORIGIN_BIT && kv_users(clients->api->kv)->enabled;
     if (has_lost_owner) client->flow.owner = 0;
     connection_update_owner(client);
@@ -487,7 +490,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
         connection_drop(client);
         return;
     }
-    if (client->paused) connection_count_memory(client); /* the network may have kept more bytes since the last time */
+    if (client->paused) connection_count_memory(client); /* the network layer may have buffered more bytes */
     if (client->dead) return;
     if (client->http1 != NULL) {
         connection_http1_sweep(client, now);
@@ -497,7 +500,7 @@ static void sweep_client(struct client_connection *client, time_ns now)
         connection_http2_sweep(client, now);
     } else if (client->closing || client->paused) {
         connection_mark_dirty(client); /* the last bytes may have been sent */
-        /* The client doesn't read its answers. */
+        /* The client has stopped reading its responses. */
         if (now >= client->active + clients->config->idle_timeout) connection_drop(client);
     } else if (client->receiving && now >= client->active + request_time_max(client)) {
         if (client->http1 == NULL)

@@ -1,5 +1,5 @@
-/* http_call.c - the way of a plain request: find its user, begin it, wait for the replog, answer. It is the same over
-   HTTP/1.1 and HTTP/2. */
+/* http_call.c - runs a plain (non-gRPC) request: authenticates it, routes it, waits for the replog, and responds.
+   Shared by HTTP/1.1 and HTTP/2. */
 #include "api/etcd/etcd.h"
 #include "api/routes.h"
 #include "api/usage.h"
@@ -12,7 +12,7 @@ static void end_audit(struct http_call *call)
     call->api.awaited_request.caller.audit = NULL;
 }
 
-/* Does what api_begin or api_finish returned. */
+/* Acts on the return value of api_begin or api_finish. */
 static void http_call_dispatch(struct http_call *call, enum api_wait wait, struct buffer *out)
 {
     if (wait == API_DONE) {
@@ -27,7 +27,7 @@ static void http_call_dispatch(struct http_call *call, enum api_wait wait, struc
     }
 }
 
-/* Health checks, the console's files, and metrics that need no user are never in the audit log. */
+/* Health checks, the console's files, and unauthenticated metrics are never audited. */
 static bool is_audited(const struct http1_request *request)
 {
     bool is_rest = request->path.size >= 4 && memcmp(request->path.data, "/v1/", 4) == 0;
@@ -75,7 +75,7 @@ void http_call_begin(struct http_call *call, const struct http1_request *request
 {
     struct connections *clients = call->client->clients;
     clients->requests_total++;
-    end_audit(call); /* of an answer in pieces before this request */
+    end_audit(call); /* of a preceding streamed response */
     call->began = connection_now(call->client);
     call->waits_for_node = api_should_wait(clients->api, request) && call->functions->hold(call, request);
     if (!call->waits_for_node) authenticate_and_begin(call, request, NULL);

@@ -11,19 +11,19 @@
 #include "base/mem.h"
 #include "base/work.h"
 
-/* The bytes of a signature that a token has, as hexadecimal digits. The rest is cut off. */
+/* An auth token's signature is truncated to this many bytes, and written in hexadecimal. */
 #define SIGNATURE_BYTES 16u
 #define TOKEN_BYTES_MAX 128u
-/* How many users or programs are remembered; a power of two. Each may take one of CACHE_WAYS places. */
+/* The credential cache is set-associative, with CACHE_WAYS slots per set. CACHE_ENTRIES is a power of two. */
 #define CACHE_ENTRIES 8192u
 #define CACHE_WAYS 4u
 
-/* Credentials that were checked not long ago. All zero if the place is free. */
+/* Recently verified credentials. All zero if the slot is free. */
 struct cached_credential {
-    uint64_t cache_key; /* a part of the signature, which clients can't choose */
+    uint64_t cache_key; /* part of a keyed hash, so clients can't choose it */
     uint64_t user;
     time_ns used;
-    uint64_t revision; /* for a token of a signer: the revision that it names, and when it is valid */
+    uint64_t revision; /* JWT only: the revision claim; below, the validity period */
     uint64_t not_before_s, expires_s;
 };
 
@@ -33,7 +33,7 @@ struct authenticator {
     struct signer *signer; /* NULL if there is none */
     struct hmac *hmac;
     time_ns token_ttl;
-    struct cached_credential *seen; /* a hash table by mark */
+    struct cached_credential *seen; /* the cache, indexed by cache_key */
     struct buffer decoded;          /* the name and password */
 };
 
@@ -60,8 +60,8 @@ void authenticator_free(struct authenticator *authenticator)
 
 /* ---- signatures ---- */
 
-/* Signs a text with the cluster's secret. The cluster's id is signed, too, because a cluster that was restored from a
-   member's files has the same secret. If there is no secret yet, the signature only serves as a mark. */
+/* Computes the HMAC of a text with the replicated secret. The cluster ID is included, because a cluster restored from a
+   member's files has the same secret. If there is no secret yet, the result is used only as a cache key. */
 static void sign_with_cluster_secret(const struct authenticator *authenticator, const char *what, struct bytes text,
                                      uint8_t out[SIGNATURE_BYTES])
 {
@@ -79,12 +79,12 @@ static void sign_with_cluster_secret(const struct authenticator *authenticator, 
 
 static uint64_t cache_key_of(const uint8_t signature[SIGNATURE_BYTES])
 {
-    return get_u64(signature) | 1; /* 0 means that there is no mark */
+    return get_u64(signature) | 1; /* 0 denotes a free slot */
 }
 
-/* ---- credentials that were seen before ---- */
+/* ---- credential cache ---- */
 
-/* Returns the places where credentials with this mark may be. */
+/* Returns the CACHE_WAYS slots in which this key may be stored. */
 static struct cached_credential *cache_set_of(struct authenticator *authenticator, uint64_t cache_key)
 {
     if (authenticator->seen == NULL)
@@ -92,7 +92,7 @@ static struct cached_credential *cache_set_of(struct authenticator *authenticato
     return &authenticator->seen[(cache_key >> 1) % (CACHE_ENTRIES / CACHE_WAYS) * CACHE_WAYS];
 }
 
-/* Returns NULL if there are no such credentials, or if they weren't used within the time to live. */
+/* Returns NULL if the credentials aren't cached, or weren't used within the TTL. */
 static struct cached_credential *auth_cache_find(struct authenticator *authenticator, uint64_t cache_key)
 {
     struct cached_credential *set = cache_set_of(authenticator, cache_key);
@@ -103,7 +103,7 @@ static struct cached_credential *auth_cache_find(struct authenticator *authentic
     return NULL;
 }
 
-/* Returns how many places of the set this user has. */
+/* Returns how many slots of the set belong to this user. */
 static unsigned count_user_slots(const struct cached_credential *set, uint64_t user)
 {
     unsigned count = 0;
@@ -111,8 +111,8 @@ static unsigned count_user_slots(const struct cached_credential *set, uint64_t u
     return count;
 }
 
-/* Remembers the credentials. They take their old place, or one that is free or out of use. Otherwise the user who has
-   the most places, with the new one, loses the least recently used of them. */
+/* Caches the credentials in their existing slot, or else in a free or expired one. Otherwise evicts the least recently
+   used entry of the user with the most slots in the set, counting the new entry. */
 static void auth_cache_insert(struct authenticator *authenticator, const struct cached_credential *new)
 {
     struct cached_credential *set = cache_set_of(authenticator, new->cache_key), *victim = NULL;
@@ -134,14 +134,14 @@ static void auth_cache_insert_user(struct authenticator *authenticator, uint64_t
                                          .cache_key = cache_key, .user = user, .used = loop_now(authenticator->loop)});
 }
 
-/* Returns the user for whom the credentials were used within the time to live, or 0. */
+/* Returns the user of the cached credentials, or 0 if they aren't cached or have expired. */
 static uint64_t auth_cache_find_user(struct authenticator *authenticator, uint64_t cache_key)
 {
     const struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
     return seen != NULL ? seen->user : 0;
 }
 
-/* ---- tokens ---- */
+/* ---- built-in auth tokens ---- */
 
 static time_ns wall_clock_s(const struct authenticator *authenticator)
 {
@@ -162,8 +162,8 @@ static bool issue_jwt(struct authenticator *authenticator, uint64_t number, stru
     return good;
 }
 
-/* Makes a token like "5.66a1b2c3.0123456789abcdef0123456789abcdef": the user's number, the seconds since 1970, and the
-   signature of both. */
+/* A built-in token looks like "5.66a1b2c3.0123456789abcdef0123456789abcdef": the user's number, the Unix time in
+   seconds, and the signature of both. */
 bool authenticator_issue_token(struct authenticator *authenticator, uint64_t number, struct buffer *out)
 {
     if (authenticator->signer != NULL) return issue_jwt(authenticator, number, out);
@@ -208,7 +208,8 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
     out->problem = ERR_BAD_TOKEN;
     if (token.size > TOKEN_BYTES_MAX || !parse_token_number(&reader, &number) || !parse_token_number(&reader, &made_s))
         return true;
-    /* Another member made the token, and may know a user, a password or a secret that this member doesn't know yet. */
+    /* The member that issued the token may have applied a user, password or secret that this member hasn't applied
+       yet. */
     if ((number > users->revision || users->secret.size == 0) && result == NULL) {
         awaited_request->wait = API_READ;
         return false;
@@ -224,17 +225,17 @@ static bool authenticate_token(struct authenticator *authenticator, struct bytes
 
 /* ---- JSON Web Tokens ---- */
 
-/* Reads a token's contents, either from those seen before, or after checking its signature. Returns false if the token
-   isn't valid. */
+/* Gets a JWT's claims from the cache, or else from jwt_verify. Returns false if the token is invalid, expired or not
+   valid yet. */
 static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes token, struct cached_credential *out)
 {
     const struct users *users = kv_users(authenticator->api->kv);
     uint8_t signature[SIGNATURE_BYTES];
-    work_add(token.size * WORK_JSON_BYTE); /* to hash it takes as long as to parse it */
+    work_add(token.size * WORK_JSON_BYTE); /* hashing costs about as much as parsing */
     sign_with_cluster_secret(authenticator, "jwt ", token, signature);
     uint64_t cache_key = cache_key_of(signature);
     struct cached_credential *seen = auth_cache_find(authenticator, cache_key);
-    /* A user with a new password has a new number. */
+    /* A password change gives the user a new number, which invalidates the cache entry. */
     if (seen == NULL || users_find_id(users, seen->user) == NULL) {
         struct jwt jwt;
         bool good = jwt_read(token, authenticator->signer->algorithm, &jwt) &&
@@ -248,7 +249,8 @@ static bool verify_jwt_cached(struct authenticator *authenticator, struct bytes 
         if (user != NULL) out->user = user->id;
         jwt_free(&jwt);
         if (!good) return false;
-        if (out->user != 0) auth_cache_insert(authenticator, out); /* else this member may not know the user yet */
+        /* An unknown user may be applied later, so don't cache that. */
+        if (out->user != 0) auth_cache_insert(authenticator, out);
     } else {
         seen->used = loop_now(authenticator->loop);
         *out = *seen;
@@ -275,8 +277,8 @@ static bool authenticate_jwt(struct authenticator *authenticator, struct bytes t
 
 /* ---- passwords ---- */
 
-/* Has the password compared with the hash of the user that it names, whose number is put into out->user. Returns false
-   if the credentials are malformed. */
+/* Prepares a request to verify the password against the named user's hash, and sets out->user. Returns false if the
+   credentials are malformed. */
 static bool begin_password_check(struct authenticator *authenticator, struct bytes text, struct caller *out,
                                  struct awaited_request *awaited_request)
 {
@@ -291,8 +293,8 @@ static bool begin_password_check(struct authenticator *authenticator, struct byt
     return true;
 }
 
-/* Finds the user in two steps. First this member has to learn of the latest changes of users, and then the password is
-   hashed. Between the calls, out->problem says which step is under way. */
+/* Authenticates in two steps: a read barrier brings the users up to date, and then the password is hashed. Between
+   calls, out->problem records the step: ERR_NOT_READY for the barrier, ERR_BAD_PASSWORD for the hash. */
 static bool authenticate_password(struct authenticator *authenticator, struct bytes text,
                                   const struct kv_result *result, struct caller *out,
                                   struct awaited_request *awaited_request)
@@ -317,9 +319,8 @@ static bool authenticate_password(struct authenticator *authenticator, struct by
     return was_compared || !begin_password_check(authenticator, text, out, awaited_request);
 }
 
-/* Finds the user of a status request by the last passwords that this member has applied, if it can't learn of newer
-   ones now. The password may have been changed since, so a match isn't remembered for other requests, and a mismatch
-   doesn't prove it wrong. Between the calls, out->problem is ERR_NO_LEADER. */
+/* Authenticates a status request against this member's possibly stale passwords, when no read barrier is possible. So a
+   match isn't cached, and a mismatch is reported as ERR_NO_LEADER. Between calls, out->problem is ERR_NO_LEADER. */
 static bool authenticate_password_locally(struct authenticator *authenticator, struct bytes text,
                                           const struct kv_result *result, struct caller *out,
                                           struct awaited_request *awaited_request)
@@ -329,7 +330,7 @@ static bool authenticate_password_locally(struct authenticator *authenticator, s
         *out = matches ? (struct caller){.user = out->user} : (struct caller){.problem = ERR_NO_LEADER};
         return true;
     }
-    if (authenticate_password(authenticator, text, NULL, out, awaited_request)) return true; /* it was remembered */
+    if (authenticate_password(authenticator, text, NULL, out, awaited_request)) return true; /* a cache hit */
     *out = (struct caller){.problem = ERR_NO_LEADER};
     return !begin_password_check(authenticator, text, out, awaited_request);
 }
@@ -340,7 +341,7 @@ static bool authenticate_common_name(const struct users *users, const char *name
                                      struct caller *out, struct awaited_request *awaited_request)
 {
     const struct user *user = users_find(users, bytes_of_string(name));
-    if (user == NULL && result == NULL) { /* this member may not know the user yet */
+    if (user == NULL && result == NULL) { /* this member may not have applied the user yet */
         awaited_request->wait = API_READ;
         return false;
     }
@@ -362,7 +363,8 @@ bool authenticator_identify(struct authenticator *authenticator, const struct cr
     const struct kv *kv = authenticator->api->kv;
     if (kv == NULL || !kv_users(kv)->enabled) {
         *out = (struct caller){.unchecked = credentials->kind != CREDENTIALS_NONE || common_name != NULL};
-        /* Tokens are made only while authentication is on. So this member may not know yet that it is on. */
+        /* Tokens are issued only while authentication is on, so this member may have missed the command that enabled
+           it. */
         bool is_behind = kv != NULL && result == NULL && credentials->kind == CREDENTIALS_TOKEN;
         if (is_behind) awaited_request->wait = API_READ;
         return !is_behind;
@@ -397,7 +399,7 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
     if (api_is_check(request->path) && !api_wants_prefix_metrics(request)) return true;
     const struct api *api = authenticator->api;
     enum error rejection = api->caught_up ? ERR_OK : api_check_state(api, api_needs_of(request));
-    if (rejection != ERR_OK) { /* api_begin rejects the request, whoever has sent it */
+    if (rejection != ERR_OK) { /* api_begin will reject the request for any user */
         *out = (struct caller){.problem = rejection};
         return true;
     }
@@ -407,7 +409,7 @@ bool authenticator_identify_http(struct authenticator *authenticator, const stru
         (result == NULL ? is_status_without_quorum(api, request) : out->problem == ERR_NO_LEADER)) {
         return authenticate_password_locally(authenticator, credentials.text, result, out, awaited_request);
     }
-    /* The gateway ignores certificates, as in etcd, whose gateway would show a certificate of its own. */
+    /* The JSON gateway ignores client certificates. So does etcd, whose gateway connects with its own certificate. */
     if (etcd_is_json_path(request->path)) common_name = NULL;
     return authenticator_identify(authenticator, &credentials, common_name, result, out, awaited_request);
 }

@@ -3,12 +3,12 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-/* One in BUSY_SHARE postponed results is for a busy client, if one is waiting. */
+/* One in BUSY_SHARE postponed results goes to a busy flow, if one is waiting. */
 #define BUSY_SHARE 4u
 
 struct postponed_result {
     STAILQ_ENTRY(postponed_result) next;
-    uint64_t due; /* the number of the turn in which it is due */
+    uint64_t due; /* the iteration in which it is due */
     struct kv_result result;
 };
 
@@ -38,7 +38,7 @@ static void dequeue_flow(struct scheduler *scheduler, struct flow *flow)
     flow->queue = FLOW_IDLE;
 }
 
-/* Puts the flow at the end of its queue, if anything of it is waiting. */
+/* Moves the flow to the tail of its queue, or removes it if it has no postponed results. */
 static void requeue_flow(struct scheduler *scheduler, struct flow *flow)
 {
     dequeue_flow(scheduler, flow);

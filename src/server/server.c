@@ -1,10 +1,10 @@
 /*
- * server.c - one node: a member of the cluster (replog/running_member.h), the key-value store on top of its log, and
- * the store's clients.
+ * server.c - one node: a cluster member (replog/running_member.h), the key-value store on its replicated log, and the
+ * clients.
  *
- * The way of a write, from the client to the store and back: clients.c (bytes -> request -> api) -> awaited_requests.c
- * -> server_on_submit -> member_step -> server_on_iteration_end -> member_carry_out -> ... -> the store applies it ->
- * connections_deliver_results -> connections_flush.
+ * The path of a write: clients.c (parse, call the API) -> awaited_requests.c -> server_on_submit -> member_step ->
+ * server_on_iteration_end -> server_run_effects -> ... -> the store applies it -> connections_deliver_results ->
+ * connections_flush.
  */
 #include "server/server.h"
 
@@ -24,21 +24,21 @@
 #include <stdio.h>
 #include <sys/queue.h>
 
-/* How long a node that stops may take to hand over leadership and to answer requests. Requests that still wait after
-   that are refused, and their clients have STOP_SENDING_TIME to receive this answer. */
+/* How long a graceful shutdown may take to transfer leadership and finish requests. Requests that remain are then
+   rejected, and their clients get STOP_SENDING_TIME to receive the error. */
 #define STOP_GRACE_PERIOD (5 * TIME_NS_PER_S)
 #define STOP_SENDING_TIME (1 * TIME_NS_PER_S)
-/* The most rounds in which a turn carries out effects. Without this limit, one busy connection could starve the
+/* The maximum rounds of executing effects per loop iteration. Without this limit, one busy connection could starve the
    others. */
 #define ITERATION_ROUNDS_MAX 64
-/* The work for watch events that is done before others have their turn (base/work.h). */
+/* The work budget for sending watch events in one loop iteration (base/work.h). */
 #define EVENTS_WORK_MAX (4u * WORK_STEP_MAX)
 
-/* The figures of the operating system are read at most once in this time. It takes about a millisecond if there are many
+/* The minimum interval between reads of operating system stats. A read takes about a millisecond if there are many
    connections. */
 #define REFRESH_INTERVAL (100 * TIME_NS_PER_MS)
 
-/* Denials are logged at most once in this time. The line names the last one, and has the number of all. */
+/* The minimum interval between log lines about denials. A line describes the last denial, and counts all of them. */
 #define REJECTIONS_LOG_INTERVAL TIME_NS_PER_S
 
 /* The request number of the node's own read barrier (request_startup_read). */
@@ -47,7 +47,7 @@
 enum server_phase {
     SERVER_NEW,
     SERVER_RUNNING,
-    SERVER_STOPPING, /* hands over leadership, and answers the requests under way */
+    SERVER_STOPPING, /* transfers leadership, and finishes the requests in flight */
     SERVER_CLOSING,  /* waits for disk jobs */
     SERVER_ENDED,
 };
@@ -55,32 +55,32 @@ enum server_phase {
 struct server {
     struct server_config config;
     struct server_ports ports;
-    struct server_ports client_ports; /* the same, but `net` is client_net */
+    struct server_ports client_ports; /* a copy of `ports` whose `net` is client_net */
     const struct server_handler *handler;
     void *user;
     enum server_phase phase;
 
     struct kv *kv;
-    struct member *member; /* its log's machine is `kv` */
+    struct member *member; /* its state machine is `kv` */
     struct kv_results results;
     struct connections *clients;
     struct authenticator *authenticator;
-    time_ns refreshed;         /* when the figures of the operating system were last read */
-    time_ns rejections_logged; /* when refusals were last logged */
+    time_ns refreshed;         /* when the operating system stats were last read */
+    time_ns rejections_logged; /* when denials were last logged */
     uint64_t logins_logged;    /* host.logins_rejected at that time */
     struct api api;
     struct api_host host;
     struct largest_prefixes largest_prefixes;
-    uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this turn */
+    uint64_t events_left;   /* what is left of EVENTS_WORK_MAX in this iteration */
     bool awaits_read_index; /* CATCH_UP_REQUEST is in flight */
 
     time_ns stop_deadline;
-    bool was_leader;          /* this member led when the stop began */
-    time_ns next_transfer_at; /* when to try again to hand over leadership */
-    bool rejects;             /* the requests that were left are refused */
-    bool announced;           /* the log says that the node serves */
-    bool announced_waiting;   /* the owner knows that the node waits for others */
-    time_ns stuck_since;      /* since when it has been unable to catch up */
+    bool was_leader;          /* this member was the leader when shutdown began */
+    time_ns next_transfer_at; /* when to retry the leadership transfer */
+    bool rejects;             /* the grace period is over; remaining requests are rejected */
+    bool announced;           /* the "ready" line was logged */
+    bool announced_waiting;   /* handler->waits was called */
+    time_ns stuck_since;      /* the last time that catching up was possible */
 };
 
 static time_ns now_of(const struct server *server)
@@ -90,7 +90,7 @@ static time_ns now_of(const struct server *server)
 
 /* ---- clients ---- */
 
-/* Returns the request's deadline for the log. Returns 0, which means the default, if the client named no deadline, or
+/* Returns the deadline to pass to the replog. Returns 0, which selects the default, if the client set no deadline or
    one beyond the limit. */
 static time_ns deadline_of(const struct server *server, time_ns wanted)
 {
@@ -127,7 +127,7 @@ static enum error send_to_passwords(struct server *server, uint64_t number, cons
     return error;
 }
 
-/* Passes an awaited request on, after its caller's permissions were checked. */
+/* Submits an awaited request that has passed authorization. */
 static enum error server_on_submit(void *user, uint64_t number, const struct awaited_request *request)
 {
     static const enum replog_event_type types[] = {
@@ -140,10 +140,10 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     };
     struct server *server = user;
     if (server->phase == SERVER_ENDED) {
-        if (request->command != NULL) entry_unref(request->command); /* calls that end now may leave commands */
+        if (request->command != NULL) entry_unref(request->command); /* closing a call may submit a cleanup command */
         return ERR_SHUTTING_DOWN;
     }
-    if (server->host.is_witness && request->wait != API_READ) { /* reads are for checks of health */
+    if (server->host.is_witness && request->wait != API_READ) { /* health checks need reads */
         if (request->command != NULL) entry_unref(request->command);
         return ERR_WITNESS;
     }
@@ -167,9 +167,8 @@ static enum error server_on_submit(void *user, uint64_t number, const struct awa
     return ERR_OK;
 }
 
-/* A node has caught up once a linearizable read of its own succeeds. A read that times out is replaced by a new one, so
-   the rules under which the node begins to serve are at most one request timeout old, however long it took to get
-   there. */
+/* A node has caught up once its own linearizable read succeeds. A read that times out is retried. So when the node
+   starts serving, its users and permissions are at most one request timeout old, however long startup took. */
 static void request_startup_read(struct server *server)
 {
     if (server->api.replog == NULL || server->api.caught_up || server->awaits_read_index) return;
@@ -185,7 +184,7 @@ static void on_startup_read(struct server *server, enum error error)
     connections_serve(server->clients);
 }
 
-/* Passes the results of the log's steps to the calls that wait for them. */
+/* Delivers the store's results to the calls that await them. */
 static void deliver_kv_results(struct server *server)
 {
     kv_drain_results(server->kv, &server->results);
@@ -197,8 +196,7 @@ static void deliver_kv_results(struct server *server)
     connections_deliver_results(server->clients, &server->results);
 }
 
-/* Sends clients the results of the log's steps: the watch events, and all answers that were written before them. Events
-   that take longer are sent in the next turn. */
+/* Sends watch events and all buffered responses. Events beyond EVENTS_WORK_MAX are sent in the next iteration. */
 static void flush_clients(struct server *server)
 {
     bool more = true;
@@ -257,9 +255,9 @@ static void server_on_report(void *user, struct buffer *out)
 static const struct member_handler member_handler = {
     .report = server_on_report, .has_users = server_has_users, .joined = server_on_joined, .worked = server_on_worked};
 
-/* ---- stopping ---- */
+/* ---- shutdown ---- */
 
-/* Hands leadership to the member with the longest log. Has no effect if this member doesn't lead. */
+/* Transfers leadership to the member with the longest log. Does nothing if this member isn't the leader. */
 static void server_transfer_leadership(struct server *server)
 {
     server->next_transfer_at = now_of(server) + 2 * server->config.member.election_timeout;
@@ -281,10 +279,10 @@ static bool server_may_close(struct server *server)
     if (server->api.replog == NULL || !member_can_transfer_leadership(server->member)) return true;
     struct replog_status status;
     replog_status(server->api.replog, &status);
-    /* Clients that gave up may have left commands, such as the delete of a place in a queue that others wait for. */
+    /* Canceled calls may have left cleanup commands, such as deleting a lock key that other clients wait for. */
     if (status.raft.role == RAFT_LEADER || status.proposals_pending > 0) return false;
-    if (member_was_removed(server->member)) return true; /* nobody tells this member any more who leads */
-    /* The new leader may need this member's vote, if the third member is only just coming back. */
+    if (member_was_removed(server->member)) return true; /* a removed member never learns of the new leader */
+    /* The new leader may need this member's vote, if the third member is still starting. */
     return !server->was_leader || status.raft.leader != 0;
 }
 
@@ -295,7 +293,7 @@ static void server_exit(struct server *server, int exit_code, const char *text)
     server->handler->ended(server->user, exit_code, text);
 }
 
-/* ---- turns ---- */
+/* ---- loop iterations ---- */
 
 static void server_set_timer(struct server *server, bool at_once)
 {
@@ -305,11 +303,11 @@ static void server_set_timer(struct server *server, bool at_once)
     loop_set_timer(server->ports.loop, at_once ? now_of(server) : deadline);
 }
 
-/* How long a node looks for a leader before its owner is told that others are missing, in election timeouts. */
+/* How many election timeouts a node stays stuck before it calls handler->waits. */
 #define LEADER_WAIT_TIMEOUTS 5
 
-/* Tells the owner once that the node has to wait for other members, or for an operator. Before that, somebody who starts machines one after
-   the other, or restarts them, shouldn't go on to the next one. */
+/* Reports once that the node is waiting for other members or for an operator. A rolling start or restart should
+   continue with the next host only after this report or the ready report. */
 static void announce_waiting(struct server *server)
 {
     const struct replog *replog = server->api.replog;
@@ -323,18 +321,17 @@ static void announce_waiting(struct server *server)
     if (server->handler->waits != NULL) server->handler->waits(server->user);
 }
 
-/* Logs once that the node is ready. Programs that start a node wait for this line, as with etcd. */
+/* Logs once that the node is ready. As with etcd, tools that start a node wait for this line. */
 static void announce_ready(struct server *server)
 {
     if (server->announced || server->phase != SERVER_RUNNING || !server->api.caught_up) return;
     struct replog_status status;
     replog_status(server->api.replog, &status);
-    /* A new member gets its name last. Others may count on a member that has a name. An etcd isn't ready before that,
-       either. */
+    /* Publishing its name is the last step of joining, and other members treat a named member as started. etcd isn't
+       ready before that, either. */
     const struct configured_member *self = configuration_find(status.members, status.self);
     if (status.raft.leader == 0 || status.raft.recovering || self == NULL || self->node_id[0] == 0) return;
-    /* A new member learns the list of members when it joins. But it has the list's entry only after all earlier
-       entries. */
+    /* A new member receives the configuration when it joins, but its log entry only after all earlier entries. */
     raft_index index = status.members->index;
     if (status.raft.applied < index || status.raft.durable_index < index) return;
     server->announced = true;
@@ -370,8 +367,8 @@ static void log_denial(struct server *server, struct denial *denial)
     denial->count = 0;
 }
 
-/* Logs denied permissions, so that an administrator can grant them, and failed logins, because somebody may be guessing
-   passwords. */
+/* Logs denied permissions, so that an administrator can grant them, and failed logins, which may indicate password
+   guessing. */
 static void log_rejections(struct server *server)
 {
     struct denial *denial = &kv_users(server->kv)->denial;
@@ -386,8 +383,8 @@ static void log_rejections(struct server *server)
     server->rejections_logged = now_of(server);
 }
 
-/* Writes to the log and to the other members, and sends clients their answers. Clients that pipeline may send their next
-   requests then, so there are several rounds. */
+/* Executes the replog's effects (WAL writes and peer messages), and sends responses. That may unblock pipelined
+   requests, so it repeats for several rounds. */
 static void server_run_effects(struct server *server)
 {
     bool more = true;
@@ -398,7 +395,7 @@ static void server_run_effects(struct server *server)
     }
 }
 
-/* Takes the next step of an orderly stop. Returns true if the node has ended. */
+/* Advances a graceful shutdown. Returns true once the node has stopped. */
 static bool continue_shutdown(struct server *server)
 {
     if (server->phase == SERVER_STOPPING && server_may_close(server)) {
@@ -416,7 +413,7 @@ static void server_on_iteration_end(void *user)
 {
     struct server *server = user;
     if (server->phase == SERVER_NEW || server->phase == SERVER_ENDED) return;
-    /* First what may step the log, so that it shares this turn's write and messages. */
+    /* First run everything that may step the replog, so that it shares this iteration's WAL write and messages. */
     if (server->phase == SERVER_RUNNING) {
         member_prepare(server->member);
         request_startup_read(server);
@@ -428,7 +425,7 @@ static void server_on_iteration_end(void *user)
         server_exit(server, 1, failure);
         return;
     }
-    /* Then what follows from it: the members, and the node's own state. */
+    /* Then react to the resulting changes of the membership and of the node's state. */
     member_end_iteration(server->member);
     if (member_was_removed(server->member)) server_stop(server);
     announce_ready(server);
@@ -437,10 +434,10 @@ static void server_on_iteration_end(void *user)
     bool is_due =
         server->api.audit != NULL && audit_iteration_end(server->api.audit, server->api.replog, now_of(server));
     if (is_due && server->api.replog != NULL) api_compare_audit_levels(&server->api);
-    /* Watchers that are behind come last, because this may take milliseconds. */
+    /* Lagging watchers come last, because catching them up may take milliseconds. */
     catch_up_watchers(server);
     if (continue_shutdown(server)) return;
-    /* Work that reached this turn's limit continues in the next turn, which begins at once. */
+    /* If work is left over, start the next iteration immediately. */
     server->events_left = EVENTS_WORK_MAX;
     bool clients_have_work = connections_iteration_end(server->clients);
     bool watches_have_work = server->api.kv != NULL && watch_has_work(kv_watch_registry(server->kv));
@@ -609,8 +606,7 @@ void server_stop(struct server *server)
 void server_free(struct server *server)
 {
     if (server == NULL) return;
-    snapshot_handler_stop(
-        member_snapshots(server->member)); /* clients that copied a snapshot may have been the last to need it */
+    snapshot_handler_stop(member_snapshots(server->member)); /* closing downloads below may unpin an old snapshot */
     server->phase = SERVER_ENDED;
     connections_free(server->clients);
     authenticator_free(server->authenticator);

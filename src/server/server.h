@@ -1,18 +1,18 @@
 /*
- * server.h - one running node. The server carries out the replog's effects on the ports. The simulator runs the same
- * code.
+ * server.h - one running node: connects the replog, the key-value store and the clients to the ports. The simulator
+ * runs the same code.
  *
- *     server_config.h           settings, and the ports
- *     replog/running_member.h   this node's part in the cluster: its log, its snapshots, the connections to its peers
- *     clients.h                 connections of clients, and their requests (APIServer)
- *     client.h                  one connection, over HTTP/1.1 or HTTP/2
- *     awaited_requests.h            requests to the replog, until calls have their results
- *     scheduler.h               divides each turn of the loop fairly among clients
- *     snapshot_copies.h         copies of snapshots, for clients
+ *      server_config.h          settings and ports
+ *      replog/running_member.h  this node's cluster member: WAL, snapshots and peer connections
+ *      clients.h                client connections and their requests
+ *      identities.h             authentication
+ *      awaited_requests.h       requests in flight to the replog, and their authorization
+ *      scheduler.h              fair division of each loop iteration among clients
+ *      snapshot_copies.h        snapshot downloads
  *
- * Everything runs on the core thread, except for the `run` functions of disk jobs. During a turn, callbacks step the
- * replog. At its end, the server steps the flush, carries out the effects, sends the answers that were collected, and
- * sets the timer.
+ * Everything runs on the core thread, except the `run` functions of disk jobs. During a loop iteration, callbacks step
+ * the replog. At its end, the server flushes the replog, executes its effects, sends the buffered responses and sets
+ * the timer.
  */
 #ifndef CORACLE_SERVER_SERVER_H
 #define CORACLE_SERVER_SERVER_H
@@ -22,12 +22,12 @@
 struct server;
 
 struct server_handler {
-    /* The node has ended. The exit code is 0 after server_stop. Otherwise the reason was logged, and is in `text`. The
-       server makes no more calls. Free it after this function has returned, not within it. */
+    /* The node has stopped, and no further callbacks follow. `exit_code` is 0 after server_stop. Otherwise `text` has
+       the cause, which was also logged. Free the server only after this callback has returned. */
     void (*ended)(void *user, int exit_code, const char *text);
     /* Called once, when the node begins to serve clients. May be NULL. */
     void (*ready)(void *user);
-    /* Called at most once, before `ready`: the node runs, and needs other members that don't. May be NULL. */
+    /* Called at most once, before `ready`, if the node is stuck waiting for other members. May be NULL. */
     void (*waits)(void *user);
 };
 
@@ -39,14 +39,14 @@ struct server *server_new(const struct server_config *config, const struct serve
    and what to do. Errors: ERR_LOCKED, ERR_CORRUPT_FILE, ERR_BAD_VERSION, ERR_IO, ERR_NO_PERMISSION, ERR_ADDRESS_IN_USE, … */
 enum error server_start(struct server *server, char text[static ERROR_TEXT_BYTES]);
 
-/* Stops the node in order: hands over leadership, answers the requests under way, says goodbye to the other members,
-   syncs, and calls `ended`. */
+/* Starts a graceful shutdown: transfers leadership, finishes the requests in flight, notifies the peers, syncs the
+   disk, and finally calls `ended`. */
 void server_stop(struct server *server);
 
 /* Frees the server at any time, like a crash: nothing is synced. None of its disk jobs may be running. */
 void server_free(struct server *server);
 
-/* For reading only. */
+/* Read-only access to the node's state. */
 const struct replog *server_replog(const struct server *server);
 const struct kv *server_kv(const struct server *server);
 

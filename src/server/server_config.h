@@ -10,64 +10,63 @@
 #include "port/crypto.h"
 #include "replog/member_config.h"
 
-/* File descriptors that clients' connections leave free, for the disk's files, members and the loop. */
+/* File descriptors that client connections can't use, reserved for files, peer connections and the event loop. */
 #define OTHER_FILES_COUNT 128u
 
 struct server_config {
     struct member_config member;      /* its request_timeout is api_timeout */
     struct member_urls listen;        /* where clients connect */
-    struct member_urls listen_checks; /* where only /metrics and the health checks are answered */
+    struct member_urls listen_checks; /* addresses that serve only /metrics and the health checks */
     const char *host_whitelist;       /* allowed Host headers, separated by commas; borrowed; may be NULL */
-    bool encrypts_members;            /* members' addresses may begin with https:// */
+    bool encrypts_members;            /* peer URLs may use https:// */
     bool certificates_name_users;     /* a certificate's common name is the name of its user */
     time_ns api_timeout;              /* for requests without a deadline */
-    bool api_timeout_is_limit;        /* clients may not name a longer one */
+    bool api_timeout_is_limit;        /* api_timeout also caps the deadlines of clients */
     uint64_t value_bytes_max;
     uint32_t txn_ops_max;
     uint32_t streams_max;  /* limit for each HTTP/2 connection of a client */
-    uint64_t quota_bytes;  /* limit for the store; above it the alarm NOSPACE is raised; 0 means no limit */
-    bool quota_is_lowered; /* the configured quota was larger, and doesn't fit into memory */
-    /* See kv/retention.h, also for the next field; member.offer says how much history this member can keep. */
+    uint64_t quota_bytes;  /* store size that raises the NOSPACE alarm; 0 means no limit */
+    bool quota_is_lowered; /* the configured quota was reduced to fit into memory */
+    /* History retention by age and by revision count (kv/retention.h). The member's config has the memory budget. */
     time_ns history_age;
     store_revision history_revisions;
     /* Used only for a new cluster. Afterwards the limits are replicated state, and not a setting of the node. */
     struct content_scrub_limits content_scrub;
-    uint64_t snapshot_step_bytes; /* for a snapshot that is being made; one slice is made between two turns */
+    uint64_t snapshot_step_bytes; /* bytes of a snapshot that are written per loop iteration */
     uint32_t connections_max;
     uint64_t connection_memory_max; /* limit for all clients' buffers together */
     time_ns idle_timeout;           /* for a client's connection without a request */
     time_ns watch_progress_interval;
-    bool has_console;       /* api_host */
-    bool serves_as_learner; /* api_host */
+    bool has_console;       /* see struct api_host */
+    bool serves_as_learner; /* see struct api_host */
     time_ns slow_call;      /* gRPC calls that take this long are logged; 0 means none */
-    time_ns token_ttl;      /* how long a user's token is valid after its last use (identities.h) */
-    bool audits_reads;      /* the audit log also has requests that change nothing */
+    time_ns token_ttl;      /* how long an auth token stays valid after its last use */
+    bool audits_reads;      /* the audit log also records read-only requests */
 };
 
 /* Sets every default that doesn't depend on the node. */
 void server_config_defaults(struct server_config *config);
 
-/* Returns true if another one of the URLs has the same address with https. Such an address is opened once, with TLS, and
-   has to accept both. */
+/* Returns true if `url` is http and `urls` also has its address with https. Such an address gets one listener, which
+   accepts both TLS and plaintext. */
 bool server_config_is_shared(const struct member_urls *urls, const struct member_url *url);
-/* Returns true if there is such an address. */
+/* Returns true if server_config_is_shared holds for any of the URLs. */
 bool server_config_shares_address(const struct member_urls *urls);
 
 struct server_ports {
-    struct disk *disk; /* for the bootstrap, on the core thread */
+    struct disk *disk; /* for blocking I/O at startup, on the core thread */
     struct disk_queue *disk_queue;
     struct net *net;
     struct net *client_net; /* for clients' connections; NULL means `net` */
-    /* The same with TLS, for addresses with https. NULL if there are none. Its streams may be used through
-       client_net. */
+    /* Like client_net, with TLS. NULL if no client URL uses https. Its streams may also be used through client_net. */
     struct net *secured_client_net;
     struct loop *loop;
     const struct keys *keys;
     struct logger *logger;
     struct passwords *passwords; /* NULL: users with passwords can neither be created nor log in */
-    struct signer *signer;       /* signs users' tokens; NULL means the cluster's own secret */
+    struct signer *signer;       /* signs JWTs; NULL selects built-in auth tokens */
     struct audit_sink *audit;    /* NULL if there is no audit log */
-    /* Adds the figures of the operating system. May be NULL. */
+    /* Updates the operating system stats in `host`. May be NULL. */
     void (*refresh_host)(void *user, struct api_host *host);
     void *refresh_user;
 };

@@ -23,14 +23,14 @@ struct snapshot_download {
     struct snapshot_pin pin; /* keeps the file on the disk */
     api_snapshot_reader read;
     void *user;
-    bool reading; /* the job is under way */
+    bool reading; /* the disk job is in flight */
     bool closed;
     /* Used by the job's `run`: */
     char *path;
-    uint64_t offset, size_bytes;    /* of the copy */
-    struct etcd_db_writer *etcd_db; /* makes the copy; NULL if the copy is the file itself, followed by zeros */
+    uint64_t offset, size_bytes;    /* of the download */
+    struct etcd_db_writer *etcd_db; /* converts to etcd's format; NULL for the native format, padded with zeros */
     bool has_users;
-    struct buffer data;   /* the next part of the copy */
+    struct buffer data;   /* the next chunk to send */
     uint64_t file_offset; /* how far the file was read */
     struct buffer input;
     struct snapshot_reader *reader;
@@ -59,14 +59,15 @@ static enum error download_report_corruption(struct snapshot_download *download,
     return ERR_CORRUPT_FILE;
 }
 
-/* Sets the size of a copy of the file, where `bytes` follow what was copied so far. */
+/* Sets the total size of a native download, given that `bytes` remain to be copied. */
 static void download_set_size(struct snapshot_download *download, uint64_t bytes)
 {
     bytes += download->offset + download->data.size;
     download->size_bytes = (bytes + SNAPSHOT_COPY_ALIGNMENT - 1) / SNAPSHOT_COPY_ALIGNMENT * SNAPSHOT_COPY_ALIGNMENT;
 }
 
-/* Reads the next slice of the file. Copies the chunks that are complete now, and the zeros after the last one. */
+/* Reads the next block of the file. Outputs the chunks that are now complete, and the zero padding after the last
+   one. */
 static enum error download_read_file(struct snapshot_download *download, struct disk *disk)
 {
     uint64_t left = download->pin.snapshot.size_bytes - download->file_offset;
@@ -128,7 +129,7 @@ static void snapshot_downloads_read_done(struct disk_job *job)
         return;
     }
     enum error error = download->outcome.error;
-    if (error == ERR_OK && download->data.size == 0) { /* no part is complete yet */
+    if (error == ERR_OK && download->data.size == 0) { /* no chunk is complete yet */
         download_read_next(download);
         return;
     }
@@ -182,7 +183,7 @@ static enum error download_open(void *host, struct api_snapshot_kind kind, api_s
 static void download_close(struct snapshot_download *download)
 {
     download->closed = true;
-    if (!download->reading) download_free(download); /* else the end of the job frees it */
+    if (!download->reading) download_free(download); /* otherwise the job's completion frees it */
 }
 
 const struct api_snapshots snapshot_downloads_functions = {

@@ -1,9 +1,9 @@
 /*
- * snapshot_copies.h - reads and checks the current snapshot for clients that download it (struct api_snapshots).
+ * snapshot_copies.h - reads the current snapshot for clients that download it (struct api_snapshots).
  *
- * A copy is sent in parts, without the secret that signs the cluster's tokens (kv/kv_snapshot.h). The disk job that
- * reads a part also checks it, and adds it to the SHA-256 at the end of the copy. Such jobs also make etcd's database.
- * The file stays on the disk while it is being copied.
+ * A download is sent in chunks, and omits the secret that signs auth tokens (kv/backup_chunks.h). The disk job that
+ * reads a chunk also verifies it, converts it to etcd's database format if requested, and adds it to the trailing
+ * SHA-256. The snapshot file is pinned during the download.
  */
 #ifndef CORACLE_SERVER_SNAPSHOT_COPIES_H
 #define CORACLE_SERVER_SNAPSHOT_COPIES_H
@@ -12,7 +12,7 @@
 #include "replog/snapshot/snapshot_handler.h"
 
 #define SNAPSHOT_DOWNLOAD_READ_BYTES (128u * 1024)
-/* The most copies at a time. Fewer copies may be in etcd's format, which needs memory for each version of a key
+/* Limits on concurrent downloads. etcd's format has a lower limit, because it needs memory for each key version
    (etcd_files/etcd_db.h). */
 #define SNAPSHOT_DOWNLOADS_MAX 8u
 #define SNAPSHOT_ETCD_DOWNLOADS_MAX 2u
@@ -22,11 +22,11 @@ struct snapshot_downloads;
 /* All arguments are borrowed, and must outlive the result. */
 struct snapshot_downloads *snapshot_downloads_new(struct snapshot_handler *snapshots, struct disk_queue *queue,
                                                   struct logger *logger);
-/* No job may be under way (see snapshot_downloads_idle), unless the disk queue's thread is gone. */
+/* No disk job may be in flight (snapshot_downloads_idle), unless the disk queue's thread has exited. */
 void snapshot_downloads_free(struct snapshot_downloads *downloads);
 bool snapshot_downloads_idle(const struct snapshot_downloads *downloads);
 
-/* For clients. `host` is a struct snapshot_downloads. */
+/* The `host` argument of these functions is a struct snapshot_downloads. */
 extern const struct api_snapshots snapshot_downloads_functions;
 
 #endif

@@ -9,11 +9,12 @@
 #include "base/mem.h"
 #include "base/random.h"
 
-/* The memory for proposals that timed out. Above it, the oldest ones are logged as unknown. */
+/* The memory limit for late proposals, which timed out but may still be applied. Above it, the oldest are logged with
+   the outcome "unknown". */
 #define LATE_BYTES_MAX (16u * 1024 * 1024)
 
-/* Users share these budgets for refusals by a hash, and so do the machines of strangers. A stranger can't use up the
-   budget of a user. */
+/* Rate limits for logging rejections, as token buckets of bytes. Users are hashed onto one set of buckets, and the
+   hosts of unauthenticated clients onto another, so these can't exhaust a user's bucket. */
 #define USER_BUDGETS 256u
 #define ANONYMOUS_BUDGETS 32u
 #define BUDGET_BYTES_MAX (256u * 1024)
@@ -25,7 +26,7 @@
 enum call_state {
     CALL_BEGUN,
     CALL_RESPONDED,
-    CALL_LOGGED, /* it was refused, or its proposals have the lines */
+    CALL_LOGGED, /* it was rejected, or its proposals will be logged instead */
 };
 
 struct audit_call {
@@ -34,23 +35,24 @@ struct audit_call {
     enum call_state state;
     uint32_t budget;
     bool is_anonymous;  /* authentication is on, and the call has no user */
-    bool is_truncated;  /* the subject lacks some of a transaction's keys */
-    const char *action; /* of a call that is logged although it proposes nothing; NULL for a read */
+    bool is_truncated;  /* `subject` omits some of a transaction's keys */
+    const char *action; /* set if the call is logged although it proposes nothing; NULL for a read */
     struct buffer who;  /* the fields from "user" to "method" */
     struct buffer subject;
 };
-/* The memory of finished calls is used again, up to these limits. */
+/* Limits for the pool of reusable call structs. */
 #define SPARE_CALLS_MAX 1024u
 #define SPARE_BYTES_MAX 1024u
 
 struct audited_proposal {
     struct hash_link in_proposals;
     TAILQ_ENTRY(audited_proposal) in_late;
-    uint64_t request;               /* 0 once the proposal is late: its call was told that it timed out */
-    struct entry_identity identity; /* of a late one */
-    raft_term term;                 /* likewise */
+    uint64_t request;               /* 0 once the proposal is late: its call has timed out */
+    struct entry_identity identity; /* set only for a late proposal */
+    raft_term term;                 /* set only for a late proposal */
     uint32_t budget;
-    /* `text` has who asked, then what the command is, then the keys that a transaction names. These are their ends. */
+    /* `text` holds the caller's fields, the command's fields and a transaction's keys. These are the end offsets of the
+       three. */
     uint32_t who_end, command_end, size;
     uint8_t text[];
 };
@@ -69,13 +71,13 @@ struct audit {
     struct hash_table proposals;         /* by request; late ones by sequence */
     TAILQ_HEAD(, audited_proposal) late; /* the oldest first */
     size_t late_bytes;
-    uint64_t forgotten_sequence; /* the highest of those that were logged as unknown, but may still be applied */
+    uint64_t forgotten_sequence; /* the highest sequence that was logged as unknown, but may still be applied */
 
     uint32_t budget_used_bytes[USER_BUDGETS + ANONYMOUS_BUDGETS];
     uint64_t left_out, left_out_logged;
     time_ns swept_at, warns_at;
     uint64_t missing_logged, gaps_logged;
-    member_id unaudited[MEMBERS_MAX]; /* members that were logged as logging less than this one; 0 in a free slot */
+    member_id unaudited[MEMBERS_MAX]; /* members reported as auditing less than this one; 0 in a free slot */
 };
 
 /* ---- lines ---- */
@@ -99,7 +101,8 @@ static void write_ok(struct audit *audit, bool is_minor)
     audit->sink->write(audit->sink, buffer_bytes(&audit->line), is_minor);
 }
 
-/* Returns false if the budget has no room for the line. */
+/* Charges the current line to a token bucket. Returns false, and counts the line as suppressed, if the bucket is
+   empty. */
 static bool charge_line_budget(struct audit *audit, uint32_t budget)
 {
     uint32_t *used = &audit->budget_used_bytes[budget];
@@ -126,7 +129,7 @@ static void log_suppressed_count(struct audit *audit)
     audit->left_out_logged = audit->left_out;
 }
 
-/* The lines that follow a line whose list of keys was cut. */
+/* The continuation lines that follow a line with a truncated key list. */
 struct continuation {
     struct audit *audit;
     struct bytes who;
@@ -193,7 +196,7 @@ static struct audit_call *audit_call_new(struct audit *audit, const struct audit
     return call;
 }
 
-/* Returns the action of a request that matters although it changes no state, or NULL. */
+/* Returns the action of a request that is audited although it changes no replicated state, or NULL. */
 static const char *action_at(struct bytes path)
 {
 #define MAINTENANCE(method, json, action)                                                                              \
@@ -268,7 +271,7 @@ void audit_note_txn(struct audit_call *call, const struct txn *txn)
     if (call != NULL && call->subject.size == 0) call->is_truncated = !audit_append_txn(&call->subject, txn, NULL);
 }
 
-/* Logs the call with its subject. `reason` is NULL unless it was refused. */
+/* Logs the call with its subject. `reason` is NULL unless the call was rejected. */
 static void log_call(const struct audit_call *call, const char *action, const char *reason)
 {
     struct audit *audit = call->audit;
@@ -308,7 +311,7 @@ static void audit_reject_call(struct audit_call *call, const char *reason, bool 
 void audit_rejected(struct audit_call *call, enum error error)
 {
     if (call == NULL) return;
-    if (error == ERR_NOT_FOUND) { /* that a key doesn't exist is an answer */
+    if (error == ERR_NOT_FOUND) { /* a missing key is a successful read */
         audit_responded(call);
         return;
     }
@@ -324,7 +327,7 @@ void audit_unreadable(struct audit *audit, const struct audit_client *client, ui
 
 void audit_rejected_grpc(struct audit_call *call, enum grpc_status status, struct bytes text)
 {
-    /* These errors have the same reason in the log, whichever interface was used. */
+    /* These errors are logged with the same reason for gRPC and REST. */
     static const enum error known[] = {
         ERR_DENIED,     ERR_ANONYMOUS, ERR_BAD_TOKEN,       ERR_OLD_TOKEN,       ERR_BAD_PASSWORD,   ERR_TOO_LARGE,
         ERR_OVERLOADED, ERR_EMPTY_KEY, ERR_COMPACTED,       ERR_NO_LEADER,       ERR_SHUTTING_DOWN,  ERR_TIMEOUT,
@@ -351,7 +354,7 @@ void audit_watch(struct audit_call *call, struct bytes key, struct bytes range_e
 
 /* ---- proposals ---- */
 
-/* This member draws both numbers, so the hash needs no seed. */
+/* This member generates both numbers, so hash flooding is impossible and no seed is needed. */
 static uint64_t audit_hash_of(const struct hash_link *link, uint64_t seed)
 {
     (void)seed;
@@ -465,7 +468,7 @@ static void audit_on_failed(void *user, const struct replog_response *response)
     }
 }
 
-/* Ends the late proposals that won't be seen when entries are applied. */
+/* Logs the late proposals whose entries this member will never apply. */
 static void sweep_late(struct audit *audit, const struct replog *log)
 {
     for (struct audited_proposal *proposal = TAILQ_FIRST(&audit->late), *next; proposal != NULL; proposal = next) {
@@ -478,7 +481,7 @@ static void sweep_late(struct audit *audit, const struct replog *log)
     }
 }
 
-/* Logs all keys that the end of a lease has deleted, which are at most LEASE_REVOKED_KEYS_MAX. */
+/* Logs all keys that a lease revocation has deleted, at most LEASE_REVOKED_KEYS_MAX. */
 static void write_all_changes(struct audit *audit, struct bytes who, const struct store *store)
 {
     struct continuation lines = {audit, who, false, 0};
@@ -487,8 +490,8 @@ static void write_all_changes(struct audit *audit, struct bytes who, const struc
     write_ok(audit, false);
 }
 
-/* Ends the line of a command that was applied. The line's first `who_end` bytes say who asked for it. `who` is for
-   continuation lines, and must not point into the line. */
+/* Completes and writes the line of an applied command. The line's first `who_end` bytes describe the caller. `who` is
+   for continuation lines, and must not point into the line. */
 static void write_applied(struct audit *audit, const struct kv_applied *applied, size_t who_end, struct bytes who)
 {
     if (applied->change_count == 0) {
@@ -511,7 +514,7 @@ static void write_applied(struct audit *audit, const struct kv_applied *applied,
     write_ok(audit, false);
     if (is_complete) return;
 
-    /* A transaction may delete any number of keys, but the ranges that it names cover them all. */
+    /* A transaction may delete any number of keys, so log its ranges instead of the keys. */
     if (kind == COMMAND_TXN) {
         write_all_keys(audit, who, &command->txn, false);
     } else {
@@ -519,7 +522,7 @@ static void write_applied(struct audit *audit, const struct kv_applied *applied,
     }
 }
 
-/* Logs an entry that this member has made without a request. */
+/* Logs an entry that this member proposed on its own, without a client request. */
 static void log_internal_entry(struct audit *audit, const struct kv_applied *applied)
 {
     const struct command *command = applied->command;
@@ -575,7 +578,7 @@ static void audit_on_applied(void *user, const struct kv_applied *applied)
     remove_proposal(audit, proposal);
 }
 
-/* ---- the audit ---- */
+/* ---- lifecycle and periodic work ---- */
 
 struct audit *audit_new(struct audit_sink *sink, struct kv *kv, bool logs_reads, struct logger *logger)
 {

@@ -24,7 +24,8 @@ void audit_append_text(struct buffer *out, const char *name, struct bytes text)
     struct bytes shown = text;
     if (text.size > AUDIT_TEXT_BYTES_MAX) {
         shown.size = AUDIT_TEXT_BYTES_MAX;
-        for (int i = 0; i < 3 && (text.data[shown.size] & 0xc0) == 0x80; i++) shown.size--; /* within a character */
+        /* don't split a character */
+        for (int i = 0; i < 3 && (text.data[shown.size] & 0xc0) == 0x80; i++) shown.size--;
     }
     if (utf8_valid(shown)) {
         audit_append_name(out, name, "\":");
@@ -51,7 +52,7 @@ void audit_append_number(struct buffer *out, const char *name, uint64_t number)
     buffer_append_decimal(out, number);
 }
 
-/* Ids are strings, because many readers of JSON lose digits of large numbers. */
+/* IDs are strings, because many JSON parsers round large numbers. */
 static void append_id(struct buffer *out, const char *name, uint64_t id)
 {
     if (id != 0) buffer_append_format(out, ",\"%s\":\"%016llx\"", name, (unsigned long long)id);
@@ -95,7 +96,8 @@ void audit_append_http(struct buffer *method, struct buffer *subject, const stru
     if (path.size >= root && memcmp(path.data, KEYS_ROOT, root) == 0) {
         audit_append_encoded(subject, "key", bytes_of(path.data + root, path.size - root), false);
         path.size = root - 1;
-    } else if (defaults_to_all_keys(request)) { /* other paths ignore the query, so it could be a decoy */
+        /* Other routes ignore these parameters, so logging them could mislead. */
+    } else if (defaults_to_all_keys(request)) {
         audit_append_encoded(subject, "key", http1_query_parameter(request->query, "key"), true);
         audit_append_encoded(subject, "prefix", http1_query_parameter(request->query, "prefix"), true);
         if (subject->size == 0) audit_append_text(subject, "prefix", bytes_of("", 0));
@@ -143,8 +145,8 @@ static void append_unpacked(struct buffer *out, const ProtobufCMessageDescriptor
     arena_free(&arena);
 }
 
-/* Each request is read by the same parser, and with the same limits, as when it is executed. Otherwise a client could
-   hide the subject in a message that only one of the two accepts. */
+/* Uses the same parser and limits as the request's execution. Otherwise a client could hide the subject in a message
+   that only one of the two parsers accepts. */
 void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message)
 {
     if (type == &etcdserverpb__range_request__descriptor) {

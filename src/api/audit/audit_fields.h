@@ -1,6 +1,6 @@
 /*
- * audit_fields.h - describes requests and commands for the audit log, as members of a JSON object. Each member has a
- * comma before it. No value, password or hash is ever written, and the size of each description is bounded.
+ * audit_fields.h - formats requests and commands as JSON fields for the audit log. Each field starts with a comma.
+ * Values, passwords and password hashes are never written, and the size of the output is bounded.
  */
 #ifndef CORACLE_API_AUDIT_AUDIT_FIELDS_H
 #define CORACLE_API_AUDIT_AUDIT_FIELDS_H
@@ -10,12 +10,13 @@
 #include "http/http1.h"
 #include "kv/command.h"
 
-/* Longer keys and names are cut. */
+/* Longer keys and names are truncated. */
 #define AUDIT_TEXT_BYTES_MAX 1024u
-/* A list of keys ends once its line has this size. */
+/* A key list is split once its line reaches this size. */
 #define AUDIT_LIST_BYTES_MAX 6000u
 
-/* Appends "NAME", or "NAME_base64" if the text isn't UTF-8. If the text was cut, "NAME_bytes" has its whole size. */
+/* Appends "NAME", or "NAME_base64" if the text isn't UTF-8. If the text was truncated, "NAME_bytes" has its full
+   size. */
 void audit_append_text(struct buffer *out, const char *name, struct bytes text);
 /* Appends "key", and "range_end" if there is one. */
 void audit_append_range(struct buffer *out, struct bytes key, struct bytes range_end);
@@ -23,15 +24,15 @@ void audit_append_number(struct buffer *out, const char *name, uint64_t number);
 
 /* Appends "method" to `method`. For a REST request, appends the key or prefix of the URL to `subject`. */
 void audit_append_http(struct buffer *method, struct buffer *subject, const struct http1_request *request);
-/* Appends the key, name or lease with which a request of the etcd interface begins, if it has one. */
+/* Appends the key, name or lease in the first field of an etcd request, if it has one. */
 void audit_append_message(struct buffer *out, const ProtobufCMessageDescriptor *type, struct bytes message);
 
 /* Returns the command's "action", or NULL if such commands are housekeeping that isn't logged. */
 const char *audit_action_of(const struct command *command);
-/* Appends what the command is about. Appends nothing for a transaction. */
+/* Appends the command's subject, such as its key. Appends nothing for a transaction. */
 void audit_append_command(struct buffer *out, const struct command *command);
 
-/* Ends a line whose list is full, and begins the next one in the same buffer. */
+/* A callback that writes out a full line, and starts the next one in the same buffer. */
 struct audit_line_breaker {
     void (*next_line)(void *user);
     void *user;

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 
-/* Revisions that follow each other share their text if it is the same. */
+/* Reference-counted, so that consecutive revisions by the same writer share it. */
 struct writer_text {
     uint32_t refs, size;
     uint8_t data[];

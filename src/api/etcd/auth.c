@@ -1,7 +1,7 @@
 /*
- * auth.c - the service Auth: users, roles, permissions, and tokens.
+ * auth.c - the Auth service: users, roles, permissions and auth tokens.
  *
- * A password never gets into the log. The host hashes it first, or compares it with its hash, outside the core thread
+ * A plaintext password never enters the log. The server hashes or verifies it first, off the core thread
  * (API_HASH_PASSWORD, API_CHECK_PASSWORD).
  */
 #include "api/cluster_health.h"
@@ -12,16 +12,16 @@
 #include "proto/coracle.pb-c.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* bcrypt ignores all further bytes, so a longer password would be no better than its beginning. */
+/* bcrypt ignores everything after this many bytes. */
 #define PASSWORD_BYTES_MAX 72u
 
 _Static_assert((int)PERMISSION_READ_WRITE == (int)AUTHPB__PERMISSION__TYPE__READWRITE, "the numbers are etcd's");
 
-/* Copies the password for the host. The unpacked request no longer exists while the call waits. */
+/* Copies the password, because the unpacked request is freed while the call waits. */
 static void keep_password(struct etcd_call *call, struct bytes password)
 {
     buffer_clear(&call->password);
-    buffer_reserve(&call->password, password.size + 1); /* an empty password has an address, too */
+    buffer_reserve(&call->password, password.size + 1); /* keeps the pointer non-NULL for an empty password */
     buffer_append(&call->password, password.data, password.size);
     call->awaited_request.password = buffer_bytes(&call->password);
 }
@@ -137,7 +137,7 @@ static enum api_wait change_begin(struct etcd_call *call)
 {
     etcd_keep_message(call);
     call->number = check_change(call, false) == ERR_OK ? CHANGES_USERS : CONFIRMS_CALLER;
-    return call->number == CHANGES_USERS ? begin_change(call) : API_READ; /* this member may have missed a change */
+    return call->number == CHANGES_USERS ? begin_change(call) : API_READ; /* this member's users may be stale */
 }
 
 static void change_finish(struct etcd_call *call, const struct kv_result *result)
@@ -167,7 +167,7 @@ static void change_finish(struct etcd_call *call, const struct kv_result *result
     call->next = propose_users_change(call, &change);
 }
 
-/* ---- tokens ---- */
+/* ---- Authenticate ---- */
 
 static void check_password(struct etcd_call *call)
 {
@@ -231,11 +231,11 @@ static void authenticate_finish(struct etcd_call *call, const struct kv_result *
 /* ---- reading ---- */
 
 /*
- * Takes the report that an AuthStatusRequest may carry (backup_report.h). Runs after the read barrier, and again after
- * the proposal if there was one. Returns false if the call has failed, or waits for the log.
+ * Records the backup report that an AuthStatusRequest may carry (backup_report.h). Runs after the read barrier, and
+ * again after the proposal, if any. Returns false if the call has failed or awaits a proposal.
  *
- * An archiver repeats its report, and needs the response also if the cluster can't write. A drill reports once, so its
- * call succeeds only if the result is durable.
+ * An archiver repeats its report, and needs a response even if the cluster can't write. A drill reports only once, so
+ * its call succeeds only if the report is committed.
  */
 static bool record_backup_report(struct etcd_call *call, enum error proposal_error)
 {
@@ -276,7 +276,7 @@ static void auth_status_finish(struct etcd_call *call, const struct kv_result *r
 {
     const struct users *users = kv_users(call->api->kv);
     enum error problem = call->awaited_request.caller.problem;
-    if (problem != ERR_OK) { /* the method needs no user, but bad credentials are refused */
+    if (problem != ERR_OK) { /* anonymous callers are allowed, but invalid credentials aren't */
         etcd_fail(call, etcd_error_of(problem));
         return;
     }
@@ -322,7 +322,7 @@ static void role_list_finish(struct etcd_call *call, const struct kv_result *res
     auth_list_names(call, &kv_users(call->api->kv)->roles);
 }
 
-/* Users see themselves and their own roles; root sees all. */
+/* A user may see itself and its own roles; root may see all. Otherwise fails the call and returns false. */
 static bool may_see(const struct api *api, struct etcd_call *call, struct bytes name, bool is_role)
 {
     struct users *users = kv_users(api->kv);
@@ -386,8 +386,8 @@ static void role_get_finish(struct etcd_call *call, const struct kv_result *resu
 
 /* ---- the service ---- */
 
-/* The caller's permissions are checked after a read barrier. So a new permission takes effect on all members at
-   once. */
+/* A denied caller is authorized again after a read barrier, so a new permission takes effect on all members
+   immediately. */
 #define CHANGE(rpc, json, name)                                                                                        \
     {                                                                                                                  \
         ETCD_METHOD(etcdserverpb, "Auth/" rpc, "auth/" json, name), .decodes_by_hand = true, .begin = change_begin,    \

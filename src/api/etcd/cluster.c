@@ -1,4 +1,4 @@
-/* cluster.c - the service Cluster: lists and changes the members. */
+/* cluster.c - the Cluster service: lists and changes the membership. */
 #include "api/etcd/etcd.h"
 #include "api/handlers.h"
 #include "codec/protobuf_message.h"
@@ -131,7 +131,7 @@ static void member_add_finish(struct etcd_call *call, const struct kv_result *re
     protobuf_pack(&response.base, call->out);
 }
 
-/* Proposes a change of a member. No member has the id 0, and the log can't represent it. */
+/* Proposes a change of an existing member. ID 0 is rejected here, because the log format can't represent it. */
 static enum api_wait propose_by_member_id(struct etcd_call *call, const struct member_change *change)
 {
     if (change->member.id == 0) return etcd_fail(call, ETCD_ERROR_MEMBER_NOT_FOUND);
@@ -163,8 +163,7 @@ static enum api_wait member_promote_begin(struct etcd_call *call)
 
 /* ---- the service ---- */
 
-/* Only root may change the members. The leader judges that when it makes the change
-   (replog/cluster/membership_change.c). */
+/* Only root may change the membership. The leader enforces that (replog/cluster/membership_change.c). */
 #define MEMBER_METHOD(rpc, json, name, who, finished)                                                                  \
     {                                                                                                                  \
         ETCD_METHOD(etcdserverpb, "Cluster/" rpc, "cluster/member/" json, name),                                       \

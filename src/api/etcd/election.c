@@ -1,12 +1,9 @@
-/* election.c - the methods of the services Lock and Election that don't have to wait: Unlock, Proclaim, Leader,
-   Resign. */
+/* ---- the unary methods: Unlock, Proclaim, Leader, Resign ---- */
 #include "api/etcd/etcd.h"
 #include "api/etcd/place.h"
 #include "api/etcd/stream.h"
 #include "proto/etcd/v3election.pb-c.h"
 #include "proto/etcd/v3lock.pb-c.h"
-
-/* ---- unlock ---- */
 
 static enum api_wait unlock_begin(struct etcd_call *call)
 {
@@ -19,7 +16,7 @@ static enum api_wait unlock_begin(struct etcd_call *call)
     return api_propose(&call->awaited_request, &(struct command){COMMAND_DELETE, .delete = delete});
 }
 
-/* ---- the leader's methods; they have no effect if the caller no longer leads ---- */
+/* Proposes an operation that has no effect if the caller is no longer the election's leader. */
 
 static enum api_wait propose_if_leader(struct etcd_call *call, const V3electionpb__LeaderKey *leader, struct txn_op *op)
 {
@@ -67,8 +64,6 @@ static enum api_wait resign_begin(struct etcd_call *call)
     struct txn_op delete = {.kind = TXN_DELETE, .delete = {.key = bytes_of(leader->key.data, leader->key.len)}};
     return propose_if_leader(call, leader, &delete);
 }
-
-/* ---- leader ---- */
 
 static enum api_wait leader_begin(struct etcd_call *call)
 {

@@ -66,9 +66,9 @@ void etcd_append_header(struct buffer *out, const struct etcd_header *header)
     out->size = (size_t)(at - out->data);
 }
 
-/* ---- answers ---- */
+/* ---- encoding responses ---- */
 
-/* Returns the field for the records of an answer: kvs of a range, prev_kv of a put, prev_kvs of a delete. */
+/* Returns the field number for a response's records: kvs of a range, prev_kv of a put, prev_kvs of a delete. */
 static uint32_t records_field(const struct txn_response *response)
 {
     return response->kind == TXN_DELETE ? 3 : 2;
@@ -89,8 +89,7 @@ _Static_assert(TXN_RANGE == 1 && TXN_PUT == 2 && TXN_DELETE == 3 && TXN_NESTED =
 
 static size_t kv_response_size(const struct etcd_header *header, const struct txn_response *response);
 
-/* Returns the size of an answer in a list of responses, as a ResponseOp. Sets *inner to the size of the message in
-   it. */
+/* Returns the size of the response as a ResponseOp. Sets *inner to the size of the message inside it. */
 static size_t response_op_size(const struct txn_response *response, size_t *inner)
 {
     struct etcd_header header = inner_header(response);

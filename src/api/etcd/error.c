@@ -71,7 +71,7 @@ enum etcd_error etcd_error_of(enum error error)
     case ERR_QUOTA:
         return ETCD_ERROR_NO_SPACE;
     case ERR_NO_LEADER:
-    case ERR_NOT_READY: /* the node knows no leader yet; this error also says that nothing was done */
+    case ERR_NOT_READY: /* "no leader" also tells the client that the request had no effect */
         return ETCD_ERROR_NO_LEADER;
     case ERR_LEADER_CHANGED:
         return ETCD_ERROR_LEADER_CHANGED;

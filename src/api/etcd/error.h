@@ -1,8 +1,8 @@
 /*
- * error.h - the errors of the etcd v3 interface, with exactly the codes and texts that clients expect.
+ * error.h - the errors of the etcd v3 API, with exactly the codes and texts that clients expect.
  *
- * An etcd stops when its disk is full, so it has no error for that. DISK_FULL has the text that fits best, and the code
- * of temporary errors, because another member will soon lead if it has room.
+ * etcd exits when its disk is full, so it has no error for that. DISK_FULL uses the closest text with the retryable
+ * code UNAVAILABLE, because a member with free space will soon become the leader.
  */
 #ifndef CORACLE_API_ETCD_ERROR_H
 #define CORACLE_API_ETCD_ERROR_H
@@ -78,7 +78,7 @@ enum grpc_status etcd_error_status(enum etcd_error error);
 /* Returns a static string. */
 const char *etcd_error_text(enum etcd_error error);
 
-/* Returns the etcd error for an error of the replog or the host. */
+/* Maps an error of the replog or the server to an etcd error. */
 enum etcd_error etcd_error_of(enum error error);
 
 /* Appends {"code":…,"message":…}. */

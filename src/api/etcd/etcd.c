@@ -7,7 +7,7 @@
 #include "codec/protobuf_message.h"
 #include "kv/quota.h"
 
-/* Buffers up to this size stay with their call. */
+/* The message buffer is reused for the next call up to this capacity. */
 #define KEPT_BYTES 16384u
 
 struct etcd_header etcd_header_at(const struct api *api, store_revision revision)
@@ -41,7 +41,7 @@ bool etcd_may_read_locally(const struct api *api, store_revision revision)
 
 bool etcd_is_learner(const struct api *api)
 {
-    const struct replog *log = api->replog; /* each request asks this, and api_log would compute too much */
+    const struct replog *log = api->replog; /* api_log is too expensive for every request */
     return configuration_is_learner(replog_members(log), replog_settings(log)->raft.self);
 }
 
@@ -55,8 +55,8 @@ bool etcd_rejects_for_state(const struct api *api, const struct etcd_method *met
     enum error error = api_check_state(api, method->needs);
     if (error == ERR_OK) return false;
 
-    /* Only "no leader" tells a client that nothing was done. But etcd's Go client ends its watches for good after this
-       error, while it reconnects after any other that has the status UNAVAILABLE. */
+    /* Only "no leader" tells a client that the request had no effect. But etcd's Go client permanently closes its
+       watches on that error, while it reconnects after any other UNAVAILABLE error. */
     if (error == ERR_DIVERGED) {
         *out = etcd_error_of(error);
     } else if (method->stream == NULL || method->one_request) {
@@ -149,7 +149,7 @@ static void trim_call_buffers(struct etcd_call *call)
 
 bool etcd_needs_auth_recheck(const struct api *api, const struct etcd_method *method, const struct caller *caller)
 {
-    if (method->callers < ETCD_FOR_READERS_OF_ALL) return false; /* changes of the users can't matter */
+    if (method->callers < ETCD_FOR_READERS_OF_ALL) return false; /* stale users can't affect the result */
     struct caller quiet_caller = *caller;
     quiet_caller.quiet = true;
     return etcd_check_caller(api, method, &quiet_caller) == ERR_DENIED;
@@ -195,7 +195,7 @@ enum api_wait etcd_begin(struct api *api, struct etcd_call *call, const struct e
     return API_READ;
 }
 
-/* Begins a call that the caller may not have been permitted before the read barrier. */
+/* Starts a call that was deferred to be authorized again after a read barrier. */
 static enum api_wait begin_after_barrier(struct etcd_call *call)
 {
     struct buffer message = call->message;
@@ -215,7 +215,7 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
     call->next = API_DONE;
     bool good = result->error == ERR_OK || call->ignores_error ||
                 (method->finish_missing_lease && result->error == ERR_LEASE_NOT_FOUND);
-    /* The answer to a read shows the present state, so the users in this state decide who may see it. */
+    /* A read returns the current state, so authorize it against the users in that same state. */
     bool reads = call->awaited_request.wait == API_READ || call->awaited_request.wait == API_LEASE_TIME;
     enum error rejected = good && reads ? etcd_check_caller(call->api, method, &call->awaited_request.caller) : ERR_OK;
     if (rejected != ERR_OK) {
@@ -239,7 +239,7 @@ enum api_wait etcd_finish(struct etcd_call *call, const struct kv_result *result
 
 size_t etcd_call_memory_bytes(const struct etcd_call *call)
 {
-    size_t arena_bytes = call->arena.chunks != NULL ? ARENA_CHUNK_BYTES : 0; /* tidy leaves at most this */
+    size_t arena_bytes = call->arena.chunks != NULL ? ARENA_CHUNK_BYTES : 0; /* trim_call_buffers keeps at most this */
     return sizeof *call + call->message.capacity + call->password.capacity + call->problem.capacity + arena_bytes;
 }
 

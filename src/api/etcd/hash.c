@@ -1,8 +1,8 @@
 /*
- * hash.c - Hash and HashKV: the hash of all keys at one revision, which is the same on all members. The hash of an
- * empty store isn't 0, because clients take 0 for a missing hash.
+ * Hash and HashKV: a CRC-32C of all keys at one revision, which is the same on all members. The hash of an empty store
+ * isn't 0, because clients treat 0 as a missing hash.
  *
- * A view (kv.h) keeps the revision readable. The keys are read in slices, so that no other client has to wait long.
+ * A view (kv/kv.h) keeps the revision readable. The keys are hashed in steps, so that other clients aren't delayed.
  */
 #include "api/etcd/stream.h"
 #include "base/crc32c.h"
@@ -10,12 +10,12 @@
 #include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The limits for one turn. A turn reads at most HASH_BATCHES_PER_STEP slices of HASH_BATCH_RECORDS keys, and ends after HASH_STEP_BYTES.
-   One value may be larger. */
+/* A step hashes at most HASH_BATCHES_PER_STEP batches of HASH_BATCH_RECORDS keys, and stops once it has reached
+   HASH_STEP_BYTES. */
 #define HASH_BATCHES_PER_STEP 16u
 #define HASH_BATCH_RECORDS 256u
 #define HASH_STEP_BYTES (1024u * 1024)
-/* The hash before the first key. */
+/* The initial value of the hash. */
 #define HASH_OF_NOTHING 0x6b6579u
 
 struct hash_call {
@@ -42,7 +42,7 @@ static size_t hash_record(struct hash_call *call, const struct store_record *rec
     return bytes;
 }
 
-/* Adds some records to the hash. Returns true if all records are added. */
+/* Runs one step. Returns true once all records are hashed. */
 static bool hash_next_batch(struct hash_call *call, const struct store *store)
 {
     size_t bytes = 0;
@@ -58,7 +58,7 @@ static bool hash_next_batch(struct hash_call *call, const struct store *store)
     return call->cursor.done && call->at == call->record_count;
 }
 
-/* Closes the view. This happens before the client gets the answer, because the client may take long to read it. */
+/* Closes the view before responding, so that a slow client doesn't block compaction. */
 static void close_view(struct hash_call *call)
 {
     if (!call->is_open) return;
@@ -126,7 +126,7 @@ static void hash_on_request(struct etcd_stream *stream, const void *request)
 static void hash_on_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result)
 {
     (void)tag;
-    (void)result; /* the result of a turn, which can't fail */
+    (void)result; /* API_YIELD can't fail */
     continue_hash(CONTAINER_OF(stream, struct hash_call, stream));
 }
 

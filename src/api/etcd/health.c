@@ -1,10 +1,9 @@
 /*
- * health.c - gRPC's health check, which tells whether this node serves. The only service that it knows is "", which
- * means the whole server.
+ * health.c - the gRPC health checking service. The only known service name is "", which means the entire server.
  *
- * A node without a leader counts as serving, as in etcd, because requests wait for the next leader. Clients don't use a
- * connection to a server that doesn't serve. So they would give up all nodes of a cluster at each election, and
- * requests would fail instead of waiting.
+ * As in etcd, a node without a leader reports SERVING, because requests wait for the next leader. Clients avoid servers
+ * that are NOT_SERVING, so otherwise they would drop all nodes at each election, and requests would fail instead of
+ * waiting.
  */
 #include "api/etcd/stream.h"
 #include "api/handlers.h"
@@ -56,7 +55,7 @@ static enum api_wait health_list_begin(struct etcd_call *call)
     return API_DONE;
 }
 
-/* ---- watch: sends the status now, and then each time that it changes ---- */
+/* ---- Watch: sends the current status, and then every change ---- */
 
 struct health_watch {
     struct etcd_stream stream;

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "codec/transcode.h"
 
-/* Unlike REST's answers, those of etcd's gateway don't end with a newline. */
+/* Unlike REST responses, those of etcd's gateway have no trailing newline. */
 static void reply_json(const struct api_call *call, int status, const struct buffer *body)
 {
     api_reply(call, &(struct http_response){.status = status, .content_type = API_JSON}, buffer_bytes(body));
@@ -28,7 +28,7 @@ void etcd_json_reject(struct api_call *call, enum error error)
     reply_error(call, (enum grpc_status)error_grpc_code(error), bytes_of_string(error_text(error)));
 }
 
-/* Counts the call as gRPC would, with one message and one answer. The duration isn't known here. */
+/* Counts the call in the gRPC metrics, with one request and one response. The duration isn't known here. */
 static void gateway_count_call(struct api *api, const struct etcd_method *method, enum grpc_status status)
 {
     struct api_method_calls *calls = &api->host->calls[etcd_method_number(method)];
@@ -56,7 +56,7 @@ static void gateway_reply(struct api_call *call, const struct buffer *message)
     buffer_free(&problem);
 }
 
-/* Answers `message` in parts, because the answer is too large to be made at once. */
+/* Streams the response to `message`, because it is too large to build in one step. */
 static void reply_in_parts(struct api_call *call, const struct etcd_method *method, struct bytes message)
 {
     gateway_count_call(call->api, method, GRPC_OK);

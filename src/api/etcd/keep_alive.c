@@ -1,21 +1,20 @@
 /*
- * keep_alive.c - LeaseKeepAlive: each message renews a lease. The answer has the lease's new TTL, or 0 if there is no
- * such lease.
+ * LeaseKeepAlive: each request renews a lease. The response has the new TTL, or 0 if the lease doesn't exist.
  *
- * Several renewals of a stream may be under way at a time, and share their read barriers. The answers have the order of
- * the messages. A client has to wait if too many renewals are under way, or if it reads too slowly.
+ * Several renewals of a stream may be in flight, and share read barriers. Responses are sent in request order. The
+ * stream pauses if too many renewals are in flight, or if the client reads too slowly.
  */
 #include "api/etcd/stream.h"
 #include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The most renewals of a stream that may be under way. */
+/* The maximum number of renewals in flight per stream. */
 #define RENEWALS_MAX 64u
 
 struct renewal {
     uint64_t lease;
-    /* The store's revision when the renewal was requested. The answer's header has this revision, which doesn't include
-       a later revoke. */
+    /* The store's revision when the request arrived. The response header uses it, so that it precedes any later
+       revoke. */
     store_revision revision;
     int64_t ttl_s;
     bool done;
@@ -26,7 +25,7 @@ struct keep_alive {
     struct renewal renewals[RENEWALS_MAX]; /* a ring buffer; a renewal's tag is its number */
     uint64_t first, next;
     bool half_closed;
-    bool full; /* enough answers wait for the client */
+    bool full; /* the output limit is reached */
     bool held;
 };
 
@@ -40,7 +39,7 @@ static void keep_alive_hold_or_release(struct keep_alive *keep_alive)
     bool held = keep_alive->full || keep_alive->next - keep_alive->first == RENEWALS_MAX;
     if (held == keep_alive->held) return;
     keep_alive->held = held;
-    etcd_stream_hold(&keep_alive->stream, held); /* this may bring the next messages, which may hold the stream again */
+    etcd_stream_hold(&keep_alive->stream, held); /* may deliver further messages, which may pause the stream again */
 }
 
 static void finish_if_done(struct keep_alive *keep_alive)

@@ -1,4 +1,4 @@
-/* kv.c - the service KV. */
+/* kv.c - the KV service: Range, Put, DeleteRange, Txn and Compact. */
 #include "api/audit/audit.h"
 #include "api/etcd/etcd.h"
 #include "api/etcd/request.h"
@@ -7,12 +7,12 @@
 #include "kv/quota.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* What a conditional write may have besides one key and its value: framing, and a mirror's position. */
+/* The overhead allowed in a conditional write beyond one key and value: framing, and a mirror's checkpoint. */
 #define CONDITIONAL_WRITE_BYTES_AROUND 1024u
 
 /*
- * Returns true if the transaction is a condition and a little more around one change of a key that can be stored. It may
- * exceed the limit of a request. Otherwise the largest value could be stored, but neither be mirrored nor put back safely.
+ * Returns true if the transaction is essentially one compare and one write of a permitted size. Such a transaction may
+ * exceed the request size limit. Otherwise a maximum-size value could be stored, but not mirrored or safely restored.
  */
 static bool is_conditional_write(const struct txn *txn, size_t message_bytes, uint64_t value_bytes_max)
 {
@@ -43,8 +43,8 @@ static enum api_wait reject_over_limits(struct etcd_call *call)
         "ranges in requests of their own");
 }
 
-/* Checks the transaction before it is proposed, because it can't be refused afterwards. Keys that others add meanwhile
-   aren't counted. */
+/* Enforces the transaction limits before proposing, because a committed transaction can't be rejected. Keys that other
+   clients add in the meantime aren't counted. */
 static bool reject_if_over_limits(struct etcd_call *call, const struct txn *txn)
 {
     if (!api_txn_exceeds_limits(call->api, &call->awaited_request.caller, txn)) return false;
@@ -52,8 +52,7 @@ static bool reject_if_over_limits(struct etcd_call *call, const struct txn *txn)
     return true;
 }
 
-/* Returns true if several transactions of this size shouldn't be executed in one turn, because others would have to
-   wait. */
+/* Returns true if the transaction is expensive enough that it must yield to other clients first. */
 static bool is_expensive_txn(const struct api *api, const struct txn *txn)
 {
     return txn_visits(kv_store(api->kv), txn) > ETCD_INLINE_KEYS_MAX;
@@ -190,13 +189,14 @@ static bool has_nested(const struct txn_op *ops, uint32_t count)
     return false;
 }
 
-/* Answers a transaction that only reads, without the log. Returns API_READ if the answer has to wait for a read
-   barrier. `confirmed` means that the barrier was passed. */
+/* Runs a read-only transaction on the local store. Returns API_READ if it needs a read barrier first. `confirmed` means
+   that the barrier has passed. */
 static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn *txn, bool confirmed)
 {
     struct api *api = call->api;
     audit_note_txn(call->awaited_request.caller.audit, txn);
-    /* etcd writes a transaction with nested transactions to the log, whatever they do. So an alarm may refuse it. */
+    /* etcd writes every transaction with nested transactions to its log, even a read-only one. So an alarm may reject
+       it. */
     if (has_nested(txn->success, txn->success_count) || has_nested(txn->failure, txn->failure_count)) {
         enum error alarm = alarms_check(kv_alarms(api->kv), &(struct command){.kind = COMMAND_TXN});
         if (alarm != ERR_OK) return etcd_fail(call, etcd_error_of(alarm));
@@ -217,9 +217,9 @@ static enum api_wait run_read_only_txn(struct etcd_call *call, const struct txn 
 
 /* The bits of call->number for a transaction. */
 #define TXN_ONLY_READS 1
-#define TXN_IS_CONFIRMED 2 /* this member has all changes that were made before the request */
+#define TXN_IS_CONFIRMED 2 /* the read barrier has passed */
 
-/* Executes the transaction, even if that takes long. */
+/* Executes or proposes the transaction without yielding. */
 static enum api_wait run_txn(struct etcd_call *call, const struct txn *txn)
 {
     bool confirmed = call->number & TXN_IS_CONFIRMED;

@@ -1,4 +1,4 @@
-/* lease.c - the service Lease, except for LeaseKeepAlive, which is a stream. */
+/* lease.c - the Lease service: grant, revoke, keep-alive, time to live, and the list of leases. */
 #include "api/etcd/etcd.h"
 #include "api/etcd/stream.h"
 #include "base/mem.h"
@@ -57,7 +57,7 @@ static enum api_wait lease_time_to_live_begin(struct etcd_call *call)
     return API_LEASE_TIME;
 }
 
-/* Adds the lease's keys. Returns false if there are too many keys, or too many bytes, to respond at once. */
+/* Adds the lease's keys. Returns false if they are too many or too large to send in one step. */
 static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserverpb__LeaseTimeToLiveResponse *response)
 {
     if (lease->key_count > ETCD_INLINE_KEYS_MAX) return false;
@@ -72,7 +72,7 @@ static bool add_keys(struct etcd_call *call, const struct lease *lease, Etcdserv
     return protobuf_c_message_get_packed_size(&response->base) <= bytes_max;
 }
 
-/* If there is no such lease, the answer has a TTL of -1. This isn't an error. */
+/* An unknown lease isn't an error: the response has a TTL of -1. */
 static void lease_time_to_live_finish(struct etcd_call *call, const struct kv_result *result)
 {
     const struct lease *lease = store_lease_find(kv_store(call->api->kv), call->awaited_request.lease);
@@ -90,7 +90,7 @@ static void lease_time_to_live_finish(struct etcd_call *call, const struct kv_re
     response.grantedttl = found ? result->granted_ttl_s : 0;
     if (found && call->number && !add_keys(call, lease, &response)) {
         call->too_large = true;
-        arena_free(&call->arena); /* the call lives as long as the stream that responds instead */
+        arena_free(&call->arena); /* the call struct stays allocated while the response is streamed */
         return;
     }
     etcd_append_header_now(call);
@@ -99,7 +99,7 @@ static void lease_time_to_live_finish(struct etcd_call *call, const struct kv_re
 
 /* ---- leases ---- */
 
-/* As in etcd, a caller who may not read the keys of one lease sees no leases at all. */
+/* As in etcd, listing leases requires read permission for the keys of every lease. */
 static enum error check_read_all_leases(const struct api *api, const struct caller *caller)
 {
     struct users *users = kv_users(api->kv);

@@ -1,4 +1,4 @@
-/* maintenance.c - the service Maintenance, except for Snapshot (etcd/snapshot.c), Hash and HashKV (etcd/hash.c). */
+/* maintenance.c - the Maintenance service: alarms, status, hashes, snapshot downloads and leadership transfer. */
 #include "api/etcd/etcd.h"
 #include "api/etcd/stream.h"
 #include "api/handlers.h"
@@ -17,7 +17,7 @@ static void append_alarm(struct buffer *out, struct alarm alarm)
     member.memberid = alarm.member;
     member.alarm = (Etcdserverpb__AlarmType)alarm.type;
 
-    /* The lists of concatenated messages are read as one. */
+    /* Protobuf merges the repeated fields of concatenated messages. */
     Etcdserverpb__AlarmResponse response = ETCDSERVERPB__ALARM_RESPONSE__INIT;
     response.n_alarms = 1;
     response.alarms = (Etcdserverpb__AlarmMember *[]){&member};
@@ -97,7 +97,7 @@ static enum api_wait status_begin(struct etcd_call *call)
     return API_DONE;
 }
 
-/* Does nothing, because the store frees memory by itself while it serves. */
+/* A no-op: the store is in memory, and frees space continuously. */
 static enum api_wait defragment_begin(struct etcd_call *call)
 {
     (void)call;

@@ -1,9 +1,9 @@
-/* method.c - finds a method of any service by its path. */
+/* ---- looking up methods ---- */
 #include "api/etcd/etcd.h"
 #include "base/check.h"
 #include "codec/json.h"
 
-/* The first methods of the first service get most of the requests. */
+/* Searched linearly, so the most frequently called methods come first. */
 static const struct etcd_service *const services[] = {
     &etcd_kv_service,          &etcd_watch_service, &etcd_lease_service, &etcd_cluster_service,
     &etcd_maintenance_service, &etcd_auth_service,  &etcd_lock_service,  &etcd_health_service,
@@ -13,7 +13,7 @@ size_t etcd_method_number(const struct etcd_method *method)
 {
     size_t first = 0;
     for (size_t i = 0; i < ARRAY_COUNT(services); i++) {
-        /* If the method is before the service's table, the result is far too high. */
+        /* If the method precedes this table in memory, the subtraction wraps around to a huge index. */
         size_t index = ((uintptr_t)method - (uintptr_t)services[i]->methods) / sizeof *method;
         if (index < services[i]->count) return first + index;
         first += services[i]->count;

@@ -1,8 +1,8 @@
 /*
- * observe.c - Observe: sends the current leader of an election, and from then on each proclamation and each new leader.
+ * Observe: sends an election's current leader, and then each proclamation and each new leader.
  *
- * While there is a leader, its key is watched until it is deleted. While there is none, all places of the election are
- * watched. The next leader is read from the store, so that a candidate that only waits is never reported.
+ * While there is a leader, its key is watched until it is deleted. While there is none, the entire queue is watched.
+ * The next leader is always read from the store, so a candidate that is only waiting is never reported.
  */
 #include "api/etcd/place.h"
 #include "api/etcd/stream.h"
@@ -14,7 +14,7 @@ struct observation {
     struct etcd_watch_owner owner;
     struct watcher *watcher;  /* NULL until the election was read */
     bool has_leader;          /* there is a leader, and the watcher is on its key */
-    store_revision last_sent; /* the revision of this leader's last proclamation that was sent; 0 if there is none */
+    store_revision last_sent; /* the revision of this leader's last sent proclamation, or 0 */
     struct buffer prefix;
 };
 
@@ -46,7 +46,7 @@ static void observe_on_full(struct etcd_stream *stream)
 
 static void send_leader(struct observation *observation, const struct store_record *record, store_revision revision)
 {
-    /* Was sent before, and read again because history was compacted. */
+    /* After a compaction, a record that was already sent may be read again. */
     if (record->mod_revision == observation->last_sent) return;
     observation->last_sent = record->mod_revision;
     struct buffer *out = etcd_stream_begin(&observation->stream);
@@ -66,7 +66,7 @@ static void follow_leader(struct observation *observation, const struct store_re
     if (!observation->stream.finished) send_leader(observation, leader, revision);
 }
 
-/* Reads the current leader, and watches from there on. */
+/* Reads the current leader, and watches for changes from the current revision. */
 static void read_current_leader(struct observation *observation)
 {
     const struct store *store = kv_store(observation->stream.api->kv);

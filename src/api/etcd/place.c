@@ -10,7 +10,6 @@ void wait_queue_prefix(struct bytes name, struct buffer *out)
     buffer_append_byte(out, '/');
 }
 
-/* Keys have the lease as a signed number. */
 void wait_queue_key(struct bytes prefix, uint64_t lease, struct buffer *out)
 {
     buffer_append(out, prefix.data, prefix.size);
@@ -21,7 +20,7 @@ void wait_queue_key(struct bytes prefix, uint64_t lease, struct buffer *out)
 void wait_queue_end(struct bytes prefix, struct buffer *out)
 {
     buffer_append(out, prefix.data, prefix.size);
-    out->data[out->size - 1]++; /* the slash becomes the next character */
+    out->data[out->size - 1]++; /* '/' becomes '0' */
 }
 
 enum error wait_queue_check(const struct api *api, const struct caller *caller, struct bytes prefix)
@@ -33,9 +32,7 @@ enum error wait_queue_check(const struct api *api, const struct caller *caller, 
     return error;
 }
 
-/* ---- places among other keys ---- */
-
-/* Returns true if the text is a lease as wait_queue_key writes it. A place's key ends with such a text. */
+/* Returns true if the text is a lease ID as wait_queue_key formats it. */
 static bool is_lease_suffix(struct bytes text)
 {
     if (text.size > 0 && text.data[0] == '-') text = bytes_of(text.data + 1, text.size - 1);
@@ -43,7 +40,8 @@ static bool is_lease_suffix(struct bytes text)
     return hex_decode_number(text, &lease);
 }
 
-/* Returns the first place or, if `before` isn't 0, the last one that was created before. Looks at all places. */
+/* Returns the first waiter or, if `before` isn't 0, the last one created before that revision. Scans the entire
+   queue. */
 static const struct store_record *find_waiter_key(const struct store *store, struct bytes prefix, store_revision before)
 {
     struct buffer end = {0};

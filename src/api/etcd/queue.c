@@ -1,18 +1,16 @@
 /*
- * queue.c - Lock and Campaign. A call enters a queue (etcd/place.h), and is answered when its place is the first.
+ * Lock and Campaign. A call adds its key to the queue, and responds once that key is the first.
  *
- *     (no lease given) GRANT ──▶ ENTER ──▶ WAIT ──▶ CONFIRM ──▶ DONE
- *                                  └── no place is before it ─────▶
+ *      (no lease given) GRANT ──▶ ENTER ──▶ WAIT ──▶ CONFIRM ──▶ DONE
+ *                                   └── no predecessor ───────────▶
  *
- * A waiting call watches two keys: the one before its own, and its own, so that the call ends with its lease. So the
- * end of a holder wakes only one call. After the wait, a read barrier confirms that the place still exists, because
- * this member may have learnt late that the holder was gone. A caller that has lost its permissions by then gets an
- * error.
+ * A waiting call watches two keys: its predecessor's, so that a release wakes only one call, and its own, so that it
+ * fails when its lease expires. After the wait, a read barrier confirms that its key still exists, because this member
+ * may have applied the release late. A caller that has lost its permissions by then gets an error.
  *
- * A call that ends before its answer deletes its key, unless another call has taken over the place. This happens when a
- * client loses its node and asks another one with the same lease, because the first node may notice late that the
- * client is gone. So a call that finds its key already there writes the key again, and a call deletes the key only at
- * the revision that it wrote.
+ * A canceled call deletes its key, unless another call has taken the key over. That happens when a client retries on
+ * another node with the same lease, before the first node notices the disconnect. So a call that finds its key already
+ * present writes it again, and a call deletes the key only at the revision that it wrote.
  */
 #include "api/etcd/place.h"
 #include "api/etcd/stream.h"
@@ -22,10 +20,10 @@
 #include "proto/etcd/v3election.pb-c.h"
 #include "proto/etcd/v3lock.pb-c.h"
 
-/* The TTL of a lease that nobody renews, as in etcd. */
+/* The TTL of the lease that is granted if the client supplies none, as in etcd. It is never renewed. */
 #define LEASE_TTL_S 60
 
-enum waiter_step { GRANT, ENTER, WAIT, CONFIRM, DONE /* the call was answered */ };
+enum waiter_step { GRANT, ENTER, WAIT, CONFIRM, DONE /* the response was sent */ };
 
 struct waiter {
     struct etcd_stream stream;
@@ -34,9 +32,9 @@ struct waiter {
     enum waiter_step step;
     bool campaigns;  /* false for a Lock */
     bool owns_lease; /* no lease was given, so one was granted, or may have been */
-    bool is_unsure;  /* it isn't known whether the key was created */
+    bool is_unsure;  /* the put is in flight, or its outcome is unknown */
     uint64_t lease;
-    store_revision requested; /* the store's revision before the key was requested; the key's own is higher */
+    store_revision requested; /* the store's revision before the put was proposed */
     store_revision entered;   /* the revision at which this call wrote the key */
     store_revision created;   /* the revision at which the key was created; 0 if not known yet */
     struct buffer prefix, key, value;
@@ -52,7 +50,7 @@ static void waiter_fail(struct waiter *waiter, enum error error)
     etcd_stream_finish(&waiter->stream, GRPC_UNKNOWN, etcd_error_text(etcd_error_of(error)));
 }
 
-/* Ends the call because the key is gone: its lease has ended, or somebody has deleted it. */
+/* Fails the call because its key is gone: the lease has expired, or a client has deleted the key. */
 static void waiter_fail_key_gone(struct waiter *waiter)
 {
     waiter->created = 0;
@@ -60,7 +58,7 @@ static void waiter_fail_key_gone(struct waiter *waiter)
                        waiter->campaigns ? "election: not leader" : "mutex: session is expired");
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void append_leader(const struct waiter *waiter, struct buffer *out)
 {
@@ -75,8 +73,8 @@ static void append_leader(const struct waiter *waiter, struct buffer *out)
     protobuf_pack(&response.base, out);
 }
 
-/* The revision in the header of a Lock's answer grows from holder to holder. For a leader, the revision in `leader`
-   does. */
+/* For a lock, the header's revision increases from holder to holder, so it can serve as a fencing token. For an
+   election, leader.rev does. */
 static void waiter_respond(struct waiter *waiter, store_revision revision)
 {
     waiter->step = DONE;
@@ -101,7 +99,7 @@ static const struct store *waiter_store_of(const struct waiter *waiter)
     return kv_store(waiter->stream.api->kv);
 }
 
-/* Returns true if the call's key is there, and the caller may still use the queue. Else ends the call. */
+/* Returns true if the call's key still exists, and the caller is still authorized. Otherwise fails the call. */
 static bool waiter_validate(struct waiter *waiter)
 {
     const struct store_record *record;
@@ -113,7 +111,7 @@ static bool waiter_validate(struct waiter *waiter)
     }
     const struct api *api = waiter->stream.api;
     struct caller caller = waiter->stream.caller;
-    caller.token_revision = 0; /* an old token can't begin a call, but doesn't end one either */
+    caller.token_revision = 0; /* a token with an old auth revision can't start a call, but may continue one */
     enum error rejected = wait_queue_check(api, &caller, buffer_bytes(&waiter->prefix));
     if (rejected == ERR_OK) rejected = users_check_write(kv_users(api->kv), &caller, key, bytes_of(NULL, 0));
     if (rejected != ERR_OK) waiter_fail(waiter, rejected);
@@ -126,7 +124,7 @@ static void stop_watching(struct waiter *waiter, struct watcher **watcher)
     *watcher = NULL;
 }
 
-/* Watches for the key's end, from the next change on. Earlier changes were read already. */
+/* Watches for the key's deletion after the current revision. */
 static bool watch_for_delete(struct waiter *waiter, struct bytes key, struct watcher **watcher)
 {
     stop_watching(waiter, watcher);
@@ -136,7 +134,7 @@ static bool watch_for_delete(struct waiter *waiter, struct bytes key, struct wat
     return error == ERR_OK;
 }
 
-/* Reads the queue, and takes the next step: wait, confirm or answer. */
+/* Reads the queue, and then waits, confirms or responds. */
 static void waiter_advance(struct waiter *waiter)
 {
     if (!waiter_validate(waiter)) return;
@@ -156,7 +154,7 @@ static void waiter_advance(struct waiter *waiter)
     }
 }
 
-/* One of the two watched keys is gone, or its history was compacted. */
+/* One of the two watched keys was deleted, or its history was compacted. */
 static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_registry *registry,
                            const struct watch_delivery *delivery)
 {
@@ -166,7 +164,7 @@ static void queue_on_event(struct etcd_watch_owner *owner, const struct watch_re
     if (!waiter->stream.finished && waiter->step == WAIT) waiter_advance(waiter);
 }
 
-/* ---- entering ---- */
+/* ---- enqueueing ---- */
 
 static void waiter_propose(struct waiter *waiter, const struct command *command)
 {
@@ -204,7 +202,7 @@ static void waiter_on_enqueued(struct waiter *waiter, const struct kv_result *re
     const struct txn_response *txn = &result->outcome->response;
     waiter->is_unsure = false;
     waiter->entered = waiter->created = result->revision;
-    /* If the session has a place already, the place is kept. */
+    /* If the session already had a key, it keeps its position in the queue. */
     if (!txn->succeeded) waiter->created = store_record_create_revision(txn->responses[0].records[0]);
     buffer_free(&waiter->value); /* the call may wait for days from here on */
     waiter_count_memory(waiter);
@@ -238,7 +236,7 @@ static void queue_on_result(struct etcd_stream *stream, uint64_t tag, const stru
     }
 }
 
-/* ---- begin and end ---- */
+/* ---- opening and closing ---- */
 
 static void waiter_begin(struct waiter *waiter, struct bytes name, int64_t lease, struct bytes value)
 {
@@ -280,8 +278,8 @@ static void queue_on_open(struct etcd_stream *stream)
     waiter->owner.deliver = queue_on_event;
 }
 
-/* Returns the command that deletes this call's key, or NULL if there is none. If it isn't known whether the key was
-   created, the command deletes the key only if it is newer than the request and was written once. */
+/* Returns the command that deletes this call's key, or NULL if none is needed. If the outcome of the put is unknown,
+   the command deletes the key only if it was created after the request and written exactly once. */
 static struct entry *command_to_leave(const struct waiter *waiter)
 {
     if (waiter->step == DONE) return NULL;

@@ -1,13 +1,13 @@
 /*
- * range_stream.c - answers of any size: RangeStream, and the answers to Range and LeaseTimeToLive that are too large to
- * be made at once.
+ * range_stream.c - responses of unbounded size: RangeStream, and the Range and LeaseTimeToLive responses that are too
+ * large to build in one step.
  *
- * All of them read one revision, which a view keeps readable (kv.h), in slices of limited time and memory:
+ * Each reads one revision, which a view keeps readable (kv/kv.h), in steps of bounded time and memory:
  *
- *     prepare: count, sort ──▶ measure: a message's length comes before it ──▶ write, as fast as the client reads
+ *      prepare: count, sort ──▶ measure the size for gRPC's length prefix ──▶ write, as fast as the client reads
  *
- * In the first two phases, the call lets others come between its slices (API_YIELD). RangeStream has nothing to measure, because
- * each of its messages is a slice.
+ * In the first two phases, the call yields between steps (API_YIELD). RangeStream skips measuring, because it sends
+ * each batch as a separate message.
  */
 #include "api/etcd/request.h"
 #include "api/etcd/stream.h"
@@ -17,11 +17,11 @@
 #include "proto/binary.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The bytes that are written at a time. This is half of the bytes that may wait, so that the next part is made while
-   the client reads this one. */
+/* The size of one write. It is half of the output limit, so that the next part is built while the client reads this
+   one. */
 #define PART_BYTES (ETCD_STREAM_WAITING_BYTES_MAX / 2)
 #define BATCH_RECORDS 256u
-/* Slices that are measured in one turn, and slices that are searched for something to write. */
+/* How many batches one step measures, and how many it scans for records to write. */
 #define MEASURED_BATCHES_PER_STEP 64u
 #define BATCHES_PER_STEP 16u
 /* gRPC's limit for a message, which applies to most clients and to etcd. */
@@ -41,7 +41,7 @@ struct range_call {
     struct range_scan scan;
     bool is_open; /* the view and the scan are open */
     enum phase phase;
-    uint64_t message_bytes;                            /* the size of the one message, as far as it was measured */
+    uint64_t message_bytes;                            /* the size of the unary response, as measured so far */
     const struct store_record *records[BATCH_RECORDS]; /* the next records from the scan */
     uint32_t at, record_count;
 };
@@ -60,7 +60,7 @@ static bool is_of_lease(const struct range_call *call)
 
 /* ---- reading ---- */
 
-/* Opens the keys that the lease has now. `result` has the lease's times, from the leader. */
+/* Starts scanning the lease's current keys. `result` has the lease's TTLs, from the leader. */
 static void open_lease(struct range_call *call, const struct lease *lease, const struct kv_result *result)
 {
     struct api *api = call->stream.api;
@@ -97,8 +97,7 @@ static void open_range(struct range_call *call)
     range_call_prepare(call);
 }
 
-/* Closes the view as soon as nothing more is read. The finished call may wait long for its client, and shouldn't hold
-   back compaction meanwhile. */
+/* Closes the view as soon as reading is done, so that a slow client doesn't block compaction. */
 static void close_range(struct range_call *call)
 {
     if (!call->is_open) return;
@@ -114,7 +113,8 @@ static void range_call_finish(struct range_call *call, enum grpc_status status, 
     etcd_stream_finish(&call->stream, status, text);
 }
 
-/* Checks whether the caller may still read these keys. An old token can't begin a call, but doesn't end one either. */
+/* Checks that the caller may still read these keys. A token with an old auth revision can't start a call, but may
+   continue one. */
 static enum error reauthorize_range(const struct range_call *call)
 {
     const struct kv *kv = call->stream.api->kv;
@@ -124,7 +124,8 @@ static enum error reauthorize_range(const struct range_call *call)
     return users_check_lease_read(kv_users(kv), &caller, store_lease_find(kv_store(kv), call->lease));
 }
 
-/* Returns NULL if the client was too slow, or has lost its permission. The call is then finished. */
+/* Returns the view's store. Fails the call and returns NULL if the view was compacted, or the caller has lost
+   permission. */
 static const struct store *range_call_store_of(struct range_call *call)
 {
     const struct store *store = kv_view_store(call->stream.api->kv, &call->view);
@@ -162,8 +163,8 @@ static uint8_t *put_record(const struct range_call *call, uint8_t *at, const str
     return etcd_put_kv(at, 2, record, call->range.keys_only);
 }
 
-/* Selects the next records for a part: from `first` up to call->at. Reads more if none are left. Returns their size as
-   fields of the answer. */
+/* Selects the next batch: the records from *first up to call->at. Reads from the scan if none are buffered. Returns
+   their encoded size. */
 static size_t select_next_batch(struct range_call *call, const struct store *store, uint32_t *first)
 {
     if (call->at == call->record_count) {
@@ -192,7 +193,7 @@ static Etcdserverpb__LeaseTimeToLiveResponse head_of(const struct range_call *ca
     return head;
 }
 
-/* Returns the size of the part before the records in the one message. */
+/* Returns the size of the fields before the records in a unary response. */
 static size_t head_size(const struct range_call *call)
 {
     Etcdserverpb__LeaseTimeToLiveResponse head = head_of(call);
@@ -249,7 +250,7 @@ static void send_chunk(struct range_call *call, uint32_t first, size_t bytes, bo
     etcd_stream_sent(&call->stream);
 }
 
-/* Sends the next part of the one message. */
+/* Sends the next part of a unary response. */
 static void send_part(struct range_call *call, uint32_t first, size_t bytes, bool last)
 {
     struct buffer *out = etcd_stream_begin(&call->stream);
@@ -258,8 +259,8 @@ static void send_part(struct range_call *call, uint32_t first, size_t bytes, boo
     etcd_stream_sent(&call->stream);
 }
 
-/* Writes one part, if the slices of one turn have enough records for it. Then asks to continue: when there is room for
-   more, or in another turn. */
+/* Runs one step, which writes up to about PART_BYTES. Then waits for the output to drain, or yields if it found nothing
+   to write. */
 static void range_call_write(struct range_call *call, const struct store *store)
 {
     size_t written = 0;
@@ -288,8 +289,8 @@ static void range_call_write(struct range_call *call, const struct store *store)
 
 /* ---- counting, sorting and measuring ---- */
 
-/* The connection decides when the first part is written, as for all other parts, because many calls of one connection
-   may get here at the same time. */
+/* Even the first part waits for a `drained` event, because many calls of one connection may reach this point
+   together. */
 static void range_call_begin_writing(struct range_call *call)
 {
     call->phase = WRITING;
@@ -312,7 +313,7 @@ static void reject_size(struct range_call *call)
     buffer_free(&text);
 }
 
-/* Measures some of the records. Returns true if all are measured. */
+/* Runs one step of measuring. Returns true once all records are measured. */
 static bool range_call_measure(struct range_call *call, const struct store *store)
 {
     for (uint32_t i = 0; i < MEASURED_BATCHES_PER_STEP && !is_scan_done(call); i++) {
@@ -343,7 +344,7 @@ static void range_call_prepare(struct range_call *call)
 
 /* ---- events ---- */
 
-/* Answers that there is no such lease, like the unary method. */
+/* Responds with a TTL of -1 for an unknown lease, like the unary method. */
 static void respond_lease_not_found(struct range_call *call)
 {
     call->header = etcd_header_now(call->stream.api);
@@ -404,7 +405,7 @@ static bool range_call_read_request(struct range_call *call, struct bytes messag
     return error == ETCD_ERROR_NONE;
 }
 
-/* The unary method has passed the read barrier already, if there had to be one. */
+/* The unary method has already passed the read barrier, if one was needed. */
 static void range_stream_on_large_message(struct etcd_stream *stream, struct bytes message)
 {
     struct range_call *call = CONTAINER_OF(stream, struct range_call, stream);

@@ -6,9 +6,9 @@
 #include "base/protobuf_wire.h"
 #include "base/work.h"
 
-/* ---- checks ---- */
+/* ---- validating requests ---- */
 
-/* Refuses keys that the log's format doesn't allow, because every member must always be able to read the log. */
+/* Rejects keys that the log format doesn't allow, because every member must be able to decode every entry. */
 static enum etcd_error validate_key(struct bytes key)
 {
     if (key.size == 0) return ETCD_ERROR_EMPTY_KEY;
@@ -45,16 +45,16 @@ static enum etcd_error validate_op(const struct txn_op *op, size_t ops_max, uint
     case TXN_DELETE:
         return validate_key(op->delete.key);
     case TXN_NESTED:
-        /* Each level takes one of the operations, so this limit matters only if more operations than etcd's default are
-           allowed. */
+        /* Each level uses up one operation, so the depth limit only matters if --max-txn-ops is above etcd's
+           default. */
         return depth + 1 < TXN_DEPTH_MAX ? validate_txn(&op->nested, ops_max, depth + 1) : ETCD_ERROR_TOO_MANY_OPS;
     default:
         return ETCD_ERROR_KEY_NOT_FOUND;
     }
 }
 
-/* A nested transaction may have as many operations as its parent's largest list has left over. Errors are checked in
-   etcd's order, so that a request with several errors gets the same answer. */
+/* A nested transaction's limit is its parent's limit minus the length of the parent's longest list. Errors are checked
+   in etcd's order, so that a request with several errors gets the same one as from etcd. */
 static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint32_t depth)
 {
     size_t largest = txn->compare_count;
@@ -74,9 +74,9 @@ static enum etcd_error validate_txn(const struct txn *txn, size_t ops_max, uint3
     return error;
 }
 
-/* ---- fields ---- */
+/* ---- decoding requests ---- */
 
-/* The place of a message's field in a struct. */
+/* Maps a protobuf field to a struct member. */
 struct field_slot {
     enum { FIELD_NONE, FIELD_BYTES, FIELD_NUMBER, FIELD_ENUM, FIELD_FLAG } kind;
     size_t offset;
@@ -181,9 +181,9 @@ enum etcd_error etcd_read_delete(struct bytes message, struct delete_request *ou
 /* ---- transactions ---- */
 
 /*
- * Replaces a compare whose target or result is unknown, with the same outcome as in etcd: for an unknown target all
- * values are equal, and an unknown result is true for any two values. The log can't represent such a compare. So it is
- * replaced by a compare of versions with the same outcome, as versions are never negative.
+ * Rewrites a compare with an unknown target or operator, which the log format can't represent. In etcd, all values are
+ * equal for an unknown target, and an unknown operator is always true. Versions are never negative, so a compare of
+ * versions can give the same outcome.
  */
 static void replace_unknown(struct txn_compare *compare)
 {
@@ -229,7 +229,8 @@ static bool decode_compare(struct bytes message, struct txn_compare *out)
     return !reader.failed;
 }
 
-/* A transaction that is being read. Nothing is checked yet, because a malformed message is refused first. */
+/* The state of decoding a transaction. Validation comes afterwards, because a malformed message takes precedence over
+   other errors. */
 struct txn_decoder {
     struct arena *arena;
     uint32_t ops_max;
@@ -247,7 +248,7 @@ static bool decode_op(struct txn_decoder *decoder, struct bytes message, struct 
     while (protobuf_next(&reader, &field)) {
         uint32_t number = protobuf_field_number(&field);
         if (protobuf_field_type(&field) != PROTOBUF_BYTES || number < TXN_RANGE || number > TXN_NESTED) continue;
-        if (out->kind == number) return false; /* the two would have to be merged; no encoder writes that */
+        if (out->kind == number) return false; /* protobuf would merge the two, but no encoder emits this */
         out->kind = (enum txn_op_kind)number;
         request = field.bytes;
     }
@@ -260,7 +261,7 @@ static bool decode_op(struct txn_decoder *decoder, struct bytes message, struct 
     case TXN_DELETE:
         return decode_delete(request, &out->delete);
     case TXN_NESTED:
-        if (decoder->depth + 1 == TXN_DEPTH_MAX) return true; /* validate_op refuses it */
+        if (decoder->depth + 1 == TXN_DEPTH_MAX) return true; /* validate_op rejects it */
         decoder->depth++;
         bool good = decode_txn(decoder, request, &out->nested);
         decoder->depth--;
@@ -289,7 +290,8 @@ static bool decode_txn(struct txn_decoder *decoder, struct bytes message, struct
     }
     if (reader.failed) return false;
     uint32_t max = decoder->ops_max;
-    if (out->compare_count > max || out->success_count > max || out->failure_count > max) return true; /* likewise */
+    /* validate_txn rejects it */
+    if (out->compare_count > max || out->success_count > max || out->failure_count > max) return true;
     struct txn_compare *compare = out->compares = decode_allocate(decoder, out->compare_count, sizeof *compare);
     struct txn_op *success = out->success = decode_allocate(decoder, out->success_count, sizeof *success);
     struct txn_op *failure = out->failure = decode_allocate(decoder, out->failure_count, sizeof *failure);

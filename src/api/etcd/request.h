@@ -1,11 +1,7 @@
 /*
- * request.h - reads etcd's requests for keys into the structs of store/store_request.h, with the checks that etcd makes
- * before anything else.
- *
- * The results are views into the message, or are allocated in the arena. A message that isn't valid protobuf is refused
- * with ETCD_ERROR_MALFORMED. After an error, a range, put or delete has the fields that could be read.
- *
- * These are the hot path, and are read by hand. test/fuzz/fuzz_kv_requests.c compares the results with protobuf-c's.
+ * The decoders fill the structs of store/store_request.h, and validate them as etcd does. The results point into the
+ * message or the arena. Invalid protobuf gives ETCD_ERROR_MALFORMED. After an error, a range, put or delete has the
+ * fields that could be decoded.
  */
 #ifndef CORACLE_API_ETCD_REQUEST_H
 #define CORACLE_API_ETCD_REQUEST_H
@@ -15,8 +11,7 @@
 #include "kv/kv.h"
 #include "store/store_request.h"
 
-/* The default for the operations in a transaction, as etcd's --max-txn-ops, and the highest limit. The log counts them
-   in 16 bits. */
+/* The default of --max-txn-ops, as in etcd, and its maximum. The log format has 16 bits for the count. */
 #define ETCD_TXN_OPS_MAX_DEFAULT 128u
 #define ETCD_TXN_OPS_MAX_HIGH UINT16_MAX
 

@@ -1,10 +1,10 @@
 /*
- * snapshot.c - Snapshot: makes a new snapshot of this node, and sends it in pieces, followed by the SHA-256 of all of
- * them. A caller who may read all keys, but isn't root, gets a snapshot without users.
+ * Snapshot: creates a snapshot on this node and streams it, followed by its SHA-256. A caller who may read all keys,
+ * but isn't root, gets a snapshot without users.
  *
- * For each client, two parts are in memory: one waits for the client, and the next one is being read. A part has about
- * 256 KiB, or one larger value. The snapshot's file stays on the disk meanwhile, beside newer ones. So the call ends if
- * the client reads less than TAKEN_BYTES_PER_SECOND_MIN on average.
+ * Each download buffers two chunks: one queued for the client, and one being read. A chunk is about 256 KiB, or one
+ * larger value. The download pins the snapshot file on disk, so it is aborted if the client averages less than
+ * TAKEN_BYTES_PER_SECOND_MIN.
  */
 #include "api/cluster_health.h"
 #include "api/etcd/stream.h"
@@ -17,7 +17,7 @@
 #define PIECE_BYTES (32u * 1024)
 
 #define TAKEN_BYTES_PER_SECOND_MIN (128u * 1024)
-/* A slow client has at least this time. */
+/* The grace period before the minimum rate applies. */
 #define SLOW_TIME_MAX (10 * TIME_NS_PER_S)
 
 struct snapshot_call {
@@ -49,7 +49,8 @@ static void send_piece(struct snapshot_call *call, struct bytes piece, uint64_t 
     etcd_stream_sent(&call->stream);
 }
 
-/* For etcd's tools. Nobody waits for the result: a backup must succeed also if the cluster can't write any more. */
+/* Records the backup for etcd's tools, which send no report. The call doesn't wait for the result, because a backup
+   must succeed even if the cluster can't write. */
 static void record_backup(struct etcd_stream *stream)
 {
     if (!api_has_backup_registry(stream->api)) return;
@@ -125,7 +126,7 @@ static void snapshot_on_tick(struct etcd_stream *stream, time_ns now)
     uint64_t taken = call->sent_bytes > waiting ? call->sent_bytes - waiting : 0;
     time_ns time_max = SLOW_TIME_MAX + (time_ns)(taken / TAKEN_BYTES_PER_SECOND_MIN) * TIME_NS_PER_S;
     if (now - call->began < time_max) return;
-    /* The copy is closed now, because the call isn't closed before the client has read what waits for it. */
+    /* Unpin the snapshot now, because the call stays open until the client has read its queued output. */
     stream->api->snapshots->close(call->download);
     call->download = NULL;
     etcd_stream_finish(stream, GRPC_RESOURCE_EXHAUSTED,

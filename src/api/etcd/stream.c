@@ -42,7 +42,7 @@ bool etcd_stream_ends(const struct etcd_stream *stream)
 
 /* ---- events ---- */
 
-/* Returns false if the method has finished. Also finishes a method that the caller may no longer use. */
+/* Returns false if the method has finished. Also fails the call if the caller is no longer authorized. */
 static bool reauthorize_stream(struct etcd_stream *stream)
 {
     if (stream->finished) return false;
@@ -60,7 +60,7 @@ static void deliver_stream_message(struct etcd_stream *stream, struct bytes mess
         return;
     }
     struct etcd_call call = {.method =
-                                 stream->method}; /* not kept, because there are many streams, and they seldom ask */
+                                 stream->method}; /* temporary, since streams are many and their requests are rare */
     void *request;
     if (etcd_unpack(&call, message, &request)) {
         stream->received = message;

@@ -1,47 +1,48 @@
 /*
- * stream.h - methods that answer more than once, take more than one message, or need the replog more than once.
+ * stream.h - streaming methods: those with several requests, several responses, or several awaited requests.
  *
- * Each method is a small state machine. Events tell it what happened, and it acts through its carrier (api.h): a gRPC
- * call (server/client_http2.c), or the body of an HTTP response (etcd/text_stream.h). So a method is written once for
- * both.
+ * Each method is a small state machine. It receives events, and acts through its carrier (api.h): a gRPC call
+ * (server/client_http2.c), or an HTTP response body (etcd/text_stream.h). So one implementation serves both.
  *
- *     client  ── etcd_stream_message, _half_closed ──▶ ┌────────────┐ ──▶ etcd_stream_begin, _sent, _finish ──▶ client
- *             ── etcd_stream_drained ────────────────▶ │ the method │
- *     replog  ── etcd_stream_result ─────────────────▶ └────────────┘ ──▶ etcd_stream_submit ─────────────────▶ replog
+ *      client ── etcd_stream_message, _half_closed ──▶ ┌────────┐ ──▶ etcd_stream_begin, _sent, _finish ──▶ client
+ *             ── etcd_stream_drained ────────────────▶ │ method │
+ *      replog ── etcd_stream_result ─────────────────▶ └────────┘ ──▶ etcd_stream_submit ─────────────────▶ replog
  *
- * Each method has to limit what it sends. No more than ETCD_STREAM_WAITING_BYTES_MAX may wait for a slow client;
- * etcd_stream_await_drain brings an event when the client has read enough. If a client sends requests faster than it is
- * answered, it is held (etcd_stream_hold). Long work also starts with such an event. A connection has many calls, and
- * sends the event to one after the other, as long as the connection itself isn't full.
+ * Each method must apply backpressure. It stops sending once ETCD_STREAM_WAITING_BYTES_MAX are queued for the client,
+ * and resumes on the `drained` event (etcd_stream_await_drain). If requests arrive faster than it responds, it pauses
+ * them (etcd_stream_hold). Expensive work also starts with a `drained` event, because the connection delivers that
+ * event to one call at a time, and only while the connection isn't full.
  */
 #ifndef CORACLE_API_ETCD_STREAM_H
 #define CORACLE_API_ETCD_STREAM_H
 
 #include "api/etcd/etcd.h"
 
-/* The most bytes that may wait for a method's client. A single larger message is allowed. */
+/* The limit for a stream's queued output. A single larger message is allowed. */
 #define ETCD_STREAM_WAITING_BYTES_MAX (256u * 1024)
 
 struct etcd_stream;
 
-/* A method's functions, one for each event. Either `request` or `message` is required, the others may be NULL. */
+/* A method's event handlers. Either `request` or `message` is required; the others may be NULL. */
 struct etcd_stream_kind {
-    size_t bytes; /* size of the method's struct; its first field is a struct etcd_stream, the rest starts as zeros */
-    bool ends;    /* the method ends by itself, as fast as the client reads; a node that stops waits for it */
+    size_t bytes; /* size of the method's zero-initialized struct, which starts with a struct etcd_stream */
+    bool ends;    /* the stream is finite, so a graceful shutdown waits for it */
     void (*open)(struct etcd_stream *stream);
-    /* A message from the client, unpacked as method->request, or as it came. Borrowed until the function returns. */
+    /* A message from the client, either unpacked as method->request or still encoded. Borrowed until the function
+       returns. */
     void (*request)(struct etcd_stream *stream, const void *request);
     void (*message)(struct etcd_stream *stream, struct bytes message);
-    /* The client sends no more messages, but may still want answers. */
+    /* The client has finished sending, but may still read responses. */
     void (*half_closed)(struct etcd_stream *stream);
     void (*result)(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result);
     void (*drained)(struct etcd_stream *stream);
-    /* All calls of the connection together hold as much as they may. A method that sends by itself must stop, call
-       etcd_stream_await_drain, and continue with `drained`. */
+    /* The connection's output limit is reached. A method that sends unprompted must pause, call
+       etcd_stream_await_drain, and resume on `drained`. */
     void (*full)(struct etcd_stream *stream);
     /* Called about once a second. */
     void (*tick)(struct etcd_stream *stream, time_ns now);
-    /* The last event. Frees what the method holds, and may leave a command. The struct is freed afterwards. */
+    /* The last event. Frees the method's resources, and may call etcd_stream_propose_on_close. The struct is freed
+       afterwards. */
     void (*close)(struct etcd_stream *stream);
 };
 
@@ -54,29 +55,27 @@ struct etcd_stream {
     void *carrier_user;
     struct caller caller;  /* the user that called the method */
     bool has_request;      /* a message has arrived */
-    bool awaits_recheck;   /* the method gets `message` after a read barrier */
-    struct buffer message; /* the one that waits for the barrier */
-    struct bytes received; /* within `request`: the message as it came */
+    bool awaits_recheck;   /* `message` is delivered after a read barrier */
+    struct buffer message; /* the request that waits for that barrier */
+    struct bytes received; /* during `request`: the encoded message */
     bool finished;         /* nothing more may be sent, and only `close` follows */
 };
 
 /* ---- for the carrier ---- */
 
-/* Opens a call of a `method` that has a `stream`, or of one whose `large` has to make the answer. The carrier is
-   borrowed until etcd_stream_free. An answer may reach the carrier before this function returns. *out is set before
-   that. */
+/* Opens a call of method->stream, or of method->large if the method is unary. The carrier is borrowed until
+   etcd_stream_free. It may be called before this function returns, but only after *out is set. */
 void etcd_stream_open(struct api *api, const struct etcd_method *method, const struct caller *caller,
                       const struct api_carrier *carrier, void *carrier_user, struct etcd_stream **out);
-/* Called when the call is over, whoever ended it. The carrier must drop the results that are still to come, also those
-   of awaited requests that are submitted now. `stream` may be NULL. */
+/* Frees the stream after the call has finished or was canceled. The carrier must then cancel all awaited requests,
+   including any that this function submits. `stream` may be NULL. */
 void etcd_stream_free(struct etcd_stream *stream);
 
-/* Returns true if the call will soon be finished, whatever happens. */
+/* Returns true if the stream is finite or has already finished. */
 bool etcd_stream_ends(const struct etcd_stream *stream);
 
-/* Events for the method, which are ignored after the method has finished. If the method takes one request, only the
-   first message counts. A message, a result and `drained` are also the moments when the caller is checked again
-   (etcd_check_caller). */
+/* These deliver events to the method, unless it has finished. A method with one_request only gets the first message.
+   The caller is authorized again (etcd_check_caller) before each message, result and `drained` event. */
 void etcd_stream_message(struct etcd_stream *stream, struct bytes message);
 void etcd_stream_half_closed(struct etcd_stream *stream);
 void etcd_stream_result(struct etcd_stream *stream, uint64_t tag, const struct kv_result *result);
@@ -92,23 +91,23 @@ struct buffer *etcd_stream_begin(struct etcd_stream *stream);
 void etcd_stream_sent(struct etcd_stream *stream);
 /* See `announce` of struct api_carrier. */
 void etcd_stream_announce(struct etcd_stream *stream, uint64_t size_bytes);
-/* Tells the connection's account how much memory the method holds, without its own struct. Call this when the memory
-   has changed noticeably. */
+/* Reports the method's memory usage, excluding its own struct, for the connection's memory limit. Call it after
+   significant changes. */
 void etcd_stream_report_memory(struct etcd_stream *stream, size_t bytes);
-/* Ends the call. The event `close` comes later. */
+/* Completes the call with a status. The `close` event follows later. */
 void etcd_stream_finish(struct etcd_stream *stream, enum grpc_status status, const char *text);
 void etcd_stream_fail(struct etcd_stream *stream, enum etcd_error error);
-/* Submits an awaited request, which has exactly one result. Any number of them may be under way. */
+/* Submits an awaited request, which gets exactly one result. Any number may be in flight. */
 void etcd_stream_submit(struct etcd_stream *stream, const struct awaited_request *awaited_request);
-/* Only within `close`: proposes a command that remains to be done. There is no result. */
+/* Only during `close`: proposes a cleanup command, and takes ownership of it. No result is delivered. */
 void etcd_stream_propose_on_close(struct etcd_stream *stream, struct entry *command);
-/* Returns the bytes that were sent and wait for the client. */
+/* Returns the number of bytes queued for the client. */
 size_t etcd_stream_waiting_bytes(const struct etcd_stream *stream);
-/* Asks for one `drained` event once the waiting bytes have fallen to `bytes`. The event always comes later, even if
-   they are that low already. */
+/* Requests one `drained` event for when at most `bytes` are queued. The event is always asynchronous, even if the queue
+   is already that short. */
 void etcd_stream_await_drain(struct etcd_stream *stream, size_t bytes);
-/* While held, the method gets no messages, and the client can send only a little more. When the call is released, the
-   messages that waited arrive before this function returns. */
+/* Pauses or resumes the delivery of messages. Flow control stops a paused client. On resuming, buffered messages are
+   delivered before this function returns. */
 void etcd_stream_hold(struct etcd_stream *stream, bool held);
 
 /* ---- the methods ---- */

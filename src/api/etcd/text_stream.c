@@ -6,9 +6,9 @@
 #include "codec/json_parse.h"
 #include "codec/transcode.h"
 
-/* A buffer up to this size is kept for the next message. The size is small, because many streams wait long. */
+/* The response buffer is reused up to this capacity. It is small, because many streams are idle for a long time. */
 #define SPARE_BYTES_MAX 1024u
-/* The most requests in one body. All of them are read in one turn. */
+/* The maximum number of requests in one body. They are all parsed in one step. */
 #define REQUESTS_MAX 10000u
 
 struct etcd_text_stream {
@@ -26,7 +26,7 @@ struct etcd_text_stream {
     bool begun;   /* a piece was sent */
     bool wrote;   /* a piece was sent since the last tick */
     time_ns quiet_since;
-    bool in_parts; /* the answer comes in parts */
+    bool in_parts; /* one large message is being sent in parts */
     struct transcode_parts parts;
 };
 
@@ -75,7 +75,7 @@ static void text_stream_on_sent(void *user)
     bool good = text->in_parts ? transcode_part_to_json(text->method->response, &text->parts, response, out, &problem)
                                : text->format->write(text->method, response, out, &is_last, &problem);
     call->carrier->sent(call->carrier_user);
-    CHECK(good); /* this node made the message itself */
+    CHECK(good); /* this node encoded the message itself */
     buffer_free(&problem);
     if (text->response.capacity > SPARE_BYTES_MAX) buffer_free(&text->response);
     if (is_last) etcd_stream_finish(text->stream, GRPC_OK, "");
@@ -153,8 +153,8 @@ static void read_requests(struct etcd_text_stream *text)
     text_stream_count_memory(text);
 }
 
-/* Reads the single object for a method that takes one request. Malformed JSON is refused as in etcd/json.c. An empty body
-   counts as {}. */
+/* Parses the single object of a method that takes one request. Malformed JSON is rejected as for unary methods. An
+   empty body counts as {}. */
 static void text_stream_read_request(struct etcd_text_stream *text, struct bytes body)
 {
     struct buffer message = {0}, problem = {0};
@@ -163,7 +163,7 @@ static void text_stream_read_request(struct etcd_text_stream *text, struct bytes
         etcd_stream_message(text->stream, buffer_bytes(&message));
     } else {
         buffer_append_byte(&problem, 0);
-        text->format = &etcd_json_object; /* no answer has begun that the error could end */
+        text->format = &etcd_json_object; /* no stream has started, so use the unary error format */
         etcd_stream_finish(text->stream, GRPC_INVALID_ARGUMENT, (const char *)problem.data);
     }
     buffer_free(&message);
@@ -212,7 +212,7 @@ enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_me
     struct etcd_text_stream *text = call->stream;
     if (method->one_request) {
         text_stream_read_request(text, body);
-    } else if (json_count_values(body) > JSON_REQUEST_VALUES_MAX) { /* all requests are parsed in one go */
+    } else if (json_count_values(body) > JSON_REQUEST_VALUES_MAX) { /* all requests are parsed in one step */
         etcd_stream_finish(text->stream, GRPC_RESOURCE_EXHAUSTED, "coracle: the JSON has too many values");
     } else {
         buffer_append(&text->requests, body.data, body.size);
@@ -221,7 +221,7 @@ enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_me
     return API_STREAM;
 }
 
-/* ---- events from the host ---- */
+/* ---- events from the server ---- */
 
 void api_stream_result(struct api_call *call, uint64_t tag, const struct kv_result *result)
 {

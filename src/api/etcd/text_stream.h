@@ -1,28 +1,27 @@
 /*
- * text_stream.h - streaming methods over HTTP. The requests are in the body of a POST, and the answers are written as
- * text, one after the other.
+ * Text streams run streaming methods over plain HTTP. A text stream is the method's carrier (etcd/stream.h): it formats
+ * each response as text, and sends it through the carrier of the HTTP body.
  *
- * A text stream is the carrier of a method (etcd/stream.h), and sends through the carrier of the response's body. The
- * whole body of the request is there from the start: all messages as JSON objects, one after the other. The body's end
- * is the end of the client's messages. For a method that takes one request, the body must be one object. An error before
- * the first answer sets the HTTP status. A later error is written as a text at the end.
+ * The request body has arrived completely, and contains all messages as concatenated JSON objects, or exactly one
+ * object if the method takes one request. The end of the body half-closes the stream. An error before the first
+ * response sets the HTTP status; a later one is appended as text.
  */
 #ifndef CORACLE_API_ETCD_TEXT_STREAM_H
 #define CORACLE_API_ETCD_TEXT_STREAM_H
 
 #include "api/etcd/stream.h"
 
-/* The format of the answers. */
+/* The output format of a text stream. */
 struct etcd_text_format {
     const char *content_type;
-    /* Appends one message, or nothing. Returns false with a sentence in `problem` if the message can't be written.
-       Sets *is_last if the HTTP response ends here; otherwise it ends when the method does. */
+    /* Appends the text for one message, which may be empty. Returns false with a message in `problem` on failure. Sets
+       *is_last to close the HTTP response before the method finishes. */
     bool (*write)(const struct etcd_method *method, struct bytes message, struct buffer *out, bool *is_last,
                   struct buffer *problem);
-    /* Appends the response's last text, which says what went wrong. */
+    /* Appends the error that terminates the response. */
     void (*write_error)(enum grpc_status status, struct bytes text, struct buffer *out);
-    /* Called when nothing was written for idle_interval. The function may request an answer from the method
-       (etcd_text_stream_request). If there is none, idle_text is written. NULL means that nothing is written. */
+    /* Called after idle_interval without output. May request a response from the method (etcd_text_stream_request). If
+       that produces no output, idle_text is written. A NULL idle_text disables both. */
     void (*idle)(struct api_call *call);
     const char *idle_text;
     time_ns idle_interval;
@@ -30,14 +29,13 @@ struct etcd_text_format {
 
 /* The gateway's format: {"result":…} and {"error":…}, one in each line. */
 extern const struct etcd_text_format etcd_json_lines;
-/* For methods that answer once: the answer, or {"code","message"} as in etcd/json.h. */
+/* For methods with one response: that response, or {"code","message"}. */
 extern const struct etcd_text_format etcd_json_object;
 
-/* Begins the method. `body` is borrowed until the function returns. The answer goes to call->carrier. */
+/* Starts the method. `body` is borrowed until the function returns. Responses go to call->carrier. */
 enum api_wait etcd_text_stream_begin(struct api_call *call, const struct etcd_method *method,
                                      const struct etcd_text_format *format, struct bytes body);
-/* Begins the method without the JSON gateway. The caller then sends the requests as protobuf, with
-   etcd_text_stream_request. */
+/* Starts the method without a JSON body. The caller sends the requests as protobuf, with etcd_text_stream_request. */
 void etcd_text_stream_open(struct api_call *call, const struct etcd_method *method,
                            const struct etcd_text_format *format);
 void etcd_text_stream_request(struct api_call *call, struct bytes message);

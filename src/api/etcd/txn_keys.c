@@ -3,7 +3,7 @@
 #include "base/sort.h"
 #include "base/work.h"
 
-/* No useful transaction takes more work than this. */
+/* The work limit for the duplicate key check. Realistic transactions stay far below it. */
 #define DUPLICATE_CHECK_WORK_MAX (4u * WORK_STEP_MAX)
 
 /* Sorted, without duplicates. */
@@ -76,7 +76,7 @@ static bool key_set_contains(const struct key_set *set, const struct bytes *key)
     return false;
 }
 
-/* Removes the spans that lie within others. The set must be sorted. */
+/* Removes the spans that are contained in others. The set must be sorted. */
 static void span_set_tidy(struct span_set *set)
 {
     size_t kept = 0;
@@ -89,7 +89,7 @@ static void span_set_tidy(struct span_set *set)
     set->count = kept;
 }
 
-/* Returns both sets together. `a` may be empty. */
+/* Returns the union of two sets, either of which may be empty. */
 static struct span_set span_set_union(struct arena *arena, const struct span_set *a, const struct span_set *b)
 {
     if (b->count == 0) return *a;
@@ -149,7 +149,7 @@ static struct span_set own_deletes(struct arena *arena, const struct txn_op *ops
     return set;
 }
 
-/* Returns false if two of the level's own puts have the same key. */
+/* Collects the keys of the puts directly in this list. Returns false if there are duplicates. */
 static bool own_puts(struct arena *arena, const struct txn_op *ops, uint32_t count, struct key_set *out)
 {
     *out = (struct key_set){.keys = arena_alloc(arena, (count + 1) * sizeof out->keys[0])};
@@ -163,7 +163,7 @@ static bool own_puts(struct arena *arena, const struct txn_op *ops, uint32_t cou
     return true;
 }
 
-/* Collects the changed keys. Returns false if a key is changed twice, or if the check takes too long. */
+/* Collects the changed keys. Returns false if a key is changed twice, or if the work limit is reached. */
 static bool collect_changed_keys(struct arena *arena, const struct txn_op *ops, uint32_t count, uint64_t work_end,
                                  struct touched *out)
 {

@@ -1,8 +1,6 @@
 /*
- * txn_keys.h - checks whether a transaction changes a key twice, by etcd's rule.
- *
- * A key is changed twice if it is put twice, or put and deleted, by lists of operations that can both be executed. The
- * two branches of one transaction can't both be executed, so each may put the same key. Deletes may overlap.
+ * etcd rejects a transaction that changes a key twice: that puts it twice, or puts and deletes it, in operations that
+ * can both execute. The two branches of a transaction are exclusive, so both may put the same key. Deletes may overlap.
  */
 #ifndef CORACLE_API_ETCD_TXN_KEYS_H
 #define CORACLE_API_ETCD_TXN_KEYS_H
@@ -13,7 +11,7 @@
 enum etcd_txn_keys {
     ETCD_TXN_KEYS_DISTINCT,
     ETCD_TXN_KEYS_CHANGED_TWICE,
-    ETCD_TXN_KEYS_TOO_MANY, /* too many keys in nested transactions; checking them would keep other clients waiting */
+    ETCD_TXN_KEYS_TOO_MANY, /* too many keys in nested transactions to check within the work limit */
 };
 /* Takes O(n log n) for a list, and O(n) for each transaction nested in it. */
 enum etcd_txn_keys etcd_txn_keys(const struct txn *txn, struct arena *arena);

@@ -11,11 +11,11 @@
 #include "codec/protobuf_message.h"
 #include "proto/etcd/rpc.pb-c.h"
 
-/* The id of a watcher that has no stream. */
+/* The watch ID of a response that isn't about one particular watch. */
 #define ID_NONE (-1)
 /* The work of one delivery to a watcher, without copying the events (base/work.h). */
 #define DELIVERY_WORK 300u
-/* About what the registry needs for a watcher, without its key. */
+/* The approximate memory of a watcher in the registry, excluding its key. */
 #define WATCHER_BYTES 128u
 /* The largest message that protobuf allows. */
 #define PROTOBUF_BYTES_MAX ((uint64_t)INT32_MAX)
@@ -26,9 +26,9 @@ struct stream_watch {
     struct watcher *watcher;
     int64_t id;
     store_revision start_revision;
-    uint32_t share_bytes; /* what the watch counts for in api->watch_shares */
-    bool fragments;       /* large answers may be split into several */
-    bool notifies;        /* progress is reported if there is nothing else to send */
+    uint32_t share_bytes; /* charged to api->watch_shares */
+    bool fragments;       /* large responses may be split into fragments */
+    bool notifies;        /* the client requested periodic progress notifications */
     bool sent_since_tick; /* events were sent since the last progress report was due */
 };
 
@@ -38,17 +38,17 @@ struct watch_stream {
     struct hash_table watches; /* by id */
     uint32_t notifies_count;
     int64_t next_id;
-    /* The latest start_revision of all watches. If start_is_unsure is set, the value may be too high, because the watch
-       that had it is gone. */
+    /* The highest start_revision of all watches. If start_is_unsure is set, this is only an upper bound, because that
+       watch was removed. */
     store_revision start_revision_max;
     bool start_is_unsure;
-    store_revision sent_revision; /* the latest one that an answer has named */
-    uint64_t checked_users; /* the state of the users when the client's permissions for all watches were last checked */
-    time_ns notify_at;      /* 0 if not known yet */
-    bool full;              /* too much waits for the client */
+    store_revision sent_revision; /* the highest revision in a response header so far */
+    uint64_t checked_users;       /* auth_state_of when the watches were last authorized */
+    time_ns notify_at;            /* 0 if not known yet */
+    bool full;                    /* the output limit is reached */
     bool held;
-    bool is_current;    /* the message that is being read has waited for a read barrier */
-    struct buffer late; /* a message that waits for one, because it was refused; empty if there is none */
+    bool is_current;    /* the current request has already passed a read barrier */
+    struct buffer late; /* a denied request that awaits a read barrier; empty if there is none */
 };
 
 static struct watch_registry *watch_stream_hub_of(const struct watch_stream *stream)
@@ -58,7 +58,7 @@ static struct watch_registry *watch_stream_hub_of(const struct watch_stream *str
 
 /* ---- a stream's watchers, by id ---- */
 
-/* Clients choose the ids. Without a seed they could put all of them into one bucket. */
+/* Clients choose the IDs, so the hash is seeded to prevent hash flooding. */
 static uint64_t seed_of(const struct watch_stream *stream)
 {
     return kv_hash_seed(stream->stream.api->kv);
@@ -84,7 +84,7 @@ static struct stream_watch *watch_stream_find(const struct watch_stream *stream,
     return NULL;
 }
 
-/* Returns NULL after the last watch. The caller may drop the watch that it got. */
+/* Returns NULL after the last watch. The caller may remove the returned watch. */
 static struct stream_watch *next_watch(const struct watch_stream *stream, struct hash_cursor *cursor)
 {
     struct hash_link *link = hash_table_next(&stream->watches, cursor);
@@ -109,17 +109,17 @@ static void watch_stream_remove(struct watch_stream *stream, struct stream_watch
     mem_free(watch);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void watch_stream_hold_or_release(struct watch_stream *stream)
 {
     bool held = stream->full || stream->late.size > 0;
     if (held == stream->held) return;
     stream->held = held;
-    etcd_stream_hold(&stream->stream, held); /* this may bring the next messages */
+    etcd_stream_hold(&stream->stream, held); /* may deliver further messages */
 }
 
-/* Stops a stream whose client reads too slowly, until the client has read half of what waits. */
+/* Pauses a stream whose client reads too slowly, until its queue is down to half of the limit. */
 static void watch_on_full(struct etcd_stream *base)
 {
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
@@ -179,12 +179,12 @@ static void watch_stream_respond(struct watch_stream *stream, const struct watch
     stop_if_full(stream);
 }
 
-/* Cancels a watch because a permission is missing. Clients compare the reason, which has the form of Go's gRPC
-   errors. */
+/* Cancels a watch for an auth error. Clients match the reason, so it has the format of Go's gRPC errors. */
 static void watch_stream_reject(struct watch_stream *stream, int64_t id, bool created, enum error error)
 {
     enum etcd_error rejected = etcd_error_of(error);
-    if (error == ERR_NOT_READY) { /* the client logged in while authentication was off here, and has to log in again */
+    /* The credentials weren't verified, since authentication was off here; force a reconnect. */
+    if (error == ERR_NOT_READY) {
         etcd_stream_fail(&stream->stream, rejected);
         return;
     }
@@ -214,7 +214,8 @@ static unsigned classes_of(const Etcdserverpb__WatchCreateRequest *request)
 
 /* ---- permissions ---- */
 
-/* Returns a number that changes with every change of the users. The revision alone doesn't count enabling. */
+/* Returns a number that changes whenever the auth state does. The auth revision alone doesn't change when
+   authentication is enabled. */
 static uint64_t auth_state_of(const struct users *users)
 {
     return 2 * users->revision + users->enabled;
@@ -223,17 +224,18 @@ static uint64_t auth_state_of(const struct users *users)
 static enum error check_read(const struct watch_stream *stream, const struct caller *caller, struct bytes key,
                              struct bytes range_end)
 {
-    struct bytes first = bytes_of("", 1); /* the first of all keys */
+    struct bytes first = bytes_of("", 1); /* the lowest possible key */
     return users_check_read(kv_users(stream->stream.api->kv), caller, key.size > 0 ? key : first, range_end);
 }
 
-/* If users or roles have changed, ends the watches that the client may no longer have. */
+/* If users or roles have changed, cancels the watches that the caller may no longer read. */
 static void reauthorize_watches(struct watch_stream *stream)
 {
     uint64_t state = auth_state_of(kv_users(stream->stream.api->kv));
     if (state == stream->checked_users) return;
     stream->checked_users = state;
-    /* An old token can't start a watch, but doesn't end one either. The user's current permissions decide. */
+    /* A token with an old auth revision can't create a watch, but may keep one. The user's current permissions
+       apply. */
     struct caller caller = stream->stream.caller;
     caller.token_revision = 0;
     struct hash_cursor cursor = {0};
@@ -314,7 +316,7 @@ static void watch_on_create(struct watch_stream *stream, const Etcdserverpb__Wat
 {
     enum error rejected = check_read(stream, &stream->stream.caller, bytes_of(request->key.data, request->key.len),
                                      bytes_of(request->range_end.data, request->range_end.len));
-    if (rejected == ERR_DENIED && !stream->is_current) { /* this member may have missed a change of the users */
+    if (rejected == ERR_DENIED && !stream->is_current) { /* this member's users may be stale */
         buffer_append(&stream->late, stream->stream.received.data, stream->stream.received.size);
         etcd_stream_report_memory(&stream->stream, stream->late.capacity);
         watch_stream_hold_or_release(stream);
@@ -343,8 +345,8 @@ static void watch_on_cancel(struct watch_stream *stream, int64_t id)
     watch_stream_respond(stream, &(struct watch_reply){.id = id, .canceled = true});
 }
 
-/* Returns true if a report would name an older revision than an earlier answer. This happens while changes are being
-   given out, since not all watchers have got them. */
+/* Returns true if a progress notification would have a lower revision than an earlier response. That happens in the
+   middle of a batch, when only some watchers have received its events. */
 static bool is_amid_batch(const struct watch_stream *stream)
 {
     return stream->sent_revision > watch_live_revision(watch_stream_hub_of(stream));
@@ -358,7 +360,7 @@ static bool is_up_to_date(const struct watch_stream *stream, const struct stream
            watch->start_revision <= watch_live_revision(watch_stream_hub_of(stream));
 }
 
-/* Returns true if every watch of the stream is up to date. Looks through them only if start_is_unsure. */
+/* Returns true if every watch of the stream is up to date. Iterates over the watches only if start_is_unsure is set. */
 static bool all_are_up_to_date(struct watch_stream *stream)
 {
     if (!watch_owner_is_synced(&stream->owner.registry) || is_amid_batch(stream)) return false;
@@ -375,15 +377,15 @@ static bool all_are_up_to_date(struct watch_stream *stream)
     return stream->start_revision_max <= revision;
 }
 
-/* Promises that all events up to this revision were sent. The store may be ahead of it, because the pump runs at the
-   end of the turn. */
+/* Sends a progress notification, which guarantees that all events up to its revision were sent. The store may be ahead
+   of that revision, because the pump runs at the end of the iteration. */
 static void respond_progress(struct watch_stream *stream, int64_t id)
 {
     watch_stream_respond(stream,
                          &(struct watch_reply){.id = id, .revision = watch_live_revision(watch_stream_hub_of(stream))});
 }
 
-/* As in etcd, a client that asks while one of its watchers is behind gets no answer, and has to ask again. */
+/* As in etcd, a progress request is ignored while any watcher of the stream lags, so the client must retry. */
 static void watch_on_progress(struct watch_stream *stream)
 {
     if (stream->watches.count > 0 && all_are_up_to_date(stream)) respond_progress(stream, ID_NONE);
@@ -403,14 +405,14 @@ static void watch_on_request(struct etcd_stream *base, const void *unpacked)
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST:
         watch_on_progress(stream);
         break;
-    default: /* a request of a later version, which is ignored */
+    default: /* ignore request types from later versions */
         break;
     }
 }
 
 static void watch_on_result(struct etcd_stream *base, uint64_t tag, const struct kv_result *result)
 {
-    (void)tag, (void)result; /* without a leader, the request is judged by what this member knows */
+    (void)tag, (void)result; /* if the barrier failed, authorize against the local state */
     struct watch_stream *stream = CONTAINER_OF(base, struct watch_stream, stream);
     struct buffer message = stream->late;
     stream->late = (struct buffer){0};
@@ -449,7 +451,7 @@ static void watch_on_tick(struct etcd_stream *base, time_ns now)
     reauthorize_watches(stream);
     if (now < stream->notify_at || host->watch_progress_interval == 0) return;
     if (stream->notify_at != 0 && stream->notifies_count > 0) notify_all(stream);
-    /* Adds up to a tenth of the interval, so that streams which began together don't all report in the same turn. */
+    /* Adds up to 10% of jitter, so that streams opened together don't all notify in the same iteration. */
     uint64_t spread = (uint64_t)host->watch_progress_interval / 10 + 1;
     stream->notify_at = now + host->watch_progress_interval + (time_ns)(random_mix(host->watch_ticks++) % spread);
 }
@@ -464,7 +466,7 @@ static void watch_on_close(struct etcd_stream *base)
     base->api->host->watch_streams--;
 }
 
-/* There is no half_closed, because a client that has sent all its requests still wants events. */
+/* There is no half_closed handler, because a client that has half-closed the stream still wants events. */
 const struct etcd_stream_kind etcd_watch = {.bytes = sizeof(struct watch_stream),
                                             .open = watch_on_open,
                                             .request = watch_on_request,
@@ -476,8 +478,8 @@ const struct etcd_stream_kind etcd_watch = {.bytes = sizeof(struct watch_stream)
 
 /* ---- events ---- */
 
-/* Returns the largest size of a message's events. If a message took more memory than all connections may have, its
-   connection would be closed, again and again. As text, events take up to three times as much. */
+/* Returns the size limit for the events of one message. A message above the global memory limit would get its
+   connection evicted on every retry. As text, events are up to three times as large. */
 static uint64_t events_bytes_max(const struct api_host *host)
 {
     uint64_t memory = host->watch_memory_max / 4;
@@ -543,8 +545,8 @@ static void send_events(struct watch_stream *stream, struct stream_watch *watch,
     stop_if_full(stream);
 }
 
-/* Ends a watch whose next changes were compacted, or are too large to be sent. Then `reason` says so. In both cases, the
-   client reads the keys again. */
+/* Cancels a watch whose next events were compacted, or are too large to send; `reason` is set in the second case.
+   Either way, the client must read the keys again. */
 static void cancel_compacted_watch(struct watch_stream *stream, struct stream_watch *watch,
                                    store_revision compact_revision, const char *reason)
 {

@@ -1,19 +1,19 @@
 /*
- * watch.h - the method Watch: its streams, and the events that they send. The store's registry (store/watch_registry.h)
- * has their watchers.
+ * watch.h - the Watch service: its streams and their events. The watchers are in the store's registry
+ * (store/watch_registry.h).
  *
- * Requests are answered at once (etcd/watch.c, a method of etcd/stream.h). Events are sent at the end of the host's
- * turn, by the pump:
+ * Create, cancel and progress requests get an immediate response. Events are sent at the end of each loop iteration, by
+ * the pump:
  *
- *     changes of the turn ──▶ kv_watch_registry ──▶ etcd_watch_pump ──▶ etcd_stream_begin, _sent ──▶ client
+ *      the iteration's changes ──▶ kv_watch_hub ──▶ etcd_watch_pump ──▶ etcd_stream_begin, _sent ──▶ client
  *
- * Events for several watchers of the same key or range are encoded once; only the watch id differs. If more than
- * ETCD_STREAM_WAITING_BYTES_MAX wait for a client, its stream gets no events until the client has read. Nothing is
- * queued for it, because the registry remembers how far each watcher is. Requests from this client also wait.
+ * Events for several watchers of the same key or range are encoded once; only the watch ID differs. While more than
+ * ETCD_STREAM_WAITING_BYTES_MAX are queued for a client, its stream gets no events, and its requests wait. No events
+ * are buffered for it, because the registry tracks each watcher's position.
  *
- * A watcher of a short key takes less than 300 bytes, including its part of the registry. Events that are still to be
- * sent take none. The host's watch_memory_max is divided among the owners of the streams (base/shares.h). New watchers
- * above an owner's share are refused.
+ * A watcher of a short key uses less than 300 bytes, including the registry's part, however far it lags.
+ * watch_memory_max is divided among the owners of the streams (base/shares.h). New watchers above an owner's share are
+ * rejected.
  */
 #ifndef CORACLE_API_ETCD_WATCH_H
 #define CORACLE_API_ETCD_WATCH_H
@@ -33,16 +33,17 @@ struct etcd_watch_owner {
 };
 
 /*
- * Sends new events, and some of the events that slow watchers have missed, as far as watch_iteration_begin allows. Call this
- * after the replog was stepped, and before clients are flushed. Returns true if there is more to send after
- * ETCD_WATCH_PUMP_BYTES_MAX or WORK_STEP_MAX. Then flush, and call this again, now or in the next turn.
+ * Sends new events, and as many missed events to lagging watchers as the registry allows in this iteration. Call it
+ * after stepping the replog and before flushing the connections. Returns true if it stopped at
+ * ETCD_WATCH_PUMP_BYTES_MAX or WORK_STEP_MAX; then flush and call it again, now or in the next iteration.
  */
 bool etcd_watch_pump(struct api *api);
-/* Call this before the API ends. */
+/* Frees api->watch_message. */
 void etcd_watch_pump_free(struct api *api);
 #define ETCD_WATCH_PUMP_BYTES_MAX (4u * 1024 * 1024)
 
-/* The message for all watchers of a group (store/watch_registry.h). The watch id is sent between its two parts. */
+/* The encoded message that all watchers of a group share (store/watch_registry.h). Each watcher's ID is inserted
+   between `header` and `events`. */
 struct etcd_watch_message {
     uint64_t batch;
     uint32_t group;
@@ -55,8 +56,8 @@ struct etcd_watch_message {
 
 /* Returns the estimated memory of all watchers. */
 uint64_t etcd_watch_memory_bytes(const struct api *api);
-/* Returns true if the caller may have one more watcher, whose key and range_end have `key_bytes` together. Else counts
-   a refusal. */
+/* Returns true if the caller's memory share allows another watcher whose key and range_end total `key_bytes`. Otherwise
+   counts a rejection. */
 bool etcd_watch_is_allowed(const struct api *api, const struct caller *caller, size_t key_bytes);
 
 #endif

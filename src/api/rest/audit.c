@@ -1,4 +1,4 @@
-/* audit.c - GET /v1/audit: who made the newest revisions that were requested through this member. Only for root. */
+/* ---- GET /v1/audit: who wrote the latest revisions through this member; root only ---- */
 #include "api/audit/audit.h"
 #include "api/etcd/etcd.h"
 #include "api/handlers.h"
@@ -36,7 +36,7 @@ enum api_wait api_audit(struct api_call *call, const struct http1_request *reque
         return api_fail(call, ERR_BAD_REQUEST, &why);
     }
     buffer_clear(&call->key);
-    buffer_append_u64(&call->key, (uint64_t)from); /* the call has no other place for them */
+    buffer_append_u64(&call->key, (uint64_t)from); /* call->key doubles as scratch space */
     buffer_append_u64(&call->key, (uint64_t)to);
     call->finish = finish_audit;
     return API_READ;

@@ -1,4 +1,5 @@
-/* backups.c - /v1/backups: lists the archives and the last backup that the cluster remembers, and forgets them. */
+/* backups.c - /v1/backups: lists or forgets the archives and the last backup in the registry. Also POST
+   /v1/snapshot. */
 #include "api/cluster_health.h"
 #include "api/handlers.h"
 #include "api/reply.h"

@@ -1,4 +1,4 @@
-/* body.c - reads the JSON bodies of requests for data: objects with known members. */
+/* body.c - parses JSON request bodies, and reads and writes keys and values as JSON fields. */
 #include "api/rest/rest.h"
 
 enum error rest_body_parse(struct bytes text, struct arena *arena, json_t **out, struct buffer *why)

@@ -1,15 +1,15 @@
 /*
  * history.c - GET /v1/history: the versions of a key, or the changes below a prefix, newest first, in pages.
  *
- *     {"revision":12,"oldest_revision":5,"oldest_time":"2026-12-25T13:50:00Z","changes":[
- *      {"k":"a/1","revision":12,"time":"2026-12-25T14:02:17Z","op":"delete"},
- *      {"k":"a/1","revision":7,"time":"2026-12-25T14:01:03Z","op":"create","size":4,"lease":"7587"}],"next":"…"}
+ *      {"revision":12,"oldest_revision":5,"oldest_time":"2026-12-25T13:50:00Z","changes":[
+ *       {"k":"a/1","revision":12,"time":"2026-12-25T14:02:17Z","op":"delete"},
+ *       {"k":"a/1","revision":7,"time":"2026-12-25T14:01:03Z","op":"create","size":4,"lease":"7587"}],"next":"…"}
  *
- * A page ends at the client's limit, at a megabyte, or if it takes long to find changes with the prefix. Then it may
- * have few changes, or none. One revision may have many changes, so the next page begins at `revision`, after `skip` of its
- * changes.
+ * A page ends at the client's limit, at REST_PAGE_BYTES_MAX, or when the search exceeds REST_SEARCH_WORK_MAX. In the
+ * last case it may be short or empty. One revision may have many changes, so the next page starts at `revision`, after
+ * `skip` of its changes.
  *
- * This file also finds the revision for the parameter `at`, which other reads have as well.
+ * This file also resolves the `at` parameter of all reads to a revision, and serves GET /v1/audit.
  */
 #include "api/reply.h"
 #include "api/rest/rest.h"
@@ -20,7 +20,7 @@
 
 #define LIMIT_DEFAULT 100
 
-/* ---- the past by time ---- */
+/* ---- resolving a time to a revision ---- */
 
 static int64_t now_s_of(const struct api *api)
 {
@@ -60,7 +60,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
     struct timeline timeline;
     read_timeline(api, &timeline);
     int64_t reach = timeline_oldest_second(&timeline), now = api->host->wall_clock / TIME_NS_PER_S;
-    /* A clock that went back may be behind now. Then a time just ahead of it is in fact in the past. */
+    /* A clock that was set back may still be behind. A slightly later time may then really be in the past, so allow
+       less slack. */
     if (second > now + (timeline.went_back ? 1 : REVISION_TIMES_SLACK_S)) {
         buffer_append_format(why, "this time is in the future; the node's clock says %s. Is that wrong? " BY_REVISION,
                              calendar_format(now, text));
@@ -87,7 +88,8 @@ static enum error find_second(const struct api *api, int64_t second, store_revis
         return ERR_COMPACTED;
     }
 
-    /* Release 0.4 recorded no steps. After its clock had jumped ahead, all later changes got that time. */
+    /* Release 0.4 didn't record clock steps. After its clock had jumped forward, all later changes got that
+       timestamp. */
     *out = range.first;
     int64_t next = *out < timeline.current ? timeline_second_of(&timeline, *out + 1) : now;
     if (next <= now + REVISION_TIMES_SLACK_S || next == REVISION_TIMES_UNKNOWN) return ERR_OK;
@@ -163,7 +165,7 @@ static bool is_full(const struct history_query *listing)
     return listing->count >= listing->limit || listing->body.size > REST_PAGE_BYTES_MAX;
 }
 
-/* Ends the list of changes. `revision` is 0 if no page follows. */
+/* Closes the list of changes, and appends the next page's URL. `revision` is 0 if there is no next page. */
 static void history_append_next(struct history_query *listing, store_revision revision, uint64_t skip)
 {
     buffer_append_byte(&listing->body, ']');
@@ -176,8 +178,8 @@ static void history_append_next(struct history_query *listing, store_revision re
     buffer_append_byte(&listing->body, '"');
 }
 
-/* The last version is the one that the compacted revision shows, however old it is. Older ones may still be in memory, but
-   not on all members alike. */
+/* Stops at the version that is visible at the compacted revision, however old it is. Older versions may still be in
+   memory, but that differs between members. */
 static void history_append_versions(struct history_query *listing, store_revision revision)
 {
     const struct store *store = kv_store(listing->kv);
@@ -218,7 +220,7 @@ static enum api_wait finish_history(struct api_call *call, const struct kv_resul
     struct history_query listing;
     struct buffer why = {0};
     store_revision revision = 0;
-    read_listing(call, buffer_bytes(&call->key), &listing, &why); /* the query was checked before */
+    read_listing(call, buffer_bytes(&call->key), &listing, &why); /* can't fail: the query was already validated */
     struct bytes key = buffer_bytes(&listing.key);
     enum error error = result->error;
     if (error == ERR_OK) {

@@ -1,8 +1,7 @@
 /*
- * key.c - /v1/data/{key}: gets, puts or deletes one key. The body of a put is the value.
+ * key.c - gets, puts or deletes one key: /v1/data/{key}, where the body of a put is the value, and POST /v1/data.
  *
- * The key's ETag is the revision of its last change. Together with If-Match and If-None-Match, this makes a
- * compare-and-set.
+ * The key's ETag is its modification revision, so If-Match and If-None-Match provide compare-and-swap.
  */
 #include "api/reply.h"
 #include "api/rest/rest.h"
@@ -12,10 +11,10 @@
 #define RAW "application/octet-stream"
 #define JSON_END "}\n"
 
-/* api_call.flags: the answer to a get is the bare value. */
+/* api_call.flags: respond to a get with the raw value. */
 #define IS_RAW 1u
 
-/* Reads the key in the path into call->key. Returns false if the request was refused. */
+/* Decodes the key in the path into call->key. On failure, responds with an error and returns false. */
 static bool key_read_key(struct api_call *call, const struct http1_request *request)
 {
     struct buffer why = {0};
@@ -79,9 +78,9 @@ static bool etag_matches(const struct api_etag *tag, const struct store_record *
 }
 
 /*
- * Writes the value directly to where it belongs, because its size is known beforehand. Caches may not keep the answer.
- * The raw value and the JSON have the same ETag, so a cache or a browser could confuse them, even with Vary. And a read
- * from a cache isn't linearizable.
+ * Writes the value directly into the output buffer, since its size is known in advance. The response is not cacheable:
+ * a cached read isn't linearizable, and the raw and JSON forms have the same ETag, so a cache could confuse them even
+ * with Vary.
  */
 static void reply_value(const struct api_call *call, const struct store_record *record)
 {

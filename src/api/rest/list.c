@@ -1,14 +1,15 @@
 /*
- * list.c - /v1/data: lists the keys with a prefix in pages, or deletes them at once.
+ * list.c - /v1/data: lists the keys with a prefix in pages, or deletes them atomically.
  *
- *     {"revision":12,"data":[{"k":"a/1","v":"x","revision":7},…],"next":"/v1/data?revision=12&prefix=a/&after=a/1"}
+ *      {"revision":12,"data":[{"k":"a/1","v":"x","revision":7},…],"next":"/v1/data?revision=12&prefix=a/&after=a/1"}
  *
- * `next` is the address of the next page, and is missing on the last page. All pages have the revision of the first
- * one, so together they show the data at one moment. A page ends at the client's limit, or when it has REST_PAGE_BYTES_MAX.
- * A page also ends if it takes long to find the keys of an old revision. Then it may have few items, or none.
+ * `next` is the URL of the next page, and is missing on the last page. All pages are read at the first page's revision,
+ * so together they are a consistent view. A page ends at the client's limit, at REST_PAGE_BYTES_MAX, or when the search
+ * exceeds REST_SEARCH_WORK_MAX. In the last case it may be short or empty.
  *
- * With a separator, the list shows one level of the tree. Keys that have the separator after the prefix are in folders,
- * and each folder is one item, {"k":"a/b/","folder":true}. Only the first key of a folder is read.
+ * With a separator, the list shows one level of the hierarchy, like S3's common prefixes. Keys that contain the
+ * separator after the prefix are grouped into one item, {"k":"a/b/","folder":true}. Only the first key of such a folder
+ * is read.
  */
 #include "api/reply.h"
 #include "api/rest/rest.h"
@@ -43,7 +44,7 @@ static bool list_read_list(struct bytes query, struct list_query *list, struct b
            rest_read_number(query, "limit", REST_LIMIT_MAX, &list->limit, why);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 static void list_append_encoded(struct buffer *out, const char *name, struct bytes text)
 {
@@ -70,12 +71,12 @@ static void list_append_next(struct buffer *body, const struct list_query *list,
 /* A page that is being written. */
 struct list_page {
     struct buffer *body;
-    size_t begin; /* where the page begins in `body` */
+    size_t begin; /* the page's offset in `body` */
     int64_t count;
     bool is_full;
     struct bytes last; /* the last key or folder that was written; a view into the store */
     uint64_t search_work;
-    struct buffer stop; /* where the next page continues, if it took too long to find the keys of an old revision */
+    struct buffer stop; /* the next page's `after`, if the search ran out of work */
 };
 
 static struct bytes folder_of(const struct list_query *list, struct bytes key)
@@ -105,21 +106,22 @@ static void append_folder(struct bytes folder, struct buffer *body)
     buffer_append_string(body, ",\"folder\":true}");
 }
 
-/* Makes the next page begin at `key`, or at its folder. No key is left out, because all keys before it were read. */
+/* Makes the next page start at `key`, or at its folder. No key is skipped, because all earlier keys were read. */
 static void stop_before(struct list_page *page, const struct list_query *list, struct bytes key)
 {
     struct bytes folder = folder_of(list, key), next = folder.size > 0 ? folder : key;
     struct buffer *stop = &page->stop;
     buffer_append(stop, next.data, next.size);
-    /* The key ended with a zero byte; without it, the text is right before the key. */
+    /* Decrement the last byte to get an earlier string. If that byte was 0, dropping it gives the key's direct
+       predecessor. */
     if (--stop->data[stop->size - 1] == UINT8_MAX) stop->size--;
     if (bytes_compare(page->last, buffer_bytes(stop)) <= 0) return;
     buffer_clear(stop);
     buffer_append(stop, page->last.data, page->last.size);
 }
 
-/* Appends items from [first, end) until one of them is a folder. Then moves `first` behind the folder and returns true.
-   Returns false if nothing is left, or if the page is full. */
+/* Appends items from [first, end) up to and including the first folder. Then advances `first` past the folder and
+   returns true. Returns false at the end of the range or of the page. */
 static bool append_items(const struct store *store, const struct list_query *list, store_revision revision,
                          struct buffer *first, struct bytes end, struct list_page *page)
 {
@@ -183,7 +185,7 @@ static enum api_wait finish_list(struct api_call *call, const struct kv_result *
     struct buffer why = {0}, body = {0};
     const struct store *store = kv_store(call->api->kv);
     store_revision revision = 0;
-    list_read_list(buffer_bytes(&call->key), &list, &why); /* can't fail, because the query was checked before */
+    list_read_list(buffer_bytes(&call->key), &list, &why); /* can't fail: the query was already validated */
     enum error error = rest_check_read_prefix(call, buffer_bytes(&list.prefix));
     if (error == ERR_OK) error = rest_resolve_read_point(call->api, &call->past, &revision, &why);
     if (error == ERR_OK) {

@@ -1,6 +1,6 @@
 /*
- * members.c - /v1/cluster/members: lists and changes the members. A member is named by its node_id, or by its id in
- * hexadecimal.
+ * members.c - /v1/cluster/members: lists and changes the membership. A member is identified by its node_id, or by its
+ * ID in hexadecimal.
  */
 #include <inttypes.h>
 
@@ -13,7 +13,7 @@
 
 /* ---- reading requests ---- */
 
-/* Reads an id of 16 hexadecimal digits, as all answers have it. Returns 0 for anything else. */
+/* Parses a member ID of exactly 16 hexadecimal digits. Returns 0 for anything else. */
 static member_id members_read_id(struct bytes text)
 {
     member_id id;
@@ -73,7 +73,7 @@ static enum error read_replaced(const struct api *api, struct bytes text, const 
     return *out != NULL ? ERR_OK : members_fail_unknown(api, text, why);
 }
 
-/* Reads the public key of a token for joining. */
+/* Reads the public key of a join token. */
 static enum error read_token_key(struct bytes text, struct public_key *out, struct buffer *why)
 {
     bool good = base64_decoded_bytes(text) == KEY_BYTES && base64_decode(text, out->bytes);
@@ -91,7 +91,7 @@ static enum error members_read_change(const struct api *api, struct bytes text, 
     const char *name;
     bool learner = false;
     int64_t join_token_expiry_s = 0;
-    const struct configured_member *old = NULL; /* the one that the new member replaces */
+    const struct configured_member *old = NULL; /* the member to replace */
     enum error error = rest_body_parse(text, &arena, &body, why);
     if (error == ERR_OK) error = rest_body_check_names(body, change->kind == MEMBER_ADD ? adding : updating, why);
     json_object_foreach (body, name, value) {
@@ -144,7 +144,8 @@ static enum api_wait reply_members(const struct api_call *call)
     return api_reply_json(call, &body);
 }
 
-/* Refuses a change. Error messages contain the members' names, which only somebody who may make changes is told. */
+/* Rejects a membership change. Error messages contain member names, so unauthorized callers only get a permission
+   error. */
 static enum api_wait reject_member_change(struct api_call *call, enum error error, struct buffer *why)
 {
     enum error denied = users_check_admin(kv_users(call->api->kv), &call->awaited_request.caller);
@@ -152,7 +153,7 @@ static enum api_wait reject_member_change(struct api_call *call, enum error erro
     return api_fail(call, denied != ERR_OK ? denied : error, why);
 }
 
-/* Appends the names of the members that are away or run an older release. */
+/* Appends the names of the members that are unreachable or run an older release. */
 static void explain_old_members(const struct api *api, struct buffer *why)
 {
     const struct configuration *members = api_log(api)->members;

@@ -1,6 +1,6 @@
 /*
- * parameters.c - refuses parameters that a path doesn't have, because a misspelt one could do harm: ?tll=60 would make a
- * key that never ends, and ?perfix= would list all keys.
+ * parameters.c - parses query parameters and conditional headers. Unknown parameters are rejected, because a typo could
+ * do harm: a misspelled ttl would create a key that never expires, and a misspelled prefix would list all keys.
  */
 #include "api/rest/rest.h"
 #include "base/nearest.h"
@@ -25,7 +25,7 @@ void rest_explain_name(const char *noun, struct bytes name, const char *const *n
     }
 }
 
-/* Only "exclude" may be repeated. For any other parameter, only the first value would count. */
+/* Only "exclude" may be repeated. For any other parameter, later values would be silently ignored. */
 static bool may_repeat(size_t name, const char *const *names)
 {
     return strcmp(names[name], "exclude") == 0;

@@ -1,9 +1,8 @@
-/* put.c - POST /v1/data: puts a key. The body has the key and the value. Conditions and the TTL are the same as for
-   /v1/data/{key}. */
+/* ---- POST /v1/data: a put with the key and value in a JSON body ---- */
 #include "api/reply.h"
 #include "api/rest/rest.h"
 
-/* A command, and the places of its key and value. */
+/* An encoded put command, with views of its key and value. */
 struct parsed_put {
     struct entry *command;
     struct bytes key, value;

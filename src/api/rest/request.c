@@ -75,7 +75,7 @@ enum api_wait rest_begin_read(struct api_call *call, struct bytes query)
     struct buffer why = {0};
     bool serializable = false;
     if (!rest_read_flag(query, "serializable", &serializable, &why)) return api_fail(call, ERR_BAD_REQUEST, &why);
-    /* The client may have a later revision from another member. A diverged member refuses the barrier. */
+    /* The client may have seen a later revision on another member. On a diverged member, the barrier fails the read. */
     bool is_local = serializable && call->past.revision <= store_current_revision(kv_store(api->kv)) &&
                     !replog_current(api->replog)->diverged;
     return is_local ? call->finish(call, &(struct kv_result){.error = ERR_OK}) : API_READ;
@@ -89,7 +89,7 @@ static bool parse_etag(struct bytes text, const char *name, struct api_etag *tag
     tag->given = true;
     tag->any = text.size == 1 && text.data[0] == '*';
     if (tag->any && !is_second) return true;
-    /* A proxy that compresses makes a tag weak. The tag still names the same revision. */
+    /* A compressing proxy makes an ETag weak, but it still identifies the same revision. */
     if (text.size >= 2 && memcmp(text.data, "W/", 2) == 0) text = bytes_of(text.data + 2, text.size - 2);
     bool is_quoted = text.size >= 2 && text.data[0] == '"' && text.data[text.size - 1] == '"';
     if (is_quoted) text = bytes_of(text.data + 1, text.size - 2);
@@ -106,8 +106,8 @@ static void keep_newest_etag(struct bytes text, struct api_etag *tag)
 }
 
 /*
- * Reads the tags of a get, which may name several. A tag that isn't ours matches nothing (RFC 9110 §13.1.2). Only the
- * newest of our tags counts, because no client has a newer tag than the key's current revision.
+ * Parses the ETag list of a get. A foreign ETag matches nothing (RFC 9110 §13.1.2). Only the highest revision matters,
+ * because no client can have one above the key's current revision.
  */
 static void parse_etag_list(struct bytes text, struct api_etag *tag)
 {
@@ -157,7 +157,7 @@ bool rest_read_put_options(const struct http1_request *request, struct api_condi
            rest_read_number(request->query, "ttl", LESSOR_TTL_MAX_S, ttl_s, why);
 }
 
-/* ---- answers ---- */
+/* ---- short responses ---- */
 
 static enum api_wait reply_revision(const struct api_call *call, const char *before, store_revision revision)
 {

@@ -1,4 +1,4 @@
-/* snapshot.c - POST /v1/snapshot: makes a snapshot on this node now. */
+/* ---- POST /v1/snapshot: creates a snapshot on this node ---- */
 #include "api/handlers.h"
 #include "api/reply.h"
 

@@ -1,11 +1,11 @@
 /*
- * txn.c - POST /v1/txn: changes or reads several keys at once, if a condition holds.
+ * txn.c - POST /v1/txn: atomically reads or changes several keys, depending on a condition.
  *
- *     {"if":[{"k":"a","revision":7},{"k":"b","v":"x"}],
- *      "then":[{"op":"put","k":"a","v":"2"},{"op":"delete","k":"b"}],
- *      "else":[{"op":"get","k":"a"}]}
+ *      {"if":[{"k":"a","revision":7},{"k":"b","v":"x"}],
+ *       "then":[{"op":"put","k":"a","v":"2"},{"op":"delete","k":"b"}],
+ *       "else":[{"op":"get","k":"a"}]}
  *
- *     {"succeeded":true,"revision":12,"results":[{"revision":12},{"deleted":true}]}
+ *      {"succeeded":true,"revision":12,"results":[{"revision":12},{"deleted":true}]}
  *
  * A revision of 0 means that the key doesn't exist. The result of a get is {"k","v","revision"}, or null. POST
  * /v3/kv/txn has the other features of etcd's transactions.
@@ -88,7 +88,7 @@ static enum error rest_txn_read_op(struct txn_parser *reading, const struct rest
     return ERR_OK;
 }
 
-/* A list that is being read. */
+/* The "if", "then" or "else" array, with the parser for its items. */
 struct txn_list {
     enum error (*read)(struct txn_parser *reading, const struct rest_item *item, void *out);
     size_t item_bytes;
@@ -96,7 +96,7 @@ struct txn_list {
     uint32_t count;
 };
 
-/* Reads the member `name` of the body, which may be missing. */
+/* Parses the body's optional field `name`. */
 static enum error rest_txn_read_list(struct txn_parser *reading, const json_t *body, const char *name,
                                      struct txn_list *list)
 {
@@ -152,7 +152,7 @@ static enum error rest_txn_read_txn(struct txn_parser *reading, struct bytes tex
     return command_bytes(&command) > api_command_bytes_max(reading->api->host) ? ERR_TOO_LARGE : ERR_OK;
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
 static void write_result(const struct txn_response *response, store_revision revision, struct buffer *body)
 {

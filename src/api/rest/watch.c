@@ -1,14 +1,13 @@
 /*
- * watch.c - GET /v1/watch: sends changes as they happen, as server-sent events. (WHATWG HTML, 'Server-sent events')
+ * watch.c - GET /v1/watch: streams changes as server-sent events (WHATWG HTML, 'Server-sent events').
  *
- * This is a watch of the etcd interface (etcd/watch.h) with another output format. A browser's EventSource, or any
- * client that sends the last id that it received as Last-Event-ID, continues where it was. An id follows the last event
- * of each revision. An id is also sent without an event, at the beginning and whenever nothing has happened for
- * IDLE_INTERVAL. If the events that the client missed are compacted, the event `compacted` says so, and has an id to
- * continue from. This event ends the stream, and the client connects again.
+ * This is an etcd watch (etcd/watch.h) with a different output format. A client resumes by sending the last ID that it
+ * received as Last-Event-ID, as a browser's EventSource does. An ID follows the last event of each revision. An ID is
+ * also sent without an event at the start, and after IDLE_INTERVAL without events. If the missed events were compacted,
+ * the stream closes with the event `compacted`, which has an ID to resume from.
  *
- * An EventSource connects again after a stream has ended, but never after a status other than 200. So temporary errors
- * also have the status 200.
+ * An EventSource reconnects when a stream closes, but never after a status other than 200. So transient errors also
+ * have status 200.
  */
 #include <inttypes.h>
 
@@ -24,10 +23,10 @@
 #include "store/store_request.h"
 
 #define EVENT_STREAM "text/event-stream"
-/* Shorter than the time that proxies usually wait. */
+/* Shorter than the usual idle timeouts of proxies. */
 #define IDLE_INTERVAL (15 * TIME_NS_PER_S)
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
 static void write_id(int64_t revision, struct buffer *out)
 {
@@ -51,8 +50,7 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     for (size_t i = 0; i < response->n_events; i++) {
         const Mvccpb__Event *event = response->events[i];
         sse_write_event(event, out);
-        /* A client that connects again with an id gets the events after it. So the id may only follow the last event of
-           its revision. */
+        /* A client resumes with the revision after its ID, so the ID must follow the revision's last event. */
         bool ends = i + 1 == response->n_events || response->events[i + 1]->kv->mod_revision > event->kv->mod_revision;
         if (ends) write_id(event->kv->mod_revision, out);
         buffer_append_byte(out, '\n');
@@ -60,9 +58,9 @@ static void write_response(const Etcdserverpb__WatchResponse *response, struct b
     if (response->n_events > 0) return;
     if (response->compact_revision != 0) {
         buffer_append_format(out, "event: compacted\ndata: {\"revision\":%" PRId64 "}\n", response->compact_revision);
-        write_id(response->header->revision, out); /* all events up to this revision count as missed */
+        write_id(response->header->revision, out); /* resume after this revision, skipping the lost events */
         buffer_append_byte(out, '\n');
-    } else if (response->cancel_reason[0] != 0) { /* the user may no longer read this */
+    } else if (response->cancel_reason[0] != 0) { /* the user has lost read permission */
         buffer_append_format(out, ": %s\n\n", response->cancel_reason);
     } else if (response->created) {
         buffer_append_string(out, ": watching\n\n");
@@ -86,7 +84,7 @@ static bool sse_write_message(const struct etcd_method *method, struct bytes mes
     return good;
 }
 
-/* Called only when the node stops. The client then connects again, perhaps to another node. */
+/* Called only at shutdown. The client then reconnects, possibly to another node. */
 static void write_error(enum grpc_status status, struct bytes text, struct buffer *out)
 {
     (void)status;
@@ -103,8 +101,8 @@ static void sse_send_request(struct api_call *call, const Etcdserverpb__WatchReq
     buffer_free(&packed);
 }
 
-/* Asks for an id up to which everything was sent. With this id, the client can continue later, even if nothing that it
-   watches has changed for long. There is no answer while the watcher is behind. */
+/* Requests a progress notification, which becomes an ID. It lets the client resume later even if the watched keys
+   haven't changed for a long time. A lagging watcher gets no notification. */
 static void sse_request_progress(struct api_call *call)
 {
     Etcdserverpb__WatchProgressRequest progress = ETCDSERVERPB__WATCH_PROGRESS_REQUEST__INIT;
@@ -131,7 +129,7 @@ struct watch_request {
     struct buffer range_end;
     store_revision from; /* 0: only new changes */
     bool is_prefix;
-    bool resumes; /* continues after the client's last id */
+    bool resumes; /* resumes after Last-Event-ID */
 };
 
 /* Reads a revision that consists only of digits. */
@@ -147,7 +145,7 @@ static bool read_revision(struct bytes text, store_revision *out)
     return text.size > 0 && value < INT64_MAX;
 }
 
-/* Returns false if the request is wrong, with a sentence in `why`. */
+/* Returns false, with a message in `why`, if the request is invalid. */
 static bool sse_read_request(const struct http1_request *http, struct watch_request *out, struct buffer *why)
 {
     struct bytes key = http1_query_parameter(http->query, "key");
@@ -229,7 +227,7 @@ static enum api_wait begin_watching(struct api_call *call, const struct watch_re
 
 static enum api_wait sse_begin_after_barrier(struct api_call *call, const struct kv_result *result)
 {
-    (void)result; /* without a leader, the request is judged by what this member knows */
+    (void)result; /* if the barrier failed, authorize against the local state */
     struct watch_request request = {.key = call->key,
                                     .from = call->past.revision,
                                     .is_prefix = call->flags & IS_PREFIX,
@@ -241,7 +239,7 @@ static enum api_wait sse_begin_after_barrier(struct api_call *call, const struct
     return wait;
 }
 
-/* Keeps the request until this member knows the newest users. */
+/* Saves the request, to authorize it again after a read barrier. */
 static enum api_wait sse_await_barrier(struct api_call *call, const struct watch_request *request)
 {
     call->finish = sse_begin_after_barrier;

@@ -1,9 +1,9 @@
 /*
- * write.c - a put or delete with a condition, or a put with a TTL. For the TTL, a lease is granted, which ends with the
- * key or with the key's next put.
+ * Conditional writes, and puts with a TTL. A TTL is implemented by a lease that is revoked when the key is deleted or
+ * overwritten.
  *
- *     [grant a lease] ──▶ a transaction with the condition ──▶ answer
- *                                      └── refused, or the condition is false ──▶ [revoke the lease] ──▶ error
+ *      [grant a lease] ──▶ transaction with the condition ──▶ response
+ *                            └── rejected, or the condition is false ──▶ [revoke the lease] ──▶ error
  */
 #include "api/reply.h"
 #include "api/rest/rest.h"
@@ -16,7 +16,7 @@ struct rest_write {
     bool deletes;
     struct buffer value; /* kept while the lease is being granted */
     uint64_t lease;      /* 0 if there is none */
-    enum error rejected; /* why the change wasn't made; needed while the lease is being revoked */
+    enum error rejected; /* the error to return after the lease is revoked */
     int64_t ttl_s;
 };
 
@@ -81,8 +81,7 @@ static enum api_wait reply_changed(const struct api_call *call, const struct kv_
     return api_reply_json(call, &body);
 }
 
-/* Returns true if the error means that the change wasn't made and won't be made. After any other error, this isn't
-   known. */
+/* Returns true if the error guarantees that the write wasn't and won't be applied. Other errors leave that unknown. */
 static bool is_definite_failure(enum error error)
 {
     return error == ERR_PRECONDITION || error == ERR_DENIED || error == ERR_QUOTA || error == ERR_TOO_LARGE;
@@ -91,7 +90,7 @@ static bool is_definite_failure(enum error error)
 static enum api_wait continue_write(struct api_call *call, const struct kv_result *result)
 {
     struct rest_write *write = call->write;
-    /* If the revoke failed, the lease ends by itself. */
+    /* Ignore a failed revoke: the lease will expire anyway. */
     if (write->step == REVOKE) return api_fail(call, write->rejected, NULL);
     if (write->step == GRANT && result->error == ERR_OK)
         return rest_write_propose_change(call, buffer_bytes(&write->value));
